@@ -39,6 +39,7 @@ mod subscribe_command;
 mod support;
 mod tags;
 mod tmq_conformance;
+mod upgrade;
 mod wal_options;
 mod ways_in;
 mod zombie;

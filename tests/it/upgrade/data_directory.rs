@@ -1,0 +1,68 @@
+//! A directory of each format gives the recorded answers, accepts changes and survives restarts.
+
+use super::fixture::{Fixture, verify};
+use crate::support::Server;
+
+/// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
+const ROUNDS: [&str; 2] = ["a", "b"];
+
+#[test]
+fn format_1_opens_with_all_its_data() {
+    check(&Fixture::named("format-1"));
+}
+
+fn check(fixture: &Fixture) {
+    let mut server = fixture.unpack();
+    verify(&server).unwrap();
+    // The second start reads the snapshot and checkpoints that this version wrote.
+    for _ in 0..2 {
+        server.start_again();
+        fixture.assert_answers(&server, "sql");
+        fixture.assert_answers(&server, "subscribe");
+        assert!(server.terminate().success());
+        verify(&server).unwrap();
+    }
+
+    // New records directly follow the old ones in the logs, and both are replayed.
+    let mut server = fixture.unpack();
+    server.start_again();
+    ROUNDS.iter().for_each(|round| change(&server, round));
+    server.kill();
+    verify(&server).unwrap();
+    for _ in 0..2 {
+        server.start_again();
+        ROUNDS.iter().for_each(|round| assert_changed(&server, round));
+        assert!(server.terminate().success());
+        verify(&server).unwrap();
+    }
+}
+
+fn change(server: &Server, round: &str) {
+    assert!(!consume(server, round, "end").is_empty());
+    server.sql(&format!(
+        "USE main_{round}; ALTER STABLE meters ADD COLUMN newest INT;
+         INSERT INTO m5 USING meters (town) TAGS ('Oslo') (ts, v, newest) VALUES (1700000000040, 100, 7);
+         INSERT INTO trimmed_{round}.p1 VALUES (1700000000000001, 50); FLUSH DATABASE trimmed_{round};
+         CREATE DATABASE new_{round} VGROUPS 1; CREATE TABLE new_{round}.t (ts TIMESTAMP, v INT);
+         INSERT INTO new_{round}.t VALUES (NOW, 9)"
+    ));
+}
+
+fn assert_changed(server: &Server, round: &str) {
+    let rows = |sql: &str| server.sql(&sql.replace('@', round)).lines().skip(1).collect::<Vec<_>>().join(" ");
+    assert_eq!(rows("SELECT tbname, town, v FROM main_@.meters WHERE newest = 7"), "m5,Oslo,100");
+    assert_eq!(rows("SELECT v FROM main_@.meters WHERE v < 10 ORDER BY v"), "1 2 3 5 8 9");
+    assert_eq!(rows("SELECT v FROM trimmed_@.ports ORDER BY ts LIMIT 3"), "50 2 3");
+    assert_eq!(rows("SELECT v FROM new_@.t"), "9");
+    let delivered = consume(server, round, "never");
+    assert!(delivered.lines().count() == 1 && delivered.contains("Oslo"), "{delivered}");
+}
+
+/// Reads on from the offsets that the fixture's consumer group committed.
+fn consume(server: &Server, round: &str, commit: &str) -> String {
+    let topic = format!("query_{round}");
+    let args = [&topic, "-g", "resumed", "--from", "none", "--commit", commit, "--timeout", "1s"];
+    let output = server.run("subscribe", &args);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}

@@ -1,0 +1,62 @@
+//! Data directories and answers recorded by `tests/fixtures/upgrade/generate.sh`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::support::{Server, tidemark};
+
+/// Commands that run at once. A `subscribe` spends most of its time idle.
+const CONCURRENT_COMMANDS: usize = 8;
+
+pub struct Fixture {
+    dir: PathBuf,
+}
+
+impl Fixture {
+    pub fn named(name: &str) -> Self {
+        Self { dir: Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/upgrade").join(name) }
+    }
+
+    /// A stopped server on a fresh copy of the directory. Its clock is held, so stored consumers do not expire.
+    pub fn unpack(&self) -> Server {
+        let mut server = Server::start_on_held_clock();
+        server.kill();
+        std::fs::remove_dir_all(server.data_dir()).unwrap();
+        let mut tar = Command::new("tar");
+        tar.arg("-xpzf").arg(self.dir.join("data.tar.gz")).arg("-C").arg(server.scratch());
+        assert!(tar.status().expect("tar is installed").success());
+        server
+    }
+
+    /// Repeats every recorded use of `tidemark COMMAND` and compares the output.
+    pub fn assert_answers(&self, server: &Server, command: &str) {
+        let answers = std::fs::read_to_string(self.dir.join("answers.txt")).unwrap();
+        let cases: Vec<_> = answers.split("$\t").filter(|case| case.starts_with(command)).collect();
+        assert!(!cases.is_empty(), "no recorded answers of {command}");
+        for batch in cases.chunks(CONCURRENT_COMMANDS) {
+            std::thread::scope(|scope| {
+                for case in batch {
+                    scope.spawn(|| assert_answer(server, case));
+                }
+            });
+        }
+    }
+}
+
+fn assert_answer(server: &Server, case: &str) {
+    let mut recorded = case.lines();
+    let args: Vec<_> = recorded.next().unwrap().split('\t').collect();
+    let output = server.run(args[0], &args[1..]);
+    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    let mut lines: Vec<_> = stdout.lines().collect();
+    lines.sort_unstable();
+    assert_eq!(lines, recorded.collect::<Vec<_>>(), "{args:?}");
+}
+
+/// Runs `tidemark verify`. The error is its report.
+pub fn verify(server: &Server) -> Result<(), String> {
+    let output = tidemark().arg("verify").arg(server.data_dir()).output().unwrap();
+    let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(()) } else { Err(report) }
+}

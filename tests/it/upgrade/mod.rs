@@ -1,0 +1,5 @@
+//! Data directories and programs of earlier releases keep working.
+
+mod data_directory;
+mod fixture;
+mod sdk_0_1;
