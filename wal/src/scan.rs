@@ -31,7 +31,7 @@ pub(crate) fn scan(segment: &Segment, index_bytes: u64, limit: u64) -> Result<Sc
     scan_below(segment, index_bytes, limit, Version(u64::MAX))
 }
 
-/// The same, up to the first block of version `below` or a later one: where the header that tells a segment's end is
+/// The same, up to the first record of version `below` or a later one: where the header that tells a segment's end is
 /// lost, what lies behind may have been cut off.
 pub(crate) fn scan_below(segment: &Segment, index_bytes: u64, limit: u64, below: Version) -> Result<Scan> {
     let mut cursor = segment.cursor(segment.start())?;
@@ -59,7 +59,8 @@ pub(crate) fn scan_below(segment: &Segment, index_bytes: u64, limit: u64, below:
             Err(stop @ Stop::Io(_)) => return Err(segment.stopped(stop, scan.end.offset, scan.next)),
         };
         let version = block.header.version;
-        if version >= below {
+        // A schema block has the version of the record after it. If that record was torn, the block ends its segment.
+        if version >= below && block.schema_key().is_none() {
             return Ok(scan);
         }
         match block.header.what {
