@@ -60,7 +60,7 @@ pub fn dump(disk: &Arc<dyn Disk>, path: &Path, filter: DumpFilter) -> Result<Dum
     let mut dump =
         Dump { disk: Arc::clone(disk), filter, missing: Vec::new(), left: VecDeque::new(), current: None };
     for log in find(&**disk, path)? {
-        dump.missing.extend(log.begin_fault);
+        dump.missing.extend(log.begin_fault.into_iter().chain(log.end_fault));
         dump.left.extend(log.segments.into_iter().filter(|segment| dump.filter.may_take(segment)));
     }
     Ok(dump)

@@ -141,6 +141,10 @@ pub enum Fault {
     Missing,
     /// The file that tells where retention lets the log begin is not one, or its checksum fails.
     Retained,
+    /// The segment that the `end` file names is missing or blank.
+    LastSegment,
+    /// The `end` file fails its checksum.
+    EndMarker,
     /// The file ends before its records do.
     Truncated,
     /// No record header stands where one must.
@@ -163,6 +167,8 @@ impl fmt::Display for Fault {
             Self::SegmentLink => "segment does not continue the one before it",
             Self::Missing => "segment is missing",
             Self::Retained => "record of what retention deleted is not valid",
+            Self::LastSegment => "last segment is missing or empty",
+            Self::EndMarker => "end marker is not valid",
             Self::Truncated => "file ends before its records do",
             Self::Magic => "no record header here",
             Self::HeaderCrc => "record header fails its checksum",

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::disk::Disk;
 use crate::error::{Result, WalError};
+use crate::format::marker::{self, EndMarker};
 use crate::format::segment::{SegmentHeader, file_name, parse_file_name};
 use crate::open::{blanks_at_end, in_log, list, open_header, segment_files};
 use crate::retained;
@@ -28,6 +29,8 @@ pub(crate) struct Log {
     pub(crate) dir: PathBuf,
     /// Set if a segment before the first one has vanished.
     pub(crate) begin_fault: Option<WalError>,
+    /// Set if the last segment has vanished, or the `end` file is damaged.
+    pub(crate) end_fault: Option<WalError>,
     pub(crate) segments: Vec<Found>,
 }
 
@@ -61,7 +64,7 @@ pub(crate) fn find(disk: &dyn Disk, path: &Path) -> Result<Vec<Log>> {
         (Some(first), Some(dir)) => {
             find_in(disk, dir, 0, &mut logs)?;
             for log in &mut logs {
-                log.begin_fault = None; // a single segment may be a copy
+                (log.begin_fault, log.end_fault) = (None, None); // a single segment may be a copy
                 log.segments.retain(|segment| segment.first == first);
             }
             if logs.iter().all(|log| log.segments.is_empty()) {
@@ -74,10 +77,13 @@ pub(crate) fn find(disk: &dyn Disk, path: &Path) -> Result<Vec<Log>> {
 }
 
 fn find_in(disk: &dyn Disk, dir: &Path, depth: usize, logs: &mut Vec<Log>) -> Result<()> {
+    // Before the listing: a running server may start a segment and mark it in between.
+    let marker = EndMarker::read(disk, dir);
     let listed = list(disk, dir)?;
     let files = segment_files(&listed);
-    if !files.is_empty() || listed.iter().any(|entry| entry.name == crate::format::retained::FILE_NAME) {
-        logs.push(look(disk, dir, &files)?);
+    let has_file = |name: &str| listed.iter().any(|entry| !entry.is_dir && entry.name == name);
+    if !files.is_empty() || has_file(crate::format::retained::FILE_NAME) || has_file(marker::FILE_NAME) {
+        logs.push(look(disk, dir, &files, marker)?);
     }
     if depth > 0 {
         for entry in listed.iter().filter(|entry| entry.is_dir) {
@@ -87,7 +93,7 @@ fn find_in(disk: &dyn Disk, dir: &Path, depth: usize, logs: &mut Vec<Log>) -> Re
     Ok(())
 }
 
-fn look(disk: &dyn Disk, dir: &Path, files: &[Version]) -> Result<Log> {
+fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker>) -> Result<Log> {
     let (files, blank) = files.split_at(files.len() - blanks_at_end(disk, dir, files)?);
     // What is wrong with a header is told where its segment is looked at.
     let headers: Vec<_> = files.iter().map(|first| open_header(disk, dir, *first).ok()).collect();
@@ -126,7 +132,11 @@ fn look(disk: &dyn Disk, dir: &Path, files: &[Version]) -> Result<Log> {
         Some(Some(header)) => retained::check(disk, dir, Some(header)).err(),
         None => retained::check(disk, dir, None).err(),
     };
-    Ok(Log { dir: dir.to_path_buf(), begin_fault, segments })
+    let end_fault = match marker {
+        Ok(marker) if files.iter().zip(&headers).any(|file| file == (&marker.segment, &None)) => None, // likewise
+        marker => marker.and_then(|marker| marker.check(dir, &readable)).err(),
+    };
+    Ok(Log { dir: dir.to_path_buf(), begin_fault, end_fault, segments })
 }
 
 pub(crate) struct Opened {

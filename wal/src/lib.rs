@@ -12,7 +12,7 @@
 //! read, and those below `durable_next` survive any crash.
 //!
 //! # Reading top down
-//! [`Wal`] (`log`, `writer`, `rewind`, `open`) > `segment` > `cursor` (walks blocks) > `format` (fixes the bytes) >
+//! [`Wal`] (`log`, `writer`, `rewind`, `reservation`, `open`) > `segment` > `cursor` (walks blocks) > `format` (fixes the bytes) >
 //! [`disk`]. [`Reader`] stands beside the writer and shares with it only what `shared` publishes. [`verify()`], [`dump()`]
 //! and [`repair`] look at a log from outside; `find` tells them what belongs to it. `docs/wal-format.md` draws the bytes,
 //! `docs/decisions/0001-record-header-and-crc-chain.md` says why they are so.
@@ -51,11 +51,13 @@ mod format;
 pub mod fuzz;
 mod index;
 mod log;
+mod marker;
 mod open;
 mod options;
 mod reader;
 mod record;
 pub mod repair;
+mod reservation;
 mod retained;
 mod retention;
 mod rewind;

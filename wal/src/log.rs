@@ -14,6 +14,7 @@ use crate::format::BODY_BYTES_MAX;
 use crate::open::{self, OpenReport};
 use crate::reader::{Reader, WalReader};
 use crate::record::NewRecord;
+use crate::reservation::Reservation;
 use crate::retention::{self, Candidate, Retention};
 use crate::salt::Salts;
 use crate::shared::Shared;
@@ -79,6 +80,7 @@ impl Wal {
     ) -> Result<(Self, OpenReport)> {
         let found = open::open(&disk, dir, &options)?;
         let salts = Salts::new(options.salt_seed ^ now_ns.cast_unsigned());
+        let padding = found.marker.padding.clone();
         let writer = Writer {
             tail: found.tail,
             last: found.last,
@@ -88,11 +90,12 @@ impl Wal {
             superseded: Vec::new(),
             anchored: false,
             sequence: found.sequence,
+            reservation: Reservation::new(found.marker),
             salts,
             batch: Batch::default(),
             rolling: options.rolling(),
         };
-        let shared = Shared::new(disk, dir.to_path_buf(), options, found.segments, found.next);
+        let shared = Shared::new(disk, dir.to_path_buf(), options, found.segments, found.next, padding);
         let wal = Self { shared: Arc::new(shared), writer: Mutex::new(writer), turns: Turns::new() };
         if let Some(durable_next) = found.doubtful_from {
             wal.shared.publish_durable(durable_next);
@@ -122,7 +125,7 @@ impl Wal {
     }
 
     /// [`append`](Self::append) for a caller that must not wait for the disk: none, and nothing has happened, if a
-    /// segment must be started for it or another call holds the log meanwhile.
+    /// segment must be started or the `end` file updated for it, or another call holds the log meanwhile.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -133,13 +136,15 @@ impl Wal {
         now_ns: i64,
     ) -> Result<Option<AppendOutcome>> {
         let Some(mut writer) = self.writer.try_lock_for(PATIENCE) else { return Ok(None) };
-        if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns) {
+        if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns)
+            || !writer.is_marked(&self.shared, records.len() as u64)
+        {
             return Ok(None);
         }
         self.append_locked(&mut writer, first, records, now_ns).map(Some)
     }
 
-    fn append_locked(
+    pub(crate) fn append_locked(
         &self,
         writer: &mut Writer,
         first: Version,
@@ -159,6 +164,7 @@ impl Wal {
         if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns) {
             writer.start_segment(&self.shared, now_ns)?;
         }
+        writer.mark(&self.shared, records.len() as u64, now_ns)?;
         let next = writer.write(&self.shared, records)?;
         Ok(AppendOutcome { first, next, durable_next: self.shared.durable_next() })
     }
@@ -229,6 +235,7 @@ impl Wal {
         if writer.must_roll(&self.shared, bytes, now_ns) {
             writer.start_segment(&self.shared, now_ns)?;
         }
+        writer.mark(&self.shared, self.shared.options.version_headroom(), now_ns)?;
         writer.reserve(&self.shared, bytes)
     }
 
@@ -241,7 +248,9 @@ impl Wal {
         let Some(writer) = self.writer.try_lock_for(PATIENCE) else { return Ok(false) };
         self.shared.check_writable()?;
         Ok(writer.tail.is_none()
-            || (!writer.must_roll(&self.shared, bytes, now_ns) && writer.has_reserved(bytes)))
+            || (!writer.must_roll(&self.shared, bytes, now_ns)
+                && writer.has_reserved(bytes)
+                && writer.is_marked(&self.shared, self.shared.options.version_headroom())))
     }
 
     /// Alters when segments are closed, from the next append on.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::disk::{Access, DirEntry, Disk, DiskFile};
 use crate::error::{Damage, Fault, Result, WalError};
 use crate::format::index;
+use crate::format::marker::EndMarker;
 use crate::format::record::{self, RecordHeader};
 use crate::format::segment::{PrevSegment, SegmentHeader, file_name, parse_file_name};
 use crate::options::Planted;
@@ -62,7 +63,7 @@ pub struct IgnoredFile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ignored {
-    /// A last segment without content, or of zeros only: a crash came between creating and writing it. Removed.
+    /// A last segment that is empty or all zeros, and to which no record was ever appended. Removed.
     BlankSegment,
     /// A segment that was being made. Removed.
     Unfinished,
@@ -83,6 +84,7 @@ pub(crate) struct Opened {
     pub(crate) sequence: u64,
     /// Set if a sync failed and the log was not healed: from here on, what can be read may not be on disk.
     pub(crate) doubtful_from: Option<Version>,
+    pub(crate) marker: EndMarker,
     pub(crate) report: OpenReport,
 }
 
@@ -94,6 +96,8 @@ pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path, options: &Options) -> Resul
     let blank_next = pass_blank(&**disk, dir, &mut files, &mut ignored)?;
     let mut headers = read_headers(&**disk, dir, &files)?;
     let sequence = headers.iter().map(|header| header.sequence).max().unwrap_or(0).saturating_add(1);
+    let marker = EndMarker::read(&**disk, dir)?;
+    marker.check(dir, &headers)?;
     pass_superseded(dir, &mut headers, &mut ignored);
     retained::check(&**disk, dir, headers.first())?;
     for pair in headers.windows(2) {
@@ -120,11 +124,11 @@ pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path, options: &Options) -> Resul
             let (tail, found) = recover(disk, segment, options, &mut report)?;
             let doubtful_from = doubtful.then_some(found.durable_next);
             let (last, next) = (found.last, found.next);
-            Opened { tail: Some(tail), last, next, segments, sequence, doubtful_from, report }
+            Opened { tail: Some(tail), last, next, segments, sequence, doubtful_from, marker, report }
         }
         None => {
             let next = blank_next.unwrap_or_default();
-            Opened { tail: None, last: None, next, segments, sequence, doubtful_from: None, report }
+            Opened { tail: None, last: None, next, segments, sequence, doubtful_from: None, marker, report }
         }
     };
     // Only now that nothing refuses.

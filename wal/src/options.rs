@@ -19,6 +19,9 @@ pub struct Options {
     pub filler_bytes: u64,
     /// Start of the generator of segment salts. Give each opening another number; tests give a fixed one.
     pub salt_seed: u64,
+    /// How many versions are reserved on disk at a time, at least, so that none is assigned twice after a power loss
+    /// (see [`Wal::pad`](crate::Wal::pad)). 0 turns this off, for logs whose versions nobody sees before they are durable.
+    pub reserved_versions: u64,
     /// A bug to plant, for tests that show that they would find it.
     #[doc(hidden)]
     pub planted: Option<Planted>,
@@ -50,6 +53,11 @@ impl Options {
         if self.planted == Some(Planted::UnseededCrc) { 0 } else { header.seed() }
     }
 
+    /// Reserved versions to keep in hand for proposals in flight, so that their appends need not wait for the disk.
+    pub(crate) const fn version_headroom(&self) -> u64 {
+        self.reserved_versions / 4
+    }
+
     pub(crate) fn rolling(&self) -> Rolling {
         Rolling { segment_bytes_max: self.segment_bytes_max, roll_period_ns: self.roll_period_ns }
     }
@@ -64,6 +72,7 @@ impl Default for Options {
             read_bytes: 256 << 10,
             filler_bytes: FILLER_BYTES_MAX as u64,
             salt_seed: 0,
+            reserved_versions: 0,
             planted: None,
         }
     }

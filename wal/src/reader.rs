@@ -1,6 +1,7 @@
 //! Reading: any number of readers beside one writer.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::buffer::ReadBuffer;
@@ -71,6 +72,22 @@ impl WalReader {
     #[must_use]
     pub fn durable_next(&self) -> Version {
         self.shared.durable_next()
+    }
+
+    /// The range of [padding](crate::Wal::pad) that contains `version`, also if retention has deleted it.
+    #[must_use]
+    pub fn padding_at(&self, version: Version) -> Option<Range<Version>> {
+        let padding = self.shared.padding.read();
+        let at = padding.partition_point(|range| range.end <= version);
+        padding.get(at).filter(|range| range.start <= version).cloned()
+    }
+
+    /// Number of versions in `range` that are not [padding](crate::Wal::pad).
+    #[must_use]
+    pub fn count_records(&self, range: Range<Version>) -> u64 {
+        let overlap =
+            |with: &Range<Version>| with.end.min(range.end).0.saturating_sub(with.start.max(range.start).0);
+        overlap(&range).saturating_sub(self.shared.padding.read().iter().map(overlap).sum())
     }
 
     /// The record before [`first_version`](Self::first_version), known after retention has deleted it or a reset named

@@ -1,6 +1,7 @@
 //! What the writer and the readers of one log share. The writer publishes; readers never wait for it.
 
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -27,6 +28,8 @@ pub(crate) struct Shared {
     pub(crate) next: Watermark,
     durable_next: AtomicU64,
     poisoned: AtomicBool,
+    /// Ranges that recovery filled with no-op records, in ascending order.
+    pub(crate) padding: RwLock<Vec<Range<Version>>>,
     /// Held through an fsync and no lock taken under it.
     pub(crate) fsync: Mutex<()>,
 }
@@ -38,6 +41,7 @@ impl Shared {
         options: Options,
         segments: Vec<Arc<Segment>>,
         next: Version,
+        padding: Vec<Range<Version>>,
     ) -> Self {
         Self {
             disk,
@@ -47,6 +51,7 @@ impl Shared {
             next: Watermark::new(next),
             durable_next: AtomicU64::new(next.0),
             poisoned: AtomicBool::new(false),
+            padding: RwLock::new(padding),
             fsync: Mutex::new(()),
         }
     }

@@ -66,6 +66,11 @@ pub fn verify(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<SegmentReport>> {
     for log in find(&**disk, path)? {
         reports.extend(log.begin_fault.map(missing));
         reports.extend(log.segments.iter().filter_map(|found| verify_segment(disk, found)));
+        if let Some(fault) = log.end_fault.map(missing) {
+            // The segment may be there and blank, which is harmless only if it never had a record.
+            reports.retain(|report| report.file != fault.file);
+            reports.push(fault);
+        }
     }
     Ok(reports)
 }

@@ -11,6 +11,7 @@ use crate::format::record::What;
 use crate::format::segment::{HEADER_BYTES, PrevSegment, SegmentHeader, file_name};
 use crate::index::Index;
 use crate::record::NewRecord;
+use crate::reservation::Reservation;
 use crate::retained;
 use crate::salt::Salts;
 use crate::segment::Segment;
@@ -42,6 +43,7 @@ pub(crate) struct Writer {
     pub(crate) anchored: bool,
     /// Number of the next segment.
     pub(crate) sequence: u64,
+    pub(crate) reservation: Reservation,
     pub(crate) salts: Salts,
     pub(crate) batch: Batch,
     pub(crate) rolling: Rolling,

@@ -2,6 +2,7 @@
 //! fixed here and drawn in `docs/wal-format.md`. Little-endian throughout.
 
 pub(crate) mod index;
+pub(crate) mod marker;
 pub(crate) mod record;
 pub(crate) mod retained;
 pub(crate) mod segment;

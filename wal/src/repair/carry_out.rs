@@ -36,6 +36,10 @@ impl Repair {
             disk.remove(&path).map_err(WalError::io("remove", &path))?;
         }
         self.sync_dir(disk)?;
+        // Last, so that a half-repaired log is still refused.
+        if let Some(marker) = &self.marker {
+            marker.store(disk, &self.dir)?;
+        }
         for part in &self.given_up {
             let (first, last) = ends(part.from, part.to);
             tracing::warn!(

@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use crate::Version;
 use crate::disk::Disk;
-use crate::error::{Damage, Result};
+use crate::error::{Damage, Result, WalError};
+use crate::format::marker::EndMarker;
 use crate::format::segment::file_name;
 use survey::{Part, Survey};
 
@@ -23,13 +24,15 @@ pub struct Repair {
     pub dir: PathBuf,
     /// The first version that the log holds afterwards; `next` if it holds none.
     pub first: Version,
-    /// The version that the next append gets. Zero if no segment is left: the log is as new.
+    /// The version after the last record that is kept. Zero if no segment is left: the log is as new.
     pub next: Version,
     /// What is given up, in order of versions. Empty if there is nothing to repair.
     pub given_up: Vec<GivenUp>,
     /// The last segment of what is kept, if its file must be cut.
     cut: Option<Cut>,
     begin: Begin,
+    /// What replaces an `end` file that is damaged or names a segment that is not kept.
+    marker: Option<EndMarker>,
 }
 
 /// Records that leave the log.
@@ -68,6 +71,8 @@ pub enum Why {
     Damaged(Damage),
     /// The segment's file is not there.
     Missing,
+    /// The last segment is missing or blank. How many records followed from this version on is unknown.
+    MissingLast(Version),
     /// The segment's file is not there; whether retention deleted it cannot be told, since the note of that is damaged.
     Unknown,
     /// They may be intact, but the records between them and the rest of the log are gone.
@@ -83,6 +88,9 @@ impl fmt::Display for Why {
         match self {
             Self::Damaged(error) => write!(f, "{error}"),
             Self::Missing => f.write_str("segment is missing"),
+            Self::MissingLast(from) => {
+                write!(f, "last segment is missing or empty, with every record from version {from} on")
+            }
             Self::Unknown => f.write_str("deleted by retention or missing: the note that tells is damaged"),
             Self::CutOff => f.write_str("cut off from the rest of the log by what is gone before"),
             Self::BeforeHole => f.write_str("older than a hole, and held by a checkpoint"),
@@ -112,7 +120,7 @@ impl Repair {
     /// Whether there is anything to do.
     #[must_use]
     pub fn is_needed(&self) -> bool {
-        !self.given_up.is_empty() || self.begin != Begin::Keep
+        !self.given_up.is_empty() || self.begin != Begin::Keep || self.marker.is_some()
     }
 }
 
@@ -136,6 +144,7 @@ pub fn plan(disk: &Arc<dyn Disk>, dir: &Path, held_below: Version) -> Result<Rep
         given_up: Vec::new(),
         cut: None,
         begin: Begin::Keep,
+        marker: None,
     };
     repair.note_begin(&survey, kept.map(|stretch| stretch.from));
     for (at, part) in survey.parts.iter().enumerate() {
@@ -149,10 +158,37 @@ pub fn plan(disk: &Arc<dyn Disk>, dir: &Path, held_below: Version) -> Result<Rep
             _ => repair.give_up(&survey, part, Why::CutOff),
         }
     }
+    let last = kept.and_then(|kept| survey.parts.get(kept.last));
+    match EndMarker::read(&**disk, dir) {
+        Ok(marker) => repair.note_end(&survey, last, marker),
+        Err(WalError::Damaged(_)) => repair.marker = Some(EndMarker::default()),
+        Err(error) => return Err(error),
+    }
     Ok(repair)
 }
 
 impl Repair {
+    /// Makes the `end` file accept a log that ends with `last`. Its reservation stays, so lost versions are not reused.
+    fn note_end(&mut self, survey: &Survey, last: Option<&Part>, marker: EndMarker) {
+        if marker.is_reached_by(last.and_then(|part| part.header.as_ref())) {
+            return;
+        }
+        if survey.parts.iter().all(|part| part.first < marker.segment) {
+            let from = self.given_up.iter().map(|part| part.to).fold(self.next, Version::max);
+            let file = self.dir.join(file_name(marker.segment));
+            let to = marker.segment.max(from);
+            self.given_up.push(GivenUp {
+                file,
+                aside: None,
+                from,
+                to,
+                bytes: 0,
+                why: Why::MissingLast(from),
+            });
+        }
+        self.marker = Some(EndMarker { segment: Version::ZERO, sequence: 0, ..marker });
+    }
+
     /// What is to be noted of where the log begins. `first` is the part with which it does.
     fn note_begin(&mut self, survey: &Survey, first: Option<usize>) {
         if let Some(from) = survey.missing_at_start() {

@@ -134,7 +134,8 @@ fn noise_behind_a_header_and_in_an_index() {
 #[test]
 fn every_length_of_every_file() {
     let files = log();
-    let last_segment = files.iter().rfind(|(path, _)| path.extension().unwrap() == "log").unwrap().0.clone();
+    let last_segment =
+        files.iter().rfind(|(path, _)| path.extension().unwrap_or_default() == "log").unwrap().0.clone();
     for (path, content) in &files {
         for len in 0..content.len() {
             let disk = on_disk(&files);

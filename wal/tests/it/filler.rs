@@ -82,7 +82,8 @@ fn a_batch_that_fits_is_not_refused_for_want_of_space_for_zeros() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append_large(&wal, 0, 1);
-    disk.set_capacity(Some(file_len(&disk) + 640));
+    let used: usize = disk.files().iter().map(|(_, content)| content.len()).sum();
+    disk.set_capacity(Some(used as u64 + 640));
     append_large(&wal, 1, 2);
     assert_eq!(file_len(&disk), wal.size().bytes);
     assert_holds_large(&wal, 2);

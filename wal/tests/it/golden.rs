@@ -34,6 +34,8 @@ fn assert_golden(disk: &SimDisk, expected: &str) {
     let files = disk.files();
     // Space that is taken ahead is no part of the format.
     let files = files.iter().filter(|(path, _)| path.extension().is_none_or(|extension| extension != "tmp"));
+    // The golden logs have no `end` file, as in release 0.1. Its bytes are pinned beside its encoder.
+    let files = files.filter(|(path, _)| !path.ends_with("end"));
     let lines = files.map(|(path, content)| format!("{}\n{}\n", path.display(), hex(content)));
     let found: String = lines.collect();
     assert!(found == expected, "found:\n{found}");

@@ -68,6 +68,7 @@ impl History {
             filler_bytes: *[0, 64, 512].choose(&mut rng).unwrap(),
             roll_period_ns: *[0, 30 * S].choose(&mut rng).unwrap(),
             salt_seed: seed,
+            reserved_versions: 0,
             planted,
         };
         let (wal, _) = open_with(&disk, options.clone()).map_err(|e| e.to_string())?;
@@ -393,6 +394,13 @@ impl History {
         let opened = open_with(&self.disk, Options { salt_seed: self.rng.random(), ..self.options.clone() });
         let (wal, report) = opened.map_err(|e| format!("does not open: {e}"))?;
         self.wal = wal;
+        let verified = wal::verify(&sim(&self.disk), dir()).map_err(|e| e.to_string())?;
+        let repair = wal::repair::plan(&sim(&self.disk), dir(), Version(0)).map_err(|e| e.to_string())?;
+        let is_damaged = repair.is_needed() || verified.iter().any(|report| report.state.is_bad());
+        // The tools know of no planted bug, and must not be what finds it.
+        ensure(!is_damaged || self.options.planted.is_some(), || {
+            format!("opens, but {verified:?} {repair:?}")
+        })?;
         let found = read_all(&self.wal).map_err(|e| format!("does not read: {e}"))?;
         let (first, next) = (self.wal.first_version().0, self.wal.next_version().0);
         let last = self.wal.last();

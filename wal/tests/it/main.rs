@@ -7,6 +7,7 @@ mod concurrent;
 mod corruption;
 mod disk;
 mod durability;
+mod end_marker;
 mod filler;
 mod fuzz;
 mod golden;

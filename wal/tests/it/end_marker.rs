@@ -1,0 +1,136 @@
+//! The end of the log: a missing last segment is detected, and versions are not reused after a power loss.
+
+use rand::{Rng, SeedableRng};
+use wal::repair::plan;
+use wal::sim::{Op, SimDisk, SimFault};
+use wal::{Disk, Kind, Options, Version, Wal};
+
+use crate::common::*;
+
+fn reserving(disk: &SimDisk) -> Wal {
+    open_with(disk, Options { reserved_versions: 8, ..small() }).unwrap().0
+}
+
+/// Whether `verify` and `repair` find damage. They must agree.
+fn is_damaged(disk: &SimDisk) -> bool {
+    let verified = wal::verify(&sim(disk), dir()).unwrap().iter().any(|report| report.state.is_bad());
+    assert_eq!(plan(&sim(disk), dir(), Version(0)).unwrap().is_needed(), verified);
+    verified
+}
+
+#[test]
+fn lost_last_segment_is_refused_until_repaired_and_its_versions_are_not_reused() {
+    for how in ["removed", "emptied", "zeroed"] {
+        let disk = SimDisk::new();
+        let wal = reserving(&disk);
+        append(&wal, 0, 3);
+        wal.roll(0).unwrap();
+        append(&wal, 3, 6);
+        wal.sync().unwrap();
+        drop(wal);
+        match how {
+            "removed" => disk.remove(&segment(3)).unwrap(),
+            "emptied" => assert!(disk.damage(&segment(3), Vec::clear)),
+            _ => assert!(disk.damage(&segment(3), |bytes| bytes.fill(0))),
+        }
+        let refused = open_with(&disk, small()).unwrap_err().to_string();
+        assert!(
+            refused.contains("last segment is missing") && refused.contains("0003.log"),
+            "{how}: {refused}"
+        );
+        assert!(is_damaged(&disk), "{how}");
+
+        plan(&sim(&disk), dir(), Version(0)).unwrap().carry_out(&disk).unwrap();
+        assert!(!is_damaged(&disk), "{how}");
+        let wal = reserving(&disk);
+        assert_holds(&wal, 0, 3);
+        wal.pad(2, 0).unwrap();
+        assert_eq!(wal.handle().padding_at(Version(6)), Some(Version(3)..wal.next_version()), "{how}");
+    }
+}
+
+#[test]
+fn last_segment_without_records_may_be_lost() {
+    let disk = SimDisk::new();
+    let (wal, _) = open(&disk);
+    append(&wal, 0, 3);
+    wal.roll(0).unwrap();
+    drop(wal);
+    disk.remove(&segment(3)).unwrap();
+    assert!(!is_damaged(&disk));
+    assert_holds(&open(&disk).0, 0, 3);
+}
+
+#[test]
+fn schema_block_of_a_torn_record_is_not_damage() {
+    let disk = SimDisk::new();
+    let (wal, _) = open_with(&disk, Options { filler_bytes: 0, ..small() }).unwrap();
+    append(&wal, 0, 3);
+    wal.append(Version(3), &[with_schema(record(body(3)), 1, 1)], 0).unwrap();
+    drop(wal);
+    disk.damage(&segment(0), |bytes| bytes.truncate(bytes.len() - 70));
+    let (wal, report) = open(&disk);
+    assert!(report.torn.is_some());
+    append(&wal, 3, 5);
+    assert!(!is_damaged(&disk));
+    assert_holds(&wal, 0, 5);
+}
+
+#[test]
+fn clean_stop_needs_no_padding() {
+    let disk = SimDisk::new();
+    let wal = reserving(&disk);
+    append(&wal, 0, 20);
+    wal.release_versions().unwrap();
+    disk.crash(1);
+    let wal = reserving(&disk);
+    wal.pad(2, 0).unwrap();
+    assert_holds(&wal, 0, 20);
+}
+
+#[test]
+fn busy_log_reserves_seldom() {
+    let disk = SimDisk::new();
+    let (wal, _) = open_with(&disk, Options { reserved_versions: 8, ..Options::default() }).unwrap();
+    append(&wal, 0, 5_000);
+    let syncs = disk.counts().of(Op::Sync);
+    assert!(syncs < 10, "{syncs}");
+}
+
+#[test]
+fn no_version_is_assigned_twice_across_power_losses_and_io_errors() {
+    let mut truncations = 0;
+    for seed in 0..300 {
+        let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
+        let disk = SimDisk::new();
+        let mut assigned: Vec<Version> = Vec::new();
+        for term in 1..8 {
+            let wal = reserving(&disk);
+            if rng.random_ratio(1, 2) {
+                let op = [Op::Write, Op::Sync, Op::Rename, Op::SyncDir][rng.random_range(0..4)];
+                disk.fail_nth(op, rng.random_range(0..4), SimFault::Errno(5));
+            }
+            let is_padded = wal.pad(term, 0).is_ok();
+            for &version in assigned.iter().filter(|_| is_padded) {
+                let is_lost = wal.handle().get(version).unwrap().unwrap().kind == Kind::Noop;
+                let is_reported =
+                    wal.handle().padding_at(version.next()).is_some_and(|range| range.contains(&version));
+                assert_eq!(is_lost, is_reported, "seed {seed} version {version}");
+                truncations += u32::from(is_lost);
+            }
+            for _ in 0..if is_padded { rng.random_range(0..30) } else { 0 } {
+                let version = wal.next_version();
+                if wal.append(version, &[record(body(version.0))], 0).is_ok() {
+                    assert!(assigned.last() < Some(&version), "seed {seed} reuses {version}");
+                    assigned.push(version);
+                }
+            }
+            if rng.random_ratio(1, 4) {
+                let _ = wal.release_versions();
+            }
+            disk.crash(rng.random());
+            assert!(!is_damaged(&disk), "seed {seed}");
+        }
+    }
+    assert!(truncations > 1_000, "{truncations}");
+}
