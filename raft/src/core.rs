@@ -13,7 +13,7 @@ use wal::{Kind, NewRecord, Version};
 
 use crate::error::{of_fatal, of_wal};
 use crate::format;
-use crate::log_store::{LogStore, to_entry};
+use crate::log_store::{self, LogStore, to_entry};
 use crate::machine::Machine;
 use crate::network::NoPeers;
 use crate::options::GroupOptions;
@@ -35,7 +35,7 @@ pub(crate) struct Core {
 
 impl Core {
     /// Starts a core over a log that [`replay`] has been through, and returns once it leads in a new term and has applied
-    /// its own first entry. Both need room on the disk: for the vote, and for that entry.
+    /// its own first entry. Both need room on the disk: for the vote, for that entry, and for padding after an unclean stop.
     ///
     /// # Errors
     /// The first cause that was noted in `shared`, where the storage is why it does not lead.
@@ -44,8 +44,14 @@ impl Core {
         state: &Arc<RwLock<S>>,
         options: &GroupOptions,
     ) -> Result<Self> {
+        if !shared.wal.unpadded().is_empty() {
+            let state = Arc::clone(state);
+            let pad = move |shared: &Shared| log_store::pad(shared).and_then(|()| replay(shared, &state));
+            shared.blocking(pad).await.inspect_err(|e| shared.fail(e.clone()))?;
+        }
         let log = LogStore::new(Arc::clone(shared));
-        let (machine, machine_ended) = Machine::new(Arc::clone(shared), Arc::clone(state));
+        let (machine, machine_ended) =
+            Machine::new(Arc::clone(shared), Arc::clone(state), options.sync_before_apply);
         let config = Arc::new(config(options)?);
         let raft = Raft::new(shared.node, config, NoPeers, log, machine).await.map_err(of_fatal)?;
         let core = Self { raft, machine_ended: tokio::sync::Mutex::new(Some(machine_ended)) };

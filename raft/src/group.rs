@@ -279,6 +279,10 @@ impl<S: StateMachine> Group<S> {
             core.stop().await;
         }
         let synced = Syncer::sync(&self.shared).await;
+        if let Err(error) = self.shared.blocking(|shared| shared.wal.release_versions().map_err(of_wal)).await
+        {
+            tracing::debug!(group = self.shared.group, %error, "reserved versions not released");
+        }
         self.shared.syncer.stop();
         let syncing = self.syncing.lock().take();
         if let Some(syncing) = syncing {
@@ -348,8 +352,12 @@ impl<S: StateMachine> Group<S> {
             old.stop().await;
         }
         let replayed = Arc::clone(&self.state);
+        let sync_before_apply = self.options.sync_before_apply;
         let heal_and_replay = move |shared: &Shared| {
             shared.wal.heal(shared.clock.now_ns()).map_err(of_wal)?;
+            if sync_before_apply {
+                shared.wal.sync().map_err(of_wal)?;
+            }
             core::replay(shared, &replayed)
         };
         self.shared.blocking(heal_and_replay).await?;

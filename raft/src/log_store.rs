@@ -274,6 +274,27 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
+/// [Pads](wal::Wal::pad) the log after an unclean stop, in a term of its own: a lost record and the no-op in its place
+/// must not have the same log id. Blocks.
+pub(crate) fn pad(shared: &Shared) -> Result<()> {
+    let applied = shared.progress.lock().applied;
+    if let Some(applied) = applied.filter(|applied| applied.index >= shared.wal.next_version().get()) {
+        // The checkpoint holds these records, so consumers must be told that they skip them.
+        purge(shared, applied, shared.wal.last().map_or(0, |last| last.time_ns))?;
+    }
+    let term = {
+        let mut vote = shared.vote.lock();
+        let terms = [vote.map(|vote| vote.leader_id().term), shared.wal.last().map(|last| last.term)];
+        let term = terms.into_iter().flatten().max().unwrap_or(0).saturating_add(1);
+        *vote = Some(Vote::new(term, shared.node));
+        term
+    };
+    let unpadded = shared.wal.unpadded();
+    shared.wal.pad(term, shared.clock.now_ns()).map_err(of_wal)?;
+    tracing::info!(group = shared.group, from = %unpadded.start, next = %unpadded.end, "unclean stop, reserved versions skipped");
+    Ok(())
+}
+
 /// Raises the floor. If the log ends below it, the log goes on behind it, empty.
 fn purge(shared: &Shared, upto: LogId, time_ns: i64) -> Result<()> {
     let next = Version(upto.index).next();

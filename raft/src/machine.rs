@@ -10,9 +10,10 @@ use tokio::sync::oneshot;
 use wal::Version;
 
 use crate::entry::{Content, Entry};
-use crate::error::to_read_error;
+use crate::error::{to_read_error, to_write_error};
 use crate::proposal::StateMachine;
 use crate::shared::{Progress, Shared};
+use crate::syncer::Syncer;
 use crate::types::{
     LogId, Marker, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership, TypeConfig,
 };
@@ -28,20 +29,26 @@ pub(crate) struct Machine<S> {
     /// time, and that of another node may take its place. A group's snapshot is the checkpoint that was stored last, and
     /// moving it to another node comes with replicas.
     position_only: bool,
+    /// See [`GroupOptions::sync_before_apply`](crate::GroupOptions::sync_before_apply).
+    sync_before_apply: bool,
     _alive: oneshot::Sender<()>,
 }
 
 impl<S: StateMachine> Machine<S> {
     /// The machine, and what resolves once it is dropped and nothing is applied through it any more.
-    pub(crate) fn new(shared: Arc<Shared>, state: Arc<RwLock<S>>) -> (Self, oneshot::Receiver<()>) {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        state: Arc<RwLock<S>>,
+        sync_before_apply: bool,
+    ) -> (Self, oneshot::Receiver<()>) {
         let (alive, ended) = oneshot::channel();
-        (Self { shared, state, position_only: false, _alive: alive }, ended)
+        (Self { shared, state, position_only: false, sync_before_apply, _alive: alive }, ended)
     }
 
     /// As [`Machine::new`] for a state machine without state.
     #[cfg(test)]
     pub(crate) fn position_only(shared: Arc<Shared>, state: Arc<RwLock<S>>) -> Self {
-        Self { position_only: true, ..Self::new(shared, state).0 }
+        Self { position_only: true, ..Self::new(shared, state, false).0 }
     }
 
     /// Applies `entries` under one lock, then tells how far that is, then answers.
@@ -109,6 +116,10 @@ impl<S: StateMachine> RaftStateMachine<TypeConfig> for Machine<S> {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
+        let is_unsynced = |entry: &Entry| entry.log_id.index >= self.shared.wal.durable_next().get();
+        if self.sync_before_apply && entries.last().is_some_and(is_unsynced) {
+            Syncer::sync(&self.shared).await.map_err(|e| self.shared.ends_core(e, to_write_error))?;
+        }
         for some in entries.chunks(APPLY_MAX) {
             self.apply_some(some).map_err(|e| self.shared.ends_core(e, to_read_error))?;
         }

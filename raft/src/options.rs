@@ -13,6 +13,8 @@ pub struct GroupOptions {
     pub wal: wal::Options,
     /// What an answer rests on.
     pub fsync: Fsync,
+    /// Whether a record is fsynced before the state machine sees it. For state that others act on at once.
+    pub sync_before_apply: bool,
     /// Interval of a leader's heartbeats when there are other voters, at least 1 s. A lone voter sends none and runs no
     /// timer.
     pub heartbeat_ms: u64,
@@ -42,6 +44,7 @@ impl GroupOptions {
             dir: dir.into(),
             wal: wal::Options::default(),
             fsync: Fsync::Never,
+            sync_before_apply: false,
             heartbeat_ms: 1_000,
             in_flight_bytes_max: 16 << 20,
             seed: u64::from(group),

@@ -30,7 +30,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wal::{Disk, OpenReport};
 
-use crate::shards::Shards;
+use crate::shards::{OwnerChange, Shards};
 use crate::state::settings::REBALANCE_INTERVAL_S;
 use crate::state::{Catalog, Command, MnodeState};
 
@@ -127,6 +127,8 @@ impl Mnode {
         let machine = Arc::new(RwLock::new(Machine::new(state, Arc::clone(&notices))));
         let mut group_options = GroupOptions::new(GROUP, &options.dir);
         group_options.fsync = options.fsync;
+        // The driver acts on applied state: vnodes must never hear of an intent or an epoch that a power loss can undo.
+        group_options.sync_before_apply = options.fsync == Fsync::BeforeAck;
         group_options.wal.salt_seed = options.salt_seed;
         let (group, report) =
             Group::open(group_options, Arc::clone(&disk), Arc::clone(&clock), Arc::clone(&machine), start)
@@ -190,6 +192,24 @@ impl Mnode {
         let machine = self.inner.machine.read();
         machine.state.catalog().database_of(vgroup).is_some()
             || machine.state.intents().any(|i| machine.state.intent_vgroups(i).contains(&vgroup))
+    }
+
+    /// The owner in force of `vgroup` for each consumer group that has one.
+    #[must_use]
+    pub fn owners_of(&self, vgroup: VgroupId) -> Vec<OwnerChange> {
+        self.inner.read(|state| {
+            let owners = state.groups().filter_map(|(key, group)| {
+                let owner =
+                    group.owners.get(&vgroup).filter(|owner| owner.settled && owner.consumer.is_some())?;
+                Some(OwnerChange {
+                    topic: key.topic,
+                    group: key.group.clone(),
+                    epoch: owner.epoch,
+                    owner: owner.consumer,
+                })
+            });
+            owners.collect()
+        })
     }
 
     /// Wakes whenever catalogue, users or settings change, or a statement ends. For caches.
