@@ -28,6 +28,7 @@ mod memory;
 mod offline;
 mod oracle_tmq;
 mod parquet_readers;
+mod power_loss;
 mod privileges;
 mod push;
 mod real_input;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use model::{Clock, DatabaseInfo, Error, Result, TopicId, Version, VgroupId};
 use parking_lot::{RwLock, RwLockReadGuard};
 use wal::sim::SimDisk;
-use wal::{Disk, NewRecord, Options, Wal};
+use wal::{NewRecord, Options, Wal};
 
 use crate::propose::write::{self, SchemaBlocks};
 use crate::propose::{self, Checked, Context, Joined, Overlay, control, ddl};
@@ -35,6 +35,7 @@ pub struct SimShard {
     vgroup: VgroupId,
     database: Arc<DatabaseInfo>,
     clock: Arc<dyn Clock>,
+    disk: SimDisk,
     wal: Wal,
     state: Arc<RwLock<VnodeState>>,
     /// Compiled once for all shards of a simulation: they key it alike.
@@ -61,14 +62,14 @@ impl SimShard {
         clock: Arc<dyn Clock>,
         topics: &SimTopics,
     ) -> Result<Self> {
-        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-        let options = Options { filler_bytes: 0, read_bytes: 4 << 10, ..Options::default() };
-        let (wal, _) = Wal::open(disk, Path::new(DIR), options, clock.now_ns()).map_err(Error::internal)?;
+        let disk = SimDisk::new();
+        let wal = open_wal(&disk, clock.now_ns())?;
         let state = Arc::new(RwLock::new(empty(&database)?));
         Ok(Self {
             vgroup,
             database,
             clock,
+            disk,
             wal,
             state,
             topics: Arc::clone(&topics.0),
@@ -173,6 +174,33 @@ impl SimShard {
         self.queue.len()
     }
 
+    /// Fsyncs the log, as a [`Vnode`](crate::Vnode) does before it answers a control record.
+    ///
+    /// # Errors
+    /// Of the log.
+    pub fn sync(&self) -> Result<()> {
+        self.wal.sync().map(drop).map_err(Error::internal)
+    }
+
+    /// Loses the unsynced writes that `seed` picks and reopens the log. Returns the version after the last surviving
+    /// record. Recovery goes on with [`pad`](Self::pad) and [`restart`](Self::restart).
+    ///
+    /// # Errors
+    /// Of the log.
+    pub fn lose_power(&mut self, seed: u64) -> Result<Version> {
+        self.disk.crash(seed);
+        self.wal = open_wal(&self.disk, self.clock.now_ns())?;
+        Ok(self.wal.next_version())
+    }
+
+    /// See [`Wal::pad`].
+    ///
+    /// # Errors
+    /// Of the log.
+    pub fn pad(&self) -> Result<()> {
+        self.wal.pad(1, self.clock.now_ns()).map_err(Error::internal)
+    }
+
     /// Another leader: the state is made anew from the log, and what is queued is gone.
     ///
     /// # Errors
@@ -218,6 +246,7 @@ impl SimShard {
             let ticket = self.queue(checked, self.clock.now_ns());
             while self.apply_next()?.is_some_and(|applied| applied != ticket) {}
         }
+        self.sync()?;
         Ok(known(&self.state.read(), request).unwrap_or(here))
     }
 
@@ -248,6 +277,14 @@ impl SimShard {
     fn context(&self) -> propose::Context {
         Context { vgroup: self.vgroup, database: Arc::clone(&self.database), now_ns: self.clock.now_ns() }
     }
+}
+
+fn open_wal(disk: &SimDisk, now_ns: i64) -> Result<Wal> {
+    let options =
+        Options { filler_bytes: 0, read_bytes: 4 << 10, reserved_versions: 8, ..Options::default() };
+    let (wal, _) =
+        Wal::open(Arc::new(disk.clone()), Path::new(DIR), options, now_ns).map_err(Error::internal)?;
+    Ok(wal)
 }
 
 fn empty(database: &DatabaseInfo) -> Result<VnodeState> {
@@ -282,6 +319,12 @@ impl SimReader {
     /// The same.
     pub fn read(&mut self) -> Result<Read> {
         self.core.read(&self.topics, i64::MAX)
+    }
+
+    /// Next version to read.
+    #[must_use]
+    pub const fn position(&self) -> Version {
+        self.core.position()
     }
 
     /// Last version that was applied when this last looked: what it waits to be passed.

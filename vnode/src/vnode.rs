@@ -24,8 +24,12 @@ use crate::propose::{
     self, CommitRequest, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, StableDdl, TableDdl,
     TopicDdl, WriteOutcome, WriteRequest,
 };
+use crate::record::MetaRecord;
 use crate::state::VnodeState;
 use crate::subscribe::{Behind, Findings, SubscribeRequest, Subscription, TopicCache};
+
+/// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
+const RESERVED_VERSIONS: u64 = 1_024;
 
 /// Which shard, and where it lives.
 #[derive(Clone, Debug)]
@@ -153,6 +157,7 @@ impl Vnode {
         let state = Arc::new(RwLock::new(loaded.state));
         let mut group_options = GroupOptions::new(options.vgroup.0, &options.dir).with_wal(&wal);
         group_options.wal.salt_seed = clock.now_ns().cast_unsigned() ^ u64::from(options.vgroup.0);
+        group_options.wal.reserved_versions = RESERVED_VERSIONS;
         let opened =
             Group::open(group_options, disk, Arc::clone(&clock), Arc::clone(&state), loaded.checkpoint)
                 .await?;
@@ -247,6 +252,7 @@ impl Vnode {
     /// # Errors
     /// Those of each kind of [`TableDdl`].
     pub async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {
+        let must_sync = ddl.assigns_column_ids();
         let check = |state: &VnodeState, context: &propose::Context, overlay: &mut propose::Overlay| {
             let checked = match ddl {
                 TableDdl::Create(tables) => propose::ddl::create_tables(state, context, overlay, tables),
@@ -255,7 +261,7 @@ impl Vnode {
             };
             Ok(checked?.map(|checked| checked.brought_by(origin)))
         };
-        self.proposer.exclusive(check).await
+        if must_sync { self.proposer.durable(check).await } else { self.proposer.exclusive(check).await }
     }
 
     /// DELETE. Counts the rows first, then narrows the range to them, as consumers of events see it.
@@ -280,7 +286,31 @@ impl Vnode {
             let checked = propose::ddl::stable(state, ddl)?;
             Ok(checked.map(|checked| checked.brought_by(origin)))
         };
-        self.proposer.exclusive(check).await
+        self.proposer.durable(check).await
+    }
+
+    /// Brings a super table up to its definition in the catalog, if the WAL has lost records of it. Does nothing otherwise.
+    ///
+    /// # Errors
+    /// Of the log.
+    pub async fn restore_stable(&self, stable: &StableInfo) -> Result<()> {
+        let known = self.state.read().stables.named(&stable.name).cloned();
+        match known {
+            Some(known) if known.uid == stable.uid && known.schema.version < stable.schema.version => {
+                for change in propose::schema_diff::changes(&known.schema, &stable.schema) {
+                    let record = MetaRecord::AlterStable { stable: stable.clone(), change };
+                    self.proposer.exclusive(|_, _, _| propose::ddl::meta(&record)).await?;
+                }
+                self.proposer.sync().await
+            }
+            Some(known) if known.uid >= stable.uid => Ok(()),
+            replaced => {
+                if let Some(replaced) = replaced {
+                    self.apply_stable(StableDdl::Drop { uid: replaced.uid }, Origin::Client).await?;
+                }
+                self.apply_stable(StableDdl::Create(stable.clone()), Origin::Client).await.map(drop)
+            }
+        }
     }
 
     /// A change of a topic, told by the mnode. Idempotent: `None` if it was applied already.
@@ -291,6 +321,7 @@ impl Vnode {
         let (id, is_drop) = ddl.topic();
         let applied = self.proposer.exclusive(|state, _, _| propose::control::topic(state, ddl)).await?;
         self.findings.topic_changed(id, is_drop, applied.is_some());
+        self.proposer.sync().await?;
         Ok(applied)
     }
 
@@ -300,7 +331,7 @@ impl Vnode {
     /// # Errors
     /// Of the log.
     pub async fn set_owner(&self, change: OwnerChange) -> Result<Option<Version>> {
-        self.proposer.exclusive(|state, _, _| propose::control::owner(state, change)).await
+        self.proposer.durable(|state, _, _| propose::control::owner(state, change)).await
     }
 
     /// Commits an offset; answers once it is as durable as the database's WAL level says. Success also where it is stored
@@ -329,7 +360,7 @@ impl Vnode {
         let drop = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
             propose::control::drop_group(state, topic, group)
         };
-        let dropped = self.proposer.exclusive(drop).await?;
+        let dropped = self.proposer.durable(drop).await?;
         self.findings.forget_group(topic, group);
         Ok(dropped)
     }
@@ -445,8 +476,8 @@ impl Vnode {
             return self.findings.beside(&key, position);
         }
         let shown_end = self.state.read().shown_end();
-        let first = self.group.positions().first;
-        self.findings.behind(&key, position, first, shown_end)
+        let log = self.group.log();
+        self.findings.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
     }
 
     /// Whether the table that a topic reads is in this shard; also for topics that read all tables of some kind, or that

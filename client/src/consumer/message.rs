@@ -36,7 +36,8 @@ impl MessageKind {
 }
 
 /// Versions that retention took before the group read them, `from..to`: the log goes on without them. A new group that
-/// starts at the earliest record is told so too when that is no longer the log's first.
+/// starts at the earliest record is told so too when that is no longer the log's first. Also the versions that a
+/// [truncation](Message::is_truncation) took after the group had read them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Skipped {
     /// First of them.
@@ -57,6 +58,7 @@ pub struct Message {
     pub(crate) blocks: Vec<Block>,
     pub(crate) json: Option<String>,
     pub(crate) skipped: Option<Skipped>,
+    pub(crate) truncated: bool,
     pub(crate) log_end: u64,
     pub(crate) written_ns: i64,
     pub(crate) records: Vec<RecordRun>,
@@ -163,10 +165,18 @@ impl Message {
     }
 
     /// What retention took just before this message; reading fell too far behind. It is told at once: where nothing is there
-    /// to be read behind the gap, the message has no rows.
+    /// to be read behind the gap, the message has no rows. Also set for a [truncation](Self::is_truncation).
     #[must_use]
     pub fn skipped(&self) -> Option<Skipped> {
         self.skipped
+    }
+
+    /// Whether this message reports a log truncation: the group had read the versions in [`skipped`](Self::skipped), and
+    /// the server lost them afterwards, to a power loss or a repair. Their rows are no longer in the database, and their
+    /// versions are not assigned again. The message has no rows.
+    #[must_use]
+    pub fn is_truncation(&self) -> bool {
+        self.truncated
     }
 
     /// Versions of the log behind this message when it was sent: how far the consumer is behind the writers.

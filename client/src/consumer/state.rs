@@ -65,6 +65,7 @@ pub(crate) struct Received {
     pub(crate) blocks: Vec<Block>,
     pub(crate) json: Option<String>,
     pub(crate) skipped: Option<Skipped>,
+    pub(crate) truncated: bool,
     pub(crate) log: LogRange,
     pub(crate) written_ns: i64,
     pub(crate) records: Vec<RecordRun>,
@@ -719,7 +720,8 @@ impl State {
     fn hand_out(&mut self, queued: Queued) -> Option<Box<Message>> {
         let part = self.parts.get_mut(&queued.key)?;
         let topic = Arc::clone(self.topics.get(&queued.key.topic)?);
-        let Received { begin, next, kind, blocks, json, skipped, log, written_ns, records } = *queued.message;
+        let Received { begin, next, kind, blocks, json, skipped, truncated, log, written_ns, records } =
+            *queued.message;
         let message = Message {
             topic,
             key: queued.key,
@@ -730,6 +732,7 @@ impl State {
             blocks,
             json,
             skipped,
+            truncated,
             log_end: log.end,
             written_ns,
             records,

@@ -161,6 +161,7 @@ fn message(begin: u64, next: u64) -> Event {
         blocks: Vec::new(),
         json: None,
         skipped: None,
+        truncated: false,
         log: LogRange { first: 1, end: next },
         written_ns: 0,
         records: Vec::new(),

@@ -92,6 +92,7 @@ impl Decoder {
             blocks,
             json: (!message.json.is_empty()).then_some(message.json),
             skipped: (from < to).then_some(Skipped { from, to }),
+            truncated: message.truncated,
             log: LogRange { first: message.log_first, end: message.log_end },
             written_ns: i64::try_from(message.written_ns).unwrap_or(i64::MAX),
             records,

@@ -247,8 +247,15 @@ impl Replication {
     // ----------------------------------------------------------------------------------------------------- messages
 
     async fn take(&mut self, message: Message) -> Result<()> {
-        if let Some(lost) = message.skipped() {
-            self.lost(message.vgroup(), lost)?;
+        match message.skipped() {
+            Some(lost) if message.is_truncation() => note(&format!(
+                "the source lost records that were already copied; the target keeps them: vgroup={} versions={}..{}",
+                message.vgroup(),
+                lost.from,
+                lost.to
+            )),
+            Some(lost) => self.lost(message.vgroup(), lost)?,
+            None => {}
         }
         match message.kind() {
             MessageKind::TableMeta => self.events(&message).await,

@@ -27,23 +27,37 @@ pub(super) struct Gap {
     from: i64,
     to: i64,
     vgroup: u32,
+    truncated: bool,
 }
 
 impl Gap {
     /// The one just before a message.
     pub(super) fn before(message: &Message) -> Option<Self> {
         let skipped = message.skipped()?;
-        Some(Self { from: skipped.from, to: skipped.to - 1, vgroup: message.vgroup() })
+        Some(Self {
+            from: skipped.from,
+            to: skipped.to - 1,
+            vgroup: message.vgroup(),
+            truncated: message.is_truncation(),
+        })
     }
 
     fn json(self) -> String {
-        format!("\"skipped\":{{\"from\":{},\"to\":{}}}", self.from, self.to)
+        let truncated = if self.truncated { ",\"truncated\":true" } else { "" };
+        format!("\"skipped\":{{\"from\":{},\"to\":{}}}{truncated}", self.from, self.to)
     }
 }
 
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { from, to, vgroup } = self;
+        let Self { from, to, vgroup, truncated } = self;
+        if *truncated {
+            return write!(
+                f,
+                "vgroup {vgroup}: the log was truncated by a power loss or a repair: versions {from} to {to}, already read, \
+                 are no longer in the database; every later row is delivered"
+            );
+        }
         let records =
             if from == to { format!("record {from} is") } else { format!("records {from} to {to} are") };
         write!(
@@ -169,12 +183,12 @@ mod tests {
 
     #[test]
     fn a_gap_has_the_same_numbers_in_text_and_json() {
-        let gap = Gap { from: 6, to: 10, vgroup: 2 };
+        let gap = Gap { from: 6, to: 10, vgroup: 2, truncated: false };
         assert_eq!(gap.json(), r#""skipped":{"from":6,"to":10}"#);
         let text = gap.to_string();
         assert!(text.starts_with("vgroup 2: records 6 to 10 are gone from the log: "), "{text}");
         assert!(text.contains("WAL_RETENTION_PERIOD") && text.contains("wal repair"), "{text}");
         assert!(text.ends_with("reading goes on at 11"), "{text}");
-        assert!(Gap { from: 0, to: 0, vgroup: 2 }.to_string().contains("record 0 is gone"));
+        assert!(Gap { from: 0, to: 0, vgroup: 2, truncated: false }.to_string().contains("record 0 is gone"));
     }
 }

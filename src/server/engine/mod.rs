@@ -91,7 +91,7 @@ impl Engine {
         }
         vnodes.refuse_strangers(|vgroup| mnode.knows_vgroup(vgroup))?;
         for database in catalog.databases() {
-            vnodes.catch_up(&database.info, catalog.topics_of(database.info.id)).await;
+            vnodes.catch_up(&mnode, database).await;
         }
         // From here on statements that a crash cut short are finished, and consumers are watched.
         mnode.start().await;

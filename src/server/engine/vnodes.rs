@@ -1,12 +1,12 @@
 //! The shards of this server: opened at start, made and removed as the metadata group says.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use mnode::{OwnerChange, Shards, StableDdl, TopicDdl, TopicInfo};
+use mnode::{Database, Mnode, OwnerChange, Shards, StableDdl, TopicDdl, TopicInfo};
 use model::{Clock, Code, DatabaseInfo, Error, Origin, Result, TopicId, VgroupId};
 use parking_lot::RwLock;
 use vnode::{ShardMemory, Vnode, VnodeOptions};
@@ -94,18 +94,28 @@ impl Vnodes {
         Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock)).await
     }
 
-    /// Tells the shards of a database that serve of its topics: one that was offline when a topic was made does not know it.
-    /// One that cannot write just now is told at the next start.
-    pub async fn catch_up(&self, database: &DatabaseInfo, topics: impl Iterator<Item = &Arc<TopicInfo>>) {
-        for topic in topics {
-            for &vgroup in &database.vgroups {
-                let Ok(vnode) = self.get(vgroup) else { continue };
-                let told = vnode.apply_topic(vnode::TopicDdl::Create(definition(topic))).await;
-                if let Err(error) = told {
-                    tracing::warn!(%vgroup, topic = topic.name, %error, "vgroup was not told of a topic");
-                }
+    /// Repeats the catalog's super tables, topics and owners to the online vnodes of a database. A vnode misses them if it
+    /// was offline at the time or its WAL was repaired. One that cannot write now is told at the next start.
+    pub async fn catch_up(&self, mnode: &Mnode, database: &Database) {
+        for &vgroup in &database.info.vgroups {
+            let Ok(vnode) = self.get(vgroup) else { continue };
+            if let Err(error) = self.catch_up_vnode(mnode, database, &vnode).await {
+                tracing::warn!(%vgroup, %error, "vgroup could not catch up with the catalog");
             }
         }
+    }
+
+    async fn catch_up_vnode(&self, mnode: &Mnode, database: &Database, vnode: &Vnode) -> Result<()> {
+        for stable in database.stables.values() {
+            vnode.restore_stable(stable).await?;
+        }
+        for topic in mnode.catalog().topics_of(database.info.id) {
+            vnode.apply_topic(vnode::TopicDdl::Create(definition(topic))).await?;
+        }
+        for owner in mnode.owners_of(vnode.vgroup()) {
+            self.set_owner(vnode.vgroup(), &owner).await?;
+        }
+        Ok(())
     }
 
     /// Refuses folders of vgroups that the metadata does not know: their rows would be out of reach, and a new database
@@ -181,7 +191,8 @@ impl Shards for Vnodes {
         if let Some(Slot::Online(vnode)) = slot {
             vnode.discard().await;
         }
-        remove_folder(self.data_dir.vnode(vgroup)).await
+        let (disk, path) = (Arc::clone(&self.disk), self.data_dir.vnode(vgroup));
+        tokio::task::spawn_blocking(move || remove_folder(&*disk, &path)).await.map_err(raft::of_join)?
     }
 
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
@@ -235,16 +246,34 @@ fn definition(topic: &TopicInfo) -> vnode::record::TopicDefinition {
     super::convert::topic_definition(topic)
 }
 
-async fn remove_folder(path: PathBuf) -> Result<()> {
-    let shown = path.display().to_string();
-    let removed = tokio::task::spawn_blocking(move || std::fs::remove_dir_all(path)).await;
-    match removed {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(e)) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Ok(Err(e)) => {
-            Err(Error::text(Code::Io, format!("cannot remove a vgroup's folder: path={shown} cause={e}"))
-                .caused_by(e))
+/// Removes a vgroup's folder durably. If a power loss brought it back after the mnode has forgotten the vgroup, the next
+/// start would be refused.
+fn remove_folder(disk: &dyn Disk, path: &Path) -> Result<()> {
+    let sync_parent = |()| path.parent().map_or(Ok(()), |parent| disk.sync_dir(parent));
+    match disk.remove_dir_all(path).and_then(sync_parent) {
+        Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
+            let text = format!("cannot remove a vgroup's folder: path={} cause={e}", path.display());
+            Err(Error::text(Code::Io, text).caused_by(e))
         }
-        Err(e) => Err(Error::internal(e)),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wal::sim::{Op, SimDisk, SimFault};
+
+    use super::*;
+
+    #[test]
+    fn a_vgroup_is_not_dropped_until_its_parent_directory_is_synced() {
+        let (disk, path) = (SimDisk::new(), Path::new("/data/vnode/2"));
+        disk.create_dir_all(path).unwrap();
+        // The second round is the mnode's retry, which finds the folder gone.
+        for _ in 0..2 {
+            disk.fail_nth(Op::SyncDir, 0, SimFault::Errno(5));
+            assert_eq!(remove_folder(&disk, path).unwrap_err().code(), Code::Io);
+        }
+        remove_folder(&disk, path).unwrap();
     }
 }

@@ -63,7 +63,7 @@ pub(crate) fn keep_from(state: &VnodeState, from: Version, is_quiet: bool) -> Re
 
 fn beyond_end(offset: Version, end: Version) -> Error {
     Error::with(Code::OffsetOutOfRange, format_args!("offset={offset} end={end}"))
-        .hint(format!("the log ends at {end}: if it was cut after a crash, seek there to go on"))
+        .hint(format!("the log ends at {end}: commit an offset up to it, or seek there to go on"))
 }
 
 /// Remembers where `latest` was: here. `Ok(None)` where there is an offset or a start already.

@@ -17,7 +17,7 @@ use super::{
 use crate::record::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
 use crate::state::{TableEntry, TableKey, VnodeState};
 
-fn meta(record: &MetaRecord) -> Result<Option<Checked>> {
+pub(crate) fn meta(record: &MetaRecord) -> Result<Option<Checked>> {
     Checked::new(Kind::Meta, record.encode()).map(Some)
 }
 

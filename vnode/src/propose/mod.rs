@@ -14,6 +14,7 @@ mod join;
 mod overlay;
 mod request;
 mod rows;
+pub(crate) mod schema_diff;
 mod shell;
 mod tags;
 pub(crate) mod write;

@@ -141,6 +141,19 @@ pub enum TableDdl {
     },
 }
 
+impl TableDdl {
+    /// Whether it assigns column ids. Writers cache those, so a power loss must not give them to other columns.
+    pub(crate) fn assigns_column_ids(&self) -> bool {
+        match self {
+            Self::Create(tables) => {
+                tables.iter().any(|table| matches!(table.kind, CreateTableKind::Normal(_)))
+            }
+            Self::Alter { change, .. } => matches!(change, TableChange::AddColumn { .. }),
+            Self::Drop(_) => false,
+        }
+    }
+}
+
 /// DELETE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeleteRequest {

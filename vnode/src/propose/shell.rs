@@ -372,6 +372,28 @@ impl Proposer {
         flight.landed().await.map(Some)
     }
 
+    /// As [`exclusive`](Self::exclusive), and fsynced before it answers at every WAL level. For control records, which the
+    /// mnode counts as done from then on. It also syncs if there is nothing to do: the first try may still be unsynced.
+    pub(crate) async fn durable(
+        self: &Arc<Self>,
+        check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
+    ) -> Result<Option<Version>> {
+        let version = self.exclusive(check).await?;
+        self.sync().await?;
+        Ok(version)
+    }
+
+    /// Makes every applied record durable.
+    pub(crate) async fn sync(&self) -> Result<()> {
+        if self.group.sync().await.is_ok() {
+            return Ok(());
+        }
+        // Only a proposal heals the log after a failed fsync, and a retry that finds nothing to do makes none.
+        self.doubts.are_there.store(true, Ordering::Release);
+        drop(self.lock().await?);
+        self.group.sync().await.map(drop)
+    }
+
     /// Runs `work` while nothing of ours is in flight and nothing can be queued.
     pub(crate) async fn at_rest<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> Result<T> {
         let order = self.send_waiting(self.lock().await?).await?;

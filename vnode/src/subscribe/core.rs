@@ -9,7 +9,7 @@ use wal::{Kind, Reader, WalError, WalReader};
 
 use super::compiled::{Compiled, Source, TopicCache};
 use super::evaluate::{Evaluator, Shapes, Shown};
-use super::findings::Findings;
+use super::findings::{Findings, span};
 use super::gather::{Added, Gather};
 use super::together::{Of, Reading};
 use super::{Range, Read, ReadOptions, SubscribeRequest};
@@ -52,6 +52,7 @@ pub(crate) struct Core {
 /// What a look at the shard finds under one lock.
 struct Sight {
     topic: Arc<Compiled>,
+    applied: Version,
     end: Version,
     qualifies: bool,
 }
@@ -99,11 +100,14 @@ impl Core {
     /// See [`super::Subscription::read`].
     pub(crate) fn read(&mut self, topics: &TopicCache, deadline_ns: i64) -> Result<Read> {
         let sight = self.look(topics)?;
-        self.seen = Version(sight.end.0.saturating_sub(1));
+        self.seen = sight.applied;
         if let Some(batch) = self.rest.pop_front() {
             self.position = batch.range.position;
             self.log.findings.delivered(&self.key, batch.next);
             return Ok(Read::Batch(Box::new(batch)));
+        }
+        if let Some(notice) = self.truncation(sight.end) {
+            return Ok(Read::Batch(Box::new(notice)));
         }
         let begin = self.position;
         if !sight.qualifies {
@@ -119,6 +123,26 @@ impl Core {
             self.rest.clear();
         }
         read
+    }
+
+    /// Reports records that this group had read and the log has lost, and moves past the padding in their place. Readers
+    /// cross padding in one step, so a position inside it is from before the loss, unless the log begins there.
+    fn truncation(&mut self, end: Version) -> Option<super::Batch> {
+        let begin = self.position;
+        let padding = self.log.wal.padding_at(begin)?;
+        if begin == padding.start || begin == self.log.wal.first_version() || padding.end > end {
+            return None;
+        }
+        self.position = padding.end;
+        if self.log.findings.gap(&self.key, padding.start, begin, span) {
+            let (vgroup, group) = (self.log.findings.vgroup(), &self.key.1);
+            tracing::warn!(%vgroup, %group, from = %padding.start, to = %begin, "log was truncated below a group's position");
+        }
+        self.log.findings.delivered(&self.key, self.position);
+        Some(super::Batch {
+            truncated: true,
+            ..super::Batch::of_gap(begin, (padding.start, begin), self.range(end))
+        })
     }
 
     fn read_from(&mut self, sight: &Sight, begin: Version, deadline_ns: i64) -> Result<Read> {
@@ -219,7 +243,8 @@ impl Core {
             };
             let version = record.version;
             if !record.kind.is_for_consumers() {
-                return Ok(Some(Seen { version, shown: Shown::Nothing }));
+                let last_padded = self.log.wal.padding_at(version).and_then(|padding| padding.end.prev());
+                return Ok(Some(Seen { version: last_padded.unwrap_or(version), shown: Shown::Nothing }));
             }
             let ReadOptions { exclude_replicated, replay: by_write, .. } = self.request.options;
             let together = &self.log.findings.together;
@@ -254,12 +279,13 @@ impl Core {
         }
         let from = self.log.findings.unread_from(&self.key, self.position);
         self.position = first;
-        if from >= first {
+        let count = |range| self.log.wal.count_records(range);
+        if count(from..first) == 0 {
             return;
         }
         let from = self.skipped.map_or(from, |(from, _)| from);
         self.skipped = Some((from, first));
-        if self.log.findings.gap(&self.key, from, first) {
+        if self.log.findings.gap(&self.key, from, first, count) {
             let topic = self.log.state.read().topics.get(self.request.topic).map(|topic| topic.name.clone());
             let (vgroup, group) = (self.log.findings.vgroup(), &self.key.1);
             let topic = topic.unwrap_or_else(|| self.request.topic.to_string());
@@ -288,19 +314,21 @@ impl Core {
     }
 
     fn look(&self, topics: &TopicCache) -> Result<Sight> {
-        let (definition, end) = {
+        let (definition, applied) = {
             let state = self.log.state.read();
             check_owner(&state, &self.request)?;
             let definition = state.topics.get(self.request.topic).cloned();
-            (definition, state.applied().next())
+            (definition, state.applied())
         };
+        // Padding that is only partly written, on a full disk for example, is not entered.
+        let end = self.log.wal.padding_at(applied.next()).map_or(applied.next(), |padding| padding.start);
         let Some(definition) = definition else {
             topics.forget(self.request.topic);
             return Err(no_topic(&self.request));
         };
         let topic = topics.get(&definition)?;
         let qualifies = topic.qualifies(&self.log.state.read());
-        Ok(Sight { topic, end, qualifies })
+        Ok(Sight { topic, applied, end, qualifies })
     }
 
     fn check_owner(&self) -> Result<()> {

@@ -2,6 +2,7 @@
 //! group, damage. In memory: it begins anew with the shard.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use model::{Error, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
@@ -20,8 +21,13 @@ pub const GAPS: &str = "tidemark_subscribe_gaps_total";
 pub struct Behind {
     /// Versions that may hold something for the group; `None` where it is not known where it would go on.
     pub lag: Option<u64>,
-    /// Versions that retention took before the group read them, since the shard was opened.
+    /// Versions that retention took before the group read them, or a truncation after, since the vnode was opened.
     pub skipped: u64,
+}
+
+/// Number of versions in a range, padding included.
+pub(super) const fn span(range: Range<Version>) -> u64 {
+    range.end.0.saturating_sub(range.start.0)
 }
 
 /// One group on one topic.
@@ -100,11 +106,17 @@ impl Findings {
         self.of(key).unread_from(position)
     }
 
-    /// Retention took `from..to` from a group. Whether any of it is news: a reader that takes over, or tries again, meets
+    /// Retention or a truncation took `from..to` from a group. Whether any of it is news: a reader that takes over, or tries again, meets
     /// the same gap.
-    pub(super) fn gap(&self, key: &GroupKey, from: Version, to: Version) -> bool {
+    pub(super) fn gap(
+        &self,
+        key: &GroupKey,
+        from: Version,
+        to: Version,
+        count: impl Fn(Range<Version>) -> u64,
+    ) -> bool {
         let lost = self.change(key, |reach| {
-            let lost = to.0.saturating_sub(from.max(reach.gap_to).0);
+            let lost = count(from.max(reach.gap_to)..to);
             reach.skipped += lost;
             reach.gap_to = reach.gap_to.max(to);
             lost
@@ -117,20 +129,21 @@ impl Findings {
     }
 
     /// How far a group is behind that goes on at `position`, in a log that begins at `first` and shows topics nothing from
-    /// `shown_end` on.
+    /// `shown_end` on. `count` gives the number of records in a range, without padding.
     pub(crate) fn behind(
         &self,
         key: &GroupKey,
         position: Option<Version>,
         first: Version,
         shown_end: Version,
+        count: impl Fn(Range<Version>) -> u64,
     ) -> Behind {
         let reach = self.of(key);
         let Some(position) = position else { return Behind { lag: None, skipped: reach.skipped } };
         let unread = reach.unread_from(position);
-        let lag = shown_end.0.saturating_sub(unread.max(first).0);
+        let lag = count(unread.max(first)..shown_end);
         // Gone, though no reader has come upon it yet.
-        let gone = first.0.saturating_sub(unread.max(reach.read_to).max(reach.gap_to).0);
+        let gone = count(unread.max(reach.read_to).max(reach.gap_to)..first);
         Behind { lag: Some(lag), skipped: reach.skipped.saturating_add(gone) }
     }
 
@@ -196,7 +209,7 @@ mod tests {
     }
 
     fn lag(findings: &Findings, position: u64, shown_end: u64) -> Option<u64> {
-        findings.behind(&key(), Some(Version(position)), FIRST, Version(shown_end)).lag
+        findings.behind(&key(), Some(Version(position)), FIRST, Version(shown_end), span).lag
     }
 
     #[test]
@@ -216,22 +229,23 @@ mod tests {
         assert_eq!(lag(&findings, 5, 50), Some(45), "the new definition may show it");
         assert_eq!(lag(&findings, 90, 50), Some(0), "records of our own behind the last one shown");
         findings.forget_group(T, "g");
-        assert_eq!(findings.behind(&key(), None, FIRST, Version(50)), Behind::default());
+        assert_eq!(findings.behind(&key(), None, FIRST, Version(50), span), Behind::default());
     }
 
     #[test]
     fn a_gap_counts_once_whoever_meets_it() {
         let findings = Findings::new(VgroupId(2));
-        let skipped =
-            |first: u64| findings.behind(&key(), Some(Version(10)), Version(first), Version(90)).skipped;
+        let skipped = |first: u64| {
+            findings.behind(&key(), Some(Version(10)), Version(first), Version(90), span).skipped
+        };
         assert_eq!(skipped(40), 30, "before any reader has come upon it");
-        assert!(findings.gap(&key(), Version(10), Version(40)));
+        assert!(findings.gap(&key(), Version(10), Version(40), span));
         assert_eq!(skipped(40), 30);
-        assert!(!findings.gap(&key(), Version(10), Version(40)), "taken over without a commit");
-        assert!(findings.gap(&key(), Version(10), Version(45)), "and more went meanwhile");
+        assert!(!findings.gap(&key(), Version(10), Version(40), span), "taken over without a commit");
+        assert!(findings.gap(&key(), Version(10), Version(45), span), "and more went meanwhile");
         assert_eq!(skipped(45), 35);
         findings.forget_topic(T);
-        assert_eq!(findings.behind(&key(), None, FIRST, Version(0)).skipped, 0);
+        assert_eq!(findings.behind(&key(), None, FIRST, Version(0), span).skipped, 0);
     }
 
     #[test]
@@ -240,7 +254,7 @@ mod tests {
         findings.delivered(&key(), Version(20));
         findings.nothing_in(&key(), Version(20), Version(60));
         assert_eq!(findings.unread_from(&key(), Version(20)), Version(60));
-        let behind = findings.behind(&key(), Some(Version(20)), Version(50), Version(60));
+        let behind = findings.behind(&key(), Some(Version(20)), Version(50), Version(60), span);
         assert_eq!(behind, Behind { lag: Some(0), skipped: 0 });
     }
 

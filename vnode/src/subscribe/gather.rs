@@ -133,7 +133,18 @@ impl Gather {
         };
         let (next, written_ns) = (range.position, self.written_ns);
         let records = self.records;
-        Ok(Batch { kind, begin, next, blocks, json, skipped: None, written_ns, records, range })
+        Ok(Batch {
+            kind,
+            begin,
+            next,
+            blocks,
+            json,
+            skipped: None,
+            truncated: false,
+            written_ns,
+            records,
+            range,
+        })
     }
 }
 

@@ -126,5 +126,7 @@ async fn remember_latest(vnode: &Vnode, request: &SubscribeRequest) -> Result<Ve
         start::remember(state, request)
     };
     vnode.proposer.pipelined(start).await?;
+    // If a power loss took the record, the next owner would start later and miss the rows in between.
+    vnode.proposer.sync().await?;
     Ok(start::known(&vnode.state.read(), request).unwrap_or(here))
 }

@@ -3,7 +3,7 @@
 use model::{Code, Error, Result, Version};
 
 use super::core::check_owner;
-use super::findings::Findings;
+use super::findings::{Findings, span};
 use super::{OffsetReset, SubscribeRequest};
 use crate::propose::{self, Checked};
 use crate::state::VnodeState;
@@ -49,7 +49,7 @@ pub(crate) fn resolve(
     match request.reset {
         OffsetReset::None => Err(Error::of(Code::NoCommittedOffset)),
         OffsetReset::Earliest if retained > FIRST_VERSION => {
-            findings.gap(&(request.topic, request.group.clone()), FIRST_VERSION, retained);
+            findings.gap(&(request.topic, request.group.clone()), FIRST_VERSION, retained, span);
             Ok(Resolved::At { position: retained, skipped: Some((FIRST_VERSION, retained)) })
         }
         OffsetReset::Earliest => Ok(Resolved::at(retained)),

@@ -100,6 +100,8 @@ pub struct Batch {
     /// Versions that retention took before this batch, the second not included; `None` where there are none. For a group
     /// that starts at the earliest record this counts from the log's very first.
     pub skipped: Option<(Version, Version)>,
+    /// Whether `skipped` names records that the group had read and that the log lost afterwards.
+    pub truncated: bool,
     /// Receive time of the last write in it, nanoseconds since the epoch; 0 where there is none.
     pub written_ns: i64,
     /// The records that it was made of, in order.
@@ -118,6 +120,7 @@ impl Batch {
             blocks: Vec::new(),
             json: String::new(),
             skipped: Some(skipped),
+            truncated: false,
             written_ns: 0,
             records: Vec::new(),
             range,

@@ -323,7 +323,7 @@ impl Reader {
 
     /// Replay: holds a message back until as much time has passed since the last one as lay between their writes.
     async fn wait_until_due(&mut self, batch: &Batch) {
-        if !self.opened.options.replay {
+        if !self.opened.options.replay || batch.truncated {
             return;
         }
         let clock = self.opened.engine.clock();
@@ -361,6 +361,7 @@ impl Reader {
             log_end: batch.range.end.0,
             skipped_from: skipped_from.0,
             skipped_to: skipped_to.0,
+            truncated: batch.truncated,
             written_ns: batch.written_ns.max(0).cast_unsigned(),
             record_versions: batch.records.iter().map(|record| record.version.0).collect(),
             record_rows: batch
