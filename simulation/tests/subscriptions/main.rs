@@ -1,5 +1,6 @@
 //! Random lives of consumers, shards and leaders on virtual time, from a seed: the deciding parts of `mnode`, `vnode` and
-//! `client` joined by a network that delays, loses, repeats and reorders.
+//! `client` joined by a network that delays, loses, repeats and reorders. The whole node may lose power: no version is
+//! then assigned twice, and exactly the readers that had read lost versions are told.
 //!
 //! At every step: rows of a batch are what the definition in force shows of its records, a message begins behind the one
 //! before, a token has one owner, a committed offset never goes back and has nothing below it that nobody handled, nobody
@@ -116,6 +117,8 @@ planted! {
     notices_lost_wake_ups: LosesWakeUps;
     notices_moves_without_need: MovesWithoutNeed;
     notices_a_removal_that_is_not_due: RemovesUnlisted;
+    notices_unsynced_control_records: SkipsControlSync;
+    notices_reused_versions: ReusesVersions;
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! What must hold, kept apart from what makes it so.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use model::{ConsumerId, Epoch, TopicId, Version, VgroupId};
 
@@ -26,6 +27,10 @@ struct Reach {
 struct Log {
     /// Rows by version of their record.
     records: BTreeMap<u64, Vec<Row>>,
+    /// Records that a power loss took. Messages fetched before it may still carry their rows.
+    lost_records: BTreeMap<u64, Vec<Row>>,
+    /// Versions that each power loss took.
+    truncations: Vec<Range<Version>>,
     /// What each topic showed, and from which version on.
     shown: BTreeMap<TopicId, Vec<(Version, Filter)>>,
 }
@@ -55,7 +60,35 @@ pub struct Oracle {
 
 impl Oracle {
     pub fn written(&mut self, vgroup: VgroupId, version: Version, rows: Vec<Row>) {
-        self.logs.entry(vgroup).or_default().records.insert(version.0, rows);
+        let log = self.logs.entry(vgroup).or_default();
+        assert!(log.truncations.iter().all(|lost| lost.end <= version), "{vgroup} reuses version {version}");
+        log.records.insert(version.0, rows);
+    }
+
+    /// A power loss took these versions. Their rows are no longer owed, and commits among them are undone.
+    pub fn truncated(&mut self, vgroup: VgroupId, lost: Range<Version>) {
+        if lost.is_empty() {
+            return;
+        }
+        let log = self.logs.entry(vgroup).or_default();
+        log.lost_records.append(&mut log.records.split_off(&lost.start.0));
+        log.truncations.push(lost);
+        self.groups
+            .iter_mut()
+            .filter(|(place, _)| place.2 == vgroup)
+            .for_each(|(_, reach)| reach.committed = None);
+    }
+
+    /// A reader is told of a truncation if, and only if, it has read lost versions.
+    pub fn check_truncation(
+        &self,
+        vgroup: VgroupId,
+        position: Version,
+        reported: Option<(Version, Version)>,
+    ) {
+        let mut truncations = self.logs.get(&vgroup).into_iter().flat_map(|log| &log.truncations);
+        let lost = truncations.find(|lost| lost.start < position && position <= lost.end);
+        assert_eq!(reported, lost.map(|lost| (lost.start, position)), "truncation of {vgroup} at {position}");
     }
 
     pub fn shows(&mut self, vgroup: VgroupId, topic: TopicId, from: Version, filter: Filter) {
@@ -93,10 +126,11 @@ impl Oracle {
         let end = self.ends.entry((consumer, topic, vgroup, epoch)).or_insert(0);
         assert!(begin >= *end && next > begin, "{consumer} gets {begin}..{next} of {vgroup} after {end}");
         *end = next;
-        let records = &self.logs[&VgroupId(vgroup)].records;
+        let log = &self.logs[&VgroupId(vgroup)];
         for (version, id) in rows {
             assert!((begin..next).contains(version), "record {version} in {begin}..{next}");
-            assert!(records[version].iter().any(|(of, _)| of == id), "row {id} is not of record {version}");
+            let record = log.records.get(version).unwrap_or_else(|| &log.lost_records[version]);
+            assert!(record.iter().any(|(of, _)| of == id), "row {id} is not of record {version}");
         }
     }
 

@@ -137,6 +137,7 @@ impl World {
         let sim = SimShard::new(vgroup, info.into(), self.clock.clone(), &self.topics).unwrap();
         let mut shard = Shard { sim, broken: false, full: false, rows: BTreeMap::new() };
         shard.sim.apply_stable(vnode::StableDdl::Create(rows::meter())).unwrap();
+        shard.sim.sync().unwrap();
         self.shards.insert(vgroup, shard);
     }
 
@@ -240,6 +241,28 @@ impl World {
         let kept = self.rng.random_range(0..4);
         self.note(|_| format!("{vgroup} restarts, {kept} kept"));
         (0..kept).for_each(|_| self.apply_one(vgroup));
+        self.replay_log(vgroup);
+    }
+
+    /// The whole node loses power while its consumers live on. Every vnode loses any part of its unsynced WAL tail. The
+    /// mnode fsyncs before it applies, so it keeps its state and loses its timers, jobs and connections.
+    pub fn lose_power(&mut self) {
+        self.shard_calls.clear();
+        for vgroup in self.shards.keys().copied().collect::<Vec<_>>() {
+            let sim = &mut self.shards.get_mut(&vgroup).unwrap().sim;
+            let end = sim.state().applied().next();
+            let kept = sim.lose_power(self.rng.random()).unwrap();
+            if self.planted != Some(Planted::ReusesVersions) {
+                sim.pad().unwrap();
+            }
+            self.note(|_| format!("power loss: {vgroup} loses {kept}..{end}"));
+            self.oracle.truncated(vgroup, kept..end);
+            self.replay_log(vgroup);
+        }
+        self.change_leader();
+    }
+
+    fn replay_log(&mut self, vgroup: VgroupId) {
         let Some(shard) = self.shards.get_mut(&vgroup) else { return };
         shard.sim.restart().unwrap();
         shard.rows.clear();
@@ -300,6 +323,9 @@ impl World {
                 shard.sim.drop_group(*topic, group)
             }
         };
+        if self.planted != Some(Planted::SkipsControlSync) {
+            shard.sim.sync().unwrap();
+        }
         self.look_at(vgroup);
         call.answer = Some(asked);
     }
@@ -371,7 +397,13 @@ impl World {
             reader.phase = if again { Phase::Reading } else { Phase::Parked };
             return Ok(());
         }
+        let position = sim.position();
         let read = sim.read()?;
+        let reported = match &read {
+            Read::Batch(batch) if batch.truncated => batch.skipped,
+            _ => None,
+        };
+        self.oracle.check_truncation(vgroup, position, reported);
         let no_table = matches!(read, Read::NoTable(_));
         match read {
             Read::Batch(batch) => {

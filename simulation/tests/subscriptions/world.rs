@@ -49,6 +49,10 @@ pub enum Planted {
     MovesWithoutNeed,
     /// A consumer is removed that is not overdue.
     RemovesUnlisted,
+    /// A vnode answers the mnode before its fsync.
+    SkipsControlSync,
+    /// Recovery does not pad the WAL.
+    ReusesVersions,
 }
 
 #[derive(Debug)]
@@ -418,7 +422,7 @@ impl World {
     fn fault(&mut self) {
         let client = self.any_client();
         let vgroup = self.any_shard();
-        match (self.rng.random_range(0..17), client) {
+        match (self.rng.random_range(0..18), client) {
             (0, Some(id)) => self.close(id),
             (1, Some(id)) => self.crash(id),
             (2..4, Some(id)) => {
@@ -451,6 +455,7 @@ impl World {
                 self.note(|_| format!("{vgroup} is full"));
                 self.shards.get_mut(&vgroup).unwrap().full = true;
             }
+            (17, _) => self.lose_power(),
             _ => {}
         }
     }
