@@ -88,6 +88,12 @@ impl Target {
         self.columns.iter().map(|column| &*column.column)
     }
 
+    /// The second column of its composite key, if it has one.
+    #[must_use]
+    pub fn key_column(&self) -> Option<&Column> {
+        self.key().map(|key| &*key.column)
+    }
+
     /// Its tags; none for a normal table.
     pub fn tags(&self) -> impl ExactSizeIterator<Item = &Column> {
         self.tags.iter().map(|tag| &*tag.column)
