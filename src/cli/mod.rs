@@ -3,6 +3,7 @@
 //! Results go to stdout, everything else to stderr. Exit status 0 is success, 1 a failed job, 2 wrong use.
 
 mod common;
+mod formula;
 mod import;
 mod output;
 mod replicate;
@@ -62,7 +63,7 @@ enum Command {
     /// Build a database again on another server from a topic, and keep it equal
     #[command(disable_help_flag = true)]
     Replicate(ReplicateArgs),
-    /// Load a CSV file
+    /// Load a CSV, JSON Lines or Parquet file
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
     /// See the whole story: writes, queries, topics, consumer groups, a crash and a replay

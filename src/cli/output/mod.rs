@@ -1,5 +1,6 @@
 //! Rows as text: aligned tables, CSV, JSON lines, one value a line.
 
+mod csv;
 mod json;
 mod table;
 mod text;
@@ -20,7 +21,7 @@ pub enum Format {
     /// Aligned, for people
     #[default]
     Table,
-    /// RFC 4180 with a header, NULL is empty
+    /// RFC 4180 with a header, NULL is empty, empty text is ""
     Csv,
     /// One object a line and row
     Json,
@@ -36,6 +37,7 @@ pub struct Printer<W> {
     zone: Zone,
     /// Rows are shown at once, rather than looked at first to align them well.
     live: bool,
+    raw_text: bool,
     names: Vec<String>,
     table: Table,
     row: u64,
@@ -44,13 +46,29 @@ pub struct Printer<W> {
 impl<W: Write> Printer<W> {
     /// Prints to `out`; times are in `zone`.
     pub fn new(out: W, format: Format, zone: Zone) -> Self {
-        Self { out, format, zone, live: false, names: Vec::new(), table: Table::default(), row: 0 }
+        Self {
+            out,
+            format,
+            zone,
+            live: false,
+            raw_text: false,
+            names: Vec::new(),
+            table: Table::default(),
+            row: 0,
+        }
     }
 
     /// Shows rows as they arrive.
     #[must_use]
     pub fn live(mut self) -> Self {
         self.live = true;
+        self
+    }
+
+    /// Whether CSV text that looks like a formula is written without the protecting apostrophe.
+    #[must_use]
+    pub fn raw_text(mut self, raw_text: bool) -> Self {
+        self.raw_text = raw_text;
         self
     }
 
@@ -63,7 +81,10 @@ impl<W: Write> Printer<W> {
         self.row = 0;
         match self.format {
             Format::Table => self.table = Table::new(columns, self.live),
-            Format::Csv => self.csv_line(columns.iter().map(|column| column.name.clone()))?,
+            Format::Csv => {
+                let names = columns.iter().map(|column| csv::text_field(&column.name, self.raw_text));
+                csv::write_line(&mut self.out, names)?;
+            }
             Format::Json | Format::Vertical => {}
         }
         Ok(())
@@ -86,8 +107,9 @@ impl<W: Write> Printer<W> {
                     self.table.row(&mut self.out, cells)?;
                 }
                 Format::Csv => {
-                    let line: Vec<_> = cells(Style::Exact).collect();
-                    self.csv_line(line.into_iter())?;
+                    let fields =
+                        columns.iter().zip(values).map(|(c, v)| csv::field(&v, c, zone, self.raw_text));
+                    csv::write_line(&mut self.out, fields)?;
                 }
                 Format::Json => {
                     let line = json_row(&self.names, columns, values, zone);
@@ -139,21 +161,6 @@ impl<W: Write> Printer<W> {
             writeln!(self.out, "{}{}: {cell}", table::spaces(pad), column.name)?;
         }
         Ok(())
-    }
-
-    fn csv_line(&mut self, cells: impl Iterator<Item = String>) -> io::Result<()> {
-        for (index, cell) in cells.enumerate() {
-            if index > 0 {
-                self.out.write_all(b",")?;
-            }
-            if cell.contains(['"', ',', '\n', '\r']) {
-                write!(self.out, "\"{}\"", cell.replace('"', "\"\""))?;
-            } else {
-                self.out.write_all(cell.as_bytes())?;
-            }
-        }
-        // RFC 4180 ends lines with both.
-        self.out.write_all(b"\r\n")
     }
 }
 

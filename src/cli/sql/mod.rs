@@ -41,6 +41,9 @@ pub struct SqlArgs {
     /// How rows are printed
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
     pub output: Format,
+    /// With -o csv, do not put an apostrophe before text that a spreadsheet would run as a formula
+    #[arg(long)]
+    pub raw_text: bool,
     /// Go on after an error; the exit status is 1 all the same
     #[arg(long = "continue")]
     pub go_on: bool,
@@ -74,6 +77,7 @@ pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
     let runner = Runner {
         connection,
         format: args.output,
+        raw_text: args.raw_text,
         zone,
         signals: Signals::new()?,
         connect: args.connect,
@@ -123,7 +127,8 @@ async fn run_script(
     origin: Origin<'_>,
     go_on: bool,
 ) -> Result<ExitCode> {
-    let mut printer = Printer::new(io::BufWriter::new(io::stdout()), runner.format, runner.zone);
+    let mut printer =
+        Printer::new(io::BufWriter::new(io::stdout()), runner.format, runner.zone).raw_text(runner.raw_text);
     let mut code = ExitCode::SUCCESS;
     let mut number = 0;
     while let Some(statement) = runner.next(&mut script).await? {

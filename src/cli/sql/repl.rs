@@ -89,7 +89,8 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
             break;
         }
         runner.signals.forget_interrupts();
-        let mut printer = Printer::new(BufWriter::new(io::stdout()), runner.format, runner.zone);
+        let mut printer =
+            Printer::new(BufWriter::new(io::stdout()), runner.format, runner.zone).raw_text(runner.raw_text);
         for statement in statements(&line) {
             stale |= !only_reads(&statement.text);
             match runner.execute(&statement, &mut printer).await {

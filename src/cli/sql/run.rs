@@ -18,6 +18,7 @@ use crate::cli::subscribe::statement::{self as subscribe, Ended};
 pub(super) struct Runner {
     pub(super) connection: Connection,
     pub(super) format: Format,
+    pub(super) raw_text: bool,
     pub(super) zone: Zone,
     pub(super) signals: Signals,
     pub(super) connect: ConnectArgs,

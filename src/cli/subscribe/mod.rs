@@ -89,6 +89,9 @@ pub struct SubscribeArgs {
     /// How rows are printed
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
     pub output: RowFormat,
+    /// With -o csv, do not put an apostrophe before text that a spreadsheet would run as a formula
+    #[arg(long)]
+    pub raw_text: bool,
     /// When the group's offsets are committed [default: auto; with --replay: never]
     #[arg(long, value_enum)]
     pub commit: Option<Commit>,
@@ -222,7 +225,7 @@ async fn consume(
     standing: &mut Standing,
 ) -> Result<()> {
     let consumer = Consumer::new(config).await?;
-    let mut printer = RowPrinter::new(out, args.output, zone);
+    let mut printer = RowPrinter::new(out, args.output, zone).raw_text(args.raw_text);
     tokio::select! {
         subscribed = consumer.subscribe([args.topic.as_str()]) => subscribed?,
         () = signals.next() => return consumer.close().await,

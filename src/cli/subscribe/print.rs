@@ -84,6 +84,11 @@ impl<W: Write> RowPrinter<W> {
         Self { printer: Printer::new(out, cells, zone).live(), format, zone, columns: None }
     }
 
+    /// See [`Printer::raw_text`].
+    pub(super) fn raw_text(self, raw_text: bool) -> Self {
+        Self { printer: self.printer.raw_text(raw_text), ..self }
+    }
+
     /// Prints a message's events, if wanted, and rows, as many as are `left`.
     pub(super) fn message(
         &mut self,

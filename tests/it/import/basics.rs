@@ -1,17 +1,7 @@
 //! `tidemark import`: which column is the time, how files are written, and that no digit is lost in silence.
 
+use super::import;
 use crate::support::Server;
-
-/// Writes a file and imports it; exit status and stderr.
-fn import(server: &Server, name: &str, text: &str, args: &[&str]) -> (i32, String) {
-    let file = server.scratch().join(name);
-    std::fs::write(&file, text).expect("a file");
-    let mut all = vec![file.to_str().expect("UTF-8")];
-    all.extend(args);
-    let output = server.run("import", &all);
-    assert!(output.stdout.is_empty(), "what import says goes to stderr");
-    (output.status.code().expect("it ended"), String::from_utf8_lossy(&output.stderr).into_owned())
-}
 
 #[test]
 fn numbers_since_1970_are_found_as_the_time() {
@@ -72,17 +62,17 @@ fn lines_of_one_instant_are_told_apart_by_a_composite_key() {
 #[test]
 fn a_first_line_that_does_not_read_leaves_nothing_behind() {
     let server = Server::start();
-    let text = "ts,h,v\n2024-01-01,a,NA\n2024-01-02,a,1\n2024-01-03,a,2\n";
+    let text = "ts,h,v\n2024-01-01,a,ERR\n2024-01-02,a,1\n2024-01-03,a,2\n";
     for args in [&["--into", "fresh.t"][..], &["--into", "fresh.s", "--tags", "h"]] {
         let (status, said) = import(&server, "na.csv", text, args);
         assert_eq!(status, 1);
-        assert!(said.contains("line=2 column=v value=NA") && said.contains("--null 'NA'"), "{said}");
+        assert!(said.contains("line=2 column=v value=ERR"), "{said}");
         assert!(!said.contains("created") && !server.sql("SHOW DATABASES").contains("fresh"), "{said}");
     }
     server.sql("CREATE DATABASE d KEEP 36500");
     assert_eq!(import(&server, "na.csv", text, &["--into", "d.t"]).0, 1);
     assert!(!server.sql("SHOW d.TABLES").lines().any(|name| name == "t"), "nor in a database that is there");
-    let (status, said) = import(&server, "na.csv", text, &["--into", "fresh.t", "--null", "NA"]);
+    let (status, said) = import(&server, "na.csv", text, &["--into", "fresh.t", "--null", "ERR"]);
     assert_eq!(status, 0, "{said}");
     // What comes to nothing later is said.
     let bad = "ts,v\nsoon,1\n";
@@ -143,15 +133,7 @@ fn lines_that_repeat_an_instant_are_told_apart_from_rows() {
 fn what_a_spreadsheet_writes_is_read_as_it_is_said() {
     let server = Server::start();
     let text = "Zeit;Zähler;Wert\n19.12.2026 14:05;0017;12,5\n19.12.2026 14:05;17;7\n";
-    let told = |args: &[&str], how: &str| {
-        let args = [&["--into", "d.s", "--tags", "Zähler"], args].concat();
-        let (status, said) = import(&server, "f.csv", text, &args);
-        assert!(status == 1 && said.contains(how), "{said}");
-        assert!(!server.sql("SHOW DATABASES").lines().any(|name| name == "d"), "nothing was made");
-    };
-    told(&[], "--time-format '%d.%m.%Y %H:%M'");
     let format = ["--time-format", "%d.%m.%Y %H:%M"];
-    told(&format, "--decimal ,");
     let args =
         [&["--into", "d.s", "--tags", "Zähler", "--decimal", ",", "--tz", "+01:00"], &format[..]].concat();
     let (status, said) = import(&server, "f.csv", text, &args);
@@ -168,7 +150,8 @@ fn what_a_spreadsheet_writes_is_read_as_it_is_said() {
         import(&server, "g.csv", "ts,v\n2026-12-19,\"1,5\"\n", &["--into", "d.n", "--decimal", "."]);
     assert!(status == 0 && server.sql("SELECT v FROM d.n").contains("1,5"), "{said}");
     server.sql("CREATE TABLE d.f (ts TIMESTAMP, v DOUBLE)");
-    let (status, said) = import(&server, "g.csv", "ts,v\n2026-12-19,\"1,5\"\n", &["--into", "d.f"]);
+    let (status, said) =
+        import(&server, "g.csv", "ts,v\n2026-12-19,\"1,5\"\n", &["--into", "d.f", "--decimal", "."]);
     assert!(status == 1 && said.contains("line=2 column=v") && said.contains("--decimal ,"), "{said}");
 }
 

@@ -1,0 +1,70 @@
+//! Works out how the input is written. Flags override detection; data with two readings is an error that names the flag.
+
+mod csv_layout;
+mod encoding;
+mod format;
+mod header;
+pub(super) mod names;
+pub(super) mod numbers;
+pub(super) mod profile;
+mod time_column;
+pub(super) mod times;
+
+use model::{Code, Error, Result};
+
+pub(super) use format::open;
+
+use super::args::ImportArgs;
+use super::message::excerpt;
+use super::read::Input;
+use super::table::Table;
+use profile::Profile;
+
+/// What the columns of the input hold.
+pub(super) struct Detected {
+    pub input: Input,
+    pub profile: Profile,
+    /// The column with the time.
+    pub time: usize,
+    /// The columns of `--tags`.
+    pub tags: Vec<usize>,
+    /// The remaining columns that hold data.
+    pub values: Vec<usize>,
+}
+
+/// Reads all rows and assigns each column its role. `table` is the target, if it exists.
+pub(super) fn columns(
+    mut input: Input,
+    args: &ImportArgs,
+    table: Option<&Table>,
+    notes: &mut Vec<String>,
+) -> Result<Detected> {
+    if let Some(layout) = input.csv().filter(|layout| !layout.has_header) {
+        input.names = names::by_position(input.file(), layout, table)?;
+        notes.push(format!("no header: cells are matched to the columns of {} by position", args.into));
+    }
+    names::check_unique(&input)?;
+    input.time_parts = names::of_flag(&input, "--ts", &args.ts)?;
+    let tags = names::of_flag(&input, "--tags", &args.tags)?;
+    let mut profile = Profile::of(&input, args, &tags)?;
+    let mut ignored = names::influx_metadata(&input);
+    if input.time_parts.is_empty() {
+        input.time_parts =
+            time_column::choose(&input, &profile, table, &[&tags[..], &ignored].concat(), notes)?;
+        if input.time_parts.len() > 1 {
+            profile = Profile::of(&input, args, &tags)?;
+        }
+    }
+    if let Some(tag) = tags.iter().find(|tag| input.time_parts.contains(tag)) {
+        let text = format!("--tags {}: it is the time", excerpt(input.name(*tag)));
+        return Err(Error::text(Code::InvalidParameters, text));
+    }
+    let time = input.time_parts.first().copied().unwrap_or_default();
+    let has_role = |column: &usize| tags.contains(column) || input.time_parts.contains(column);
+    ignored.extend(names::index_and_empty(&input, &profile));
+    let (ignored, values): (Vec<_>, Vec<_>) = (0..input.names.len())
+        .filter(|column| !has_role(column))
+        .partition(|column| ignored.contains(column));
+    notes.extend(names::ignored_note(&input, &ignored));
+    Ok(Detected { input, profile, time, tags, values })
+}

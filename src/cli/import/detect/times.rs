@@ -1,0 +1,250 @@
+//! The times of one column: which notation reads all of them.
+
+use model::{Precision, Zone};
+
+use crate::cli::import::message::{Ambiguity, Example};
+use crate::cli::import::parse::SECONDS_PER_DAY;
+use crate::cli::import::parse::calendar::{self, Calendar, DateOrder};
+use crate::cli::import::parse::epoch::EpochUnit;
+use crate::cli::import::parse::local_time::{Instant, Resolver, WallTime};
+use crate::cli::import::parse::time_format::TimeFormat;
+
+/// How the cells of a TIMESTAMP column are read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TimeReading {
+    Format(TimeFormat),
+    /// Dates; numbers only if their digit count tells their unit.
+    Calendar(DateOrder),
+    /// `YYYYMMDDHHMMSS` or a prefix of it.
+    Compact,
+    Epoch(EpochUnit),
+    /// Numbers are ticks of the database.
+    Ticks,
+}
+
+/// The times that one notation finds in a column.
+#[derive(Clone, Copy, Debug)]
+pub struct Extent {
+    pub count: u64,
+    /// Seconds since 1970, ignoring the zone.
+    pub earliest_s: i64,
+    pub has_time_of_day: bool,
+    pub has_repeated_hour: bool,
+    digits: u8,
+    resolver: Resolver,
+}
+
+impl Extent {
+    fn add(&mut self, time: WallTime) {
+        self.count += 1;
+        self.earliest_s = self.earliest_s.min(time.seconds);
+        self.digits = self.digits.max(time.digits);
+        self.has_time_of_day |= time.seconds % SECONDS_PER_DAY != 0;
+        self.has_repeated_hour |= matches!(self.resolver.resolve(time), Instant::Repeated { .. });
+    }
+
+    fn merge(self, other: &Self) -> Self {
+        Self {
+            count: self.count + other.count,
+            earliest_s: self.earliest_s.min(other.earliest_s),
+            has_time_of_day: self.has_time_of_day || other.has_time_of_day,
+            has_repeated_hour: self.has_repeated_hour || other.has_repeated_hour,
+            digits: self.digits.max(other.digits),
+            ..self
+        }
+    }
+
+    /// The coarsest precision that keeps every digit.
+    pub fn precision(&self) -> Precision {
+        match self.digits {
+            0..=3 => Precision::Ms,
+            4..=6 => Precision::Us,
+            _ => Precision::Ns,
+        }
+    }
+}
+
+pub struct TimeStats {
+    /// Cells that `--time-format` reads.
+    pub formatted: Extent,
+    /// Dates with one reading.
+    known: Extent,
+    /// Dates that depend on the order of their fields: how many, and what each order makes of them.
+    unordered: u64,
+    by_order: [(DateOrder, Extent); 3],
+    first_unordered: Option<Example>,
+    /// The first date for which two orders give different valid days.
+    first_ambiguous: Option<Example>,
+    numbers: u64,
+    by_unit: [(EpochUnit, Extent); 4],
+    compact: Extent,
+    /// Cells that read as `YYMMDDHHMM`.
+    short_compact: u64,
+    /// Cells with a time of day and no date.
+    pub clocks: u64,
+}
+
+impl TimeStats {
+    pub fn new(zone: Zone) -> Self {
+        let resolver = Resolver::new(zone);
+        let empty = Extent {
+            count: 0,
+            earliest_s: i64::MAX,
+            has_time_of_day: false,
+            has_repeated_hour: false,
+            digits: 0,
+            resolver,
+        };
+        Self {
+            formatted: empty,
+            known: empty,
+            unordered: 0,
+            by_order: DateOrder::ALL.map(|order| (order, empty)),
+            first_unordered: None,
+            first_ambiguous: None,
+            numbers: 0,
+            by_unit: EpochUnit::ALL.map(|unit| (unit, empty)),
+            compact: empty,
+            short_compact: 0,
+            clocks: 0,
+        }
+    }
+
+    /// Returns whether `format` reads the cell.
+    pub fn add_formatted(&mut self, format: &TimeFormat, text: &str) -> bool {
+        format.parse(text).map(|time| self.formatted.add(time)).is_some()
+    }
+
+    /// Returns whether the cell is a date.
+    pub fn add_text(&mut self, text: &str, line: u64) -> bool {
+        let Some(calendar) = Calendar::parse(text) else {
+            self.clocks += u64::from(calendar::is_time_of_day(text));
+            return false;
+        };
+        if !calendar.needs_order() {
+            return calendar.read(DateOrder::Ymd).map(|time| self.known.add(time)).is_some();
+        }
+        let mut previous = None;
+        for (order, extent) in &mut self.by_order {
+            let Some(time) = calendar.read(*order) else { continue };
+            extent.add(time);
+            self.first_unordered.get_or_insert_with(|| Example::new(line, text));
+            if previous.replace(time).is_some_and(|previous| previous != time) {
+                self.first_ambiguous.get_or_insert_with(|| Example::new(line, text));
+            }
+        }
+        self.unordered += u64::from(previous.is_some());
+        previous.is_some()
+    }
+
+    /// Adds a number in plain notation.
+    pub fn add_number(&mut self, plain: &str) {
+        self.numbers += 1;
+        // Most numbers are measurements, and are dismissed here.
+        let Some(start) = plain.as_bytes().first_chunk::<8>() else { return };
+        if start.contains(&b'.') && !matches!(plain.as_bytes(), [.., b'e' | b'E', b'+', _, _]) {
+            return;
+        }
+        if let Some(time) = calendar::compact(plain) {
+            self.compact.add(time);
+        }
+        if plain.len() == 10 && plain.starts_with(['2', '3']) {
+            self.short_compact += u64::from(calendar::compact(&["20", plain].concat()).is_some());
+        }
+        let unit = EpochUnit::of(plain);
+        if let Some((unit, extent)) = self.by_unit.iter_mut().find(|(known, _)| Some(*known) == unit)
+            && let Some(time) = unit.to_ns(plain).and_then(WallTime::from_unix_ns)
+        {
+            extent.add(WallTime { digits: time.digits.max(unit.digits()), ..time });
+        }
+    }
+
+    /// Cells written as dates.
+    pub fn dates(&self) -> u64 {
+        self.known.count + self.unordered
+    }
+
+    /// Cells that could be Unix times.
+    pub fn epochs(&self) -> u64 {
+        self.by_unit.iter().map(|(_, extent)| extent.count).sum()
+    }
+
+    /// Whether the numbers are dates without separators.
+    pub fn is_compact(&self) -> bool {
+        self.is_nearly_all(self.compact.count)
+    }
+
+    fn is_nearly_all(&self, count: u64) -> bool {
+        count * 3 >= self.numbers * 2 && count > self.dates()
+    }
+
+    pub fn has_time_of_day(&self) -> bool {
+        let others = self.by_order.iter().map(|(_, extent)| extent).chain([&self.formatted, &self.compact]);
+        others.fold(self.known, Extent::merge).has_time_of_day || self.epochs() > 0
+    }
+
+    /// The reading without `--time-format`. `first` is the column's first value.
+    pub fn reading(&self, first: Option<&Example>) -> Result<TimeReading, Ambiguity> {
+        if self.unordered > 0 || self.dates() >= self.numbers {
+            return self.order().map(TimeReading::Calendar);
+        }
+        let unit = self.by_unit.iter().max_by_key(|(_, extent)| extent.count);
+        let unit = unit.filter(|_| self.epochs() * 2 >= self.numbers).map(|(unit, _)| *unit);
+        let pattern = match unit {
+            None if self.is_compact() => return Ok(TimeReading::Compact),
+            None => return Ok(TimeReading::Ticks),
+            Some(_) if self.is_compact() => "%Y%m%d%H",
+            Some(_) if self.is_nearly_all(self.short_compact) => "%y%m%d%H%M",
+            Some(unit) => return Ok(TimeReading::Epoch(unit)),
+        };
+        Err(Ambiguity {
+            example: first.cloned().unwrap_or_default(),
+            what: "has two readings".into(),
+            hint: format!(
+                "give --time-format '{pattern}' for a date and hour, or '%s' for seconds since 1970"
+            ),
+        })
+    }
+
+    fn order(&self) -> Result<DateOrder, Ambiguity> {
+        let reading = |count| -> Vec<_> {
+            self.by_order
+                .iter()
+                .filter(|(_, extent)| extent.count >= count)
+                .map(|(order, _)| *order)
+                .collect()
+        };
+        let complete = reading(self.unordered);
+        let (orders, example, what) = match (&complete[..], &self.first_ambiguous) {
+            ([order], _) | ([order, ..], None) => return Ok(*order),
+            ([], _) => {
+                (reading(1), &self.first_unordered, "is in a column that mixes orders of day and month")
+            }
+            _ => (complete, &self.first_ambiguous, "has more than one reading, and no other line decides"),
+        };
+        let example = example.clone().unwrap_or_default();
+        let patterns: Vec<_> = orders.iter().map(|order| calendar::pattern(&example.text, *order)).collect();
+        Err(Ambiguity {
+            example,
+            what: what.into(),
+            hint: format!("give --time-format '{}'", patterns.join("', or '")),
+        })
+    }
+
+    /// The times that `reading` finds.
+    pub fn extent(&self, reading: &TimeReading) -> Extent {
+        let units = self.by_unit.iter();
+        match reading {
+            TimeReading::Format(_) => self.formatted,
+            TimeReading::Ticks => self.known,
+            TimeReading::Compact => self.known.merge(&self.compact),
+            TimeReading::Epoch(unit) => {
+                units.filter(|(of, _)| of == unit).map(|(_, extent)| extent).fold(self.known, Extent::merge)
+            }
+            TimeReading::Calendar(order) => {
+                let ordered = self.by_order.iter().filter(|(of, _)| of == order).map(|(_, extent)| extent);
+                ordered.chain(units.map(|(_, extent)| extent)).fold(self.known, Extent::merge)
+            }
+        }
+    }
+}

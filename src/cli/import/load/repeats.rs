@@ -1,0 +1,152 @@
+//! Finds rows that have the key of an earlier row of the file, in bounded memory.
+
+use std::collections::HashSet;
+
+/// Runs and single keys that are remembered; the hash set then takes about 50 MB.
+const ENTRIES_MAX: usize = 1_800_000;
+
+/// What identifies a row in the database.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct RowKey {
+    /// The number of its table in this import, counted from 0.
+    pub table: usize,
+    pub ticks: i64,
+    /// A hash of the second column of a composite key, else 0.
+    pub composite: u64,
+}
+
+pub struct Repeats {
+    tables: Vec<Edges>,
+    /// Keys that were neither the newest nor the oldest of their table when they came.
+    unordered: HashSet<RowKey>,
+    entries_left: usize,
+    pub count: u64,
+    /// Whether `count` may be too low because the memory bound was reached.
+    pub is_lower_bound: bool,
+}
+
+/// The times of one table that were its newest or oldest when they came: all of them, in a sorted file.
+#[derive(Default)]
+struct Edges {
+    newest: Ascending,
+    /// Holds `!ticks`, which reverses the order.
+    oldest: Ascending,
+}
+
+/// Ascending times as runs of equal steps, so that a regular series takes one entry.
+#[derive(Default)]
+struct Ascending {
+    max: Option<i64>,
+    runs: Vec<Run>,
+}
+
+struct Run {
+    first: i64,
+    last: i64,
+    step: u64,
+    composite: u64,
+}
+
+impl Default for Repeats {
+    fn default() -> Self {
+        Self {
+            tables: Vec::new(),
+            unordered: HashSet::new(),
+            entries_left: ENTRIES_MAX,
+            count: 0,
+            is_lower_bound: false,
+        }
+    }
+}
+
+impl Repeats {
+    /// Records a key. Returns `true` only if it is certainly new.
+    pub fn insert(&mut self, key: RowKey) -> bool {
+        if self.tables.len() <= key.table {
+            self.tables.resize_with(key.table + 1, Edges::default);
+        }
+        let Some(Edges { newest, oldest }) = self.tables.get_mut(key.table) else { return false };
+        let RowKey { ticks, composite, .. } = key;
+        oldest.max.get_or_insert(!ticks);
+        if newest.push(ticks, composite, &mut self.entries_left)
+            || oldest.push(!ticks, composite, &mut self.entries_left)
+        {
+            return true;
+        }
+        if newest.contains(ticks, composite)
+            || oldest.contains(!ticks, composite)
+            || self.unordered.contains(&key)
+        {
+            self.count += 1;
+            return false;
+        }
+        if self.entries_left == 0 {
+            self.is_lower_bound = true;
+            return false;
+        }
+        self.entries_left -= 1;
+        self.unordered.insert(key)
+    }
+}
+
+impl Ascending {
+    /// Takes `ticks` if it is a new maximum.
+    fn push(&mut self, ticks: i64, composite: u64, entries_left: &mut usize) -> bool {
+        if self.max.is_some_and(|max| ticks <= max) {
+            return false;
+        }
+        self.max = Some(ticks);
+        match self.runs.last_mut() {
+            Some(run)
+                if run.composite == composite && (run.step == 0 || run.step == ticks.abs_diff(run.last)) =>
+            {
+                (run.step, run.last) = (ticks.abs_diff(run.last), ticks);
+            }
+            _ if *entries_left > 0 => {
+                *entries_left -= 1;
+                self.runs.push(Run { first: ticks, last: ticks, step: 0, composite });
+            }
+            _ => {}
+        }
+        true
+    }
+
+    fn contains(&self, ticks: i64, composite: u64) -> bool {
+        self.runs.get(self.runs.partition_point(|run| run.last < ticks)).is_some_and(|run| {
+            run.first <= ticks
+                && run.composite == composite
+                && ticks.abs_diff(run.first).is_multiple_of(run.step)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn agrees_with_a_set_and_admits_when_memory_ran_out() {
+        for seed in 0..200 {
+            let mut random = StdRng::seed_from_u64(seed);
+            let is_tight = seed % 2 == 0;
+            let mut repeats =
+                Repeats { entries_left: if is_tight { 10 } else { 1_000 }, ..Repeats::default() };
+            let (mut model, mut ticks) = (HashSet::new(), 0);
+            for _ in 0..300 {
+                ticks += random.random_range(-3..=3);
+                let key = RowKey {
+                    table: random.random_range(0..2),
+                    ticks,
+                    composite: random.random_range(0..=seed % 3),
+                };
+                let (claimed_new, is_new) = (repeats.insert(key), model.insert(key));
+                assert!(claimed_new == is_new || (is_new && repeats.is_lower_bound), "seed={seed}");
+            }
+            let expected = 300 - model.len() as u64;
+            assert_eq!(repeats.is_lower_bound, is_tight, "seed={seed}");
+            assert!(repeats.count == expected || (is_tight && repeats.count < expected), "seed={seed}");
+        }
+    }
+}

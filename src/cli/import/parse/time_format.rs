@@ -1,0 +1,120 @@
+//! The value of `--time-format`.
+
+use std::str::FromStr;
+
+use chrono::format::{Item, Parsed, StrftimeItems, parse};
+use chrono::{NaiveDate, NaiveTime, TimeDelta};
+
+use super::epoch::EpochUnit;
+use super::local_time::WallTime;
+use super::number::{DecimalMark, normalize};
+
+/// How times are written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TimeFormat {
+    /// A `strftime` pattern.
+    Pattern(Vec<Item<'static>>),
+    /// Units since 1970.
+    Unix(EpochUnit),
+    /// A spreadsheet's serial number: local days since 1899-12-30.
+    Excel,
+}
+
+impl FromStr for TimeFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Ok(match text {
+            "unix" => Self::Unix(EpochUnit::Seconds),
+            "unix_ms" => Self::Unix(EpochUnit::Ms),
+            "unix_us" => Self::Unix(EpochUnit::Us),
+            "unix_ns" => Self::Unix(EpochUnit::Ns),
+            "excel" => Self::Excel,
+            _ => {
+                // In chrono `.%f` counts nanoseconds, so `.25` would be 25 ns. Python users mean the fraction.
+                let items = StrftimeItems::new(&text.replace(".%f", "%.f")).parse_to_owned();
+                let is_field = |item: &Item<'_>| matches!(item, Item::Numeric(..) | Item::Fixed(_));
+                let items = items.ok().filter(|items| items.iter().any(is_field));
+                let wrong = || format!("`{text}` is no format: write one such as %d.%m.%Y %H:%M:%S");
+                Self::Pattern(items.ok_or_else(wrong)?)
+            }
+        })
+    }
+}
+
+impl TimeFormat {
+    pub(crate) fn parse(&self, text: &str) -> Option<WallTime> {
+        let number = || normalize(text, DecimalMark::Point).or_else(|| normalize(text, DecimalMark::Comma));
+        match self {
+            Self::Pattern(items) => by_pattern(text, items),
+            Self::Unix(unit) => WallTime::from_unix_ns(unit.to_ns(&number()?)?),
+            Self::Excel => by_serial(number()?.parse().ok()?),
+        }
+    }
+}
+
+fn by_pattern(text: &str, items: &[Item<'static>]) -> Option<WallTime> {
+    let mut parsed = Parsed::new();
+    parse(&mut parsed, text, items.iter()).ok()?;
+    if let Ok(time) = parsed.to_datetime() {
+        return Some(WallTime::of(time.naive_local(), Some(time.offset().local_minus_utc())));
+    }
+    let time = match (parsed.hour_mod_12(), parsed.minute()) {
+        (None, None) => NaiveTime::MIN,
+        (_, None) => parsed.set_minute(0).and_then(|()| parsed.to_naive_time()).ok()?,
+        _ => parsed.to_naive_time().ok()?,
+    };
+    let date = parsed.to_naive_date().or_else(|_| parsed.set_day(1).and_then(|()| parsed.to_naive_date()));
+    Some(WallTime::of(date.ok()?.and_time(time), parsed.offset()))
+}
+
+fn by_serial(days: f64) -> Option<WallTime> {
+    // From March 1900, since spreadsheets count a February 29 in that year, to the year 9999.
+    if !(61.0..2_958_466.0).contains(&days) {
+        return None;
+    }
+    #[expect(clippy::cast_possible_truncation, reason = "the range is checked above")]
+    let elapsed = TimeDelta::try_milliseconds((days * 86_400_000.0).round() as i64)?;
+    let origin = NaiveDate::from_ymd_opt(1899, 12, 30)?.and_time(NaiveTime::MIN);
+    Some(WallTime::of(origin.checked_add_signed(elapsed)?, None))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unix_ms(format: &str, text: &str) -> Option<i64> {
+        let time = format.parse::<TimeFormat>().unwrap().parse(text)?;
+        Some(
+            (time.seconds - i64::from(time.offset.unwrap_or(0))) * 1_000
+                + i64::from(time.fraction_ns) / 1_000_000,
+        )
+    }
+
+    #[test]
+    fn every_field_of_the_format_is_used() {
+        for (format, text, ms) in [
+            ("%d.%m.%Y", "02.01.1970", 86_400_000),
+            ("%Y-%m", "1970-01", 0),
+            ("%Y%m%d%H", "1970010108", 28_800_000),
+            ("%F %T.%f", "1970-01-01 00:00:01.25", 1_250),
+            ("%m/%d/%Y %I:%M %p %z", "01/01/1970 01:00 PM +0100", 43_200_000),
+            ("%s", "17", 17_000),
+            ("unix", "-1.5", -1_500),
+            ("excel", "25569,3333333333", 28_800_000),
+        ] {
+            assert_eq!(unix_ms(format, text), Some(ms), "{format}");
+        }
+    }
+
+    #[test]
+    fn incomplete_times_and_formats_are_rejected() {
+        assert_eq!(unix_ms("%F %I:%M", "2026-01-25 08:00"), None, "AM or PM is unknown");
+        for text in ["2026-12-19", "31.02.2026 00:00", "19.12.2026", "", "19.12.2026 07:05 x"] {
+            assert_eq!(unix_ms("%d.%m.%Y %H:%M", text), None, "{text}");
+        }
+        for format in ["", "today", "%", "%d.%Q"] {
+            assert!(format.parse::<TimeFormat>().is_err(), "{format}");
+        }
+    }
+}

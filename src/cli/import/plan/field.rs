@@ -1,0 +1,28 @@
+//! One input column, its target column, and how its cells are read.
+
+use client::Column;
+
+use crate::cli::import::detect::times::TimeReading;
+use crate::cli::import::parse::number::DecimalMark;
+
+pub struct Field {
+    /// Position in the record.
+    pub source: usize,
+    /// Name in the file.
+    pub label: String,
+    pub column: Column,
+    /// For numeric columns.
+    pub mark: DecimalMark,
+    /// For TIMESTAMP columns.
+    pub times: TimeReading,
+    /// For text and binary columns.
+    pub text: TextRules,
+}
+
+pub struct TextRules {
+    /// Whether `""` is NULL and not empty text.
+    pub quoted_empty_is_null: bool,
+    /// Whether `NULL`, `NA` and `\N` without quotes are NULL.
+    pub bare_word_is_null: bool,
+    pub unescapes_formulas: bool,
+}

@@ -1,0 +1,101 @@
+//! The data rows of a CSV file, without titles, headers, comments and totals.
+
+use model::Result;
+
+use super::csv::{CsvReader, Dialect};
+use super::lines::Lines;
+use super::record::{Kind, Next, Record, Records};
+use crate::cli::import::message::bad_line;
+use crate::cli::import::parse::is_one_of;
+
+/// Where the table is in a CSV file.
+#[derive(Clone, Debug)]
+pub struct CsvLayout {
+    pub dialect: Dialect,
+    /// The header, or the first data row if there is none.
+    pub first: Record,
+    pub has_header: bool,
+    /// Lines of units below the header.
+    pub unit_lines: Vec<u64>,
+    /// Number of columns.
+    pub width: usize,
+    /// A column in which data rows have a time.
+    pub time_column: Option<usize>,
+}
+
+impl CsvLayout {
+    /// Whether this is a query result of InfluxDB.
+    pub fn is_influx(&self) -> bool {
+        is_influx_header(&self.first)
+    }
+}
+
+pub fn is_influx_header(record: &Record) -> bool {
+    record.cells().take(3).map(|cell| cell.text).eq(["", "result", "table"])
+}
+
+/// Yields records that have a cell for each column.
+pub struct CsvTable {
+    reader: CsvReader,
+    layout: CsvLayout,
+    is_influx: bool,
+}
+
+impl CsvTable {
+    pub fn new(mut lines: Lines, layout: CsvLayout) -> Result<Self> {
+        while lines.number() + 1 < layout.first.line && lines.advance()? {}
+        let mut reader = CsvReader::new(lines, layout.dialect);
+        if layout.has_header
+            && let Next::Bad(error) = reader.next(&mut Record::default())?
+        {
+            return Err(error);
+        }
+        Ok(Self { reader, is_influx: layout.is_influx(), layout })
+    }
+
+    fn is_ignored(&self, record: &Record, fits: bool) -> bool {
+        let layout = &self.layout;
+        let time = layout.time_column.map(|column| record.cell(column).trimmed());
+        if time.is_some_and(|time| matches!(time.as_bytes(), [b'0'..=b'9', ..])) {
+            return false;
+        }
+        let first = record.cell(0);
+        // Values start with `#` too: `#12`, `#N/A`, or the `####` of a narrow spreadsheet column.
+        let is_comment = first.kind == Kind::Bare
+            && first.text.starts_with('#')
+            && (!fits || self.is_influx || (first.text.starts_with("# ") && layout.time_column == Some(0)));
+        let is_header = layout.has_header
+            && (0..layout.width)
+                .all(|column| record.cell(column).trimmed() == layout.first.cell(column).trimmed());
+        let label = time.map(|time| if time.is_empty() { first.trimmed() } else { time });
+        let is_total =
+            label.is_some_and(|label| is_one_of(label, &["total", "totals", "grand total", "sum"]));
+        let is_end_marker = record.len() == 1 && matches!(first.text, "```" | "\u{1a}");
+        is_comment || is_header || is_total || is_end_marker || layout.unit_lines.contains(&record.line)
+    }
+}
+
+impl Records for CsvTable {
+    fn next(&mut self, record: &mut Record) -> Result<Next> {
+        let used = loop {
+            match (self.reader.next(record)?, record.used()) {
+                (Next::Row, 0) => {}
+                (Next::Row, used) => break used,
+                (other, _) => return Ok(other),
+            }
+        };
+        let (file, width) = (self.reader.lines.file(), self.layout.width);
+        // Some programs end each line with a delimiter.
+        let fits = used <= width && width <= record.len();
+        if self.is_ignored(record, fits) {
+            Ok(Next::Ignored)
+        } else if self.is_influx && is_influx_header(record) {
+            Err(bad_line(file, record.line, "starts a table with other columns")
+                .hint("export each table to its own file"))
+        } else if fits {
+            Ok(Next::Row)
+        } else {
+            Ok(Next::Bad(bad_line(file, record.line, &format!("cells={} expected={width}", record.len()))))
+        }
+    }
+}

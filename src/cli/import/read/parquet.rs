@@ -1,0 +1,187 @@
+//! Parquet rows as records. Values are formatted as text that parses back exactly.
+
+use std::cell::Cell;
+use std::fmt::Display;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Once;
+
+use arrow::array::{Array, RecordBatch, RecordBatchReader as _};
+use arrow::datatypes::DataType as Arrow;
+use arrow::error::ArrowError;
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use model::{Code, DataType, Error, Result};
+use parquet::arrow::arrow_reader::{
+    ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
+};
+
+use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, Next, Record, Records, line_too_long, too_many_cells};
+use super::source::Source;
+use crate::cli::import::message::excerpt;
+
+/// Small, because a dictionary can expand a short file to rows of any size.
+const BATCH_ROWS: usize = 128;
+
+pub struct ParquetReader {
+    file: String,
+    batches: ParquetRecordBatchReader,
+    /// The rows of the current batch.
+    rows: Vec<Record>,
+    next_row: usize,
+    rows_decoded: u64,
+}
+
+impl ParquetReader {
+    pub fn open(source: &Source) -> Result<Self> {
+        let (name, file) = (source.name(), source.to_file()?);
+        // Without the embedded Arrow schema there are no dictionary or view types, and the only zone is UTC.
+        let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
+        let builder = decode(name, || ParquetRecordBatchReaderBuilder::try_new_with_options(file, options))?;
+        if builder.parquet_schema().num_columns() > CELLS_MAX {
+            return Err(too_many_cells(name, 1));
+        }
+        let batches = decode(name, || builder.with_batch_size(BATCH_ROWS).build())?;
+        Ok(Self { file: name.to_owned(), batches, rows: Vec::new(), next_row: 0, rows_decoded: 0 })
+    }
+
+    /// Each column's name, and its type if the database has the same one.
+    pub fn columns(&self) -> Vec<(String, Option<DataType>)> {
+        let schema = self.batches.schema();
+        // pandas gives this name to an index that has none.
+        let name = |name: &str| if name == "__index_level_0__" { String::new() } else { name.to_owned() };
+        schema.fields().iter().map(|field| (name(field.name()), data_type(field.data_type()))).collect()
+    }
+
+    fn format(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.next_row = 0;
+        self.rows.resize_with(batch.num_rows(), Record::default);
+        for row in &mut self.rows {
+            self.rows_decoded += 1;
+            row.start(self.rows_decoded);
+        }
+        for array in batch.columns() {
+            if let Some(line) = decode(&self.file, || append_column(array, &mut self.rows))? {
+                return Err(line_too_long(&self.file, line));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Records for ParquetReader {
+    fn next(&mut self, record: &mut Record) -> Result<Next> {
+        loop {
+            if let Some(row) = self.rows.get_mut(self.next_row) {
+                std::mem::swap(row, record);
+                self.next_row += 1;
+                return Ok(Next::Row);
+            }
+            match decode(&self.file, || self.batches.next().transpose())? {
+                Some(batch) => self.format(&batch)?,
+                None => return Ok(Next::End),
+            }
+        }
+    }
+}
+
+/// Appends a cell to each row. Stops at a row that gets too long and returns its number.
+fn append_column(array: &dyn Array, rows: &mut [Record]) -> Result<Option<u64>, ArrowError> {
+    let formatter = ArrayFormatter::try_new(array, &FormatOptions::new())?;
+    let nulls = array.logical_nulls();
+    let (kind, prefix) = match array.data_type() {
+        Arrow::Boolean => (Kind::Bool, ""),
+        Arrow::Binary | Arrow::FixedSizeBinary(_) => (Kind::String, "\\x"),
+        numeric if numeric.is_numeric() => (Kind::Number, ""),
+        _ => (Kind::String, ""),
+    };
+    for (at, row) in rows.iter_mut().enumerate() {
+        let start = row.text.len();
+        if nulls.as_ref().is_some_and(|nulls| nulls.is_null(at)) {
+            row.spans.push((start..start, Kind::Bare));
+            continue;
+        }
+        row.text.push_str(prefix);
+        formatter.value(at).write(&mut row.text)?;
+        row.spans.push((start..row.text.len(), kind));
+        if row.text.len() > LINE_BYTES_MAX {
+            return Ok(Some(row.line));
+        }
+    }
+    Ok(None)
+}
+
+/// Lengths are filled in from the data later.
+fn data_type(arrow: &Arrow) -> Option<DataType> {
+    Some(match arrow {
+        Arrow::Boolean => DataType::Bool,
+        Arrow::Int8 => DataType::TinyInt,
+        Arrow::Int16 => DataType::SmallInt,
+        Arrow::Int32 => DataType::Int,
+        Arrow::Int64 => DataType::BigInt,
+        Arrow::UInt8 => DataType::UTinyInt,
+        Arrow::UInt16 => DataType::USmallInt,
+        Arrow::UInt32 => DataType::UInt,
+        Arrow::UInt64 => DataType::UBigInt,
+        Arrow::Float16 | Arrow::Float32 => DataType::Float,
+        Arrow::Float64 => DataType::Double,
+        Arrow::Timestamp(..) | Arrow::Date32 | Arrow::Date64 => DataType::Timestamp,
+        Arrow::Binary | Arrow::FixedSizeBinary(_) => DataType::Varbinary(0),
+        _ => return None,
+    })
+}
+
+/// Runs a step of the decoder, which panics on some damaged files.
+fn decode<T, E: Display>(file: &str, step: impl FnOnce() -> Result<T, E>) -> Result<T> {
+    let cause = match catch_silently(step) {
+        Ok(Ok(value)) => return Ok(value),
+        Ok(Err(error)) => excerpt(&error.to_string()),
+        Err(_) => "invalid data".to_owned(),
+    };
+    Err(Error::text(Code::Io, format!("cannot read the Parquet file: path={file} cause={cause}"))
+        .hint("check that the file is complete, or export it again"))
+}
+
+/// Catches a panic of `step` without printing it. Panics elsewhere are printed as usual.
+fn catch_silently<T>(step: impl FnOnce() -> T) -> std::thread::Result<T> {
+    thread_local!(static IS_CATCHING: Cell<bool> = const { Cell::new(false) });
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            if !IS_CATCHING.get() {
+                print(info);
+            }
+        }));
+    });
+    IS_CATCHING.set(true);
+    let result = panic::catch_unwind(AssertUnwindSafe(step));
+    IS_CATCHING.set(false);
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, StringArray};
+
+    use super::*;
+
+    #[test]
+    fn damage_is_an_error_and_not_a_panic() {
+        let values: ArrayRef = Arc::new(StringArray::from(vec![Some("a"), None, Some("b")]));
+        let batch = RecordBatch::try_from_iter([("v", values)]).unwrap();
+        let mut writer = parquet::arrow::ArrowWriter::try_new(Vec::new(), batch.schema(), None).unwrap();
+        writer.write(&batch).unwrap();
+        let file = writer.into_inner().unwrap();
+        let read_flipped = |at: usize| {
+            let mut damaged = file.clone();
+            damaged[at] ^= 1;
+            ParquetReader::open(&Source::from_pipe("f", std::io::Cursor::new(damaged))?)?
+                .next(&mut Record::default())
+        };
+        let errors: Vec<_> = (0..file.len()).filter_map(|at| read_flipped(at).err()).collect();
+        assert!(
+            !errors.is_empty() && errors.iter().all(|error| error.message().contains("Parquet file: path=f"))
+        );
+    }
+}

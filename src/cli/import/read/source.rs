@@ -1,0 +1,145 @@
+//! The bytes of a file or pipe, decompressed and readable more than once.
+
+use std::cell::{Cell, RefCell};
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::rc::Rc;
+
+use flate2::read::MultiGzDecoder;
+use model::{Code, Error, Result};
+
+const HEAD_BYTES: u64 = 4_096;
+
+/// An open input. Clones share it.
+#[derive(Clone)]
+pub struct Source {
+    name: Rc<str>,
+    stored: Rc<Stored>,
+    is_gzip: bool,
+}
+
+/// A regular file, or a temporary copy of what was read from a pipe so far. The copy grows only on demand, so input
+/// that exceeds a limit is refused without waiting for its end.
+struct Stored {
+    file: File,
+    /// Fixed for a regular file, so that all passes see the same rows while a logger appends to it.
+    len: Cell<u64>,
+    pipe: RefCell<Option<Box<dyn Read>>>,
+}
+
+impl Source {
+    /// Opens `path`; `-` is standard input.
+    pub fn open(path: &Path) -> Result<Self> {
+        if path == Path::new("-") {
+            return Self::from_pipe("stdin", io::stdin());
+        }
+        let name = path.display().to_string();
+        let file = File::open(path).map_err(|e| unreadable(&name, e))?;
+        let metadata = file.metadata().map_err(|e| unreadable(&name, e))?;
+        if !metadata.is_file() || metadata.len() == 0 {
+            return Self::from_pipe(&name, file);
+        }
+        Self::new(&name, Stored { file, len: metadata.len().into(), pipe: None.into() })
+    }
+
+    pub fn from_pipe(name: &str, pipe: impl Read + 'static) -> Result<Self> {
+        let file = tempfile::tempfile().map_err(|e| unreadable(name, copy_failed(&e)))?;
+        Self::new(name, Stored { file, len: 0.into(), pipe: RefCell::new(Some(Box::new(pipe))) })
+    }
+
+    fn new(name: &str, stored: Stored) -> Result<Self> {
+        let source = Self { name: name.into(), stored: Rc::new(stored), is_gzip: false };
+        Ok(Self { is_gzip: source.head()?.starts_with(&[0x1f, 0x8b]), ..source })
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub fn is_gzip(&self) -> bool {
+        self.is_gzip
+    }
+
+    /// The content from its start.
+    pub fn bytes(&self) -> Box<dyn Read> {
+        let cursor = Cursor { stored: Rc::clone(&self.stored), position: 0 };
+        if self.is_gzip { Box::new(MultiGzDecoder::new(cursor)) } else { Box::new(cursor) }
+    }
+
+    /// The first few kilobytes of the content.
+    pub fn head(&self) -> Result<Vec<u8>> {
+        let mut head = Vec::new();
+        self.bytes().take(HEAD_BYTES).read_to_end(&mut head).map_err(|e| self.error(e))?;
+        Ok(head)
+    }
+
+    /// The whole content as a file, for random access.
+    pub fn to_file(&self) -> Result<File> {
+        if self.is_gzip {
+            return Self::from_pipe(&self.name, self.bytes())?.to_file();
+        }
+        let mut rest = Cursor { stored: Rc::clone(&self.stored), position: self.stored.len.get() };
+        io::copy(&mut rest, &mut io::sink())
+            .and_then(|_| self.stored.file.try_clone())
+            .map_err(|e| self.error(e))
+    }
+
+    /// Describes a failed read.
+    pub fn error(&self, cause: io::Error) -> Error {
+        use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
+        let is_damaged = self.is_gzip && matches!(cause.kind(), InvalidData | InvalidInput | UnexpectedEof);
+        let error = unreadable(&self.name, cause);
+        if is_damaged {
+            error.hint("the gzip data is damaged or incomplete; copy the file again")
+        } else {
+            error
+        }
+    }
+}
+
+fn unreadable(name: &str, cause: io::Error) -> Error {
+    Error::text(Code::Io, format!("cannot read the file: path={name} cause={cause}")).caused_by(cause)
+}
+
+fn copy_failed(cause: &io::Error) -> io::Error {
+    io::Error::other(format!("cannot write a temporary copy in TMPDIR: {cause}"))
+}
+
+struct Cursor {
+    stored: Rc<Stored>,
+    position: u64,
+}
+
+impl Read for Cursor {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if buffer.is_empty() {
+            return Ok(0);
+        }
+        let left = usize::try_from(self.stored.len.get() - self.position).unwrap_or(usize::MAX);
+        let count = match left.min(buffer.len()) {
+            0 => self.stored.pull(buffer)?,
+            count => match self.stored.file.read_at(buffer.split_at_mut(count).0, self.position)? {
+                0 => return Err(io::Error::other("the file was truncated during the import")),
+                count => count,
+            },
+        };
+        self.position += count as u64;
+        Ok(count)
+    }
+}
+
+impl Stored {
+    /// Reads from the pipe and appends to the copy.
+    fn pull(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        let mut pipe = self.pipe.borrow_mut();
+        let count = pipe.as_mut().map_or(Ok(0), |pipe| pipe.read(buffer))?;
+        if count == 0 {
+            *pipe = None;
+        }
+        self.file.write_all_at(buffer.split_at(count).0, self.len.get()).map_err(|e| copy_failed(&e))?;
+        self.len.set(self.len.get() + count as u64);
+        Ok(count)
+    }
+}

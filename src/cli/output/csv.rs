@@ -1,0 +1,38 @@
+//! RFC 4180 lines that `tidemark import` reads back unchanged.
+
+use std::io::{self, Write};
+
+use client::Column;
+use model::{DataType, Value, Zone};
+
+use super::text::{Style, cell};
+use crate::cli::formula;
+
+/// One value as a field. NULL is empty.
+pub(super) fn field(value: &Value, column: &Column, zone: Zone, raw_text: bool) -> String {
+    match value {
+        // JSON that starts with a minus sign is a number.
+        Value::Text(text) => text_field(text, raw_text || column.data_type == DataType::Json),
+        _ => cell(value, column, zone, Style::Exact),
+    }
+}
+
+/// Text as a field. Empty text is quoted to tell it from NULL.
+pub(super) fn text_field(text: &str, raw_text: bool) -> String {
+    let escape = if !raw_text && formula::needs_escape(text) { "'" } else { "" };
+    if text.is_empty() || text.contains(['"', ',', '\n', '\r']) {
+        format!("\"{escape}{}\"", text.replace('"', "\"\""))
+    } else {
+        [escape, text].concat()
+    }
+}
+
+pub(super) fn write_line(out: &mut impl Write, fields: impl Iterator<Item = String>) -> io::Result<()> {
+    for (index, field) in fields.enumerate() {
+        if index > 0 {
+            out.write_all(b",")?;
+        }
+        out.write_all(field.as_bytes())?;
+    }
+    out.write_all(b"\r\n")
+}

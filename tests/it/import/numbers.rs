@@ -1,0 +1,77 @@
+//! Numbers, identifiers and missing values.
+
+use super::{Fixture, values};
+
+#[test]
+fn i04_inferred_types_keep_every_digit() {
+    let f = Fixture::new();
+    for cells in [
+        ["89000000001234567891", "89000000001234567892"],
+        ["18446744073709551615", "1"],
+        ["9007199254740993", "0.5"],
+        ["0017", "18"],
+        ["192.168.100.200", "192.168.100.201"],
+    ] {
+        f.load(values(',', &cells), &[]).has("v", &cells);
+    }
+}
+
+#[test]
+fn i04_different_tag_cells_stay_different() {
+    let f = Fixture::new();
+    for (a, b, data_type) in [
+        ("89000000001234567891", "89000000001234567892", "VARCHAR"),
+        ("1.1", "1.10", "VARCHAR"),
+        ("1e3", "1000", "VARCHAR"),
+        ("7", " 7", "VARCHAR"),
+        ("7", "NA", "VARCHAR"),
+        ("7", "8", "BIGINT"),
+        ("52.5", "13.4", "DOUBLE"),
+    ] {
+        f.load(format!("ts,id,v\n2026-01-25,{a},1\n2026-01-25,{b},2\n"), &["--tags", "id"])
+            .has("id", &[a, b])
+            .says(&[&format!("`id` {data_type}")]);
+    }
+}
+
+#[test]
+fn i12_null_words_are_null_among_numbers_only() {
+    let f = Fixture::new();
+    f.load(values(',', &["1.5", "NULL", "NaN", "n/a", "2.5"]), &[])
+        .has("v", &["1.5", "", "", "", "2.5"])
+        .says(&["nulls=3"]);
+    f.load(values(',', &["EU", "NA", "NULL"]), &[]).has("v", &["EU", "NA", "NULL"]);
+    f.load(values(',', &["EU", "NA"]), &["--null", "NA"]).has("v", &["EU", ""]);
+}
+
+#[test]
+fn i12_numbers_with_one_reading_need_no_flag() {
+    let f = Fixture::new();
+    f.load(values(';', &["21,5", "7"]), &[]).has("v", &["21.5", "7"]).says(&["decimal comma"]);
+    f.load(values(';', &["1.200", "1.300,5"]), &[]).has("v", &["1200", "1300.5"]);
+    f.load(values(',', &["\"1,200\"", "\"1,500,000\""]), &[])
+        .has("v", &["1200", "1500000"])
+        .says(&["BIGINT"]);
+    f.load("ts;a;b\n2026-01-25;0,5;1,200\n", &[]).has("b", &["1.2"]);
+    f.load("ts,a,b\n2026-01-25,\"1,2\",1.200\n", &[]).has("b", &["1.2"]);
+    let table = f.create("(ts TIMESTAMP, v INT)");
+    f.load_into(&table, values(',', &["2.0", "1e3"]), &[]).has("v", &["2", "1000"]);
+    f.load_into(&table, values(',', &["2.5"]), &[]).fails(&["value=2.5 is no INT"]);
+    f.load_into(&f.create("(ts TIMESTAMP, v FLOAT)"), values(',', &["1e39"]), &[]).fails(&["is no FLOAT"]);
+}
+
+#[test]
+fn i12_numbers_with_two_readings_name_both() {
+    let f = Fixture::new();
+    let file = values(',', &["\"1,200\"", "\"3,400\""]);
+    f.load(&file, &[]).is_refused(&["line=2 column=v", "--decimal . reads it as 1200", "--decimal , as 1.2"]);
+    f.load(&file, &["--decimal", "."]).has("v", &["1200", "3400"]);
+    f.load(&file, &["--decimal", ","]).has("v", &["1.2", "3.4"]);
+    f.load(values(';', &["950", "1.200"]), &[]).is_refused(&["line=3", "two readings"]);
+}
+
+#[test]
+fn i12_the_last_line_of_a_pipe_can_decide_the_decimal_mark() {
+    let cells = [vec!["1,250"; 20_000], vec!["0,5"]].concat();
+    Fixture::new().pipe("-", values(';', &cells).as_bytes()).has("SUM(v)", &["25000.5"]);
+}

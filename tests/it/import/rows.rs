@@ -1,0 +1,81 @@
+//! Where rows go: repeated keys, child tables, topics and dry runs.
+
+use super::{Fixture, values};
+
+#[test]
+fn i02_overwritten_lines_are_counted_in_an_existing_table() {
+    let f = Fixture::new();
+    let file = "ts,device,v\n2026-01-25,a,1\n2026-01-25,b,2\n2026-01-25,a,3\n";
+    f.load_into(&f.create("(ts TIMESTAMP, device VARCHAR(8), v INT)"), file, &[]).has("v", &["3"]).says(&[
+        "repeats=2",
+        "--tags",
+        "rows=3 written=3 skipped=0",
+    ]);
+    f.load_into(&f.create("(ts TIMESTAMP, device VARCHAR(8) PRIMARY KEY, v INT)"), file, &[])
+        .has("v", &["2", "3"])
+        .says(&["repeats=1"]);
+}
+
+#[test]
+fn i05_a_child_with_other_tags_is_not_written_to() {
+    let f = Fixture::new();
+    let (first, args) = ("ts,site,unit,v\n2026-01-25,north_2,fan,1\n", ["--tags", "site,unit"]);
+    let loaded = f.load_into("d.s", first, &args);
+    let conflict = ["s_north_2_fan", "(north_2, fan)", "(north, 2_fan)", "--name"];
+    f.load_into("d.s", "ts,site,unit,v\n2026-01-25,north,2_fan,2\n", &args).fails(&conflict);
+    loaded.has("site, v", &["north_2,1"]);
+    f.load_into("d.s", format!("{first}2026-01-25,north,2_fan,2\n"), &args)
+        .fails(&conflict)
+        .says(&["line=3", "written=1"]);
+}
+
+#[test]
+fn a_user_who_may_only_write_can_import() {
+    let f = Fixture::new();
+    f.server.sql("CREATE USER w PASS 'Writer_123'; GRANT WRITE ON d.* TO w");
+    let (file, args) = ("ts,site,v\n2026-01-25,a,1\n", ["--tags", "site", "-u", "w", "-p", "Writer_123"]);
+    f.load_into("d.s", file, &args).has("v", &["1"]);
+    f.load_into("d.s", file, &args).has("v", &["1"]).says(&["not checked"]);
+}
+
+#[test]
+fn i17_a_topic_delivers_every_line_of_a_repeated_time_in_order() {
+    let f = Fixture::new();
+    f.load_into("d.a", "ts,v\n2026-01-25 08:00,250\n2026-01-25 09:00,210\n2026-01-25 08:00,215\n", &[])
+        .has("v", &["215", "210"]);
+    assert_eq!(f.subscribe("SELECT v FROM d.a", 3, &[]), "v\r\n250\r\n210\r\n215\r\n");
+    let file = (0..900).fold("ts,id,v\n".to_owned(), |file, n| format!("{file}2026-01-25,{},{n}\n", n % 3));
+    f.load_into("d.b", file, &["--tags", "id"]).has("v", &["897", "898", "899"]);
+    let delivered = f.subscribe("SELECT v FROM d.b WHERE id = 0", 300, &[]);
+    assert!(delivered.lines().skip(1).eq((0..900).step_by(3).map(|n| n.to_string())), "{delivered}");
+}
+
+#[test]
+fn a_dry_run_checks_every_line_and_changes_nothing() {
+    let f = Fixture::new();
+    let dry = f.load_into("fresh.t", values(',', &["1", "2"]), &["--dry-run"]);
+    dry.says(&["would create database fresh", "(`ts` TIMESTAMP, `v` BIGINT)", "rows=2 written=0 skipped=0"]);
+    assert!(dry.status == 0 && !f.server.sql("SHOW DATABASES").contains("fresh"));
+    let bad = values(',', &["1", "2", "x"]);
+    f.load(&bad, &["--dry-run"]).is_refused(&["line=4"]);
+    f.load("ts,v\n1900-01-01,1\n", &["--dry-run"]).is_refused(&["KEEP"]);
+    f.load_into(&f.create("(ts TIMESTAMP, v INT)"), &bad, &["--dry-run", "--on-error", "skip"])
+        .has("v", &[])
+        .says(&["rows=3 written=0 skipped=1"]);
+}
+
+#[test]
+fn a_new_database_keeps_the_oldest_row_and_the_finest_time() {
+    Fixture::new()
+        .load_into("old.t", "ts,v\n2005-01-01 00:00:00.1234,1\n", &[])
+        .has("ts", &["2005-01-01T00:00:00.123400Z"])
+        .says(&["PRECISION 'us' KEEP 36500"]);
+}
+
+#[test]
+fn a_malformed_name_template_is_refused() {
+    let f = Fixture::new();
+    for name in ["a{b", "{other}"] {
+        f.load("ts,id,v\n2026-01-25,a,1\n", &["--tags", "id", "--name", name]).is_refused(&["--name", name]);
+    }
+}
