@@ -2,7 +2,8 @@
 //! database options, and the one table of error codes.
 //!
 //! Nothing here reads a clock, a disk or a socket, and nothing here knows SQL text beyond the literals of time and
-//! duration, which the command line, the importer and the SQL parser must read alike.
+//! duration, which the command line, the importer and the SQL parser must read alike. The one exception is the system's
+//! time zone database, which is read when a zone is first named.
 
 mod catalog;
 mod clock;
@@ -17,6 +18,7 @@ mod precision;
 mod schema;
 mod time;
 mod types;
+mod tzdb;
 mod value;
 
 pub use catalog::{DatabaseInfo, StableInfo, TableInfo, TableKind};
@@ -36,4 +38,5 @@ pub use types::{
     DataType, JSON_BYTES_MAX, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX,
     arrow_unit,
 };
+pub use tzdb::NamedZone;
 pub use value::Value;

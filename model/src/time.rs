@@ -2,12 +2,9 @@
 
 use std::fmt::Write as _;
 
-use chrono::{
-    DateTime, FixedOffset, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, Offset, TimeZone, Timelike,
-};
-use chrono_tz::Tz;
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 
-use crate::Precision;
+use crate::{NamedZone, Precision};
 
 /// The zone that times without an offset are in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +12,7 @@ pub enum Zone {
     /// An offset from UTC in seconds, east positive.
     Fixed(i32),
     /// A zone of the IANA data base.
-    Named(Tz),
+    Named(NamedZone),
 }
 
 impl Default for Zone {
@@ -40,7 +37,7 @@ impl Zone {
         if let Some(seconds) = parse_offset(text) {
             return Some(Self::Fixed(seconds));
         }
-        text.parse().ok().map(Self::Named)
+        NamedZone::find(text).map(Self::Named)
     }
 
     /// Seconds east of UTC at the instant `unix_s`.
@@ -48,8 +45,7 @@ impl Zone {
     pub fn offset_at(self, unix_s: i64) -> i32 {
         match self {
             Self::Fixed(seconds) => seconds,
-            Self::Named(tz) => DateTime::from_timestamp(unix_s, 0)
-                .map_or(0, |utc| utc.with_timezone(&tz).offset().fix().local_minus_utc()),
+            Self::Named(zone) => zone.offset_at(unix_s),
         }
     }
 
@@ -57,17 +53,12 @@ impl Zone {
     /// occurs twice is the earlier.
     #[must_use]
     pub fn to_unix_s(self, local: NaiveDateTime) -> i64 {
-        match self {
-            Self::Fixed(seconds) => local.and_utc().timestamp() - i64::from(seconds),
-            Self::Named(tz) => match tz.from_local_datetime(&local) {
-                LocalResult::Single(t) | LocalResult::Ambiguous(t, _) => t.timestamp(),
-                LocalResult::None => {
-                    // In the gap the offset before the change still names an instant: the one after the jump.
-                    let naive = local.and_utc().timestamp();
-                    naive - i64::from(self.offset_at(naive - 86_400))
-                }
-            },
-        }
+        let local_s = local.and_utc().timestamp();
+        let offset = match self {
+            Self::Fixed(seconds) => seconds,
+            Self::Named(zone) => zone.offset_at_local(local_s),
+        };
+        local_s - i64::from(offset)
     }
 }
 

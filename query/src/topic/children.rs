@@ -119,7 +119,7 @@ fn bind(definition: &TopicDefinition, filter: &Expr) -> Result<DfExpr> {
     if let Some(text) = wrong {
         return Err(Error::text(Code::Syntax, text));
     }
-    let (relations, session) = (Relations::new(), definition.session());
+    let (relations, session) = (Relations::new(), definition.session()?);
     let cx = Context::new(&relations, &session);
     Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)
 }

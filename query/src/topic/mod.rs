@@ -106,13 +106,12 @@ impl TopicDefinition {
     }
 
     /// The session that the statement is read in.
-    fn session(&self) -> Session {
-        Session {
-            zone: Zone::parse(&self.zone).unwrap_or_default(),
-            now_ns: self.now_ns,
-            precision: self.precision,
-            ..Session::default()
-        }
+    fn session(&self) -> Result<Session> {
+        let zone = Zone::parse(&self.zone).ok_or_else(|| {
+            Error::with(Code::TopicQueryInvalid, format_args!("unknown time zone: zone={}", self.zone))
+                .hint("update the system's time zone database and restart the server")
+        })?;
+        Ok(Session { zone, now_ns: self.now_ns, precision: self.precision, ..Session::default() })
     }
 
     /// The statement's names, with the name of the table and each column's place in a scan.
@@ -204,7 +203,7 @@ mod tests {
 
     #[test]
     fn zones_come_back() {
-        for zone in [Zone::UTC, Zone::Fixed(-12_600), Zone::Named(chrono_tz::Asia::Shanghai)] {
+        for zone in [Zone::UTC, Zone::Fixed(-12_600), Zone::parse("Asia/Shanghai").unwrap()] {
             assert_eq!(Zone::parse(&zone_text(zone)), Some(zone));
         }
     }

@@ -66,7 +66,7 @@ impl CompiledTopic {
             _ => table,
         };
         let (scope, sources) = definition.scope(alias);
-        let (relations, session) = (Relations::new(), definition.session());
+        let (relations, session) = (Relations::new(), definition.session()?);
         let cx = Context::new(&relations, &session);
         let filter = match &select.filter {
             Some(filter) => Some(Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)?),
