@@ -4,6 +4,7 @@
 //! Not for: knowing where rows lie (that is a [`source::Shard`]'s business), executing DDL, or any wire format.
 
 pub mod ast;
+mod calendar;
 pub mod engine;
 mod function;
 pub mod insert;

@@ -6,7 +6,6 @@ use model::{DataType, Result, Zone};
 
 use crate::function::Call;
 use crate::plan::expr::Binder;
-use crate::plan::grid::standard_offset;
 use crate::plan::types::{Ty, Typed};
 
 /// Connectors parse `major.minor.patch.build` and want at least 3.3.
@@ -36,7 +35,7 @@ pub(super) fn bind(binder: &Binder<'_, '_>, call: &Call<'_>) -> Result<Typed> {
         "server_status" => Typed::new(lit(1_i32), Ty::plain(DataType::Int)),
         "current_user" | "user" => text(&session.user),
         "timezone" => {
-            let seconds = standard_offset(session.zone, session.now_ns);
+            let seconds = session.zone.offset_at(binder.cx.now_ns().div_euclid(1_000_000_000));
             let sign = if seconds < 0 { '-' } else { '+' };
             let minutes = seconds.abs() / 60;
             let offset = format!("{sign}{:02}{:02}", minutes / 60, minutes % 60);

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, Int64Array, StringArray};
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray};
 use arrow::datatypes::Int64Type;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::internal_err;
 use datafusion::logical_expr::{Expr as DfExpr, Operator, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit, Zone};
 
+use crate::calendar::{WallClock, checked_add_months, local};
 use crate::function::native::call;
 use crate::function::{Call, cast, time_format, type_error, unit_ticks, value_error, week};
 use crate::plan::coerce::{binary, ticks, to_double};
 use crate::plan::error::to_datafusion;
 use crate::plan::expr::Binder;
-use crate::plan::grid::{checked_add_months, local, standard_offset};
 use crate::plan::types::{Ty, Typed, scalar_ticks};
 
 pub(super) fn knows(name: &str) -> bool {
@@ -58,9 +58,7 @@ pub(super) fn bind(binder: &Binder<'_, '_>, call: &Call<'_>) -> Result<Typed> {
         "to_char" => time_format::to_char(call, session.zone),
         "to_timestamp" => time_format::to_timestamp(call, precision, session.zone),
         "timediff" => time_difference(call, precision, session.zone),
-        "timetruncate" => {
-            truncate(call, precision, session.zone, standard_offset(session.zone, session.now_ns))
-        }
+        "timetruncate" => truncate(call, precision, session.zone),
         "date" => {
             call.only()?;
             let value = instant(call, 0, precision, session.zone)?;
@@ -270,7 +268,7 @@ fn time_difference(call: &Call<'_>, precision: Precision, zone: Zone) -> Result<
     Ok(Typed::bigint(if per == 1 { difference } else { binary(difference, Operator::Divide, lit(per)) }))
 }
 
-fn truncate(call: &Call<'_>, precision: Precision, zone: Zone, standard_offset_s: i32) -> Result<Typed> {
+fn truncate(call: &Call<'_>, precision: Precision, zone: Zone) -> Result<Typed> {
     call.count(2, 3)?;
     if call.arg(0)?.ty.is_null() {
         return Err(type_error(call.name));
@@ -288,12 +286,29 @@ fn truncate(call: &Call<'_>, precision: Precision, zone: Zone, standard_offset_s
     let unit = call.unit(1)?.ok_or_else(|| type_error(call.name))?;
     let step = unit_ticks(call.name, unit, precision)?;
     let local = in_zone && matches!(unit.unit, TimeUnit::Day | TimeUnit::Week);
-    let shift = if local { i64::from(standard_offset_s) * precision.ticks_per_second() } else { 0 };
+    let clock = WallClock::new(if local { zone } else { Zone::UTC }, precision);
     let ty = value.ty;
-    let expr = native(format!("timetruncate_{step}_{shift}"), Arrow::Int64, value, move |values| {
-        // Division toward zero: times before 1970 are cut toward 1970.
-        let cut = |t: i64| (t.saturating_add(shift) / step).saturating_mul(step).saturating_sub(shift);
-        Arc::new(values.unary::<_, Int64Type>(cut))
+    let expr = native(format!("timetruncate_{step}_{clock:?}"), Arrow::Int64, value, move |values| {
+        Arc::new(truncated(values, step, clock))
     })?;
     Ok(Typed::new(datafusion::logical_expr::cast(expr, ty.arrow()), ty))
+}
+
+/// Rounds to a multiple of `step` on the wall clock. The dialect rounds times before 1970 toward 1970.
+fn truncated(values: &Int64Array, step: i64, clock: WallClock) -> Int64Array {
+    if let WallClock::Fixed(shift) = clock {
+        return values.unary(|t| (t.saturating_add(shift) / step).saturating_mul(step).saturating_sub(shift));
+    }
+    let step = i128::from(step);
+    // Consecutive rows mostly fall on the same day, which saves the zone lookups.
+    let mut current = 0..0;
+    let starts = values.values().iter().map(|&t| {
+        if !current.contains(&t) {
+            let wall = clock.reached(t) / step * step;
+            let start = clock.instant(wall);
+            current = start..if wall < 0 { start } else { clock.instant(wall + step) };
+        }
+        current.start
+    });
+    Int64Array::new(starts.collect(), values.nulls().cloned())
 }

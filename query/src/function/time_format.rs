@@ -10,11 +10,11 @@ use chrono::{Datelike, Days, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 use datafusion::common::internal_err;
 use model::{Code, DataType, Error, Precision, Result, Zone};
 
+use crate::calendar::local;
 use crate::function::native::call;
 use crate::function::{Call, type_error};
 use crate::plan::coerce::ticks;
 use crate::plan::error::to_datafusion;
-use crate::plan::grid::local;
 use crate::plan::types::{Ty, Typed};
 
 /// Code words, longest first where one begins another.

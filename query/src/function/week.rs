@@ -10,11 +10,11 @@ use datafusion::common::internal_err;
 use datafusion::logical_expr::lit;
 use model::{DataType, Precision, Result, Zone};
 
+use crate::calendar::local;
 use crate::function::native::call;
 use crate::function::time::{instant, native};
 use crate::function::{Call, type_error, value_error};
 use crate::plan::coerce::ticks;
-use crate::plan::grid::local;
 use crate::plan::types::Typed;
 
 /// WEEK, WEEKOFYEAR, WEEKDAY, DAYOFWEEK.

@@ -1,9 +1,10 @@
 //! Where INTERVAL windows begin and end.
 
-use chrono::{Datelike, NaiveDate, NaiveTime, TimeDelta};
+use chrono::{Datelike, NaiveDate, NaiveTime};
 use model::{Code, DurationLiteral, Error, Precision, Result, TimeUnit, Zone};
 
 use crate::ast::{Window, WindowDuration};
+use crate::calendar::{WallClock, checked_add_months, local, within_time};
 use crate::source::TimeRange;
 
 /// A length of time.
@@ -21,6 +22,8 @@ const MONTHS_MAX: i64 = 12 * 10_000;
 const MONTHS_END: i64 = 12 * 262_143;
 
 /// The windows of one INTERVAL clause.
+///
+/// Windows are laid out in wall-clock time, which private methods take and return. The others work on instants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Grid {
     interval: Step,
@@ -28,22 +31,14 @@ pub(crate) struct Grid {
     sliding: Step,
     /// The grid lies this much to the right.
     offset: Step,
-    /// Ticks that local midnight is ahead of UTC's, for days and weeks.
-    shift: i64,
+    /// The session's clock for days, weeks, months and years; UTC for shorter units.
+    clock: WallClock,
     precision: Precision,
-    zone: Zone,
 }
 
 impl Grid {
-    /// Reads the clause. `range` are the bounds that WHERE sets, for an offset of AUTO; `now_ns` says which standard
-    /// offset the zone has.
-    pub(crate) fn new(
-        window: &Window,
-        precision: Precision,
-        zone: Zone,
-        range: TimeRange,
-        now_ns: i64,
-    ) -> Result<Self> {
+    /// Reads the clause. `range` are the bounds that WHERE sets, for an offset of AUTO.
+    pub(crate) fn new(window: &Window, precision: Precision, zone: Zone, range: TimeRange) -> Result<Self> {
         let (interval, offset, sliding) = match window {
             Window::Interval { interval, offset, sliding } => (interval, offset, sliding),
             Window::NotBuilt(name) => return Err(Error::not_supported(name)),
@@ -70,14 +65,10 @@ impl Grid {
             WindowDuration::Literal(d) => Some(d.unit),
             _ => None,
         };
-        let shift = match unit(interval) {
-            Some(TimeUnit::Day | TimeUnit::Week | TimeUnit::Month | TimeUnit::Year) => {
-                i64::from(standard_offset(zone, now_ns)) * precision.ticks_per_second()
-            }
-            _ => 0,
-        };
-        let mut grid =
-            Self { interval: length, sliding: length, offset: Step::Ticks(0), shift, precision, zone };
+        let is_local =
+            matches!(unit(interval), Some(TimeUnit::Day | TimeUnit::Week | TimeUnit::Month | TimeUnit::Year));
+        let clock = WallClock::new(if is_local { zone } else { Zone::UTC }, precision);
+        let mut grid = Self { interval: length, sliding: length, offset: Step::Ticks(0), clock, precision };
         if let Some(sliding) = sliding {
             grid.sliding = checked_sliding(step(*sliding)?, length, precision)?;
         }
@@ -97,17 +88,12 @@ impl Grid {
         if first == i64::MIN {
             return;
         }
-        if let Step::Ticks(interval) = self.sliding {
-            self.offset = Step::Ticks((first.saturating_add(self.shift)).rem_euclid(interval));
-        } else {
-            let start = self.last_start(first);
-            self.offset = Step::Ticks(within_time(i128::from(first).saturating_sub(start)));
-        }
+        let first = self.clock.reading(first);
+        self.offset = Step::Ticks(within_time(first.saturating_sub(self.last_start(first))));
     }
 
     /// The latest start at or before `ticks`. Windows may begin before the first tick and end behind the last one.
-    fn last_start(&self, ticks: i64) -> i128 {
-        let ticks = i128::from(ticks);
+    fn last_start(&self, ticks: i128) -> i128 {
         match self.sliding {
             Step::Ticks(sliding) => {
                 let offset = match self.offset {
@@ -115,7 +101,7 @@ impl Grid {
                     // Months only shift a grid of months.
                     Step::Months(_) => 0,
                 };
-                let (sliding, origin) = (i128::from(sliding), i128::from(offset) - i128::from(self.shift));
+                let (sliding, origin) = (i128::from(sliding), i128::from(offset));
                 (ticks - origin).div_euclid(sliding) * sliding + origin
             }
             Step::Months(months) => {
@@ -137,14 +123,14 @@ impl Grid {
             Step::Ticks(offset) => within_time(ticks.saturating_sub(i128::from(offset))),
             Step::Months(offset) => {
                 let ticks = within_time(ticks);
-                checked_add_months(ticks, -offset, self.precision, self.zone).unwrap_or(ticks)
+                checked_add_months(ticks, -offset, self.precision, Zone::UTC).unwrap_or(ticks)
             }
         }
     }
 
     /// Months from January 1900 to the local month of `ticks`.
     fn month_index(&self, ticks: i64) -> i64 {
-        local(ticks, self.precision, self.zone)
+        local(ticks, self.precision, Zone::UTC)
             .map_or(MONTHS_END * ticks.signum(), |t| i64::from(t.year() - 1900) * 12 + i64::from(t.month0()))
     }
 
@@ -158,7 +144,7 @@ impl Grid {
         let Ok(year) = i32::try_from(index.div_euclid(12) + 1900) else { return beyond };
         let month = u32::try_from(index.rem_euclid(12)).unwrap_or(0) + 1;
         let Some(date) = NaiveDate::from_ymd_opt(year, month, 1) else { return beyond };
-        let midnight = i128::from(self.zone.to_unix_s(date.and_time(NaiveTime::MIN)));
+        let midnight = i128::from(date.and_time(NaiveTime::MIN).and_utc().timestamp());
         let start = midnight * i128::from(self.precision.ticks_per_second());
         match self.offset {
             Step::Ticks(offset) => start + i128::from(offset),
@@ -186,20 +172,29 @@ impl Grid {
             Step::Months(_) if self.interval == self.sliding => self.after(start),
             Step::Months(months) => {
                 let start = within_time(start);
-                let end = checked_add_months(start, months, self.precision, self.zone);
+                let end = checked_add_months(start, months, self.precision, Zone::UTC);
                 end.map_or(i128::MAX, i128::from)
             }
         }
     }
 
+    /// Wall-clock start of the window that begins at the instant `start`. Starts that the clock skips all map to the
+    /// instant of the transition, and the latest of them defines the window.
+    fn wall_start(&self, start: i64) -> i128 {
+        match self.clock {
+            WallClock::Fixed(_) => self.clock.reading(start),
+            WallClock::Named(..) => self.last_start(self.clock.reached(start)),
+        }
+    }
+
     /// The start after `start`. The first and the last tick stand for what lies beyond time, here and below.
     pub(crate) fn next(&self, start: i64) -> i64 {
-        within_time(self.after(i128::from(start)))
+        self.clock.instant(self.after(self.wall_start(start)))
     }
 
     /// End of the window that begins at `start`, not included.
     pub(crate) fn end(&self, start: i64) -> i64 {
-        within_time(self.end_of(i128::from(start)))
+        self.clock.instant(self.end_of(self.wall_start(start)))
     }
 
     /// Whether windows overlap.
@@ -209,19 +204,34 @@ impl Grid {
 
     /// Start and end of the one window that holds `ticks`; of windows that slide, of the last.
     pub(crate) fn holding(&self, ticks: i64) -> (i64, i64) {
-        let start = self.last_start(ticks);
-        (within_time(start), within_time(self.end_of(start)))
+        let start = self.last_start(self.clock.reached(ticks));
+        (self.clock.instant(start), self.clock.instant(self.end_of(start)))
     }
 
     /// Starts of all windows that hold `ticks`, ascending.
     pub(crate) fn starts(&self, ticks: i64, into: &mut Vec<i64>) {
         let begin = into.len();
-        let mut start = self.last_start(ticks);
-        while self.end_of(start) > i128::from(ticks) {
-            into.push(within_time(start));
+        let wall = self.clock.reached(ticks);
+        // An end is clipped to the last day of its month, so an earlier window may end up to a day later.
+        let slack = match self.interval {
+            Step::Months(_) => i128::from(86_400 * self.precision.ticks_per_second()),
+            Step::Ticks(_) => 0,
+        };
+        let mut start = self.last_start(wall);
+        let mut pushed = None;
+        loop {
+            let end = self.end_of(start);
+            if end <= wall - slack {
+                break;
+            }
+            let instant = self.clock.instant(start);
+            if end > wall && pushed != Some(instant) {
+                into.push(instant);
+                pushed = Some(instant);
+            }
             let previous = self.before(start);
             // Of windows that began before time there is one.
-            if previous >= start || start < i128::from(i64::MIN) {
+            if previous >= start || instant == i64::MIN {
                 break;
             }
             start = previous;
@@ -237,44 +247,6 @@ impl Grid {
         self.starts(ticks, &mut starts);
         starts.first().copied().unwrap_or_else(|| self.holding(ticks).0)
     }
-}
-
-/// The tick nearest to it.
-fn within_time(ticks: i128) -> i64 {
-    i64::try_from(ticks).unwrap_or(if ticks < 0 { i64::MIN } else { i64::MAX })
-}
-
-/// Seconds east of UTC in the zone's winter.
-pub(crate) fn standard_offset(zone: Zone, now_ns: i64) -> i32 {
-    let now = now_ns.div_euclid(1_000_000_000);
-    let half_year = 182 * 86_400;
-    // Summer time is ahead, so the lesser of two offsets half a year apart is the standard one.
-    zone.offset_at(now).min(zone.offset_at(now - half_year))
-}
-
-/// Local wall-clock time.
-pub(crate) fn local(ticks: i64, precision: Precision, zone: Zone) -> Option<chrono::NaiveDateTime> {
-    let per_second = precision.ticks_per_second();
-    let (seconds, rest) = (ticks.div_euclid(per_second), ticks.rem_euclid(per_second));
-    let offset = i64::from(zone.offset_at(seconds));
-    let nanos = u32::try_from(rest * precision.ns_per_tick()).ok()?;
-    chrono::DateTime::from_timestamp(seconds.checked_add(offset)?, nanos).map(|t| t.naive_utc())
-}
-
-/// The same local time of day, `months` later; the day is clipped to the month's end.
-///
-/// `None` where the precision has no such time.
-pub(crate) fn checked_add_months(ticks: i64, months: i64, precision: Precision, zone: Zone) -> Option<i64> {
-    let time = local(ticks, precision, zone)?;
-    let index = (i64::from(time.year()) * 12 + i64::from(time.month0())).checked_add(months)?;
-    let year = i32::try_from(index.div_euclid(12)).ok()?;
-    let month = u32::try_from(index.rem_euclid(12)).ok()? + 1;
-    let first = NaiveDate::from_ymd_opt(year, month, 1)?;
-    let last = first.checked_add_months(chrono::Months::new(1))?.checked_sub_signed(TimeDelta::days(1))?;
-    let date = first.with_day(time.day().min(last.day()))?;
-    let seconds = zone.to_unix_s(date.and_time(time.time()));
-    let per_second = precision.ticks_per_second();
-    seconds.checked_mul(per_second)?.checked_add(ticks.rem_euclid(per_second))
 }
 
 fn average(step: Step, precision: Precision) -> i64 {
@@ -325,7 +297,7 @@ mod tests {
         let d = |t: &str| WindowDuration::Literal(DurationLiteral::parse(t).unwrap());
         let window =
             Window::Interval { interval: d(interval), offset: offset.map(d), sliding: sliding.map(d) };
-        Grid::new(&window, Precision::Ms, zone, TimeRange::ALL, 1_709_251_200_000_000_000)
+        Grid::new(&window, Precision::Ms, zone, TimeRange::ALL)
     }
 
     fn at(text: &str) -> i64 {
@@ -378,7 +350,7 @@ mod tests {
             for (unit, months) in [(TimeUnit::Month, 1), (TimeUnit::Year, 12)] {
                 let interval = WindowDuration::Literal(DurationLiteral { count, unit });
                 let window = Window::Interval { interval, offset: None, sliding: None };
-                let grid = Grid::new(&window, Precision::Ms, Zone::UTC, TimeRange::ALL, 0);
+                let grid = Grid::new(&window, Precision::Ms, Zone::UTC, TimeRange::ALL);
                 if count > MONTHS_MAX / months {
                     assert_eq!(grid.unwrap_err().code(), Code::OutOfRange, "{count} {unit:?}");
                     continue;
@@ -387,6 +359,47 @@ mod tests {
                 let now = 1_709_251_200_000;
                 let start = grid.holding(now).0;
                 assert!(start <= now && now < grid.end(start), "{count} {unit:?}");
+            }
+        }
+    }
+
+    /// Aggregation finds windows by row, FILL enumerates them, and `_wend` follows from the start alone.
+    #[test]
+    fn lookup_and_enumeration_agree_around_transitions() {
+        const DAY: i64 = 86_400_000;
+        for (zone, day) in [
+            ("Europe/Berlin", "2024-03-31"),
+            ("Europe/Berlin", "2024-10-27"),
+            ("America/Sao_Paulo", "2018-11-04"),
+            ("America/Havana", "2023-11-05"),
+            ("America/St_Johns", "2010-11-07"),
+            ("Australia/Lord_Howe", "2024-04-07"),
+            ("Pacific/Apia", "2011-12-30"),
+            ("-03:30", "2024-02-29"),
+        ] {
+            for clause in [
+                ("1d", None, None),
+                ("1d", Some("150m"), None),
+                ("1w", Some("3d"), None),
+                ("2d", None, Some("1d")),
+                ("1d", Some("1a"), Some("25m")),
+                ("1n", Some("26d"), None),
+                ("1n", None, Some("12h")),
+            ] {
+                let grid = grid(clause.0, clause.1, clause.2, Zone::parse(zone).unwrap()).unwrap();
+                let (first, last) = (at(day) - DAY, at(day) + 2 * DAY);
+                let all = std::iter::successors(Some(grid.first_containing(first - 5 * DAY)), |s| {
+                    Some(grid.next(*s))
+                });
+                let windows: Vec<_> = all.take_while(|s| *s <= last).map(|s| (s, grid.end(s))).collect();
+                for tick in (first..last).step_by(1_800_000).flat_map(|tick| [tick - 1, tick]) {
+                    let holding: Vec<_> =
+                        windows.iter().copied().filter(|w| w.0 <= tick && tick < w.1).collect();
+                    let mut starts = Vec::new();
+                    grid.starts(tick, &mut starts);
+                    assert!(holding.iter().map(|w| w.0).eq(starts), "{zone} {clause:?} {tick}");
+                    assert!(grid.slides() || holding == [grid.holding(tick)], "{zone} {clause:?} {tick}");
+                }
             }
         }
     }
@@ -404,6 +417,7 @@ mod tests {
             offset in proptest::option::of(proptest::sample::select(vec!["1a", "3d"])),
             sliding in proptest::sample::select(vec![None, Some(1), Some(2), Some(3)]),
             precision in proptest::sample::select(vec![Precision::Ms, Precision::Us, Precision::Ns]),
+            zone in proptest::sample::select(vec!["UTC", "+14:00", "America/New_York", "Australia/Sydney"]),
         ) {
             let d = |t: &str| WindowDuration::Literal(DurationLiteral::parse(t).unwrap());
             let literal = DurationLiteral::parse(interval).unwrap();
@@ -412,7 +426,8 @@ mod tests {
                 _ => None,
             };
             let window = Window::Interval { interval: d(interval), offset: offset.map(d), sliding };
-            let Ok(grid) = Grid::new(&window, precision, Zone::UTC, TimeRange::ALL, 0) else { return Ok(()) };
+            let zone = Zone::parse(zone).unwrap();
+            let Ok(grid) = Grid::new(&window, precision, zone, TimeRange::ALL) else { return Ok(()) };
             let is_in = |start: i64, end: i64| start <= tick && (tick < end || end == i64::MAX);
             let (start, end) = grid.holding(tick);
             proptest::prop_assert!(is_in(start, end), "[{start}, {end})");

@@ -82,8 +82,8 @@ pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Res
             )
         })?;
         let time = scope.typed(time);
-        let session = cx.session;
-        let windows = Grid::new(clause, time.ty.precision, session.zone, selecting.range, session.now_ns)?;
+
+        let windows = Grid::new(clause, time.ty.precision, cx.session.zone, selecting.range)?;
         let row_start = if windows.slides() {
             let (expanded, start) = window::expand_sliding(plan, &windows, time, number)?;
             plan = expanded;

@@ -34,7 +34,6 @@ use datafusion::logical_expr::LogicalPlan;
 use model::{Code, DataType, Error, Precision, Result, TableUid, Zone};
 
 use crate::ast::{ObjectName, Query, Select, SetExpr, TableRef};
-use crate::plan::grid::standard_offset;
 use crate::plan::types::Typed;
 use crate::source::{Nowhere, Relation, Shard};
 
@@ -69,9 +68,8 @@ impl Default for Session {
 impl Session {
     /// Whether a query that does not ask for the time has the same plan in both.
     pub(crate) fn plans_as(&self, other: &Self) -> bool {
-        let Self { zone, now_ns, database, precision, user } = self;
+        let Self { zone, now_ns: _, database, precision, user } = self;
         (zone, database, precision, user) == (&other.zone, &other.database, &other.precision, &other.user)
-            && standard_offset(*zone, *now_ns) == standard_offset(other.zone, other.now_ns)
     }
 }
 

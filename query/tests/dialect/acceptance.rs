@@ -31,13 +31,13 @@ fn at(minute: i64, second: i64) -> Json {
 }
 
 #[track_caller]
-fn answer(store: &Store, sql: &str, expected: Json) {
+pub(crate) fn answer(store: &Store, sql: &str, expected: Json) {
     let got = rows(&store.query(sql).unwrap_or_else(|e| panic!("{sql}: {e}")));
     assert_eq!(json!(got).to_string(), expected.to_string(), "{sql}");
 }
 
 #[track_caller]
-fn refused(store: &Store, sql: &str, code: Code) {
+pub(crate) fn refused(store: &Store, sql: &str, code: Code) {
     match store.query(sql) {
         Ok(answer) => panic!("{sql}: answered {:?}", rows(&answer)),
         Err(error) => assert_eq!(error.code(), code, "{sql}: {error}"),

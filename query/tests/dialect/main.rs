@@ -3,6 +3,7 @@
 
 mod acceptance;
 mod insert;
+mod local_days;
 mod oracle;
 mod plans;
 mod refusals;

@@ -49,6 +49,15 @@ impl Store {
         Self { session, databases: BTreeMap::new(), next_uid: 1, engine }
     }
 
+    /// A store with a current database in which `statements` have run.
+    pub(crate) fn with(zone: &str, statements: &[&str]) -> Self {
+        let mut store = Self::new(Zone::parse(zone).unwrap());
+        for sql in ["CREATE DATABASE db KEEP 36500", "USE db"].iter().chain(statements) {
+            store.run(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+        }
+        store
+    }
+
     /// Runs a statement that is no query.
     pub(crate) fn run(&mut self, sql: &str) -> Result<()> {
         if query::parser::is_insert(sql) {
