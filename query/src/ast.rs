@@ -722,6 +722,8 @@ pub enum Expr {
     },
     /// A literal: [`Value::Int`] ([`Value::UInt`] from 2^63), Double, Text, Bool or Null.
     Literal(Value),
+    /// A string that begins with `\x`, unescaped: hexadecimal beside a binary value, ordinary text elsewhere.
+    HexText(String),
     /// A duration as a value: BIGINT ticks.
     Duration(DurationLiteral),
     /// TIMESTAMP '...'

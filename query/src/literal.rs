@@ -166,8 +166,8 @@ pub fn parse_value(data_type: DataType, raw: Raw<'_>, context: &LiteralContext) 
 }
 
 /// The bytes that a text stands for in a column of `data_type`, which is VARBINARY or GEOMETRY.
-pub(crate) fn parse_binary(data_type: DataType, text: &str) -> Result<Vec<u8>, Misfit> {
-    Ok(binary::parse(data_type, Raw::Quoted(text))?.unwrap_or_default().into_owned())
+pub(crate) fn parse_binary(data_type: DataType, raw: Raw<'_>) -> Result<Vec<u8>, Misfit> {
+    Ok(binary::parse(data_type, raw)?.unwrap_or_default().into_owned())
 }
 
 /// The value of a tag as DDL wrote it. Errors name the tag.

@@ -16,6 +16,7 @@ use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use crate::function::native::call;
 use crate::function::text::{general, prefix_double, prefix_integer, prefix_unsigned};
+use crate::literal::{Raw, parse_binary};
 use crate::plan::coerce;
 use crate::plan::types::{Ty, Typed};
 
@@ -27,8 +28,11 @@ pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
         return Ok(Typed::literal(null, to));
     }
     let from = value.ty;
-    if from.is_binary() || from.data == Some(DataType::Json) {
-        return Err(Error::of(Code::ParameterType).hint("VARBINARY, GEOMETRY and JSON cannot be cast"));
+    if to.is_binary() {
+        return to_binary(value, to);
+    }
+    if from.is_binary() || from.is_json() || to.is_json() {
+        return Err(not_castable());
     }
     if from.is_timestamp() && to.is_timestamp() {
         return coerce::rescaled(value, to.precision);
@@ -48,6 +52,23 @@ pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
         _ => datafusion::common::internal_err!("CAST takes one argument"),
     });
     Typed::new(expr, to).folded()
+}
+
+/// `value` as VARBINARY or GEOMETRY: a value of that type, or a text constant, which is read as INSERT reads it.
+pub(crate) fn to_binary(value: Typed, to: Ty) -> Result<Typed> {
+    let is_geometry = |ty: Ty| matches!(ty.data, Some(DataType::Geometry(_)));
+    if value.ty.is_binary() && is_geometry(value.ty) == is_geometry(to) {
+        return Ok(Typed::new(value.expr, to));
+    }
+    let text = value.text().ok_or_else(not_castable)?;
+    let raw = if value.hex { Raw::Hex(text) } else { Raw::Quoted(text) };
+    let widest = if is_geometry(to) { DataType::Geometry(u16::MAX) } else { DataType::Varbinary(u16::MAX) };
+    let bytes = parse_binary(widest, raw).map_err(|misfit| misfit.into_error(text, "a string constant"))?;
+    Ok(Typed::literal(ScalarValue::Binary(Some(bytes)), to))
+}
+
+fn not_castable() -> Error {
+    Error::of(Code::ParameterType).hint("VARBINARY, GEOMETRY and JSON cannot be cast")
 }
 
 fn text_length(from: Ty) -> u16 {

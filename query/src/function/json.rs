@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, BooleanArray, Float64Array, StringArray};
+use arrow::array::{ArrayRef, AsArray, BinaryArray, BooleanArray, Float64Array, StringArray};
 use arrow_schema::DataType as Arrow;
 use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, JSON_BYTES_MAX, Result};
@@ -33,20 +33,49 @@ pub(super) fn bind(member: &Call<'_>) -> Result<Typed> {
     let key = key.to_owned();
     let name = format!("json_member_{key}");
     let expr = texts(name, document.expr.clone(), move |document| member_of(document, &key));
-    Ok(Typed::new(expr, Ty::plain(DataType::Json)))
+    Ok(Typed::new(expr, Ty::JSON_MEMBER))
 }
 
-/// Whether `value` is a member. A document that is taken as it stands in its tag is none.
-pub(crate) fn is_member(value: &Typed) -> bool {
-    value.ty.data == Some(DataType::Json) && !matches!(value.expr, Expr::Column(_))
+/// Bytes that sort like the members: booleans, then numbers by value, then strings by code point.
+pub(crate) fn sort_key(member: Expr) -> Expr {
+    call("json_sort_key", Arrow::Binary, vec![member], |args, _| {
+        let members = args.iter().flat_map(|array| array.as_string::<i32>().iter());
+        let keys: BinaryArray = members.map(|json| sort_bytes(json?)).collect();
+        Ok(Arc::new(keys) as ArrayRef)
+    })
+}
+
+fn sort_bytes(json: &str) -> Option<Vec<u8>> {
+    Some(match parsed(json)? {
+        Value::Bool(value) => vec![0, u8::from(value)],
+        Value::Number(number) => {
+            // IEEE 754 total order as an unsigned integer.
+            let number = number.as_f64()?;
+            let bits =
+                if number.is_sign_negative() { !number.to_bits() } else { number.to_bits() | (1 << 63) };
+            [&[1], bits.to_be_bytes().as_slice()].concat()
+        }
+        Value::String(string) => [&[2], string.as_bytes()].concat(),
+        // A UNION can put whole documents among members.
+        _ => [&[3], json.as_bytes()].concat(),
+    })
 }
 
 /// A member beside another operand of a comparison, both of one type then; `None` where neither is a member.
 pub(crate) fn unify(left: &Typed, right: &Typed) -> Result<Option<(Typed, Typed)>> {
-    Ok(match (is_member(left), is_member(right)) {
+    Ok(match (left.ty.json_member, right.ty.json_member) {
+        (false, false) if left.ty.is_json() != right.ty.is_json() => {
+            return Err(Error::of(Code::ParameterType).hint("compare a member of the JSON tag: tag->'key'"));
+        }
         (false, false) => None,
         (true, false) => Some((beside(left, right.ty)?, right.clone())),
         (false, true) => Some((left.clone(), beside(right, left.ty)?)),
+        (true, true) if matches!((&left.expr, &right.expr), (Expr::Column(_), Expr::Column(_))) => {
+            let key = |member: &Typed| {
+                Typed::new(sort_key(member.expr.clone()), Ty::plain(DataType::Varbinary(u16::MAX)))
+            };
+            Some((key(left), key(right)))
+        }
         (true, true) => return Err(Error::not_supported("comparing two members of JSON tags")),
     })
 }
@@ -65,7 +94,7 @@ fn beside(member: &Typed, other: Ty) -> Result<Typed> {
 
 /// A member's string, NULL for any other value; what is no member stays as it is.
 pub(crate) fn as_text(value: Typed) -> Typed {
-    if !is_member(&value) {
+    if !value.ty.json_member {
         return value;
     }
     let string = |json: &str| match serde_json::from_str(json) {
@@ -110,13 +139,17 @@ pub(crate) fn to_double(member: Typed) -> Typed {
 }
 
 /// A member as a result shows it: strings within quotes, nothing in them escaped, and numbers with nine decimals.
+/// This loses information, so it is the last step of a query. Other values stay as they are.
 pub(crate) fn printed(member: Typed) -> Typed {
+    if !member.ty.json_member {
+        return member;
+    }
     let print = |json: &str| match parsed(json)? {
         Value::String(string) => Some(format!("\"{string}\"")),
         value @ Value::Number(_) => number(&value).map(|number| format!("{number:.9}")),
         _ => Some(json.to_owned()),
     };
-    Typed { expr: texts("json_printed".into(), member.expr, print), ..member }
+    Typed::new(texts("json_printed".into(), member.expr, print), Ty::plain(DataType::Json))
 }
 
 fn parsed(json: &str) -> Option<Value> {

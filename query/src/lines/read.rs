@@ -3,7 +3,7 @@
 use model::{Code, DataType, Error, Place, Result, TimeUnit};
 
 use super::{Field, Line};
-use crate::literal::parse_binary;
+use crate::literal::{Raw, parse_binary};
 
 /// Reads lines; empty ones and those that begin with `#` are passed over. `unit` is that of their times: an hour, a minute,
 /// a second or a part of one.
@@ -151,7 +151,7 @@ impl<'a> Reader<'a> {
         let text = if hex { text.trim_start_matches('\\').to_owned() } else { text };
         let bytes = |data_type| match hex {
             true => Ok(text.len() / 2),
-            false => parse_binary(data_type, &text)
+            false => parse_binary(data_type, Raw::Quoted(&text))
                 .map(|bytes| bytes.len())
                 .map_err(|misfit| self.error_at(&misfit.reason(), start)),
         };

@@ -232,6 +232,7 @@ impl Parser<'_> {
         let expr = match token.kind {
             TokenKind::Integer => Expr::Literal(integer_literal(text)),
             TokenKind::Float => Expr::Literal(Value::Double(text.parse().unwrap_or(f64::INFINITY))),
+            TokenKind::Text if is_hex_text(text) => Expr::HexText(unquote_text(text).into_owned()),
             TokenKind::Text => Expr::Literal(Value::Text(unquote_text(text).into_owned())),
             TokenKind::Duration => {
                 Expr::Duration(model::DurationLiteral::parse(text).ok_or_else(|| self.unexpected())?)
@@ -334,6 +335,11 @@ pub(super) fn has_aggregate(expr: &Expr) -> bool {
     find(expr, &|e| matches!(e, Expr::Function { name, .. } if words::is_aggregate(name)))
 }
 
+/// Whether a string token, quotes included, begins with `\x`.
+pub(super) fn is_hex_text(source: &str) -> bool {
+    source.get(1..).is_some_and(|inner| inner.starts_with("\\x"))
+}
+
 /// Whether `test` holds for `expr` or anything inside it. The tree's height is bounded.
 pub(super) fn find(expr: &Expr, test: &dyn Fn(&Expr) -> bool) -> bool {
     let any = |items: &[&Expr]| items.iter().any(|e| find(e, test));
@@ -342,6 +348,7 @@ pub(super) fn find(expr: &Expr, test: &dyn Fn(&Expr) -> bool) -> bool {
             Expr::Column { .. }
             | Expr::Literal(_)
             | Expr::Duration(_)
+            | Expr::HexText(_)
             | Expr::TypedTimestamp(_)
             | Expr::Star => false,
             Expr::Negate(e) | Expr::Not(e) => find(e, test),

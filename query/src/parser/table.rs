@@ -278,7 +278,7 @@ impl Parser<'_> {
             self.expect(TokenKind::Duration)?;
         } else if token.kind == TokenKind::Text {
             let source = self.text_of(token);
-            let hex = source.get(1..).is_some_and(|inner| inner.starts_with("\\x"));
+            let hex = super::expr::is_hex_text(source);
             return Ok(TagLiteral { text: unquote_text(source).into_owned(), quoted: true, hex });
         }
         Ok(TagLiteral { text: self.source_from(start.start).to_owned(), quoted: false, hex: false })

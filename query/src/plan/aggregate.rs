@@ -10,7 +10,7 @@ use model::{Code, DataType, Error, Result};
 use crate::ast::Expr;
 use crate::function;
 use crate::function::pick::{self, Pick};
-use crate::function::sum;
+use crate::function::{json, sum};
 use crate::plan::coerce::{binary, to_double};
 use crate::plan::expr::{Binder, Clause, walk};
 use crate::plan::group::beside_window;
@@ -302,12 +302,12 @@ impl Binder<'_, '_> {
     fn aggregate(&mut self, name: &str, args: &[Expr]) -> Result<Typed> {
         if function::is_selection(name) {
             let companion = self.groups.as_ref().and_then(|g| g.companion);
-            if companion.is_some() || matches!(name, "first" | "last" | "last_row") {
+            let value = self.arguments(name, args, 1)?.remove(0);
+            if companion.is_some() || value.ty.json_member || matches!(name, "first" | "last" | "last_row") {
                 let index = match companion {
                     Some(index) => index,
                     None => self.pick(name, args)?,
                 };
-                let value = self.arguments(name, args, 1)?.remove(0);
                 let Some(groups) = self.groups.as_deref_mut() else {
                     return Err(Error::of(Code::NotSingleGroup));
                 };
@@ -336,6 +336,7 @@ impl Binder<'_, '_> {
             time_largest: matches!(name, "last" | "last_row"),
         };
         let key = match name {
+            "min" | "max" if value.ty.json_member => json::sort_key(value.expr),
             "min" | "max" => value.expr.clone(),
             "last_row" => time.clone(),
             // Only rows with a value count.

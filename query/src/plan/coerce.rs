@@ -12,7 +12,6 @@ use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use crate::function::native::call;
 use crate::function::{cast, json, text};
-use crate::literal::parse_binary;
 use crate::plan::types::{Ty, Typed, scalar_ticks, timestamp_scalar};
 
 /// `left op right` as DataFusion has it.
@@ -25,7 +24,7 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
     let ty = Ty::plain(DataType::Double);
     match value.ty.data {
         None => Ok(Typed::literal(ScalarValue::Float64(None), ty)),
-        Some(DataType::Json) if json::is_member(&value) => Ok(json::to_double(value)),
+        Some(DataType::Json) if value.ty.json_member => Ok(json::to_double(value)),
         Some(DataType::Varchar(_) | DataType::NChar(_)) => {
             let expr = call("text_to_double", Arrow::Float64, vec![value.expr], |args, _| {
                 let texts = args.first().map(|a| a.as_string::<i32>().clone());
@@ -117,14 +116,7 @@ fn unify_binary(left: Typed, right: Typed) -> Result<(Typed, Typed)> {
     let as_bytes = |value: Typed, beside: Ty| -> Result<Typed> {
         match (value.ty.is_binary(), value.text()) {
             (true, _) => Ok(value),
-            (false, Some(text)) => {
-                let data_type = match beside.data {
-                    Some(DataType::Geometry(_)) => DataType::Geometry(u16::MAX),
-                    _ => DataType::Varbinary(u16::MAX),
-                };
-                let bytes = parse_binary(data_type, text).map_err(|misfit| misfit.into_error(text, ""))?;
-                Ok(Typed::literal(ScalarValue::Binary(Some(bytes)), Ty::plain(data_type)))
-            }
+            (false, Some(_)) => cast::to_binary(value, beside),
             (false, None) => Err(Error::not_supported("comparing VARBINARY or GEOMETRY with other types")),
         }
     };
@@ -245,7 +237,7 @@ pub(crate) fn rescaled(value: Typed, to: Precision) -> Result<Typed> {
             .collect();
         arrow::compute::cast(&ticks, &ty.arrow()).map_err(Into::into)
     });
-    Ok(Typed { expr, ty, timeline })
+    Ok(Typed { timeline, ..Typed::new(expr, ty) })
 }
 
 /// A comparison that is NULL where an operand is: for places that take NULL for false. See [`exact`].
@@ -303,11 +295,16 @@ pub(crate) fn common(types: &[Ty]) -> Ty {
 }
 
 fn wider(a: Ty, b: Ty) -> Ty {
-    use DataType::{BigInt, Double, NChar, UBigInt, Varchar};
+    use DataType::{BigInt, Double, NChar, UBigInt, Varbinary, Varchar};
     if a.data == b.data {
         return a;
     }
     match (a.data, b.data) {
+        (Some(Varbinary(x)), Some(Varbinary(y) | Varchar(y))) | (Some(Varchar(x)), Some(Varbinary(y))) => {
+            Ty::plain(Varbinary(x.max(y)))
+        }
+        _ if a.is_binary() => a,
+        _ if b.is_binary() => b,
         (Some(Varchar(x)), Some(Varchar(y))) => Ty::plain(Varchar(x.max(y))),
         (Some(NChar(x)), Some(NChar(y) | Varchar(y))) | (Some(Varchar(x)), Some(NChar(y))) => {
             Ty::plain(NChar(x.max(y)))

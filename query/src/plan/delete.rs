@@ -62,7 +62,7 @@ fn refuse_text_for_numbers(filter: &Expr, relation: &Relation) -> Result<()> {
     let RelationKind::Stable(stable) = &relation.kind else { return Ok(()) };
     let check = |a: &Expr, b: &Expr| -> Result<()> {
         for (column, value) in [(a, b), (b, a)] {
-            if let (Some((name, data_type)), Expr::Literal(Value::Text(text))) =
+            if let (Some((name, data_type)), Expr::Literal(Value::Text(text)) | Expr::HexText(text)) =
                 (number_tag(column, stable), value)
                 && text.trim().parse::<f64>().is_err()
             {

@@ -61,6 +61,7 @@ impl<'a> Binder<'a, '_> {
         }
         match expr {
             Expr::Literal(value) => Ok(self.literal(value)),
+            Expr::HexText(text) => Ok(Typed { hex: true, ..self.literal(&Value::Text(text.clone())) }),
             Expr::Duration(duration) => self.duration(*duration),
             Expr::TypedTimestamp(text) => {
                 let precision = self.precision();
@@ -420,8 +421,12 @@ pub(crate) fn walk(expr: &Expr, f: &mut dyn FnMut(&Expr) -> bool) {
         return;
     }
     match expr {
-        Expr::Column { .. } | Expr::Literal(_) | Expr::Duration(_) | Expr::TypedTimestamp(_) | Expr::Star => {
-        }
+        Expr::Column { .. }
+        | Expr::Literal(_)
+        | Expr::Duration(_)
+        | Expr::HexText(_)
+        | Expr::TypedTimestamp(_)
+        | Expr::Star => {}
         Expr::Negate(e) | Expr::Not(e) | Expr::IsNull { expr: e, .. } | Expr::Cast { expr: e, .. } => {
             walk(e, f)
         }

@@ -69,7 +69,7 @@ pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Res
         groups.tags_follow |= key.expr.column_refs().iter().any(|c| scope.role(c) == Some(Role::Tbname));
         groups.add_key(key);
     }
-    let partition_keys: Vec<DfExpr> = groups.keys.iter().map(|k| k.column.expr.clone()).collect();
+    let partition_keys: Vec<_> = groups.keys.iter().map(|k| k.column.clone()).collect();
 
     let mut plan = selecting.plan;
     let mut grid = None;
@@ -152,7 +152,7 @@ pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Res
     if let (Some(grid), Some(start), Some(fill)) = (&grid, &start, &select.fill)
         && *fill != Fill::None
     {
-        let keys = partition_keys.clone();
+        let keys = partition_keys.iter().map(|key| key.expr.clone()).collect();
         let input = Input { plan, keys, start: start.clone(), grid, range: selecting.range };
         plan = plan_fill(cx, scope, fill, input, &mut items)?;
     }

@@ -220,7 +220,8 @@ pub fn plan(query: &Query, relations: &Relations, session: &Session) -> Result<P
         .iter()
         .map(|c| OutputColumn { name: c.name.clone(), data_type: c.ty.declared(), precision: c.ty.precision })
         .collect();
-    Ok(Plan { logical: planned.plan, columns, shards: cx.shards.get(), has_time: cx.has_time.get() })
+    let logical = output::print_json_members(planned)?;
+    Ok(Plan { logical, columns, shards: cx.shards.get(), has_time: cx.has_time.get() })
 }
 
 /// What planning shares from the outermost query to the innermost.

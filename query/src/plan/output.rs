@@ -7,6 +7,7 @@ use model::{Code, Error, Result};
 use std::sync::Arc;
 
 use crate::ast::{Limit, OrderBy};
+use crate::function::json;
 use crate::operator::node::OperatorNode;
 use crate::operator::partition::PartitionLimit;
 use crate::plan::error::from_datafusion;
@@ -49,19 +50,26 @@ pub(crate) struct BoundItem {
 #[derive(Clone, Debug)]
 pub(crate) struct SortKey {
     pub(crate) value: DfExpr,
+    /// The value is JSON text, which does not sort as text.
+    pub(crate) json_member: bool,
     pub(crate) descending: bool,
     pub(crate) nulls_first: bool,
 }
 
 impl SortKey {
-    pub(crate) fn new(value: DfExpr, item: &OrderBy) -> Self {
+    pub(crate) fn new(value: Typed, item: &OrderBy) -> Self {
         // NULL counts as smallest unless the statement says otherwise.
         let nulls_first = item.nulls_first.unwrap_or(!item.descending);
-        Self { value, descending: item.descending, nulls_first }
+        Self {
+            value: value.expr,
+            json_member: value.ty.json_member,
+            descending: item.descending,
+            nulls_first,
+        }
     }
 
     fn ascending(value: DfExpr) -> Self {
-        Self { value, descending: false, nulls_first: true }
+        Self { value, json_member: false, descending: false, nulls_first: true }
     }
 }
 
@@ -75,7 +83,7 @@ pub(crate) struct Tail {
     /// ORDER BY was there, even if nothing in it sorts.
     pub(crate) ordered: bool,
     /// Keys of PARTITION BY or GROUP BY.
-    pub(crate) keys: Vec<DfExpr>,
+    pub(crate) keys: Vec<Typed>,
     /// Rows of one partition are to lie together even without a limit.
     pub(crate) cluster: bool,
     /// Order inside a partition, or of the whole, where ORDER BY is absent.
@@ -111,8 +119,9 @@ pub(crate) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
     if !ordered {
         if per_partition || cluster {
             for key in keys {
-                let key = hidden.sort(SortKey::ascending(key))?;
-                partition_keys.push(key.expr.clone());
+                let key = hidden
+                    .sort(SortKey { json_member: key.ty.json_member, ..SortKey::ascending(key.expr) })?;
+                partition_keys.extend(key.expr.column_refs().into_iter().cloned());
                 sort.push(key);
             }
         }
@@ -132,13 +141,8 @@ pub(crate) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
         plan = LogicalPlan::Distinct(Distinct::All(Arc::new(plan)));
     }
     if per_partition {
-        let indices = partition_keys
-            .iter()
-            .filter_map(|k| match k {
-                DfExpr::Column(c) => plan.schema().index_of_column(c).ok(),
-                _ => None,
-            })
-            .collect();
+        let indices =
+            partition_keys.iter().filter_map(|key| plan.schema().index_of_column(key).ok()).collect();
         let operator = PartitionLimit { keys: indices, limit, partitions: slimit };
         plan = OperatorNode::plan(plan, sort, Arc::new(operator)).map_err(from_datafusion)?;
     } else {
@@ -163,6 +167,18 @@ pub(crate) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
         plan = build::project(plan, visible)?;
     }
     Ok(Planned { plan, columns, ordered: ordered_by_time })
+}
+
+/// The plan of the outermost query, with JSON members formatted for the result.
+pub(crate) fn print_json_members(planned: Planned) -> Result<LogicalPlan> {
+    if !planned.columns.iter().any(|output| output.ty.json_member) {
+        return Ok(planned.plan);
+    }
+    let printed = planned.columns.into_iter().map(|output| {
+        let name = format!("p{}", output.column.name);
+        json::printed(Typed::column(output.column, output.ty)).expr.alias(name)
+    });
+    build::project(planned.plan, printed.collect())
 }
 
 fn saturating(count: u64) -> usize {
@@ -195,6 +211,7 @@ impl Hidden<'_> {
             }
         };
         let column = DfExpr::Column(Column::new_unqualified(name));
-        Ok(SortExpr::new(column, !key.descending, key.nulls_first))
+        let value = if key.json_member { json::sort_key(column) } else { column };
+        Ok(SortExpr::new(value, !key.descending, key.nulls_first))
     }
 }

@@ -2,10 +2,10 @@
 
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder};
 use model::limits::COLUMNS_MAX;
-use model::{Code, DataType, Error, Result, Value};
+use model::{Code, Error, Result, Value};
 
 use crate::ast::{At, Expr, Limit, OrderBy, Select, SelectItem, TableRef};
-use crate::function::{self, json};
+use crate::function;
 use crate::operator::pushdown::{conjuncts, time_range};
 use crate::operator::scan::Reading;
 use crate::parser::words;
@@ -179,7 +179,7 @@ fn plan_rows(cx: &Context<'_>, selecting: Selecting<'_>) -> Result<Planned> {
     let mut keys = Vec::new();
     for part in &select.partition_by {
         let value = bind_key(cx, &scope, &part.expr, &items, &bound)?;
-        keys.push(value.expr);
+        keys.push(value);
     }
     let mut order = bind_order(&mut binder, order_by, &bound)?;
     if !select.distinct {
@@ -224,11 +224,7 @@ pub(crate) fn bind_items(binder: &mut Binder<'_, '_>, items: &[Item]) -> Result<
     let mut bound = Vec::with_capacity(items.len());
     for item in items {
         let value = match &item.source {
-            // A document shows as it stands in its tag, what was taken out of one as results show it.
-            ItemSource::Expr(expr) => match binder.value(expr)? {
-                value if is_computed(expr) && value.ty.data == Some(DataType::Json) => json::printed(value),
-                value => value,
-            },
+            ItemSource::Expr(expr) => binder.value(expr)?,
             ItemSource::Column(column) if binder.groups.is_none() => binder.scope.typed(column),
             ItemSource::Column(column) => {
                 let name = column.name.to_string();
@@ -243,10 +239,6 @@ pub(crate) fn bind_items(binder: &mut Binder<'_, '_>, items: &[Item]) -> Result<
         });
     }
     Ok(bound)
-}
-
-const fn is_computed(expr: &Expr) -> bool {
-    !matches!(expr, Expr::Column { .. })
 }
 
 /// A key of GROUP BY or PARTITION BY: an expression, a position, or an alias.
@@ -297,7 +289,7 @@ pub(crate) fn bind_order(
 ) -> Result<Vec<SortKey>> {
     let mut keys = Vec::with_capacity(order_by.len());
     for item in order_by {
-        let expr = match &item.expr {
+        let value = match &item.expr {
             Expr::Literal(Value::Int(position)) => {
                 let index = usize::try_from(*position).ok().and_then(|p| p.checked_sub(1));
                 let item = index.and_then(|i| items.get(i)).ok_or_else(|| {
@@ -306,18 +298,18 @@ pub(crate) fn bind_order(
                         "ORDER BY / GROUP BY item must be the number of a SELECT-list expression",
                     )
                 })?;
-                item.value.expr.clone()
+                item.value.clone()
             }
             Expr::Column { qualifier: None, name, .. } => {
                 match items.iter().find(|i| i.alias.as_deref() == Some(name)) {
-                    Some(item) => item.value.expr.clone(),
-                    None => binder.value(&item.expr)?.expr,
+                    Some(item) => item.value.clone(),
+                    None => binder.value(&item.expr)?,
                 }
             }
-            other => binder.value(other)?.expr,
+            other => binder.value(other)?,
         };
-        if expr.any_column_refs() || expr.is_volatile() {
-            keys.push(SortKey::new(expr, item));
+        if value.expr.any_column_refs() || value.expr.is_volatile() {
+            keys.push(SortKey::new(value, item));
         }
     }
     Ok(keys)

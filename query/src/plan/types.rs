@@ -19,19 +19,23 @@ pub(crate) struct Ty {
     pub(crate) data: Option<DataType>,
     /// Of TIMESTAMP values.
     pub(crate) precision: Precision,
+    /// A JSON value taken out of a tag with `->`, as opposed to a whole document.
+    pub(crate) json_member: bool,
 }
 
 impl Ty {
     pub(crate) const fn of(data: DataType, precision: Precision) -> Self {
-        Self { data: Some(data), precision }
+        Self { data: Some(data), precision, json_member: false }
     }
 
     /// A type that is no TIMESTAMP.
     pub(crate) const fn plain(data: DataType) -> Self {
-        Self { data: Some(data), precision: Precision::Ms }
+        Self::of(data, Precision::Ms)
     }
 
-    pub(crate) const NULL: Self = Self { data: None, precision: Precision::Ms };
+    pub(crate) const NULL: Self = Self { data: None, precision: Precision::Ms, json_member: false };
+
+    pub(crate) const JSON_MEMBER: Self = Self { json_member: true, ..Self::plain(DataType::Json) };
 
     /// What a result column of this type is declared as: NULL without a type is shown as VARCHAR.
     pub(crate) fn declared(self) -> DataType {
@@ -52,6 +56,10 @@ impl Ty {
 
     pub(crate) fn is_binary(self) -> bool {
         self.data.is_some_and(DataType::is_binary)
+    }
+
+    pub(crate) fn is_json(self) -> bool {
+        self.data == Some(DataType::Json)
     }
 
     pub(crate) fn is_numeric(self) -> bool {
@@ -89,11 +97,13 @@ pub(crate) struct Typed {
     pub(crate) ty: Ty,
     /// It is the timeline of its relation, untouched.
     pub(crate) timeline: bool,
+    /// It is a text constant written as `'\x..'`.
+    pub(crate) hex: bool,
 }
 
 impl Typed {
     pub(crate) fn new(expr: Expr, ty: Ty) -> Self {
-        Self { expr, ty, timeline: false }
+        Self { expr, ty, timeline: false, hex: false }
     }
 
     pub(crate) fn null() -> Self {

@@ -1,7 +1,7 @@
 //! Queries around SELECT: UNION, and ORDER BY and LIMIT behind it.
 
 use datafusion::common::Column;
-use datafusion::logical_expr::{Expr as DfExpr, LogicalPlanBuilder};
+use datafusion::logical_expr::LogicalPlanBuilder;
 use model::{Code, DataType, Error, NCHAR_CHARS_MAX, Result, VARCHAR_BYTES_MAX};
 
 use crate::ast::{Expr, Query, SetExpr};
@@ -56,7 +56,7 @@ pub(crate) fn plan_query(cx: &Context<'_>, query: &Query) -> Result<Planned> {
 }
 
 /// Behind a UNION only output columns can be sorted by.
-fn order_column(expr: &Expr, columns: &[Output]) -> Result<DfExpr> {
+fn order_column(expr: &Expr, columns: &[Output]) -> Result<Typed> {
     let column = match expr {
         Expr::Literal(model::Value::Int(position)) => {
             let index = usize::try_from(*position).ok().and_then(|p| p.checked_sub(1));
@@ -67,7 +67,7 @@ fn order_column(expr: &Expr, columns: &[Output]) -> Result<DfExpr> {
         }
         _ => return Err(Error::of(Code::OrderByExpression)),
     };
-    Ok(DfExpr::Column(column.column.clone()))
+    Ok(Typed::column(column.column.clone(), column.ty))
 }
 
 fn plan_set(cx: &Context<'_>, set: &SetExpr) -> Result<Planned> {
@@ -135,6 +135,7 @@ fn united(left: Ty, right: Ty) -> Ty {
         (Varbinary(l), Varbinary(r)) => Ty::plain(Varbinary(l.max(r))),
         (Varchar(l), _) if !right.is_string() => Ty::plain(Varchar(l.max(TEXT_BYTES))),
         (NChar(l), _) if !right.is_string() => Ty::plain(NChar(l.max(TEXT_BYTES))),
+        (DataType::Json, DataType::Json) if right.json_member => right,
         _ => left,
     }
 }

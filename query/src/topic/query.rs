@@ -10,7 +10,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use model::{Code, Error, Result};
 
 use crate::ast::{Expr, ObjectName, Query, Select, SelectItem, SetExpr, TableRef};
-use crate::function;
+use crate::function::{self, json};
 use crate::plan::aggregate::has_aggregate;
 use crate::plan::error::from_datafusion;
 use crate::plan::expr::{Binder, Clause, walk};
@@ -76,9 +76,12 @@ impl CompiledTopic {
         let bound = bind_items(&mut Binder::rows(&cx, &scope, Clause::Select), &items)?;
         let (columns, input) = required(sources, filter.iter().chain(bound.iter().map(|i| &i.value.expr)));
         let df_schema = DFSchema::try_from(Arc::clone(&input)).map_err(from_datafusion)?;
-        let physical = |e| physical_expr(e, &df_schema).map_err(from_datafusion);
+        let physical = |e: &_| physical_expr(e, &df_schema).map_err(from_datafusion);
         let filter = filter.as_ref().map(physical).transpose()?;
-        let projection = bound.iter().map(|i| physical(&i.value.expr)).collect::<Result<Vec<_>>>()?;
+        let projection = bound
+            .iter()
+            .map(|i| physical(&json::printed(i.value.clone()).expr))
+            .collect::<Result<Vec<_>>>()?;
         let output: Vec<OutputColumn> = bound
             .iter()
             .map(|i| OutputColumn {

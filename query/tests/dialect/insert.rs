@@ -3,10 +3,12 @@
 use model::DurationLiteral;
 
 /// A value as written.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Token {
     pub(crate) text: String,
     pub(crate) quoted: bool,
+    /// Written as `'\x..'`.
+    pub(crate) hex: bool,
     /// What stands behind a quoted text: `+1d`.
     pub(crate) behind: String,
 }
@@ -90,14 +92,13 @@ fn tokens(sql: &str) -> Vec<Token> {
     while let Some(c) = chars.next() {
         match c {
             ' ' | '\n' | ';' => {}
-            '(' | ')' | ',' => {
-                tokens.push(Token { text: c.to_string(), quoted: false, behind: String::new() })
-            }
+            '(' | ')' | ',' => tokens.push(Token { text: c.to_string(), ..Token::default() }),
             '`' => {
                 let text = chars.by_ref().take_while(|c| *c != '`').collect();
-                tokens.push(Token { text, quoted: false, behind: String::new() });
+                tokens.push(Token { text, ..Token::default() });
             }
             '\'' | '"' => {
+                let hex = chars.clone().take(2).eq(['\\', 'x']);
                 let mut text = String::new();
                 while let Some(n) = chars.next() {
                     if n == c {
@@ -118,7 +119,7 @@ fn tokens(sql: &str) -> Vec<Token> {
                         text.push(n);
                     }
                 }
-                tokens.push(Token { text, quoted: true, behind: String::new() });
+                tokens.push(Token { text, quoted: true, hex, behind: String::new() });
             }
             c => {
                 let mut text = c.to_string();
@@ -129,7 +130,7 @@ fn tokens(sql: &str) -> Vec<Token> {
                     text.push(*n);
                     chars.next();
                 }
-                tokens.push(Token { text, quoted: false, behind: String::new() });
+                tokens.push(Token { text, ..Token::default() });
             }
         }
     }

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod acceptance;
+mod comparisons;
 mod insert;
 mod local_days;
 mod oracle;

@@ -111,9 +111,7 @@ fn set_up(line: &Json) -> Result<Store, String> {
     let mut store = Store::new(zone);
     for statement in line["setup"].as_array().into_iter().flatten() {
         let statement = statement.as_str().unwrap_or_default();
-        // VARBINARY is of a later release; its columns stand in as text so that the others can be tested.
-        let statement = statement.replace("VARBINARY(", "VARCHAR(");
-        store.run(&statement).map_err(|e| format!("{statement}: {e}"))?;
+        store.run(statement).map_err(|e| format!("{statement}: {e}"))?;
     }
     Ok(store)
 }
@@ -244,6 +242,11 @@ fn cell(array: &dyn Array, row: usize) -> Json {
             }
         }
         Arrow::Utf8 => Json::from(array.as_string::<i32>().value(row)),
+        Arrow::Binary => {
+            let digits: String =
+                array.as_binary::<i32>().value(row).iter().map(|byte| format!("{byte:02X}")).collect();
+            Json::from(format!("\\x{digits}"))
+        }
         Arrow::Timestamp(..) => {
             let ticks = arrow::compute::cast(&array.slice(row, 1), &Arrow::Int64).expect("ticks");
             Json::from(ticks.as_primitive::<Int64Type>().value(0))

@@ -283,7 +283,7 @@ impl Store {
         {
             let values = values
                 .iter()
-                .map(|t| TagLiteral { text: t.text.clone(), quoted: t.quoted, hex: false })
+                .map(|t| TagLiteral { text: t.text.clone(), quoted: t.quoted, hex: t.hex })
                 .collect();
             let stable = ObjectName::new(None, stable);
             let options = Default::default();
@@ -338,6 +338,7 @@ fn value(ty: DataType, token: &Token, context: &LiteralContext) -> Result<Value>
             let (_, shift) = shift(&token.behind).expect("a duration");
             Raw::Shifted { base: &token.text, quoted: true, shift }
         }
+        _ if token.hex => Raw::Hex(&token.text),
         _ if token.quoted => Raw::Quoted(&token.text),
         _ => Raw::Bare(&token.text),
     };

@@ -15,7 +15,7 @@ fn show(expr: &Expr) -> String {
         Expr::Column { qualifier: Some(table), name, .. } => format!("{table}.{name}"),
         Expr::Column { name, quoted: true, .. } => format!("`{name}`"),
         Expr::Column { name, .. } => name.clone(),
-        Expr::Literal(Value::Text(text)) => format!("'{text}'"),
+        Expr::Literal(Value::Text(text)) | Expr::HexText(text) => format!("'{text}'"),
         Expr::Literal(Value::Double(v)) => format!("{v:?}"),
         Expr::Literal(value) => value.to_string(),
         Expr::Duration(duration) => duration.to_string(),
