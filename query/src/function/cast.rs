@@ -141,8 +141,7 @@ fn to_integer(array: &ArrayRef) -> DfResult<Int64Array> {
 fn to_unsigned(array: &ArrayRef) -> DfResult<ArrayRef> {
     let values: PrimitiveArray<UInt64Type> = match array.data_type() {
         Arrow::Utf8 => array.as_string::<i32>().iter().map(|v| v.map(prefix_unsigned)).collect(),
-        Arrow::Float64 => array
-            .as_primitive::<Float64Type>()
+        Arrow::Float32 | Arrow::Float64 => to_double(array)?
             .iter()
             .map(|v| v.map(|v| if v < 0.0 { (v as i64).cast_unsigned() } else { v as u64 }))
             .collect(),

@@ -13,7 +13,7 @@ use crate::function::native::call;
 use crate::function::{cast, count_error};
 use crate::plan::coerce::{self, compare};
 use crate::plan::expr::Binder;
-use crate::plan::types::{Ty, Typed};
+use crate::plan::types::Typed;
 
 pub(super) fn knows(name: &str) -> bool {
     matches!(name, "if" | "ifnull" | "nvl" | "nvl2" | "nullif" | "coalesce")
@@ -55,10 +55,10 @@ fn is_known(value: &Typed) -> DfExpr {
 
 /// The first of `values` that is not NULL. No CASE: that would hold each value twice, and double with every level.
 fn first_known(binder: &Binder<'_, '_>, values: Vec<Typed>) -> Result<Typed> {
-    let ty = coerce::common(&values.iter().map(|v| v.ty).collect::<Vec<_>>());
+    let ty = coerce::common(values.iter());
     let values = values
         .into_iter()
-        .map(|v| Ok(cast::cast(v, ty, binder.cx.session.zone)?.expr))
+        .map(|v| Ok(coerce::to_common(v, ty, binder.cx.session.zone)?.expr))
         .collect::<Result<Vec<_>>>()?;
     let expr = call("first_known", ty.arrow(), values, |arrays, rows| {
         let first = |row| arrays.iter().position(|array| array.is_valid(row)).unwrap_or(0);
@@ -71,13 +71,12 @@ fn first_known(binder: &Binder<'_, '_>, values: Vec<Typed>) -> Result<Typed> {
 
 fn choose(binder: &Binder<'_, '_>, branches: Vec<(DfExpr, Typed)>, otherwise: Typed) -> Result<Typed> {
     let zone = binder.cx.session.zone;
-    let types: Vec<Ty> = branches.iter().map(|(_, v)| v.ty).chain([otherwise.ty]).collect();
-    let ty = coerce::common(&types);
+    let ty = coerce::common(branches.iter().map(|(_, value)| value).chain([&otherwise]));
     let mut when_then = Vec::with_capacity(branches.len());
     for (condition, value) in branches {
-        when_then.push((Box::new(condition), Box::new(cast::cast(value, ty, zone)?.expr)));
+        when_then.push((Box::new(condition), Box::new(coerce::to_common(value, ty, zone)?.expr)));
     }
-    let otherwise = Box::new(cast::cast(otherwise, ty, zone)?.expr);
+    let otherwise = Box::new(coerce::to_common(otherwise, ty, zone)?.expr);
     Ok(Typed::new(DfExpr::Case(Case::new(None, when_then, Some(otherwise))), ty))
 }
 

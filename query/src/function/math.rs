@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Float32Array, Float64Array, Int64Array, PrimitiveArray};
-use arrow::datatypes::{Float32Type, Float64Type, Int64Type};
+use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, Float32Array, Float64Array, Int64Array};
+use arrow::datatypes::{Decimal128Type, Float32Type, Float64Type, Int64Type};
 use arrow_schema::DataType as Arrow;
-use datafusion::common::{Result as DfResult, ScalarValue, internal_err};
+use datafusion::common::{ScalarValue, internal_err};
 use datafusion::logical_expr::{Volatility, lit};
 use model::{DataType, Result};
 
@@ -172,13 +172,8 @@ fn rounding(call: &Call<'_>) -> Result<Typed> {
         let null = ScalarValue::try_from(&ty.arrow()).map_err(crate::plan::error::from_datafusion)?;
         return Ok(Typed::literal(null, ty));
     }
-    let digits = digits.arrow_cast(DataType::BigInt)?;
-    let integer = ty.is_integer();
-    let arrow = ty.arrow();
-    let name = format!("{}_{ty:?}", call.name);
-    let args = vec![to_double(value)?.expr, digits.expr];
-    let expr = native_rounding(name, arrow, args, is_round, integer);
-    Ok(Typed::new(expr, ty))
+    let args = vec![value.expr, coerce::checked_bigint(digits)?.expr];
+    Ok(Typed::new(native_rounding(format!("{}_{ty:?}", call.name), ty.arrow(), args, is_round), ty))
 }
 
 fn native_rounding(
@@ -186,23 +181,32 @@ fn native_rounding(
     arrow: Arrow,
     args: Vec<datafusion::logical_expr::Expr>,
     is_round: bool,
-    integer: bool,
 ) -> datafusion::logical_expr::Expr {
+    use arrow::compute::{binary, cast};
+    // Holds every 64-bit integer, which a DOUBLE does not.
+    const INTEGER: Arrow = Arrow::Decimal128(38, 0);
     call(name, arrow.clone(), args, move |args, _| {
         let [values, digits] = args else { return internal_err!("two arguments expected") };
-        let values = values.as_primitive::<Float64Type>();
         let digits = digits.as_primitive::<Int64Type>();
-        let rounded: PrimitiveArray<Float64Type> = values
-            .iter()
-            .zip(digits)
-            .map(|(v, d)| v.zip(d).map(|(v, d)| round_to(v, if integer { d.min(0) } else { d }, is_round)))
-            .collect();
-        cast_back(&rounded, &arrow)
+        if arrow.is_integer() {
+            let values = cast(values, &INTEGER)?;
+            let rounded: Decimal128Array =
+                binary(values.as_primitive::<Decimal128Type>(), digits, |v, d| {
+                    round_integer(v, d, is_round)
+                })?;
+            return Ok(cast(&rounded.with_data_type(INTEGER), &arrow)?);
+        }
+        let values = cast(values, &Arrow::Float64)?;
+        let rounded: Float64Array =
+            binary(values.as_primitive::<Float64Type>(), digits, |v, d| round_to(v, d, is_round))?;
+        Ok(cast(&rounded, &arrow)?)
     })
 }
 
-fn cast_back(values: &Float64Array, arrow: &Arrow) -> DfResult<ArrayRef> {
-    Ok(arrow::compute::cast(values, arrow)?)
+fn round_integer(value: i128, digits: i64, is_round: bool) -> i128 {
+    let scale = 10_i128.pow(u32::try_from(-digits.clamp(-30, 0)).unwrap_or(0));
+    let half = if is_round { scale / 2 * value.signum() } else { 0 };
+    (value + half) / scale * scale
 }
 
 fn round_to(value: f64, digits: i64, is_round: bool) -> f64 {
@@ -251,14 +255,13 @@ fn next_random(state: &mut u64) -> f64 {
 /// GREATEST and LEAST: NULL where any argument is; text and numbers together compare as text.
 fn extreme(call: &Call<'_>) -> Result<Typed> {
     call.count(2, usize::MAX)?;
-    let types: Vec<Ty> = call.args.iter().map(|a| a.ty).collect();
-    let ty = coerce::common(&types);
+    let ty = coerce::common(call.args.iter());
     let zone = model::Zone::UTC;
     let greatest = call.name == "greatest";
     let args = call
         .args
         .iter()
-        .map(|a| Ok(crate::function::cast::cast(a.clone(), ty, zone)?.expr))
+        .map(|a| Ok(coerce::to_common(a.clone(), ty, zone)?.expr))
         .collect::<Result<Vec<_>>>()?;
     let arrow = ty.arrow();
     let expr = native_extreme(format!("{}_{ty:?}", call.name), arrow, args, greatest);

@@ -2,10 +2,12 @@
 
 pub(crate) mod cast;
 pub(crate) mod conditional;
+pub(crate) mod hyperloglog;
 pub(crate) mod json;
 mod math;
 pub(crate) mod native;
 pub(crate) mod pattern;
+pub(crate) mod percentile;
 pub(crate) mod pick;
 mod string;
 mod string_more;

@@ -11,6 +11,7 @@ use model::{DataType, Result};
 
 use crate::function::native::call;
 use crate::function::{Call, type_error};
+use crate::plan::coerce::checked_bigint;
 use crate::plan::types::{Ty, Typed};
 
 /// Text that a function may make of one batch of rows, in bytes: no operator has reserved it yet.
@@ -161,7 +162,7 @@ fn row_call(
         if index < strings {
             args.push(source.string(index)?.expr.clone());
         } else {
-            args.push(arg.clone().arrow_cast(DataType::BigInt)?.expr);
+            args.push(checked_bigint(arg.clone())?.expr);
         }
     }
     let arrow = to.arrow(model::Precision::Ms);

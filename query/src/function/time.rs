@@ -12,7 +12,7 @@ use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit,
 use crate::calendar::{WallClock, checked_add_months, local};
 use crate::function::native::call;
 use crate::function::{Call, cast, time_format, type_error, unit_ticks, value_error, week};
-use crate::plan::coerce::{binary, ticks, to_double};
+use crate::plan::coerce::{binary, checked_bigint, finer, rescaled, ticks, to_double};
 use crate::plan::error::to_datafusion;
 use crate::plan::expr::Binder;
 use crate::plan::types::{Ty, Typed, scalar_ticks};
@@ -161,7 +161,7 @@ fn plus_ticks(value: Typed, op: Operator, by: Typed) -> Result<Typed> {
         let ticks = scalar_ticks(constant).map(|t| moved(t, by)).transpose()?;
         return Ok(Typed::timestamp(ticks, ty.precision));
     }
-    let arguments = vec![ticks(value)?.expr, by.arrow_cast(DataType::BigInt)?.expr];
+    let arguments = vec![ticks(value)?.expr, checked_bigint(by)?.expr];
     let sum = call(format!("{SHIFTED}ticks_{op}"), Arrow::Int64, arguments, move |args, _| {
         let [times, counts] = args else { return internal_err!("two arguments expected") };
         let (times, counts) = (times.as_primitive::<Int64Type>(), counts.as_primitive::<Int64Type>());
@@ -176,7 +176,7 @@ fn plus_ticks(value: Typed, op: Operator, by: Typed) -> Result<Typed> {
 pub(crate) fn shift_by_value(left: Typed, op: Operator, right: Typed) -> Result<Typed> {
     let counts = |t: &Typed| t.ty.is_integer() || t.ty.is_bool();
     if left.ty.is_timestamp() && right.ty.is_timestamp() && op == Operator::Minus {
-        return Ok(Typed::bigint(binary(ticks(left)?.expr, op, ticks(right)?.expr)));
+        return distance(left, right, 1);
     }
     if left.ty.is_timestamp() && counts(&right) {
         return plus_ticks(left, op, right);
@@ -188,6 +188,15 @@ pub(crate) fn shift_by_value(left: Typed, op: Operator, right: Typed) -> Result<
         return Err(Error::of(Code::InvalidOperation));
     }
     Ok(Typed::double(binary(to_double(left)?.expr, op, to_double(right)?.expr)))
+}
+
+/// `a - b` in units of `per` ticks of `a`'s precision. The precisions differ where a query joins two databases.
+fn distance(a: Typed, b: Typed, per: i64) -> Result<Typed> {
+    let precision = finer(a.ty.precision, b.ty.precision);
+    let per = a.ty.precision.convert(per, precision);
+    let (a, b) = (ticks(rescaled(a, precision)?)?, ticks(rescaled(b, precision)?)?);
+    let difference = binary(a.expr, Operator::Minus, b.expr);
+    Ok(Typed::bigint(if per == 1 { difference } else { binary(difference, Operator::Divide, lit(per)) }))
 }
 
 fn to_iso8601(call: &Call<'_>, zone: Zone) -> Result<Typed> {
@@ -264,8 +273,7 @@ fn time_difference(call: &Call<'_>, precision: Precision, zone: Zone) -> Result<
         Some(unit) => unit_ticks(call.name, unit, precision)?,
     };
     let (a, b) = (instant(call, 0, precision, zone)?, instant(call, 1, precision, zone)?);
-    let difference = binary(ticks(a)?.expr, Operator::Minus, ticks(b)?.expr);
-    Ok(Typed::bigint(if per == 1 { difference } else { binary(difference, Operator::Divide, lit(per)) }))
+    distance(a, b, per)
 }
 
 fn truncate(call: &Call<'_>, precision: Precision, zone: Zone) -> Result<Typed> {

@@ -8,13 +8,13 @@ use arrow_schema::DataType as Arrow;
 use chrono::{Datelike, NaiveDate};
 use datafusion::common::internal_err;
 use datafusion::logical_expr::lit;
-use model::{DataType, Precision, Result, Zone};
+use model::{Precision, Result, Zone};
 
 use crate::calendar::local;
 use crate::function::native::call;
 use crate::function::time::{instant, native};
 use crate::function::{Call, type_error, value_error};
-use crate::plan::coerce::ticks;
+use crate::plan::coerce::{checked_bigint, ticks};
 use crate::plan::types::Typed;
 
 /// WEEK, WEEKOFYEAR, WEEKDAY, DAYOFWEEK.
@@ -45,7 +45,7 @@ pub(super) fn bind(source: &Call<'_>, precision: Precision, zone: Zone) -> Resul
             if mode.integer().is_some_and(|m| !(0..=7).contains(&m)) {
                 return Err(value_error(source.name));
             }
-            mode.clone().arrow_cast(DataType::BigInt)?
+            checked_bigint(mode.clone())?
         }
     };
     let expr = call(name, Arrow::Int64, vec![ticks(value)?.expr, mode.expr], move |args, _| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::datatypes::Int64Type;
+use arrow::datatypes::{Int64Type, i256};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SchemaRef;
 use datafusion::common::{Result as DfResult, ScalarValue};
@@ -255,37 +255,39 @@ fn linear(values: &mut [ScalarValue], places: &[Place]) -> DfResult<()> {
     if !kind.as_ref().is_some_and(arrow_schema::DataType::is_numeric) {
         return Ok(());
     }
-    let number = |v: &ScalarValue| match v.cast_to(&arrow_schema::DataType::Float64) {
-        Ok(ScalarValue::Float64(v)) => v,
-        _ => None,
-    };
-    // The last window with a row: its place and value, NULL included.
-    let mut before: Option<(usize, Option<f64>)> = None;
-    for at in 0..places.len() {
-        let (Some(place), Some(value)) = (places.get(at), values.get(at)) else { continue };
-        if place.row.is_none() {
-            continue;
-        }
-        let here = number(value);
-        if let (Some((from, Some(a))), Some(b)) = (before, here)
-            && let (Some(x0), Some(x1)) = (places.get(from).map(|p| p.start), places.get(at).map(|p| p.start))
+    // The last window with a row: its index, start and value, NULL included.
+    let mut before: Option<(usize, i64, ScalarValue)> = None;
+    for (at, place) in places.iter().enumerate().filter(|(_, place)| place.row.is_some()) {
+        let Some(here) = values.get(at).cloned() else { continue };
+        if let Some((from, start, value)) = before
+            && !value.is_null()
+            && !here.is_null()
         {
-            for gap in from + 1..at {
-                let (Some(x), Some(slot)) = (places.get(gap).map(|p| p.start), values.get_mut(gap)) else {
-                    continue;
-                };
-                *slot = on_line((x0, a), (x1, b), x, &slot.data_type())?;
+            for (slot, gap) in values.iter_mut().zip(places).take(at).skip(from + 1) {
+                *slot = interpolate(&value, &here, gap.start.abs_diff(start), place.start.abs_diff(start))?;
             }
         }
-        before = Some((at, here));
+        before = Some((at, place.start, here));
     }
     Ok(())
 }
 
+/// The value `part / span` of the way from one number to another. Integers are exact, truncated toward zero.
 #[expect(clippy::cast_precision_loss, reason = "a share of a span needs no exact ticks")]
-fn on_line(from: (i64, f64), to: (i64, f64), x: i64, kind: &arrow_schema::DataType) -> DfResult<ScalarValue> {
-    let share = (x - from.0) as f64 / (to.0 - from.0) as f64;
-    let value = from.1 + (to.1 - from.1) * share;
-    let value = if kind.is_integer() { value.trunc() } else { value };
-    ScalarValue::Float64(Some(value)).cast_to(kind)
+fn interpolate(from: &ScalarValue, to: &ScalarValue, part: u64, span: u64) -> DfResult<ScalarValue> {
+    use arrow_schema::DataType::{Decimal128, Float64};
+    let kind = from.data_type();
+    let wide = if kind.is_integer() { Decimal128(20, 0) } else { Float64 };
+    let value = match (from.cast_to(&wide)?, to.cast_to(&wide)?) {
+        (ScalarValue::Decimal128(Some(a), ..), ScalarValue::Decimal128(Some(b), ..)) => {
+            let [a, b, part, span] = [a, b, part.into(), span.into()].map(i256::from_i128);
+            let value = (a * (span - part) + b * part).checked_div(span);
+            ScalarValue::Decimal128(value.and_then(i256::to_i128), 20, 0)
+        }
+        (ScalarValue::Float64(Some(a)), ScalarValue::Float64(Some(b))) => {
+            ScalarValue::Float64(Some(a + (b - a) * (part as f64 / span as f64)))
+        }
+        _ => ScalarValue::Null,
+    };
+    value.cast_to(&kind)
 }

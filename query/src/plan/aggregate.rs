@@ -10,8 +10,8 @@ use model::{Code, DataType, Error, Result};
 use crate::ast::Expr;
 use crate::function;
 use crate::function::pick::{self, Pick};
-use crate::function::{json, sum};
-use crate::plan::coerce::{binary, to_double};
+use crate::function::{hyperloglog, json, percentile, sum};
+use crate::plan::coerce::{binary, ticks, to_double};
 use crate::plan::expr::{Binder, Clause, walk};
 use crate::plan::group::beside_window;
 use crate::plan::scope::Role;
@@ -390,24 +390,21 @@ impl Binder<'_, '_> {
                 (vec![best], Box::new(move |c| Typed::new(only(c), ty)))
             }
             "spread" => {
-                let value = to_double(value)?.expr;
+                // A DOUBLE does not hold 64-bit integers, so these are subtracted first.
+                let is_wide = sum::is_wide(ty) || ty.is_timestamp();
+                let value = if ty.is_timestamp() {
+                    ticks(value)?
+                } else if is_wide {
+                    value
+                } else {
+                    to_double(value)?
+                }
+                .expr;
                 let both = vec![df::max(value.clone()), df::min(value)];
-                (
-                    both,
-                    Box::new(|c| {
-                        let mut c = c.into_iter();
-                        let (max, min) =
-                            (c.next().unwrap_or_else(null_double), c.next().unwrap_or_else(null_double));
-                        Typed::double(binary(max, Operator::Minus, min))
-                    }),
-                )
+                (both, Box::new(move |c| Typed::double(difference(c, is_wide))))
             }
             "hyperloglog" => {
-                let count = if value.ty.is_null() {
-                    df::count(lit(ScalarValue::Int64(None)))
-                } else {
-                    df::approx_distinct(value.expr)
-                };
+                let count = hyperloglog::call(value)?;
                 (
                     vec![count],
                     Box::new(|c| {
@@ -486,12 +483,7 @@ impl Binder<'_, '_> {
         Ok((
             vec![df::max(ticks.clone()), df::min(ticks)],
             Box::new(move |c| {
-                let mut c = c.into_iter();
-                let (max, min) = (c.next().unwrap_or_else(null_double), c.next().unwrap_or_else(null_double));
-                let ticks = datafusion::logical_expr::cast(
-                    binary(max, Operator::Minus, min),
-                    arrow_schema::DataType::Float64,
-                );
+                let ticks = difference(c, true);
                 #[expect(clippy::cast_precision_loss, reason = "units are far below 2^53 ticks")]
                 Typed::double(binary(ticks, Operator::Divide, lit(per as f64)))
             }),
@@ -527,9 +519,18 @@ impl Binder<'_, '_> {
             return Err(function::range_error("percentile"));
         }
         let value = to_double(value)?.expr;
-        let aggregate = df::percentile_cont(value.sort(true, false), lit(percent / 100.0));
+        let aggregate = percentile::call(value, percent);
         Ok((vec![aggregate], Box::new(|c| Typed::double(only(c)))))
     }
+}
+
+/// The first column minus the second as DOUBLE. Wide integers are subtracted as decimals, which cannot overflow.
+fn difference(columns: Vec<DfExpr>, is_wide: bool) -> DfExpr {
+    use arrow_schema::DataType::{Decimal128, Float64};
+    use datafusion::logical_expr::cast;
+    let columns =
+        columns.into_iter().map(|column| if is_wide { cast(column, Decimal128(20, 0)) } else { column });
+    cast(columns.reduce(|max, min| binary(max, Operator::Minus, min)).unwrap_or_else(null_double), Float64)
 }
 
 fn only(columns: Vec<DfExpr>) -> DfExpr {

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, Float64Array, Int64Array};
 use arrow::datatypes::Float64Type;
 use arrow_schema::DataType as Arrow;
-use datafusion::common::ScalarValue;
+use datafusion::common::{ScalarValue, internal_err};
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, lit};
 use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use crate::function::native::call;
 use crate::function::{cast, json, text};
+use crate::plan::error::to_datafusion;
 use crate::plan::types::{Ty, Typed, scalar_ticks, timestamp_scalar};
 
 /// `left op right` as DataFusion has it.
@@ -47,6 +48,25 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
 /// As BIGINT: the type of `&` and `|`.
 pub(crate) fn to_bigint(value: Typed, zone: Zone) -> Result<Typed> {
     cast::cast(value, Ty::plain(DataType::BigInt), zone)
+}
+
+/// A number as BIGINT, without its fraction. One that does not fit ends the query with `Code::OutOfRange`.
+pub(crate) fn checked_bigint(value: Typed) -> Result<Typed> {
+    if !value.ty.is_float() && value.ty.data != Some(DataType::UBigInt) {
+        return value.arrow_cast(DataType::BigInt);
+    }
+    let expr = call("checked_bigint", Arrow::Int64, vec![value.expr], |args, _| {
+        let [array] = args else { return internal_err!("one argument expected") };
+        let integers = arrow::compute::cast(array, &Arrow::Int64)?;
+        if integers.null_count() > array.null_count() {
+            let error = Error::with(Code::OutOfRange, "an argument does not fit BIGINT");
+            return Err(to_datafusion(
+                error.hint("CAST it to the type that you mean, or filter the row out"),
+            ));
+        }
+        Ok(integers)
+    });
+    Typed::bigint(expr).folded()
 }
 
 /// `/` and `%`: NULL where the right side is 0.
@@ -176,15 +196,8 @@ fn narrowed(value: &Typed, to: Ty) -> Option<Typed> {
 
 fn unify_time(left: Typed, right: Typed, zone: Zone) -> Result<(Typed, Typed)> {
     if left.ty.is_timestamp() && right.ty.is_timestamp() {
-        let (l, r) = (left.ty.precision, right.ty.precision);
-        if l == r {
-            return Ok((left, right));
-        }
-        return Ok(if left.constant().is_some() {
-            (rescaled(left, r)?, right)
-        } else {
-            (left, rescaled(right, l)?)
-        });
+        let precision = finer(left.ty.precision, right.ty.precision);
+        return Ok((rescaled(left, precision)?, rescaled(right, precision)?));
     }
     if right.ty.is_timestamp() {
         let (right, left) = unify_time(right, left, zone)?;
@@ -202,9 +215,14 @@ fn unify_time(left: Typed, right: Typed, zone: Zone) -> Result<(Typed, Typed)> {
         return Ok((left, Typed::timestamp(Some(ticks), precision)));
     }
     if right.ty.is_integer() || right.ty.is_bool() {
-        return Ok((ticks(left)?, right.arrow_cast(DataType::BigInt)?));
+        return unify_integers(ticks(left)?, right);
     }
     Ok((to_double(left)?, to_double(right)?))
+}
+
+/// The precision in which ticks of both are exact.
+pub(crate) fn finer(a: Precision, b: Precision) -> Precision {
+    if b.ns_per_tick() < a.ns_per_tick() { b } else { a }
 }
 
 /// A text constant beside a TIMESTAMP: invalid text is an error there, not a 0.
@@ -286,18 +304,29 @@ pub(crate) fn to_condition(value: Typed) -> Result<Expr> {
 }
 
 /// The type that several values of one result column share: CASE, COALESCE, GREATEST.
-pub(crate) fn common(types: &[Ty]) -> Ty {
-    let mut result = Ty::NULL;
-    for &ty in types.iter().filter(|t| !t.is_null()) {
-        result = if result.is_null() { ty } else { wider(result, ty) };
+pub(crate) fn common<'v>(values: impl Iterator<Item = &'v Typed> + Clone) -> Ty {
+    let values = values.filter(|value| !value.ty.is_null());
+    // Integer constants are BIGINT, but the 0 in `IFNULL(u, 0)` must not make the result signed.
+    if values.clone().any(|value| value.ty.data == Some(DataType::UBigInt))
+        && values.clone().all(|value| value.ty.is_unsigned() || value.integer().is_some_and(|n| n >= 0))
+    {
+        return Ty::plain(DataType::UBigInt);
     }
-    result
+    values.map(|value| value.ty).reduce(wider).unwrap_or(Ty::NULL)
+}
+
+/// `value` as the type that [`common`] chose. Unlike CAST, this does not wrap around.
+pub(crate) fn to_common(value: Typed, ty: Ty, zone: Zone) -> Result<Typed> {
+    match (value.ty.data, ty.data) {
+        (Some(DataType::UBigInt), Some(DataType::BigInt)) => checked_bigint(value),
+        _ => cast::cast(value, ty, zone),
+    }
 }
 
 fn wider(a: Ty, b: Ty) -> Ty {
     use DataType::{BigInt, Double, NChar, UBigInt, Varbinary, Varchar};
     if a.data == b.data {
-        return a;
+        return Ty { precision: finer(a.precision, b.precision), ..a };
     }
     match (a.data, b.data) {
         (Some(Varbinary(x)), Some(Varbinary(y) | Varchar(y))) | (Some(Varchar(x)), Some(Varbinary(y))) => {

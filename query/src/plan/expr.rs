@@ -131,8 +131,8 @@ impl<'a> Binder<'a, '_> {
         if let Some(constant) = value.constant()
             && value.ty.is_numeric()
             && !value.ty.is_unsigned()
+            && let Ok(negated) = constant.arithmetic_negate()
         {
-            let negated = constant.arithmetic_negate().map_err(super::error::from_datafusion)?;
             return Ok(Typed::literal(negated, value.ty));
         }
         let double = to_double(value)?;
@@ -195,14 +195,13 @@ impl<'a> Binder<'a, '_> {
             bound.push((condition, self.value(then)?));
         }
         let otherwise = otherwise.map(|e| self.value(e)).transpose()?;
-        let types: Vec<Ty> = bound.iter().map(|(_, t)| t.ty).chain(otherwise.iter().map(|t| t.ty)).collect();
-        let ty = coerce::common(&types);
+        let ty = coerce::common(bound.iter().map(|(_, then)| then).chain(&otherwise));
         let mut when_then = Vec::with_capacity(bound.len());
         for (condition, then) in bound {
-            when_then.push((Box::new(condition), Box::new(cast::cast(then, ty, zone)?.expr)));
+            when_then.push((Box::new(condition), Box::new(coerce::to_common(then, ty, zone)?.expr)));
         }
         let else_expr = match otherwise {
-            Some(e) => Some(Box::new(cast::cast(e, ty, zone)?.expr)),
+            Some(e) => Some(Box::new(coerce::to_common(e, ty, zone)?.expr)),
             None => None,
         };
         Typed::new(DfExpr::Case(Case::new(None, when_then, else_expr)), ty).folded()
