@@ -296,7 +296,19 @@ impl Binder<'_, '_> {
         if args.len() != count {
             return Err(function::count_error(name));
         }
-        args.iter().map(|a| self.over_rows(Clause::Argument).value(a)).collect()
+        args.iter().map(|a| self.only_real_rows(self.over_rows(Clause::Argument).value(a)?)).collect()
+    }
+
+    /// Makes `value` NULL on the placeholder row of each child, where tags and constants would otherwise be aggregated.
+    fn only_real_rows(&self, value: Typed) -> Result<Typed> {
+        let Some(live) = self.groups.as_ref().and_then(|g| g.live.clone()) else { return Ok(value) };
+        let is_data = matches!(&value.expr, DfExpr::Column(c) if self.scope.role(c) == Some(Role::Data));
+        if is_data || value.ty.is_null() {
+            return Ok(value);
+        }
+        let expr =
+            datafusion::logical_expr::when(live, value.expr).end().map_err(super::error::from_datafusion)?;
+        Ok(Typed::new(expr, value.ty))
     }
 
     fn aggregate(&mut self, name: &str, args: &[Expr]) -> Result<Typed> {
@@ -448,15 +460,7 @@ impl Binder<'_, '_> {
             return Ok(df::count(live.unwrap_or_else(|| lit(1_i64))));
         }
         let value = self.arguments("count", args, 1)?.remove(0);
-        Ok(match live {
-            // A tag or a constant has a value also where the child has no row.
-            Some(live) => df::count(
-                datafusion::logical_expr::when(live, value.expr)
-                    .end()
-                    .map_err(super::error::from_datafusion)?,
-            ),
-            None => df::count(value.expr),
-        })
+        Ok(df::count(value.expr))
     }
 
     /// Time between first and last row in units.

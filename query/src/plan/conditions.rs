@@ -7,10 +7,11 @@
 use std::sync::Arc;
 
 use arrow_schema::DataType;
-use datafusion::common::DataFusionError;
-use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use datafusion::common::{Column, DataFusionError};
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
+use model::Result;
 
-use super::Context;
+use super::{Context, build};
 use crate::function::native;
 use crate::operator::pushdown::conjuncts;
 
@@ -47,6 +48,25 @@ fn width(condition: &Expr, negated: bool) -> usize {
 }
 
 impl Context<'_> {
+    /// The rows of `plan` for which `condition` holds.
+    pub(crate) fn filter(&self, mut plan: LogicalPlan, condition: &Expr) -> Result<LogicalPlan> {
+        let mut parts = Vec::new();
+        conjuncts(condition, &mut parts);
+        let select = |volatile| {
+            all_of(parts.iter().copied().filter(|part| part.is_volatile() == volatile).cloned().collect())
+        };
+        let Some(volatile) = select(true) else { return build::filter(plan, self.bounded(condition)) };
+        if let Some(stable) = select(false) {
+            plan = build::filter(plan, self.bounded(&stable))?;
+        }
+        // DataFusion pushes `rand() < 0.5` below an aggregation, where it would sample rows instead of groups. It does not
+        // push a filter below the projection that computes a volatile column.
+        let name = format!("v{}", self.unique());
+        let columns = plan.schema().columns().into_iter().map(Expr::Column);
+        let plan = build::project(plan, columns.chain([volatile.alias(&name)]).collect())?;
+        build::filter(plan, Expr::Column(Column::new_unqualified(name)))
+    }
+
     /// `condition` with no more parts in sight than the statement has left.
     pub(crate) fn bounded(&self, condition: &Expr) -> Expr {
         let mut parts = Vec::new();

@@ -38,6 +38,9 @@ pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session
     refuse_text_for_numbers(filter, relation)?;
     let scope = Scope { tables: vec![table], driving: Some(0) };
     let bound = Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)?;
+    if bound.is_volatile() {
+        return Err(Error::of(Code::DeleteWhere).hint("RAND cannot select rows to delete"));
+    }
     let mut parts = Vec::new();
     conjuncts(&bound, &mut parts);
     let mut conditions: Vec<&DfExpr> = Vec::with_capacity(parts.len());
@@ -181,7 +184,14 @@ mod tests {
 
     #[test]
     fn nothing_else() {
-        for condition in ["where v > 1", "where ts = 1 or ts = 3", "where ts <> 5", "where ts = 1 or g = 2"] {
+        for condition in [
+            "where v > 1",
+            "where rand() < 2",
+            "where g > rand()",
+            "where ts = 1 or ts = 3",
+            "where ts <> 5",
+            "where ts = 1 or g = 2",
+        ] {
             assert_eq!(plan(condition).unwrap_err().code(), Code::DeleteWhere, "{condition}");
         }
     }

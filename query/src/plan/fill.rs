@@ -13,7 +13,7 @@ use crate::operator::node::OperatorNode;
 use crate::plan::error::from_datafusion;
 use crate::plan::expr::{Binder, Clause};
 use crate::plan::grid::Grid;
-use crate::plan::output::BoundItem;
+use crate::plan::output::{BoundItem, SortKey};
 use crate::plan::scope::Scope;
 use crate::plan::types::Typed;
 use crate::plan::{Context, build};
@@ -38,6 +38,7 @@ pub(crate) fn plan_fill(
     fill: &Fill,
     input: Input<'_>,
     items: &mut [BoundItem],
+    order: &mut [SortKey],
 ) -> Result<LogicalPlan> {
     let Input { plan, keys, start, grid, range } = input;
     if range.first == i64::MIN || range.last_inclusive == i64::MAX {
@@ -46,23 +47,25 @@ pub(crate) fn plan_fill(
     let number = cx.unique();
     let own: Vec<&DfExpr> = keys.iter().chain([&start]).collect();
     let mut projection: Vec<DfExpr> = own.iter().map(|e| (*e).clone()).collect();
-    let mut filled = Vec::new();
-    for item in items.iter_mut() {
-        let follows = item
-            .value
-            .expr
-            .column_refs()
-            .into_iter()
-            .all(|c| own.iter().any(|e| matches!(e, DfExpr::Column(o) if o == c)));
-        if follows {
-            continue;
-        }
-        let name = format!("f{number}_{}", filled.len());
-        projection.push(item.value.expr.clone().alias(name.clone()));
-        let column = DfExpr::Column(Column::new_unqualified(name));
-        item.value = Typed { expr: column, ..item.value.clone() };
+    let needs_fill = |expr: &DfExpr| {
+        !expr.column_refs().into_iter().all(|c| own.iter().any(|e| matches!(e, DfExpr::Column(o) if o == c)))
+    };
+    let column = |index: usize| Column::new_unqualified(format!("f{number}_{index}"));
+    let (mut sources, mut filled) = (Vec::new(), Vec::new());
+    for item in items.iter_mut().filter(|item| needs_fill(&item.value.expr)) {
+        sources.push(std::mem::replace(&mut item.value.expr, DfExpr::Column(column(sources.len()))));
         filled.push(item.value.clone());
     }
+    // A sort key that is not selected is filled too. FILL(VALUE) has no value for it and leaves it NULL.
+    for key in order.iter_mut().filter(|key| needs_fill(&key.value)) {
+        let index = sources.iter().position(|source| *source == key.value).unwrap_or_else(|| {
+            sources.push(key.value.clone());
+            sources.len() - 1
+        });
+        key.value = DfExpr::Column(column(index));
+    }
+    projection
+        .extend(sources.into_iter().enumerate().map(|(index, source)| source.alias(column(index).name)));
     let (mode, force) = match fill {
         Fill::None => return Ok(plan),
         Fill::Null { force } => (FillMode::Null, *force),

@@ -122,7 +122,7 @@ pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Res
         None => None,
     };
     binder.clause = Clause::Select;
-    let order = bind_order(&mut binder, selecting.order_by, &items)?;
+    let mut order = bind_order(&mut binder, selecting.order_by, &items)?;
     let keyless = groups.keys.is_empty();
     // A window whose FIRST and LAST are all NULL is not shown either.
     let window_first_last = start.is_some() && companion.is_none() && only_first_last(&calls);
@@ -135,8 +135,10 @@ pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Res
     let picked = groups.picked_rows();
     let (keys, aggregates) = groups.expressions();
     let has_many = keys.is_empty() && aggregates.len() > FEW_AGGREGATES;
+    // DataFusion would push a filter on such a key below the aggregation and evaluate the key twice.
+    let has_volatile_key = keys.iter().any(DfExpr::is_volatile);
     let mut plan = build::aggregate(plan, keys, aggregates)?;
-    if has_many {
+    if has_many || has_volatile_key {
         plan = OperatorNode::plan(plan, Vec::new(), Arc::new(Plain)).map_err(from_datafusion)?;
     }
     if !picked.is_empty() {
@@ -147,14 +149,14 @@ pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Res
             .map_err(from_datafusion)?;
     }
     for condition in kept.into_iter().chain(having) {
-        plan = build::filter(plan, cx.bounded(&condition))?;
+        plan = cx.filter(plan, &condition)?;
     }
     if let (Some(grid), Some(start), Some(fill)) = (&grid, &start, &select.fill)
         && *fill != Fill::None
     {
         let keys = partition_keys.iter().map(|key| key.expr.clone()).collect();
         let input = Input { plan, keys, start: start.clone(), grid, range: selecting.range };
-        plan = plan_fill(cx, scope, fill, input, &mut items)?;
+        plan = plan_fill(cx, scope, fill, input, &mut items, &mut order)?;
     }
     finish(
         cx,
@@ -263,7 +265,7 @@ fn with_children(cx: &Context<'_>, selecting: &mut Selecting<'_>) -> Result<Opti
     for expr in select.partition_by.iter().map(|p| &p.expr).chain(&select.group_by) {
         let key = bind_key(cx, scope, expr, &selecting.items, &[])?;
         let refs = key.expr.column_refs();
-        if refs.iter().any(|c| scope.role(c) == Some(Role::Data)) {
+        if key.expr.is_volatile() || refs.iter().any(|c| scope.role(c) == Some(Role::Data)) {
             return Ok(None);
         }
         any = true;
@@ -294,7 +296,7 @@ fn with_children(cx: &Context<'_>, selecting: &mut Selecting<'_>) -> Result<Opti
             }
         }
         if let Some(condition) = all_of(conditions) {
-            list = build::filter(list, cx.bounded(&condition))?;
+            list = cx.filter(list, &condition)?;
         }
     }
     let live = format!("live{number}");

@@ -9,6 +9,7 @@ use crate::function;
 use crate::operator::pushdown::{conjuncts, time_range};
 use crate::operator::scan::Reading;
 use crate::parser::words;
+use crate::plan::Context;
 use crate::plan::aggregate::has_aggregate;
 use crate::plan::calls::check_calls;
 use crate::plan::error::from_datafusion;
@@ -19,7 +20,6 @@ use crate::plan::items::{Item, ItemSource, expand};
 use crate::plan::output::{BoundItem, Planned, SortKey, Tail, finish};
 use crate::plan::scope::Scope;
 use crate::plan::types::Typed;
-use crate::plan::{Context, build};
 use crate::source::{RelationKind, TimeRange};
 
 /// A SELECT with what stands behind it, its FROM and WHERE planned.
@@ -69,7 +69,7 @@ pub(crate) fn plan_select(
     }
     let range = query_range(filter.as_ref(), &scope);
     let plan = match &filter {
-        Some(filter) => build::filter(plan, cx.bounded(filter))?,
+        Some(filter) => cx.filter(plan, filter)?,
         None => plan,
     };
     let grouped = select.window.is_some()

@@ -3,6 +3,7 @@
 
 mod acceptance;
 mod comparisons;
+mod groups;
 mod insert;
 mod local_days;
 mod numbers;

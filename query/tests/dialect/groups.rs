@@ -1,0 +1,54 @@
+//! Which groups a query has, and which rows count in them.
+
+use serde_json::json;
+
+use crate::acceptance::answer;
+use crate::store::Store;
+
+/// A child with 100 rows and one without rows.
+fn store() -> Store {
+    let rows: String = (0..100).map(|ts| format!("({ts},{ts})")).collect();
+    Store::with(
+        "UTC",
+        &[
+            "CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (g INT)",
+            "CREATE TABLE a USING s TAGS (2) b USING s TAGS (3)",
+            &format!("INSERT INTO a VALUES {rows}"),
+        ],
+    )
+}
+
+#[test]
+fn volatile_keys_add_no_empty_groups() {
+    for keys in ["PARTITION BY rand()", "GROUP BY g + rand()", "PARTITION BY tbname, rand()"] {
+        let sql = format!("SELECT MIN(n), SUM(n) FROM (SELECT COUNT(*) n FROM s {keys})");
+        answer(&store(), &sql, json!([[1, 100]]));
+    }
+}
+
+#[test]
+fn volatile_conditions_apply_to_groups_not_to_their_rows() {
+    for (sql, expected) in [
+        ("SELECT MIN(n) FROM (SELECT COUNT(*) n FROM a GROUP BY v % 50 HAVING rand(1) < 0.9)", json!(2)),
+        ("SELECT MIN(n) FROM (SELECT COUNT(*) n FROM a GROUP BY v % 50) WHERE rand(1) < 0.9", json!(2)),
+        (
+            "SELECT MAX(r) < 0.5 FROM (SELECT rand(1) r, COUNT(*) FROM a GROUP BY r) WHERE r < 0.5",
+            json!(true),
+        ),
+    ] {
+        answer(&store(), sql, json!([[expected]]));
+    }
+}
+
+#[test]
+fn listing_empty_children_does_not_change_other_aggregates() {
+    let sql = "SELECT COUNT(*), SUM(1), SUM(g), MIN(IFNULL(v, -1)), HYPERLOGLOG(g), LAST(g) FROM s GROUP BY g ORDER BY g";
+    answer(&store(), sql, json!([[100, 100, 200, 0, 1, 2], [0, null, null, null, 0, null]]));
+}
+
+#[test]
+fn filled_windows_can_be_ordered_by_an_aggregate() {
+    let sql = "SELECT MAX(v) m FROM a WHERE ts BETWEEN 0 AND 149 INTERVAL(50a) FILL(VALUE, 70) ORDER BY";
+    answer(&store(), &format!("{sql} m DESC"), json!([[99], [70], [49]]));
+    answer(&store(), &format!("{sql} MIN(v)"), json!([[70], [49], [99]]));
+}
