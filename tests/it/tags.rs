@@ -50,3 +50,21 @@ fn conditions_on_tags_follow_every_change() {
     assert_eq!(rows(&server, "SELECT v FROM d.s"), ["4"]);
     assert!(server.sql_error("SELECT v FROM d.s WHERE room = 2").contains("room"));
 }
+
+#[test]
+fn json_tag_stays_the_only_tag() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; CREATE STABLE d.j (ts TIMESTAMP, v INT) TAGS (doc JSON); \
+         CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (g INT)",
+    );
+    for sql in [
+        "ALTER STABLE d.j ADD TAG g INT",
+        "ALTER TABLE d.j ADD TAG g INT",
+        "ALTER STABLE d.s ADD TAG doc JSON",
+    ] {
+        assert!(server.sql_error(sql).contains("0x2633"), "{sql}");
+    }
+    server.sql("ALTER STABLE d.j ADD COLUMN w INT; ALTER STABLE d.j RENAME TAG doc info");
+    assert_eq!(server.sql("SELECT * FROM d.j").lines().next(), Some("ts,v,w,info"));
+}

@@ -1,5 +1,6 @@
 //! The async shell: one log, one state, one driver task.
 
+mod admission;
 mod checkpoint;
 mod consumers;
 mod ddl;
@@ -255,7 +256,7 @@ impl Inner {
 
     /// Checks a command, has the log agree on it, and says what came of it.
     async fn submit(&self, command: &Command) -> Result<Outcome> {
-        self.read(|state| state.check(command))?;
+        self.read(|state| state.check(command).and_then(|()| admission::check(state, command)))?;
         let version = self.group.propose(self.proposal(command)?).await?;
         let mut outcome = self.machine.write().take_outcome(version)?;
         outcome.refused.take().map_or(Ok(outcome), Err)

@@ -21,7 +21,7 @@ use crate::spec::{
     ColumnSpec, ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, ReloadSpec,
     StableChange, StableSpec, TopicKind, TopicMeta, TopicSpec,
 };
-use crate::state::{ConsumerState, Place, ReportedOffset};
+use crate::state::{Command, ConsumerState, Place, ReportedOffset};
 
 /// What shards hold, and what they refuse.
 #[derive(Debug, Default)]
@@ -215,6 +215,23 @@ impl Node {
 }
 
 const QUERY: TopicKind = TopicKind::Query { of_stable: false };
+
+#[tokio::test]
+async fn json_tag_beside_others_is_refused_but_replays_from_the_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    node.database("d", 1).await.unwrap();
+    node.stable("m").await.unwrap();
+    let change = StableChange::AddTag(ColumnSpec::new("j", DataType::Json));
+    let command = Command::AlterStable { by: "root".into(), database: "d".into(), name: "m".into(), change };
+    let inner = &node.mnode.inner;
+    assert_eq!(inner.submit(&command).await.unwrap_err().code(), Code::JsonTagOnly);
+    // As a release without the rule wrote it.
+    inner.group.propose(inner.proposal(&command).unwrap()).await.unwrap();
+    let node = node.crash_and_restart(dir.path()).await;
+    assert_eq!(node.mnode.catalog().stable("d", "m").unwrap().schema.tags.len(), 2);
+    node.mnode.close().await.unwrap();
+}
 
 #[tokio::test]
 async fn a_life_of_statements_survives_restarts() {
