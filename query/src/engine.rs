@@ -154,6 +154,14 @@ impl QueryStream {
 impl Engine {
     /// Sets DataFusion up.
     pub fn new(settings: &EngineSettings) -> Result<Self> {
+        Self::without_rules(settings, &[])
+    }
+
+    /// An engine without the named optimizer rules, for tests that compare answers with a rule on and off.
+    pub fn without_rules(settings: &EngineSettings, disabled: &[&str]) -> Result<Self> {
+        let (mut logical, mut physical) = (optimizer_rules(), physical_rules());
+        logical.retain(|rule| !disabled.contains(&rule.name()));
+        physical.retain(|rule| !disabled.contains(&rule.name()));
         let runtime = RuntimeEnvBuilder::new().build_arc().map_err(from_datafusion)?;
         let state = |partitions: usize| {
             let mut config = SessionConfig::new()
@@ -170,8 +178,8 @@ impl Engine {
                 .with_config(config)
                 .with_runtime_env(Arc::clone(&runtime))
                 .with_default_features()
-                .with_optimizer_rules(optimizer_rules())
-                .with_physical_optimizer_rules(physical_rules())
+                .with_optimizer_rules(logical.clone())
+                .with_physical_optimizer_rules(physical.clone())
                 .with_query_planner(Arc::new(Planner))
                 .build();
             Arc::new(state)
@@ -185,6 +193,12 @@ impl Engine {
     #[must_use]
     pub fn memory_used_bytes(&self) -> usize {
         self.budget.used_bytes()
+    }
+
+    /// Number of queries that have reused a cached plan.
+    #[must_use]
+    pub fn plan_cache_hits(&self) -> u64 {
+        self.plans.hits()
     }
 
     fn state(&self, plan: &Plan) -> &SessionState {

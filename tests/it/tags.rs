@@ -1,6 +1,6 @@
 //! Children found by their tags, in every statement that asks for some, through changes of tags and a restart.
 
-use crate::support::Server;
+use crate::support::{Server, connect, consumer, read_to_the_end};
 
 /// Rows of an answer, without its head, in order.
 fn rows(server: &Server, sql: &str) -> Vec<String> {
@@ -67,4 +67,45 @@ fn json_tag_stays_the_only_tag() {
     }
     server.sql("ALTER STABLE d.j ADD COLUMN w INT; ALTER STABLE d.j RENAME TAG doc info");
     assert_eq!(server.sql("SELECT * FROM d.j").lines().next(), Some("ts,v,w,info"));
+}
+
+#[tokio::test]
+async fn select_topics_and_delete_agree_on_table_conditions() {
+    let server = Server::start();
+    server.sql(
+        r"CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, v INT);
+          CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (b VARBINARY(8));
+          INSERT INTO d.n VALUES (now, 1) d.c USING d.s TAGS ('\xBEEF') VALUES (now, 2)
+          d.other USING d.s TAGS ('xBEEF') VALUES (now, 3)",
+    );
+    for table in ["n", "c"] {
+        assert!(
+            server.sql_error(&format!("DELETE FROM d.{table} WHERE tbname = 'other'")).contains("0x2655")
+        );
+    }
+    let cases = [
+        ("n WHERE tbname = 'other'", ""),
+        ("n WHERE tbname NOT LIKE 'n%'", ""),
+        ("n WHERE tbname IN ('n', 'other')", "1"),
+        ("c WHERE tbname = 'other'", ""),
+        ("c WHERE tbname <> 'other'", "2"),
+        (r"s WHERE b = '\xBEEF'", "2"),
+    ];
+    let connection = connect(&server).await;
+    for (number, (from, expected)) in cases.into_iter().enumerate() {
+        let (topic, select) = (format!("t{number}"), format!("SELECT v FROM d.{from}"));
+        assert_eq!(rows(&server, &select).concat(), expected, "{select}");
+        server.sql(&format!("CREATE TOPIC {topic} AS {select}"));
+        let consumer = consumer(&connection, &topic, &[("auto.offset.reset", "earliest")]);
+        consumer.subscribe([topic.as_str()]).await.unwrap();
+        let messages = read_to_the_end(&consumer).await.unwrap();
+        let delivered: String = messages
+            .iter()
+            .flat_map(|message| message.rows())
+            .map(|row| row.get::<i64>(0).unwrap().to_string())
+            .collect();
+        assert_eq!(delivered, expected, "topic of {select}");
+    }
+    server.sql(r"DELETE FROM d.s WHERE tbname = 'n'; DELETE FROM d.s WHERE b = '\xBEEF'");
+    assert_eq!(rows(&server, "SELECT v FROM d.s UNION ALL SELECT v FROM d.n"), ["1", "3"]);
 }

@@ -113,14 +113,15 @@ impl Candidates {
         Ok(Self { directory, tables, tags })
     }
 
-    /// One child of a super table.
+    /// One child of the super table `owner`, or a normal table, which is its own owner.
     pub(crate) fn single(
         directory: Directory,
         state: &VnodeState,
-        child: TableUid,
-        stable: TableUid,
+        table: TableUid,
+        owner: TableUid,
     ) -> Result<Self> {
-        Ok(Self { directory, tables: Tables::Named(vec![child]), tags: tag_ids(state, stable)? })
+        let tags = if table == owner { Vec::new() } else { tag_ids(state, owner)? };
+        Ok(Self { directory, tables: Tables::Named(vec![table]), tags })
     }
 
     /// Those for which the predicate of `filter`, which they were found with, is true: in uid order, some at a time.

@@ -207,17 +207,15 @@ fn select(state: &VnodeState, request: &ScanRequest, directory: &Directory) -> R
     let (owner, filter) = (request.relation, request.table_filter.as_ref());
     if let Some(child) = request.child {
         state.tables.owner(child).filter(|found| *found == owner).ok_or_else(|| gone(child))?;
-        if filter.is_none() {
-            return Ok(Tables::One(child));
+    }
+    let single = request.child.or_else(|| state.tables.exists(owner).then_some(owner));
+    match (single, filter) {
+        (Some(table), None) => Ok(Tables::One(table)),
+        (Some(table), Some(_)) => {
+            Candidates::single(directory.clone(), state, table, owner).map(Tables::Candidates)
         }
-        return Candidates::single(directory.clone(), state, child, owner).map(Tables::Candidates);
-    }
-    if state.tables.exists(owner) {
-        return Ok(Tables::One(owner));
-    }
-    match filter {
-        None => Ok(Tables::All),
-        Some(_) => Candidates::of(directory.clone(), state, owner, filter).map(Tables::Candidates),
+        (None, None) => Ok(Tables::All),
+        (None, Some(_)) => Candidates::of(directory.clone(), state, owner, filter).map(Tables::Candidates),
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
@@ -48,21 +49,29 @@ impl Question {
 }
 
 #[derive(Default)]
-pub(super) struct Plans(Mutex<VecDeque<(Question, Prepared)>>);
+pub(super) struct Plans {
+    entries: Mutex<VecDeque<(Question, Prepared)>>,
+    hits: AtomicU64,
+}
 
 impl Plans {
     /// The plan of such a question. It reads nothing yet: see [`Prepared::about`].
     pub(super) fn get(&self, common: &Question) -> Option<Prepared> {
-        let mut plans = self.0.lock();
+        let mut plans = self.entries.lock();
         let at = plans.iter().position(|(kept, _)| kept.plans_as(common))?;
         let found = plans.remove(at)?;
         let prepared = found.1.clone();
         plans.push_front(found);
+        self.hits.fetch_add(1, Ordering::Relaxed);
         Some(prepared)
     }
 
+    pub(super) fn hits(&self) -> u64 {
+        self.hits.load(Ordering::Relaxed)
+    }
+
     pub(super) fn keep(&self, common: Question, prepared: &Prepared) {
-        let mut plans = self.0.lock();
+        let mut plans = self.entries.lock();
         // Somebody may have asked the same meanwhile.
         plans.retain(|(kept, _)| !kept.plans_as(&common));
         plans.truncate(PLANS_MAX - 1);

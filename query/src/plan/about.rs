@@ -36,7 +36,7 @@ impl About {
         let Query { body: SetExpr::Select(select), order_by, .. } = query else { return Self::ALL };
         let [(_, relation)] = relations.known.as_slice() else { return Self::ALL };
         let relation = relation.clone();
-        if !matches!(select.from, Some(TableRef::Table { .. })) || is_shown(select) {
+        if !matches!(select.from, Some(TableRef::Table { .. })) || is_shown(select, order_by) {
             return Self::ALL;
         }
         let mut time = TimeRange::ALL;
@@ -52,14 +52,13 @@ impl About {
 }
 
 /// Whether the result shows which time was asked for, or which tables there are whatever their time.
-fn is_shown(select: &Select) -> bool {
+fn is_shown(select: &Select, order_by: &[OrderBy]) -> bool {
     let fits_to_time = matches!(
         select.window,
         Some(Window::NotBuilt(_) | Window::Interval { offset: Some(WindowDuration::Auto), .. })
     );
     let mut names_time = false;
-    for item in &select.items {
-        let SelectItem::Expr { expr, .. } = item else { continue };
+    for expr in expressions(select, order_by) {
         walk(expr, &mut |part| {
             names_time |= matches!(part, Expr::Column { name, quoted: false, .. } if name.starts_with("_q"));
             !names_time
@@ -153,18 +152,23 @@ fn anonymous_child(select: &mut Select, order_by: &[OrderBy], relations: &mut Re
 
 /// Whether a column or a wildcard says whose it is.
 fn calls_tables(select: &Select, order_by: &[OrderBy]) -> bool {
-    let items = select.items.iter().filter_map(|item| match item {
-        SelectItem::Expr { expr, .. } => Some(expr),
-        SelectItem::Wildcard | SelectItem::QualifiedWildcard(_) => None,
-    });
-    let keys = select.partition_by.iter().map(|part| &part.expr).chain(&select.group_by);
-    let exprs = items.chain(&select.filter).chain(keys).chain(&select.having);
     let mut found = select.items.iter().any(|item| matches!(item, SelectItem::QualifiedWildcard(_)));
-    for expr in exprs.chain(order_by.iter().map(|by| &by.expr)) {
+    for expr in expressions(select, order_by) {
         walk(expr, &mut |part| {
             found |= matches!(part, Expr::Column { qualifier: Some(_), .. });
             !found
         });
     }
     found
+}
+
+/// The expressions of the select list, WHERE, the keys, HAVING and ORDER BY.
+fn expressions<'q>(select: &'q Select, order_by: &'q [OrderBy]) -> impl Iterator<Item = &'q Expr> {
+    let items = select.items.iter().filter_map(|item| match item {
+        SelectItem::Expr { expr, .. } => Some(expr),
+        SelectItem::Wildcard | SelectItem::QualifiedWildcard(_) => None,
+    });
+    let keys = select.partition_by.iter().map(|part| &part.expr).chain(&select.group_by);
+    let exprs = items.chain(&select.filter).chain(keys).chain(&select.having);
+    exprs.chain(order_by.iter().map(|by| &by.expr))
 }

@@ -11,6 +11,7 @@ mod lag;
 mod last;
 mod memory;
 mod model_based;
+mod optimizer;
 mod power_loss;
 mod reading;
 mod restart;
