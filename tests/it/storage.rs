@@ -179,3 +179,18 @@ fn aggregates_are_the_same_from_sums_and_from_rows() {
     wait_for_compact(&server);
     assert_eq!(answers(), changed);
 }
+
+#[test]
+fn average_of_flushed_nulls_is_null() {
+    let server = Server::start();
+    // Enough rows for a block sum.
+    let rows: String = (0..200).map(|ms| format!("(now+{ms}a, NULL)")).collect();
+    server.sql(&format!(
+        "CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, f DOUBLE); \
+         INSERT INTO d.n VALUES {rows}; FLUSH DATABASE d"
+    ));
+    for grouping in ["", "GROUP BY tbname"] {
+        let answer = server.sql(&format!("SELECT COUNT(*), AVG(f) FROM d.n {grouping}"));
+        assert_eq!(answer.lines().nth(1), Some("200,"), "{grouping}");
+    }
+}

@@ -20,6 +20,8 @@ use crate::source::{BlockSum, ScanColumn, Summand, SummedBlocks, TimeRange};
 pub(super) enum Wanted {
     Rows,
     Count(ColumnId),
+    /// The count in the state of AVG. It is NULL instead of 0, or DataFusion would divide by it.
+    Divisor(ColumnId),
     Sum(ColumnId),
     Min(ColumnId),
     Max(ColumnId),
@@ -47,9 +49,11 @@ impl Wanted {
     /// What the shard has to know for it.
     pub(super) fn summand(&self) -> Option<Summand> {
         match *self {
-            Self::Count(column) | Self::Sum(column) | Self::Min(column) | Self::Max(column) => {
-                Some(Summand { column, in_every_row: false })
-            }
+            Self::Count(column)
+            | Self::Divisor(column)
+            | Self::Sum(column)
+            | Self::Min(column)
+            | Self::Max(column) => Some(Summand { column, in_every_row: false }),
             Self::Picked { column, .. } | Self::TimeOf { column, .. } => {
                 Some(Summand { column, in_every_row: true })
             }
@@ -134,7 +138,7 @@ impl State {
             ("count", [to @ DataType::Int64]) if !is_cast => vec![state(Wanted::Count(id), to)],
             ("sum", [to]) if can_sum(to) => vec![state(Wanted::Sum(id), to)],
             ("avg", [count @ DataType::UInt64, to]) if can_sum(to) => {
-                vec![state(Wanted::Count(id), count), state(Wanted::Sum(id), to)]
+                vec![state(Wanted::Divisor(id), count), state(Wanted::Sum(id), to)]
             }
             ("min", [to]) if !is_cast => vec![state(Wanted::Min(id), to)],
             ("max", [to]) if !is_cast => vec![state(Wanted::Max(id), to)],
@@ -206,6 +210,9 @@ impl State {
         let array = match &self.wanted {
             Wanted::Rows => counts(&mut blocks.rows.iter().copied()),
             Wanted::Count(id) => counts(&mut column(*id).iter().map(|sum| sum.count)),
+            Wanted::Divisor(id) => Arc::new(
+                column(*id).iter().map(|sum| (sum.count > 0).then_some(sum.count)).collect::<UInt64Array>(),
+            ),
             Wanted::Sum(id) => self.values(column(*id), |sum| sum.sum),
             Wanted::Min(id) => self.values(column(*id), |sum| sum.min),
             Wanted::Max(id) => self.values(column(*id), |sum| sum.max),
