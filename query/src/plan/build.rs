@@ -22,6 +22,6 @@ pub(crate) fn aggregate(plan: LogicalPlan, keys: Vec<Expr>, aggregates: Vec<Expr
     Aggregate::try_new(Arc::new(plan), keys, aggregates).map(LogicalPlan::Aggregate).map_err(from_datafusion)
 }
 
-pub(crate) fn sort(plan: LogicalPlan, keys: Vec<SortExpr>) -> LogicalPlan {
-    LogicalPlan::Sort(Sort { expr: keys, input: Arc::new(plan), fetch: None })
+pub(crate) fn sort(plan: LogicalPlan, keys: Vec<SortExpr>, fetch: Option<usize>) -> LogicalPlan {
+    LogicalPlan::Sort(Sort { expr: keys, input: Arc::new(plan), fetch })
 }

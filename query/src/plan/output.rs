@@ -147,7 +147,10 @@ pub(crate) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
         plan = OperatorNode::plan(plan, sort, Arc::new(operator)).map_err(from_datafusion)?;
     } else {
         if !sort.is_empty() {
-            plan = build::sort(plan, sort);
+            // DataFusion removes a sort without a fetch if an outer query needs no order, even below a limit.
+            let fetch =
+                limit.map(|limit| saturating(limit.offset.saturating_add(limit.count.unwrap_or(u64::MAX))));
+            plan = build::sort(plan, sort, fetch.filter(|rows| *rows > 0));
         }
         let mut builder = LogicalPlanBuilder::from(plan);
         // With ORDER BY everything is one slice.

@@ -31,10 +31,7 @@ fn volatile_conditions_apply_to_groups_not_to_their_rows() {
     for (sql, expected) in [
         ("SELECT MIN(n) FROM (SELECT COUNT(*) n FROM a GROUP BY v % 50 HAVING rand(1) < 0.9)", json!(2)),
         ("SELECT MIN(n) FROM (SELECT COUNT(*) n FROM a GROUP BY v % 50) WHERE rand(1) < 0.9", json!(2)),
-        (
-            "SELECT MAX(r) < 0.5 FROM (SELECT rand(1) r, COUNT(*) FROM a GROUP BY r) WHERE r < 0.5",
-            json!(true),
-        ),
+        ("SELECT MAX(r) < 0.5 FROM (SELECT rand() r, COUNT(*) FROM a GROUP BY r) WHERE r < 0.5", json!(true)),
     ] {
         answer(&store(), sql, json!([[expected]]));
     }
@@ -51,4 +48,12 @@ fn filled_windows_can_be_ordered_by_an_aggregate() {
     let sql = "SELECT MAX(v) m FROM a WHERE ts BETWEEN 0 AND 149 INTERVAL(50a) FILL(VALUE, 70) ORDER BY";
     answer(&store(), &format!("{sql} m DESC"), json!([[99], [70], [49]]));
     answer(&store(), &format!("{sql} MIN(v)"), json!([[70], [49], [99]]));
+}
+
+#[test]
+fn offset_in_a_subquery_skips_rows_in_its_order() {
+    for (order, sum) in [("a ORDER BY ts DESC", 3), ("s ORDER BY ts DESC", 3), ("a", 294)] {
+        let sql = format!("SELECT SUM(v) FROM (SELECT * FROM {order} OFFSET 97) WHERE v > 0");
+        answer(&store(), &sql, json!([[sum]]));
+    }
 }
