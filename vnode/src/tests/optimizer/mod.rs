@@ -66,11 +66,12 @@ impl Engines {
         assert!(fixture.probes.iter().all(|probe| probe.is_empty()), "pushdown in the reference, {context}");
 
         let hits = self.all_on.plan_cache_hits();
-        assert_eq!(
-            rows(self.all_on.answer(question).await, sql).await.expect(&context),
-            expected,
-            "{context}"
-        );
+        let found = rows(self.all_on.answer(question).await, sql).await.expect(&context);
+        if found != expected {
+            let on = self.all_on.analyze(&plan).await.unwrap().join("\n");
+            let off = self.all_off.analyze(&plan).await.unwrap().join("\n");
+            panic!("{context}\non: {found:?}\noff: {expected:?}\n{on}\n\n{off}");
+        }
         let is_new = self.seen.insert(sql.to_owned());
         if self.all_on.plan_cache_hits() > hits {
             fired.insert(if is_new { PARAMETERS } else { PLAN_CACHE });

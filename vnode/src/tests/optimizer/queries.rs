@@ -102,7 +102,7 @@ pub(super) fn template(rng: &mut ChaCha8Rng) -> String {
     let key = pick(rng, if has_tags { &keys } else { &keys[..4] });
     let family = *[LATEST, SUMMED, SUMMED, OTHER_AGGREGATES].choose(rng).unwrap();
     let calls = (0..rng.random_range(1..4)).map(|_| pick(rng, family)).collect::<Vec<_>>().join(", ");
-    let limit = pick(rng, &["LIMIT 1", "LIMIT 7", "LIMIT 5 OFFSET 3", "LIMIT 100 OFFSET 40"]);
+    let limit = pick(rng, &["LIMIT 1", "LIMIT 7", "LIMIT 5 OFFSET 3", "LIMIT 100 OFFSET 40", "OFFSET 9"]);
     let order = pick(rng, &["ORDER BY ts, k", "ORDER BY ts DESC, k", "ORDER BY v DESC, ts, k"]);
     let window =
         pick(rng, &["INTERVAL(1d)", "INTERVAL(50h, 1h)", "INTERVAL(2d) SLIDING(1d)", "INTERVAL(1d, AUTO)"]);
@@ -113,7 +113,9 @@ pub(super) fn template(rng: &mut ChaCha8Rng) -> String {
         3 if table != "s" => format!("SELECT * {from} {limit}"),
         3 | 4 => format!("SELECT COUNT(*) FROM (SELECT v {from} {limit})"),
         5 => format!("SELECT ts, f {from} PARTITION BY {key} SLIMIT 2 {limit}"),
-        6 => format!("SELECT {calls} FROM (SELECT *, tbname {from} {order} {limit}) WHERE {outer}"),
+        6 => {
+            format!("SELECT {calls} FROM (SELECT *, tbname {from} {order} {limit}) WHERE {outer} GROUP BY k")
+        }
         7 => format!("SELECT DISTINCT {key} {from} ORDER BY {key} {limit}"),
         8..=10 => format!("SELECT {calls} {from}"),
         11 | 12 => format!("SELECT {key}, {calls} {from} GROUP BY {key}"),
