@@ -7,6 +7,14 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::limits::is_out_of_descriptors;
+use crate::truncate;
+
+/// Longest list of names in an error. Errors travel in gRPC trailers, which many clients limit to 8 KiB.
+const NAMES_BYTES_MAX: usize = 4_096;
+/// Longest message, with everything that was appended to it.
+const MESSAGE_BYTES_MAX: usize = truncate::TEXT_BYTES_MAX + NAMES_BYTES_MAX;
+
 /// What the reader of an error should do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ErrorKind {
@@ -323,13 +331,14 @@ pub struct Place {
 }
 
 impl Place {
-    /// The place of the byte `offset` of `text`.
+    /// The place of the byte `offset` of `text`. Lines end with LF, CRLF or CR.
     #[must_use]
     pub fn of(text: &str, offset: usize) -> Self {
         let before = text.get(..offset).unwrap_or(text);
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+        let line_start = before.rfind(['\n', '\r']).map_or(0, |at| at + 1);
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-        let line = count(before.bytes().filter(|&b| b == b'\n').count()).saturating_add(1);
+        let line_ends = before.bytes().filter(|b| matches!(b, b'\n' | b'\r')).count();
+        let line = count(line_ends - before.matches("\r\n").count()).saturating_add(1);
         let column = count(before.get(line_start..).unwrap_or_default().chars().count()).saturating_add(1);
         Self { line, column }
     }
@@ -352,7 +361,8 @@ impl fmt::Display for Place {
     }
 }
 
-/// An error on its way to the user.
+/// An error on its way to the user. Message, location, hint and cause are each [truncated](truncate::message) on their
+/// own, so input of any length may be quoted in one without displacing the others.
 #[derive(Clone, Debug)]
 pub struct Error {
     code: Code,
@@ -378,27 +388,49 @@ impl Error {
     /// The code's message with `detail` behind a colon: `Invalid column name: v2`.
     #[must_use]
     pub fn with(code: Code, detail: impl fmt::Display) -> Self {
-        Self {
-            code,
-            text: format!("{}: {detail}", code.message()),
-            place: None,
-            location: None,
-            hint: None,
-            source: None,
-        }
+        Self::text(code, format!("{}: {detail}", code.message()))
     }
 
     /// A text of its own under `code`.
     #[must_use]
     pub fn text(code: Code, text: impl Into<String>) -> Self {
-        Self { code, text: text.into(), place: None, location: None, hint: None, source: None }
+        Self::relayed(code, &truncate::message(text.into()))
+    }
+
+    /// The finished [`message`](Self::message) of another error, such as a server's. Its list of names stays whole.
+    #[must_use]
+    pub fn relayed(code: Code, message: &str) -> Self {
+        let text = truncate::middle(message, MESSAGE_BYTES_MAX);
+        Self { code, text, place: None, location: None, hint: None, source: None }
     }
 
     /// Adds what it is about behind the text, as `name=value` pairs.
     #[must_use]
-    pub fn about(mut self, what: impl fmt::Display) -> Self {
+    pub fn about(self, what: impl fmt::Display) -> Self {
+        self.append(&truncate::message(what.to_string()))
+    }
+
+    /// Adds a list of names behind the text. No name is cut; those beyond 4 KiB are counted.
+    #[must_use]
+    pub fn naming<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let (mut list, mut omitted) = (String::new(), 0_usize);
+        for name in names {
+            if omitted > 0 || list.len() + name.len() > NAMES_BYTES_MAX {
+                omitted += 1;
+            } else {
+                list.extend([if list.is_empty() { "" } else { ", " }, name]);
+            }
+        }
+        match omitted {
+            0 if list.is_empty() => self,
+            0 => self.append(&list),
+            _ => self.append(&format!("{list} and {omitted} more")),
+        }
+    }
+
+    fn append(mut self, what: &str) -> Self {
         let separator = if self.text == self.code.message() { ": " } else { " " };
-        self.text = format!("{}{separator}{what}", self.text);
+        self.text = truncate::middle(&format!("{}{separator}{what}", self.text), MESSAGE_BYTES_MAX);
         self
     }
 
@@ -412,14 +444,14 @@ impl Error {
     /// Says where it is in words that take the place of [`at`](Self::at): only the caller knows which file it was.
     #[must_use]
     pub fn located(mut self, location: impl Into<String>) -> Self {
-        self.location = Some(location.into());
+        self.location = Some(truncate::message(location.into()));
         self
     }
 
     /// Adds how to mend it, in place of the code's own help.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.hint = Some(hint.into());
+        self.hint = Some(truncate::message(hint.into()));
         self
     }
 
@@ -442,10 +474,19 @@ impl Error {
         }
     }
 
-    /// Adds the cause.
+    /// Adds the cause. Running out of file descriptors gets its hint here, since any I/O call can report it.
     #[must_use]
     pub fn caused_by(mut self, source: impl StdError + Send + Sync + 'static) -> Self {
-        self.source = Some(Arc::new(source));
+        let chain =
+            || std::iter::successors(Some::<&(dyn StdError + 'static)>(&source), |&cause| cause.source());
+        if chain().filter_map(|cause| cause.downcast_ref()).any(is_out_of_descriptors) {
+            self = self.hint("too many open files: close connections or raise the limit (ulimit -n, LimitNOFILE), then try again");
+        }
+        self.source = Some(if chain().any(|cause| cause.to_string().len() > truncate::TEXT_BYTES_MAX) {
+            Box::<dyn StdError + Send + Sync>::from(truncate::message(source.to_string())).into()
+        } else {
+            Arc::new(source)
+        });
         self
     }
 
@@ -549,5 +590,42 @@ mod tests {
         for offset in [0, 5, 9, part.len() - 4, part.len()] {
             assert_eq!(Place::of(part, offset).in_whole(start), Place::of(whole, 7 + offset), "{offset}");
         }
+    }
+
+    #[test]
+    fn long_input_is_truncated_in_every_part_and_place_and_remedy_survive() {
+        let long = "x".repeat(100_000);
+        let error = Error::with(Code::Syntax, &long)
+            .about(format!("value={long} column=v"))
+            .located(format!("at {long}, line 3"))
+            .hint(format!("write {long} in quotes"))
+            .caused_by(std::io::Error::other(long));
+        let text = error.to_string();
+        assert!(text.len() < 1_024 && error.source().unwrap().to_string().len() < 1_024);
+        assert!(
+            text.contains("column=v; at x") && text.contains("line 3; write") && text.ends_with("in quotes")
+        );
+    }
+
+    #[test]
+    fn names_are_listed_whole_or_counted() {
+        let names: Vec<_> = (0..30).map(|n| format!("{n:0192}")).collect();
+        let error = Error::of(Code::TopicMustDrop).naming(names.iter().map(String::as_str));
+        assert_eq!(
+            error.message(),
+            format!("Topic must be dropped first: {} and 9 more", names[..21].join(", "))
+        );
+    }
+
+    #[test]
+    fn running_out_of_descriptors_names_the_limit() {
+        let error = |errno| Error::of(Code::Io).caused_by(std::io::Error::from_raw_os_error(errno));
+        assert!(error(24).help().contains("ulimit -n"));
+        assert_eq!(error(5).help(), Code::Io.help());
+    }
+
+    #[test]
+    fn every_kind_of_line_end_counts_once() {
+        assert_eq!(Place::of("a\nb\r\nc\rde", 8), Place { line: 4, column: 2 });
     }
 }

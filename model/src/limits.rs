@@ -1,4 +1,4 @@
-//! How large a table may be declared. Parser, mnode and vnode check alike, and say alike what was too much.
+//! Limits of tables and statements. Parser, mnode and vnode check alike, and say alike what was too much.
 
 use crate::{Code, DataType, Error, Result};
 
@@ -10,6 +10,24 @@ pub const TAGS_MAX: usize = 128;
 pub const ROW_BYTES_MAX: u32 = 65_531;
 /// Most bytes of all tags of a table together, counted likewise: the longest VARCHAR tag fits alone.
 pub const TAG_BYTES_MAX: u32 = 16_384;
+/// Longest statement in bytes that any setting of `maxSQLLength` allows.
+pub const STATEMENT_BYTES_MAX: usize = 64 << 20;
+
+/// The error for a statement longer than [`STATEMENT_BYTES_MAX`].
+#[must_use]
+pub fn statement_too_long() -> Error {
+    Error::with(Code::SqlTooLong, format!("more than the limit of {STATEMENT_BYTES_MAX} bytes"))
+        .hint("split it into shorter statements, and look for a missing `;` or closing quote")
+}
+
+/// Whether the process or the system has reached its limit on open files.
+#[must_use]
+pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
+    // The same on Linux, macOS and the BSDs. `std` has no stable `ErrorKind` for them.
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
+    cfg!(unix) && matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
+}
 
 /// Checks the columns of a table, by name and type. The error names `changed`, the column that an ALTER is about, or
 /// else the first column that is too much.

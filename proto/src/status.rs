@@ -23,23 +23,13 @@ const fn grpc_code(kind: ErrorKind) -> GrpcCode {
     }
 }
 
-/// Longest text of an error. It travels in headers, whose size is bounded: past that it would be lost whole.
-const TEXT_BYTES_MAX: usize = 1_024;
-
-fn clipped(text: &str) -> String {
-    match text.len() > TEXT_BYTES_MAX {
-        true => format!("{} ..", text.get(..text.floor_char_boundary(TEXT_BYTES_MAX)).unwrap_or_default()),
-        false => text.to_owned(),
-    }
-}
-
 /// The error as a message's field.
 #[must_use]
 pub fn to_detail(error: &Error) -> ErrorDetail {
     ErrorDetail {
         code: u32::from(error.code().number()),
-        message: clipped(error.message()),
-        hint: clipped(error.help()),
+        message: error.message().to_owned(),
+        hint: error.help().to_owned(),
         line: error.place().map_or(0, |place| place.line),
         column: error.place().map_or(0, |place| place.column),
     }
@@ -51,7 +41,7 @@ pub fn to_detail(error: &Error) -> ErrorDetail {
 pub fn from_detail(detail: ErrorDetail) -> Error {
     let known = u16::try_from(detail.code).ok().and_then(Code::from_number);
     let error = match known {
-        Some(code) => Error::text(code, detail.message),
+        Some(code) => Error::relayed(code, &detail.message),
         None => Error::internal(format!("{} (code {:#06x})", detail.message, detail.code)),
     };
     let error = match detail.line {
@@ -65,7 +55,7 @@ pub fn from_detail(detail: ErrorDetail) -> Error {
 #[must_use]
 pub fn to_status(error: &Error) -> Status {
     let details = Bytes::from(to_detail(error).encode_to_vec());
-    Status::with_details(grpc_code(error.code().kind()), clipped(&error.to_string()), details)
+    Status::with_details(grpc_code(error.code().kind()), model::truncate::message(error.to_string()), details)
 }
 
 /// The error back from a call's status; a status of the transport's own is a connection error, where it says so, else
@@ -104,9 +94,12 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_is_cut_where_a_character_ends() {
-        let back = from_status(&to_status(&Error::text(Code::Syntax, "ä".repeat(50_000))));
-        assert_eq!(back.message(), format!("{} ..", "ä".repeat(TEXT_BYTES_MAX / 2)));
+    fn the_end_of_a_long_message_and_a_list_of_names_cross_the_wire() {
+        let names = ["a_topic_with_a_long_name"; 100];
+        let error = Error::text(Code::Syntax, format!("{} is no INT", "ä".repeat(50_000))).naming(names);
+        let status = to_status(&error);
+        assert!(status.message().len() + status.details().len() < 4_096);
+        assert!(from_status(&status).message().ends_with(&format!("ä is no INT {}", names.join(", "))));
     }
 
     #[test]
