@@ -10,11 +10,11 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::FlockOperation;
 
 use super::{Access, DirEntry, Disk, DiskFile, DiskLock};
 
-/// `writev` takes no more slices than this at once (IOV_MAX on Linux).
+/// `writev` takes no more slices than this at once (IOV_MAX on Linux and macOS).
 const IOV_MAX: usize = 1024;
 
 /// The machine's file system.
@@ -119,12 +119,19 @@ impl DiskFile for StdFile {
         self.0.sync_data() // fdatasync also stores a changed size
     }
 
+    #[cfg(target_os = "linux")]
     fn reserve(&self, len: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.0, FallocateFlags::KEEP_SIZE, 0, len) {
+        match rustix::fs::fallocate(&self.0, rustix::fs::FallocateFlags::KEEP_SIZE, 0, len) {
             // a file system without the call: the write itself will tell
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
             answer => Ok(answer?),
         }
+    }
+
+    /// Elsewhere `fallocate` also extends the file, so nothing is reserved and the write itself reports a full disk.
+    #[cfg(not(target_os = "linux"))]
+    fn reserve(&self, _len: u64) -> io::Result<()> {
+        Ok(())
     }
 
     fn release(&self) -> io::Result<()> {
