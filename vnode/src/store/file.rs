@@ -165,6 +165,8 @@ impl DataFile {
 
 impl Drop for DataFile {
     fn drop(&mut self) {
+        // Closed first, or the disk would keep the removed file readable for this handle.
+        self.open.get_mut().take();
         if self.obsolete.load(Ordering::Relaxed)
             && let Err(error) = self.disk.remove(&self.path)
             && !self.discarded.load(Ordering::Relaxed)
@@ -197,7 +199,9 @@ pub(super) struct OpenFile {
 impl OpenFile {
     fn read(chunks: FileChunks, path: &Path, meta: &FileMeta, cache: &Arc<PageCache>) -> Result<Self> {
         let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Required);
-        let metadata = ArrowReaderMetadata::load(&chunks, options).map_err(|e| parquet_error(path, e))?;
+        let metadata = ArrowReaderMetadata::load(&chunks, options).map_err(|e| {
+            chunks.take_disk_error().map_or_else(|| parquet_error(path, e), |e| read_error(path, e))
+        })?;
         let schema = metadata.parquet_schema();
         let (mut leaves, mut column_ids, mut presence_leaf) = (HashMap::new(), Vec::new(), None);
         for leaf in 0..schema.num_columns() {
@@ -342,7 +346,8 @@ pub(super) fn parquet_error(path: &Path, error: ParquetError) -> Error {
     }
 }
 
-fn read_error(path: &Path, error: io::Error) -> Error {
+/// A failed read is damage only if the file is short or fails a checksum.
+pub(super) fn read_error(path: &Path, error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => damaged(path, "ends early").caused_by(error),
         io::ErrorKind::InvalidData => damaged(path, error),

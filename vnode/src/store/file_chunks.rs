@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use parquet::file::reader::{ChunkReader, Length};
 use wal::disk::DiskFile;
 
@@ -19,6 +20,8 @@ pub(super) struct FileChunks {
     file: Arc<dyn DiskFile>,
     len: u64,
     checksums: Arc<[u32]>,
+    /// The last error of the disk. The Parquet crate turns errors into text, which cannot be told from damage.
+    disk_error: Arc<Mutex<Option<io::Error>>>,
 }
 
 impl FileChunks {
@@ -41,7 +44,17 @@ impl FileChunks {
             offset += part.len() as u64;
         }
         let is_whole = whole.finalize() == checksum;
-        Ok(is_whole.then(|| Self { file, len, checksums: checksums.into() }))
+        Ok(is_whole.then(|| Self { file, len, checksums: checksums.into(), disk_error: Arc::default() }))
+    }
+
+    /// The same file for one reader, whose disk errors are kept apart from those of others.
+    pub(super) fn for_reader(&self) -> Self {
+        Self { disk_error: Arc::default(), ..self.clone() }
+    }
+
+    /// The disk's error, if that is why a read through this value or a clone of it failed.
+    pub(super) fn take_disk_error(&self) -> Option<io::Error> {
+        self.disk_error.lock().take()
     }
 
     /// # Errors
@@ -54,7 +67,10 @@ impl FileChunks {
         let (from, to) = (first * piece_bytes, end.next_multiple_of(piece_bytes).min(self.len));
         let narrow = |n: u64| usize::try_from(n).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory));
         let mut pieces = vec![0; narrow(to - from)?];
-        self.file.read_at(&mut pieces, from)?;
+        self.file.read_at(&mut pieces, from).inspect_err(|error| {
+            let copy = error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error);
+            *self.disk_error.lock() = Some(copy);
+        })?;
         let checksums = self.checksums.get(narrow(first)?..).unwrap_or_default();
         let is_same = |(piece, checksum): (&[u8], &u32)| crc32fast::hash(piece) == *checksum;
         if !pieces.chunks(PIECE_BYTES).zip(checksums).all(is_same) {

@@ -6,8 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::MutableArrayData;
-use arrow_array::{Array as _, ArrayRef, make_array};
-use arrow_schema::ArrowError;
+use arrow_array::{Array as _, ArrayRef, RecordBatch, make_array};
 use arrow_select::concat::concat;
 use model::{Error, Result};
 use parquet::arrow::ProjectionMask;
@@ -16,7 +15,8 @@ use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchR
 use query::source::TimeRange;
 
 use super::error::damaged;
-use super::file::{OpenFile, parquet_error};
+use super::file::{OpenFile, parquet_error, read_error};
+use super::file_chunks::FileChunks;
 use super::rows::ticks_of;
 use super::wanted::Wanted;
 
@@ -41,7 +41,7 @@ pub(super) struct Reading {
 
 /// Gives rows in their order.
 pub(super) enum RowReader {
-    Anew(Arc<OpenFile>, ParquetRecordBatchReader),
+    Anew(Arc<OpenFile>, ParquetReader),
     Kept(KeptRows),
 }
 
@@ -74,8 +74,7 @@ impl Iterator for RowReader {
     fn next(&mut self) -> Option<Self::Item> {
         match self {
             Self::Anew(file, reader) => {
-                let batch = reader.next()?;
-                let batch = batch.map_err(|e| undecodable(file, e));
+                let batch = reader.next_batch(file).transpose()?;
                 Some(batch.map(|batch| Decoded { columns: batch.columns().to_vec(), rows: batch.num_rows() }))
             }
             Self::Kept(rows) => rows.next_batch().transpose(),
@@ -83,8 +82,19 @@ impl Iterator for RowReader {
     }
 }
 
-fn undecodable(file: &OpenFile, error: ArrowError) -> Error {
-    damaged(&file.path, format!("cannot decode rows: {error}")).caused_by(error)
+/// Parquet's reader, with errors of the disk told apart from damage.
+pub(super) struct ParquetReader {
+    batches: ParquetRecordBatchReader,
+    chunks: FileChunks,
+}
+
+impl ParquetReader {
+    fn next_batch(&mut self, file: &OpenFile) -> Result<Option<RecordBatch>> {
+        self.batches.next().transpose().map_err(|error| match self.chunks.take_disk_error() {
+            Some(error) => read_error(&file.path, error),
+            None => damaged(&file.path, format!("cannot decode rows: {error}")).caused_by(error),
+        })
+    }
 }
 
 /// Row groups without a wanted row are left out.
@@ -93,9 +103,10 @@ fn parquet_reader(
     leaves: &[usize],
     wanted: impl Iterator<Item = Range<u64>>,
     batch_rows: usize,
-) -> Result<ParquetRecordBatchReader> {
+) -> Result<ParquetReader> {
+    let chunks = file.chunks.for_reader();
     let mut builder =
-        ParquetRecordBatchReaderBuilder::new_with_metadata(file.chunks.clone(), file.metadata.clone());
+        ParquetRecordBatchReaderBuilder::new_with_metadata(chunks.clone(), file.metadata.clone());
     let mask = ProjectionMask::leaves(builder.parquet_schema(), leaves.iter().copied());
     // The selection speaks of the rows of those that are not left out.
     let (mut groups, mut ranges, mut selectable) = (Vec::new(), Vec::<Range<usize>>::new(), 0usize);
@@ -126,7 +137,8 @@ fn parquet_reader(
         let selection = RowSelection::from_consecutive_ranges(ranges.into_iter(), selectable);
         builder = builder.with_row_selection(selection);
     }
-    builder.build().map_err(|e| parquet_error(&file.path, e))
+    let batches = builder.build().map_err(|e| parquet_error(&file.path, e))?;
+    Ok(ParquetReader { batches, chunks })
 }
 
 /// Rows out of pages that are kept, or will be.
@@ -239,8 +251,7 @@ fn decode(file: &OpenFile, leaf: usize, pages: Vec<Range<u64>>) -> Result<Vec<Ar
     if rows == 0 {
         return Ok(Vec::new());
     }
-    let batch = parquet_reader(file, &[leaf], pages.iter().cloned(), rows)?.next().transpose();
-    let batch = batch.map_err(|e| undecodable(file, e))?;
+    let batch = parquet_reader(file, &[leaf], pages.iter().cloned(), rows)?.next_batch(file)?;
     let batch = batch.filter(|batch| batch.num_rows() == rows);
     let values = batch.and_then(|batch| batch.columns().first().map(|column| column.to_data()));
     let values = values.ok_or_else(|| damaged(&file.path, "fewer rows than its index says"))?;

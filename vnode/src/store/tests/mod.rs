@@ -3,6 +3,7 @@
 mod cases;
 mod compaction;
 mod crash;
+mod descriptors;
 mod files;
 mod pages;
 mod property;
