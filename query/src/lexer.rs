@@ -92,18 +92,37 @@ pub(crate) const fn is_word_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
+/// Whether `c` separates tokens: Unicode whitespace, or a zero-width space, word joiner or byte order mark, which text copied
+/// from documents brings along.
+#[must_use]
+pub fn is_blank(c: char) -> bool {
+    c.is_whitespace() || matches!(c, '\u{200b}' | '\u{2060}' | '\u{feff}')
+}
+
+/// The length in bytes of the blank that begins at byte `at`, if one does.
+pub(crate) fn blank_at(sql: &str, at: usize) -> Option<usize> {
+    sql.get(at..)?.chars().next().filter(|c| is_blank(*c)).map(char::len_utf8)
+}
+
 /// Reads tokens from the left; blanks and comments (hints too) are passed over.
 #[derive(Clone, Debug)]
 pub struct Lexer<'a> {
+    sql: &'a str,
     bytes: &'a [u8],
     at: usize,
+    ascii_blanks_only: bool,
 }
 
 impl<'a> Lexer<'a> {
     /// Starts at the beginning of `sql`.
     #[must_use]
     pub fn new(sql: &'a str) -> Self {
-        Self { bytes: sql.as_bytes(), at: 0 }
+        Self { sql, bytes: sql.as_bytes(), at: 0, ascii_blanks_only: false }
+    }
+
+    /// Reads blanks beyond ASCII as letters of a word.
+    pub(crate) fn with_ascii_blanks_only(sql: &'a str) -> Self {
+        Self { ascii_blanks_only: true, ..Self::new(sql) }
     }
 
     /// The next token; [`TokenKind::End`] for ever once the text is used up.
@@ -153,12 +172,28 @@ impl<'a> Lexer<'a> {
         }
     }
 
+    fn blank(&self, ahead: usize) -> Option<usize> {
+        blank_at(self.sql, self.at + ahead).filter(|length| *length == 1 || !self.ascii_blanks_only)
+    }
+
+    fn is_in_word(&self, ahead: usize) -> bool {
+        self.peek(ahead).is_some_and(|b| is_word_byte(b) || (!b.is_ascii() && self.blank(ahead).is_none()))
+    }
+
+    fn skip_word(&mut self) {
+        while self.is_in_word(0) {
+            self.at += 1;
+        }
+    }
+
     /// Passes blanks and comments. Where a comment does not end: its start.
     fn skip_blanks(&mut self) -> Option<usize> {
         loop {
-            self.skip_while(|b| b.is_ascii_whitespace());
+            while let Some(length) = self.blank(0) {
+                self.at += length;
+            }
             match (self.peek(0), self.peek(1)) {
-                (Some(b'-'), Some(b'-')) => self.skip_while(|b| b != b'\n'),
+                (Some(b'-'), Some(b'-')) => self.skip_while(|b| !matches!(b, b'\n' | b'\r')),
                 (Some(b'/'), Some(b'*')) => {
                     let start = self.at;
                     self.at += 2;
@@ -177,7 +212,7 @@ impl<'a> Lexer<'a> {
 
     fn word(&mut self) -> TokenKind {
         let start = self.at;
-        self.skip_while(|b| is_word_byte(b) || !b.is_ascii());
+        self.skip_word();
         let wide = self.bytes.get(start..self.at).is_some_and(|word| !word.is_ascii());
         if wide { TokenKind::WideWord } else { TokenKind::Word }
     }
@@ -200,8 +235,8 @@ impl<'a> Lexer<'a> {
 
     fn number(&mut self) -> TokenKind {
         let kind = self.number_body();
-        if self.peek(0).is_some_and(|b| is_word_byte(b) || !b.is_ascii()) {
-            self.skip_while(|b| is_word_byte(b) || !b.is_ascii());
+        if self.is_in_word(0) {
+            self.skip_word();
             return TokenKind::Malformed;
         }
         kind
@@ -235,7 +270,7 @@ impl<'a> Lexer<'a> {
         }
         if kind == TokenKind::Integer
             && self.peek(0).is_some_and(|b| model::TimeUnit::from_letter(char::from(b)).is_some())
-            && !self.peek(1).is_some_and(|b| is_word_byte(b) || !b.is_ascii())
+            && !self.is_in_word(1)
         {
             self.at += 1;
             return TokenKind::Duration;
@@ -424,5 +459,13 @@ mod tests {
     #[test]
     fn folds_outside_quotes_only() {
         assert_eq!(fold("SELECT 'A\\'B' \"C\" `D` É"), "select 'A\\'B' \"C\" `D` É");
+    }
+
+    #[test]
+    fn i16_unicode_blanks_separate_tokens_and_cr_ends_a_comment() {
+        assert_eq!(
+            kinds("\u{feff}a\u{a0}1\u{202f}1s\u{3000}名\u{200b}-- c\r'\u{a0}'"),
+            kinds("a 1 1s 名 '\u{a0}'")
+        );
     }
 }

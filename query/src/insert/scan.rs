@@ -3,7 +3,7 @@
 use model::{Code, DurationLiteral, Error, Place, Result, TableSchema};
 
 use crate::ast::ObjectName;
-use crate::lexer::{fold, is_word_byte, unescape_into};
+use crate::lexer::{blank_at, fold, is_word_byte, unescape_into};
 use crate::literal::Raw;
 use crate::parser::{NameKind, check_name, clip};
 
@@ -88,11 +88,13 @@ impl<'a> Scan<'a> {
     pub(super) fn next_byte(&mut self) -> Option<u8> {
         loop {
             let byte = self.peek()?;
-            if byte > b' ' && byte != b'-' && byte != b'/' {
+            if byte.is_ascii_graphic() && byte != b'-' && byte != b'/' {
                 return Some(byte);
             }
             if byte.is_ascii_whitespace() {
                 self.at += 1;
+            } else if let Some(length) = blank_at(self.sql, self.at) {
+                self.at += length;
             } else if !self.skip_comment() {
                 return Some(byte);
             }
@@ -102,14 +104,16 @@ impl<'a> Scan<'a> {
     fn skip_comment(&mut self) -> bool {
         match (self.peek(), self.peek_at(1)) {
             (Some(b'-'), Some(b'-')) => {
-                while self.peek().is_some_and(|b| b != b'\n') {
+                while self.peek().is_some_and(|b| !matches!(b, b'\n' | b'\r')) {
                     self.at += 1;
                 }
                 true
             }
             (Some(b'/'), Some(b'*')) => {
                 let rest = self.sql.get(self.at + 2..).unwrap_or_default();
-                self.at = rest.find("*/").map_or(self.bytes.len(), |end| self.at + 2 + end + 2);
+                // An unclosed comment is a syntax error: skipping it would drop the rows after it.
+                let Some(end) = rest.find("*/") else { return false };
+                self.at += 2 + end + 2;
                 true
             }
             _ => false,
@@ -133,7 +137,12 @@ impl<'a> Scan<'a> {
 
     fn word_end(&self) -> usize {
         let rest = self.bytes.get(self.at..).unwrap_or_default();
-        self.at + rest.iter().position(|&b| !is_word_byte(b) && b.is_ascii()).unwrap_or(rest.len())
+        self.at + (self.at..).zip(rest).take_while(|&(at, &byte)| self.is_in_word(byte, at)).count()
+    }
+
+    #[inline]
+    fn is_in_word(&self, byte: u8, at: usize) -> bool {
+        is_word_byte(byte) || (!byte.is_ascii() && blank_at(self.sql, at).is_none())
     }
 
     /// Whether `word` comes next.
@@ -323,7 +332,7 @@ impl<'a> Scan<'a> {
                 && numeric
                 && matches!(self.bytes.get(end - 1), Some(b'e' | b'E'))
                 && self.bytes.get(end + 1).is_some_and(u8::is_ascii_digit);
-            if is_word_byte(byte) || byte == b'.' || exponent_sign || !byte.is_ascii() {
+            if self.is_in_word(byte, end) || byte == b'.' || exponent_sign {
                 end += 1;
             } else {
                 break;

@@ -1,25 +1,30 @@
 //! From text to lines.
 
+use model::limits::{COLUMNS_MAX, TAGS_MAX};
 use model::{Code, DataType, Error, Place, Result, TimeUnit};
 
 use super::{Field, Line};
 use crate::literal::{Raw, parse_binary};
 
+/// Longest line in bytes. The widest row with the longest names takes about half of it.
+const LINE_BYTES_MAX: usize = 1 << 20;
+
 /// Reads lines; empty ones and those that begin with `#` are passed over. `unit` is that of their times: an hour, a minute,
 /// a second or a part of one.
 ///
 /// # Errors
-/// [`Code::LinePrecision`] for another unit; [`Code::LineFormat`], [`Code::DuplicateColumn`], with the place.
+/// [`Code::LinePrecision`] for another unit; [`Code::LineFormat`], [`Code::DuplicateColumn`], [`Code::TagCount`],
+/// [`Code::TooManyColumns`], with the place.
 pub fn parse(text: &str, unit: TimeUnit) -> Result<Vec<Line>> {
     let unit_ns = match unit {
         TimeUnit::Day | TimeUnit::Week | TimeUnit::Month | TimeUnit::Year => None,
         unit => unit.fixed_ns(),
     };
     let unit_ns = unit_ns.ok_or_else(|| Error::with(Code::LinePrecision, unit.letter()))?;
-    let mut reader = Reader { text, at: 0 };
+    let mut reader = Reader { text: text.strip_prefix('\u{feff}').unwrap_or(text), at: 0 };
     let mut lines = Vec::new();
     while reader.next_line() {
-        lines.push(reader.line(unit_ns)?);
+        lines.push(reader.bounded_line(unit_ns)?);
     }
     Ok(lines)
 }
@@ -76,11 +81,28 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Reads a line without looking further than the limit.
+    fn bounded_line(&mut self, unit_ns: i64) -> Result<Line> {
+        let end = self.text.ceil_char_boundary(self.at + LINE_BYTES_MAX + 1);
+        let mut bounded = Self { text: self.text.get(..end).unwrap_or(self.text), at: self.at };
+        let line = bounded.line(unit_ns);
+        if bounded.at - self.at > LINE_BYTES_MAX {
+            let error = self.error(&format!("the line is longer than the limit of {LINE_BYTES_MAX} bytes"));
+            return Err(error.hint("look for a missing line end or closing quote"));
+        }
+        self.at = bounded.at;
+        line
+    }
+
     fn line(&mut self, unit_ns: i64) -> Result<Line> {
         // Names of tables have no dot: it would end the name of a database.
         let measurement = self.name("a measurement")?.replace('.', "_");
         let mut tags: Vec<(String, String)> = Vec::new();
         while self.take(b',') {
+            if tags.len() == TAGS_MAX {
+                return Err(Error::with(Code::TagCount, format!("tags_max={TAGS_MAX}"))
+                    .at(Place::of(self.text, self.at)));
+            }
             let key = self.key(&tags)?;
             let value = self.name("the value of a tag")?;
             tags.push((key, value));
@@ -89,6 +111,11 @@ impl<'a> Reader<'a> {
         loop {
             if fields.is_empty() {
                 self.blanks();
+            }
+            // The timestamp is a column too.
+            if fields.len() + 1 == COLUMNS_MAX {
+                return Err(Error::with(Code::TooManyColumns, format!("fields_max={}", fields.len()))
+                    .at(Place::of(self.text, self.at)));
             }
             let key = self.key(&fields)?;
             let field = self.field()?;

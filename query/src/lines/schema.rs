@@ -2,6 +2,7 @@
 
 use std::mem::discriminant;
 
+use model::limits::{COLUMNS_MAX, TAGS_MAX};
 use model::{
     Code, DataType, Error, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, Result, TableSchema, VARCHAR_BYTES_MAX,
 };
@@ -71,6 +72,7 @@ pub fn wanted(lines: &[Line]) -> Result<Vec<Wanted>> {
             }
             want(&mut wanted.columns, name, field.data_type)?;
         }
+        wanted.check_counts(1 + wanted.columns.len(), wanted.tags.len())?;
     }
     Ok(all)
 }
@@ -128,7 +130,22 @@ impl Wanted {
                 Some(_) => {}
             }
         }
+        // Before the first ALTER, so that lines which cannot fit leave the table as it is.
+        let new_columns = parts.iter().filter(|part| matches!(part, AlterTable::AddColumn(_))).count();
+        let new_tags = parts.iter().filter(|part| matches!(part, AlterTable::AddTag(_))).count();
+        self.check_counts(schema.columns.len() + new_columns, schema.tags.len() + new_tags)?;
         Ok(Missing::Parts(parts))
+    }
+
+    fn check_counts(&self, columns: usize, tags: usize) -> Result<()> {
+        let (code, detail) = if columns > COLUMNS_MAX {
+            (Code::TooManyColumns, format!("columns={columns} columns_max={COLUMNS_MAX}"))
+        } else if tags > TAGS_MAX {
+            (Code::TagCount, format!("tags={tags} tags_max={TAGS_MAX}"))
+        } else {
+            return Ok(());
+        };
+        Err(Error::with(code, detail).about(format_args!("measurement={}", self.stable)))
     }
 }
 

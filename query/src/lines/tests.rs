@@ -170,3 +170,26 @@ fn text_that_no_column_holds_is_refused_before_anything_is_made() {
     assert_eq!(code(format!("m a=L\"{}\"", "x".repeat(16_380))), Code::ValueTooLong);
     assert!(needs(&format!("m,x={} a=1", "x".repeat(4_095)), None).is_ok());
 }
+
+#[test]
+fn an_overlong_line_is_refused_at_its_start() {
+    let long = "ä".repeat(1 << 20);
+    for line in [long.clone(), format!("m,t={long} v=1"), format!("m v={long}"), format!("m v=\"{long}\"")] {
+        assert_eq!(refused(&format!("m v=1\n{line}")), (Code::LineFormat, Some((2, 1))));
+    }
+}
+
+#[test]
+fn fields_and_tags_are_counted_while_reading() {
+    let pairs = |count| (0..count).map(|n| format!("k{n}=1")).collect::<Vec<_>>().join(",");
+    assert_eq!(one(&format!("m,{} {}", pairs(128), pairs(4_095))).fields.len(), 4_095);
+    assert_eq!(refused(&format!("m {}", pairs(4_096))).0, Code::TooManyColumns);
+    assert_eq!(refused(&format!("m,{} v=1", pairs(129))).0, Code::TagCount);
+    let lines: Vec<_> = (0..129).map(|n| one(&format!("m,k{n}=1 v=1"))).collect();
+    assert_eq!(wanted(&lines).unwrap_err().code(), Code::TagCount);
+}
+
+#[test]
+fn a_byte_order_mark_is_not_part_of_the_measurement() {
+    assert_eq!(one("\u{feff}m v=1").measurement, "m");
+}

@@ -28,7 +28,7 @@ pub use user::check_password;
 /// Longest statement in bytes where the caller does not say.
 pub const SQL_BYTES_MAX_DEFAULT: usize = 1 << 20;
 /// Longest statement that a caller may allow.
-pub const SQL_BYTES_MAX_LIMIT: usize = 64 << 20;
+pub const SQL_BYTES_MAX_LIMIT: usize = model::limits::STATEMENT_BYTES_MAX;
 
 /// Levels of nesting (parentheses, subqueries, chains of operators): bounds the stack of the parser and of everyone
 /// who walks the tree.
@@ -57,10 +57,16 @@ pub fn parse(sql: &str) -> Result<Statement> {
 /// Parses one statement, an optional `;` behind it.
 pub fn parse_with(sql: &str, options: &ParseOptions) -> Result<Statement> {
     check_length(sql, options.sql_bytes_max)?;
-    let mut parser = Parser::new(sql);
-    let statement = parser.statement()?;
-    parser.end()?;
-    Ok(statement)
+    let parse = |lexer| {
+        let mut parser = Parser::with_lexer(sql, lexer);
+        let statement = parser.statement()?;
+        parser.end().map(|()| statement)
+    };
+    match parse(Lexer::new(sql)) {
+        // An unquoted alias may contain a non-ASCII blank, also in the stored text of a topic.
+        Err(error) if !sql.is_ascii() => parse(Lexer::with_ascii_blanks_only(sql)).map_err(|_| error),
+        parsed => parsed,
+    }
 }
 
 /// Parses a SELECT: the stored text of a topic or view.
@@ -200,8 +206,12 @@ pub(crate) struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn new(sql: &'a str) -> Self {
+        Self::with_lexer(sql, Lexer::new(sql))
+    }
+
+    fn with_lexer(sql: &'a str, lexer: Lexer<'a>) -> Self {
         let placed = (0, Place { line: 1, column: 1 });
-        Self { sql, tokens: Lexer::new(sql).tokens(), next: 0, depth: 0, in_topic: false, placed }
+        Self { sql, tokens: lexer.tokens(), next: 0, depth: 0, in_topic: false, placed }
     }
 
     // Looking.
