@@ -16,6 +16,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
+use crate::channels::{CONNECTION_WINDOW_BYTES, Channels, Lease, STREAM_WINDOW_BYTES};
 use crate::retry::RetryPolicy;
 use crate::sql::QueryResult;
 
@@ -69,14 +70,13 @@ impl fmt::Debug for ConnectOptions {
 }
 
 const DEFAULT_PORT: u16 = 6030;
-/// A consumer's backlog and a query's rows must not stop for a round trip after every 64 KiB, HTTP/2's default.
-const STREAM_WINDOW_BYTES: u32 = 8 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 /// A peer that vanished without a word is noticed after these two.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A session with one server. Clones share it: the login, the current database, the channel.
+///
+/// An unread result buffers up to 8 MiB and delays no other call. Every 64 calls in progress share a TCP connection.
 ///
 /// The channel is made anew when it broke, and the login is repeated when a restarted server no longer knows it. A call
 /// that did not reach the server is tried again as [`ConnectOptions::retry`] says. One that may have reached it is
@@ -88,7 +88,7 @@ pub struct Connection {
 
 struct Inner {
     options: ConnectOptions,
-    channel: Channel,
+    channels: Channels,
     token: Mutex<Option<MetadataValue<Ascii>>>,
     /// Held while logging in, so that many calls that find the token stale log in once.
     login: tokio::sync::Mutex<()>,
@@ -105,7 +105,7 @@ impl fmt::Debug for Connection {
 /// What a call needs: the channel and the token.
 #[derive(Clone)]
 pub(crate) struct Session {
-    channel: Channel,
+    pub(crate) lease: Lease,
     token: MetadataValue<Ascii>,
 }
 
@@ -117,19 +117,19 @@ impl Session {
     }
 
     pub(crate) fn sql(&self) -> SqlClient<Channel> {
-        SqlClient::new(self.channel.clone())
+        SqlClient::new(self.lease.channel())
             .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn writer(&self) -> WriterClient<Channel> {
-        WriterClient::new(self.channel.clone())
+        WriterClient::new(self.lease.channel())
             .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn subscription(&self) -> SubscriptionClient<Channel> {
-        SubscriptionClient::new(self.channel.clone())
+        SubscriptionClient::new(self.lease.channel())
             .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
     }
@@ -167,7 +167,7 @@ impl Connection {
         let host = options.host.clone();
         let connection = Self {
             inner: Arc::new(Inner {
-                channel,
+                channels: Channels::new(endpoint, channel),
                 token: Mutex::new(None),
                 login: tokio::sync::Mutex::new(()),
                 database: Mutex::new(options.database.clone()),
@@ -196,6 +196,9 @@ impl Connection {
     /// the server stops: a statement that only reads has then been tried again, any other may or may not have been carried
     /// out.
     pub async fn sql(&self, sql: &str) -> Result<QueryResult> {
+        if sql.len() > model::limits::STATEMENT_BYTES_MAX {
+            return Err(model::limits::statement_too_long());
+        }
         let repeat = if only_reads(sql) { Repeat::Always } else { Repeat::IfNotSent };
         let request = v1::ExecuteRequest {
             sql: sql.to_owned(),
@@ -207,7 +210,7 @@ impl Connection {
                 let (request, connection) = (session.request(request.clone()), self.clone());
                 async move {
                     let stream = session.sql().execute(request).await?.into_inner();
-                    QueryResult::open(stream, connection).await
+                    QueryResult::open(stream, session.lease, connection).await
                 }
             })
             .await;
@@ -224,6 +227,14 @@ impl Connection {
     /// What is wrong with a line, with its place: nothing is written then. [`Code::Unreachable`] when the connection broke:
     /// the lines may or may not have been written, and where each has a time writing them again does no harm.
     pub async fn write_lines(&self, lines: &str, unit: TimeUnit) -> Result<u64> {
+        if lines.len() > proto::MESSAGE_BYTES_MAX {
+            let text = format!(
+                "too many lines for one call: bytes={} bytes_max={}",
+                lines.len(),
+                proto::MESSAGE_BYTES_MAX
+            );
+            return Err(Error::text(Code::SqlTooLong, text).hint("write them in several calls"));
+        }
         let request = v1::WriteLinesRequest {
             database: self.database(),
             lines: lines.to_owned(),
@@ -243,7 +254,7 @@ impl Connection {
     pub async fn ping(&self) -> Result<()> {
         self.call(Repeat::Always, |session| async move {
             let request = session.request(v1::PingRequest::default());
-            SessionClient::new(session.channel.clone()).ping(request).await.map(drop)
+            SessionClient::new(session.lease.channel()).ping(request).await.map(drop)
         })
         .await
     }
@@ -331,14 +342,14 @@ impl Connection {
     }
 
     pub(crate) async fn session(&self) -> Result<Session, Status> {
-        let channel = self.inner.channel.clone();
+        let lease = self.inner.channels.lease();
         let known = || self.inner.token.lock().clone();
         if let Some(token) = known() {
-            return Ok(Session { channel, token });
+            return Ok(Session { lease, token });
         }
         let _one_at_a_time = self.inner.login.lock().await;
         if let Some(token) = known() {
-            return Ok(Session { channel, token });
+            return Ok(Session { lease, token });
         }
         let options = &self.inner.options;
         let request = v1::LoginRequest {
@@ -346,13 +357,13 @@ impl Connection {
             password: options.password.clone(),
             replicates: options.replicates,
         };
-        let login = SessionClient::new(channel.clone()).login(request).await?.into_inner();
+        let login = SessionClient::new(lease.channel()).login(request).await?.into_inner();
         let token: MetadataValue<Ascii> = format!("Bearer {}", login.token)
             .parse()
             .map_err(|_| Status::internal("the token does not fit a header"))?;
         *self.inner.server_version.lock() = login.server_version;
         *self.inner.token.lock() = Some(token.clone());
-        Ok(Session { channel, token })
+        Ok(Session { lease, token })
     }
 }
 

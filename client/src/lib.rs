@@ -21,6 +21,7 @@
 //! # }
 //! ```
 
+mod channels;
 mod connection;
 mod consumer;
 mod decode;

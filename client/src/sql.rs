@@ -10,6 +10,7 @@ use proto::v1;
 use proto::v1::execute_response::Part;
 use tonic::Streaming;
 
+use crate::channels::Lease;
 use crate::connection::Connection;
 use crate::decode::{Column, Layout};
 use crate::row::Rows;
@@ -23,14 +24,16 @@ pub struct Summary {
     pub affected_rows: Option<u64>,
     /// Time spent in the server.
     pub elapsed: Duration,
-    /// For people: what a statement that succeeded did not do, such as CREATE TOPIC IF NOT EXISTS of a topic that exists.
-    /// Empty where there is nothing to say.
+    /// For people: what a statement that succeeded did not do, such as CREATE TOPIC IF NOT EXISTS of a topic that exists,
+    /// or which topics and consumer groups it harmed, one a line. Empty where there is nothing to say.
     pub note: String,
 }
 
 /// A statement's answer. Rows arrive as they are read; dropping this before the end cancels the statement.
 pub struct QueryResult {
     stream: Streaming<v1::ExecuteResponse>,
+    /// Held until the stream has ended.
+    lease: Option<Lease>,
     connection: Connection,
     layout: Layout,
     summary: Option<Summary>,
@@ -47,6 +50,7 @@ impl QueryResult {
     /// Reads the header; of a statement without columns also the end, so that its error is the call's.
     pub(crate) async fn open(
         mut stream: Streaming<v1::ExecuteResponse>,
+        lease: Lease,
         connection: Connection,
     ) -> Result<Self, tonic::Status> {
         let header = match stream.message().await?.and_then(|m| m.part) {
@@ -54,7 +58,7 @@ impl QueryResult {
             _ => return Err(refused(&Error::with(Code::InvalidMessage, "an answer starts with its header"))),
         };
         let layout = Layout::from_wire(header.columns).map_err(|e| refused(&e))?;
-        let mut result = Self { stream, connection, layout, summary: None };
+        let mut result = Self { stream, lease: Some(lease), connection, layout, summary: None };
         if !result.has_rows() {
             while result.next_status().await?.is_some() {}
         }
@@ -106,6 +110,7 @@ impl QueryResult {
                 // On to the end of the stream: one that is dropped before is reset, and a connection ends when that has
                 // happened a thousand times. What is said has been said, whatever comes of it.
                 let _ = self.stream.message().await;
+                self.lease = None;
                 Ok(None)
             }
             Some(Part::Header(_)) => Err(refused(&Error::with(Code::InvalidMessage, "a second header"))),

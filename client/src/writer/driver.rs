@@ -62,10 +62,11 @@ async fn session(shared: &Arc<Shared>) -> (bool, Error) {
         // Each attempt sends from the start: one that finds its login forgotten has already taken writes along.
         let number = shared.next_session();
         let request = session.request(requests(Arc::clone(shared), number));
-        Ok(session.writer().write(request).await?.into_inner())
+        let answers = session.writer().write(request).await?.into_inner();
+        Ok((answers, session.lease))
     };
     match shared.connection.once(&open).await {
-        Ok(answers) => receive(shared, answers).await,
+        Ok((answers, _lease)) => receive(shared, answers).await,
         Err(status) => (false, proto::status::from_status(&status)),
     }
 }

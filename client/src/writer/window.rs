@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Error, Result};
+use model::{Error, Result, Retry, VgroupId, VgroupOutcomes};
 use proto::size::rows_bytes;
 use proto::write::WriteBlock;
 
@@ -49,7 +49,7 @@ struct Entry {
     state: State,
     /// Refused together, they go one by one, so that only those fail which are to blame: the place of the next.
     one_by_one: Option<usize>,
-    /// So many of them, from the first, have their rows in `affected`.
+    /// So many of them, from the first, have their rows in `outcomes`.
     counted: usize,
     refusals: u32,
     not_before: Duration,
@@ -83,8 +83,7 @@ pub(super) struct Window {
     sent: BTreeMap<u64, (u64, u32)>,
     /// How many they are, by vgroup.
     in_flight: BTreeMap<u32, usize>,
-    affected: u64,
-    error: Option<Error>,
+    outcomes: VgroupOutcomes,
 }
 
 impl Entry {
@@ -153,8 +152,7 @@ impl Window {
             next_id: 1,
             sent: BTreeMap::new(),
             in_flight: BTreeMap::new(),
-            affected: 0,
-            error: None,
+            outcomes: VgroupOutcomes::default(),
         }
     }
 
@@ -172,7 +170,7 @@ impl Window {
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.error.is_some()
+        self.outcomes.has_failed()
     }
 
     /// Takes a write in; the caller has looked for room.
@@ -241,7 +239,7 @@ impl Window {
             return;
         };
         match answer {
-            Ok(rows) => self.affected += entry.done(rows),
+            Ok(rows) => self.outcomes.record(VgroupId(vgroup), Ok(entry.done(rows))),
             Err(error) => {
                 entry.refusals += 1;
                 let pause = self.retry.pause_after(entry.refusals).filter(|_| error.may_retry());
@@ -254,7 +252,7 @@ impl Window {
                     self.again(at);
                 } else {
                     entry.done(0);
-                    self.error.get_or_insert(error);
+                    self.outcomes.record(VgroupId(vgroup), Err(error));
                 }
             }
         }
@@ -298,15 +296,14 @@ impl Window {
     /// Gives everything up; what was sent is unknown.
     pub(super) fn give_up(&mut self, error: Error) {
         self.first += self.entries.len() as u64;
-        self.entries.clear();
+        let unfinished = self.entries.drain(..).filter(|entry| entry.state != State::Done);
         self.writes = 0;
-        self.error.get_or_insert(error);
+        self.outcomes.fail(unfinished.map(|entry| VgroupId(entry.vgroup)), error);
     }
 
     /// Rows written, or the first error, since the last call.
     pub(super) fn take_result(&mut self) -> Result<u64> {
-        let affected = std::mem::take(&mut self.affected);
-        self.error.take().map_or(Ok(affected), Err)
+        std::mem::take(&mut self.outcomes).finish(Retry::Rows)
     }
 }
 
@@ -413,7 +410,7 @@ mod tests {
         assert_eq!(sent(&mut window, NOW), [(7, 2, 1)], "later rows win again");
         window.answered(7, Ok(1), NOW);
         assert!(window.is_empty());
-        assert_eq!(window.affected, 3, "rows count once");
+        assert_eq!(window.outcomes.rows(), 3, "rows count once");
         assert_eq!(window.take_result().unwrap_err().code(), Code::TimestampOutOfRange);
     }
 
@@ -460,7 +457,7 @@ mod tests {
         window.disconnected();
         assert_eq!(sent(&mut window, NOW), [(5, 2, 1), (6, 2, 1), (7, 3, 1)]);
         window.answered(4, Ok(1), NOW);
-        assert_eq!(window.affected, 2, "an answer to the stream before says nothing");
+        assert_eq!(window.outcomes.rows(), 2, "an answer to the stream before says nothing");
         window.give_up(Error::of(Code::Unreachable));
         assert!(window.has_room());
         assert_eq!(window.take_result().unwrap_err().code(), Code::Unreachable);
