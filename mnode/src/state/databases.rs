@@ -71,8 +71,10 @@ impl MnodeState {
         if options == database.info.options {
             return Err(Error::of(Code::OptionsNotChanged));
         }
-        if options.wal.retention_period_s == 0 && self.catalog.topics_of(database.info.id).next().is_some() {
-            return Err(Error::of(Code::WalRetentionZero));
+        if options.wal.retention_period_s == 0 {
+            let refusal = Error::with(Code::WalRetentionZero, "the WAL is read by the topics")
+                .hint("keep WAL_RETENTION_PERIOD above 0, or drop these topics first");
+            self.refuse_for_topics(by, self.catalog.topics_of(database.info.id), refusal)?;
         }
         self.check_free(database.info.id)
     }
@@ -95,9 +97,7 @@ impl MnodeState {
             found => found?,
         };
         self.require_owner(by, &database.creator)?;
-        if let Some(topic) = self.catalog.topics_of(database.info.id).next() {
-            return Err(self.topic_in_the_way(by, topic));
-        }
+        self.refuse_for_topics(by, self.catalog.topics_of(database.info.id), Error::of(Code::TopicMustDrop))?;
         // A CREATE that is going well is waited for. Anything else may hang on a damaged shard for ever, and dropping
         // the database is the way out of that.
         let going_well = |i: &Intent| i.database == database.info.id && i.can_undo() && !i.undo;

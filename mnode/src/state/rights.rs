@@ -115,11 +115,28 @@ impl MnodeState {
         }
     }
 
-    /// What cannot be dropped before a topic: its name is for those that may know of it.
-    pub(super) fn topic_in_the_way(&self, by: &str, topic: &TopicInfo) -> Error {
-        match self.sees_topic(by, topic) {
-            true => Error::with(Code::TopicMustDrop, &topic.name),
-            false => Error::of(Code::TopicMustDrop).hint("its owner or root drops it"),
+    /// Fails with `refusal` if there are any `topics`. It names those that `by` may know of and counts the others.
+    pub(super) fn refuse_for_topics<'a>(
+        &self,
+        by: &str,
+        topics: impl Iterator<Item = &'a Arc<TopicInfo>>,
+        refusal: Error,
+    ) -> Result<()> {
+        let mut topics = topics.peekable();
+        if topics.peek().is_none() { Ok(()) } else { Err(self.naming_topics(by, topics, refusal)) }
+    }
+
+    pub(super) fn naming_topics<'a>(
+        &self,
+        by: &str,
+        topics: impl Iterator<Item = &'a Arc<TopicInfo>>,
+        error: Error,
+    ) -> Error {
+        let (seen, hidden): (Vec<_>, Vec<_>) = topics.partition(|topic| self.sees_topic(by, topic));
+        let error = error.naming(seen.iter().map(|topic| topic.name.as_str()));
+        match hidden.len() {
+            0 => error,
+            count => error.about(format_args!("({count} not visible to you: ask their owners or root)")),
         }
     }
 

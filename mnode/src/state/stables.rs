@@ -109,9 +109,8 @@ impl MnodeState {
             found => found?,
         };
         // Query topics on it go on and yield nothing; only a stable topic is bound to it.
-        if let Some(topic) = self.catalog.topics_of(database.info.id).find(|t| t.stable == Some(stable.uid)) {
-            return Err(self.topic_in_the_way(by, topic));
-        }
+        let bound = self.catalog.topics_of(database.info.id).filter(|t| t.stable == Some(stable.uid));
+        self.refuse_for_topics(by, bound, Error::of(Code::TopicMustDrop))?;
         self.check_free(database.info.id)
     }
 

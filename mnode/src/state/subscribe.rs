@@ -59,7 +59,9 @@ impl MnodeState {
             let key = GroupKey { topic, group: spec.group.clone() };
             // An existing group never fails on the limit, or its members could not come back.
             if !self.groups.contains_key(&key) && self.groups_of(topic).count() >= GROUPS_MAX {
-                return Err(Error::of(Code::GroupLimit));
+                let error =
+                    Error::with(Code::GroupLimit, format!("topic {} has the groups", self.topic_name(topic)));
+                return Err(error.naming(self.groups_of(topic).map(|(key, _)| key.group.as_str())));
             }
         }
         let target: BTreeSet<TopicId> = target.iter().map(|t| t.id).collect();

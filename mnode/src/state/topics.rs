@@ -1,6 +1,6 @@
 //! CREATE, RELOAD and DROP TOPIC, DROP CONSUMER GROUP.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{Code, Error, Result, TopicId};
@@ -36,7 +36,7 @@ impl MnodeState {
         }
         let topics = i64::try_from(self.catalog.topic_count() + being_made.count()).unwrap_or(i64::MAX);
         if topics >= self.setting(TOPICS_MAX) {
-            return Err(Error::of(Code::TopicLimit));
+            return Err(self.naming_topics(by, self.catalog.topics(), Error::of(Code::TopicLimit)));
         }
         self.require_access(by, database, Access { read: true, write: false })?;
         // Names are one space for all: who may make topics learns that one is taken, and nothing more of it.
@@ -117,11 +117,14 @@ impl MnodeState {
         };
         self.require_owner(by, &topic.creator)?;
         if !spec.force {
-            if self.consumers.values().any(|c| c.concerns(topic.id)) {
-                return Err(Error::with(Code::TopicInUse, &topic.name));
-            }
-            if self.groups_of(topic.id).any(|(_, g)| g.is_used()) {
-                return Err(Error::with(Code::TopicRebalancing, &topic.name));
+            let subscribed = self.consumers.values().filter(|c| c.concerns(topic.id));
+            let mut groups: BTreeSet<&str> = subscribed.map(|c| c.group.as_str()).collect();
+            let code = if groups.is_empty() { Code::TopicRebalancing } else { Code::TopicInUse };
+            groups.extend(
+                self.groups_of(topic.id).filter(|(_, g)| g.is_used()).map(|(key, _)| key.group.as_str()),
+            );
+            if !groups.is_empty() {
+                return Err(Error::with(code, &topic.name).about("is in use by the groups").naming(groups));
             }
         }
         self.check_free(topic.database)
@@ -166,7 +169,9 @@ impl MnodeState {
         };
         let user = |c: &&super::Consumer| c.group == spec.group && c.concerns(topic.id);
         if !spec.force && (group.is_used() || self.consumers.values().any(|c| user(&c))) {
-            return Err(Error::with(Code::GroupInUse, &spec.group));
+            return Err(
+                Error::with(Code::GroupInUse, &spec.group).about(format_args!("on topic {}", topic.name))
+            );
         }
         self.check_free(topic.database)
     }
