@@ -6,7 +6,9 @@ pub mod bench;
 mod child;
 pub mod cli;
 pub mod demo;
+mod log_filter;
 pub mod server;
+mod text_reader;
 
 /// Stack of each worker thread, in bytes; a statement may nest 128 levels deep, and what walks its plan recurses. Only what
 /// is used takes memory.

@@ -101,7 +101,11 @@ pub(super) fn is_broken_pipe(error: &Error) -> bool {
 
 /// Logs of this process go to stderr; `TIDEMARK_LOG` says which.
 pub(super) fn log_to_stderr(default: &str) {
-    let filter = EnvFilter::try_from_env("TIDEMARK_LOG").unwrap_or_else(|_| EnvFilter::new(default));
+    let setting = std::env::var("TIDEMARK_LOG").unwrap_or_else(|_| default.to_owned());
+    let filter = crate::log_filter::parse(&setting).unwrap_or_else(|error| {
+        note(&format!("note: TIDEMARK_LOG is ignored: {}; {}", error.message(), error.help()));
+        EnvFilter::new(default)
+    });
     // A second subscriber is refused, which is as well.
     let _ = tracing_subscriber::fmt()
         .with_env_filter(filter)

@@ -18,6 +18,8 @@ use std::process::ExitCode;
 use clap::{ArgAction, Parser, Subcommand};
 use model::Error;
 
+use crate::server::descriptors;
+
 pub use common::ConnectArgs;
 pub use import::ImportArgs;
 pub use output::Format;
@@ -102,7 +104,9 @@ pub fn main() -> ExitCode {
         }
         _ => common::log_to_stderr(if cli.verbose { "info" } else { "warn" }),
     }
+    descriptors::raise_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .max_blocking_threads(descriptors::blocking_threads())
         .enable_all()
         .thread_stack_size(crate::STACK_BYTES)
         .build();

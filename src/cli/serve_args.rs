@@ -37,7 +37,7 @@ pub struct ServeArgs {
     /// Memory for rows not yet in files, caches and queries together [default: half of the machine's]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub memory_bytes: Option<usize>,
-    /// Of it, for all queries together; one that needs more ends with 0x0102 [default: 1073741824]
+    /// Of it, for all queries; one that needs more ends with 0x0102 [default: half, up to 1 GiB]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub query_memory_bytes: Option<usize>,
     /// A result of which the client reads nothing for so long ends with 0x020f [default: 600000]

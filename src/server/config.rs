@@ -5,14 +5,17 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use model::{Code, Error, Result};
+use model::{Code, Error, Place, Result};
 use query::engine::EngineSettings;
 use serde::Deserialize;
 
 use super::machine;
+use crate::text_reader::TextReader;
 
-/// Half of the machine's memory is for rows and queries, but never less than this.
-const DEFAULT_MEMORY_BYTES_MIN: usize = 1 << 30;
+/// Assumed where the machine's memory cannot be read.
+const ASSUMED_MACHINE_BYTES: usize = 4 << 30;
+/// Longest configuration file.
+const FILE_BYTES_MAX: usize = 1 << 20;
 /// With less no file could be written, and no query answered.
 const MEMORY_BYTES_MIN: usize = 32 << 20;
 const QUERY_MEMORY_BYTES_MIN: usize = 1 << 20;
@@ -101,17 +104,20 @@ impl Layer {
     /// # Errors
     /// [`Code::InvalidConfig`] naming file, line and cause; [`Code::Io`].
     pub fn from_file(path: &Path) -> Result<Self> {
-        let text = std::fs::read_to_string(path).map_err(|e| {
-            Error::text(Code::Io, format!("cannot read the configuration: path={} cause={e}", path.display()))
-                .caused_by(e)
-        })?;
+        let text = read_file(path)?;
         toml::from_str(&text).map_err(|e| {
-            let cause = e.message().to_owned();
-            let line = e
-                .span()
-                .and_then(|span| text.get(..span.start))
-                .map_or(1, |before| before.lines().count().max(1));
-            Error::with(Code::InvalidConfig, format!("path={} line={line} cause={cause}", path.display()))
+            let Place { line, column } = Place::of(&text, e.span().map_or(0, |span| span.start));
+            let detail = format!("path={} line={line} column={column} cause={}", path.display(), e.message());
+            let written = text.lines().nth((line as usize).saturating_sub(1)).unwrap_or_default();
+            let hint = match written.chars().find(|c| !c.is_ascii() && !c.is_alphanumeric()) {
+                Some(c) => format!(
+                    "the line has the character U+{:04X}: TOML takes only plain spaces and straight quotes",
+                    u32::from(c)
+                ),
+                None => "write `name = value` with text in quotes, as tidemark serve --print-config does"
+                    .to_owned(),
+            };
+            Error::with(Code::InvalidConfig, detail).hint(hint)
         })
     }
 
@@ -152,14 +158,17 @@ impl Config {
     /// # Errors
     /// [`Code::InvalidConfig`] where a value does not read, or one does not go with another.
     pub fn merge(layers: Vec<(Origin, Layer)>) -> Result<Self> {
-        let machine_bytes = machine::memory_bytes().unwrap_or(DEFAULT_MEMORY_BYTES_MIN);
+        Self::merge_for(machine::memory_bytes().unwrap_or(ASSUMED_MACHINE_BYTES), layers)
+    }
+
+    fn merge_for(machine_bytes: usize, layers: Vec<(Origin, Layer)>) -> Result<Self> {
         let mut config = Self {
             data_dir: Setting { value: PathBuf::from("tidemark-data"), origin: Origin::Default },
             grpc: Setting { value: SocketAddr::from(([127, 0, 0, 1], 6030)), origin: Origin::Default },
             http: Setting { value: SocketAddr::from(([127, 0, 0, 1], 6041)), origin: Origin::Default },
             insecure: Setting { value: false, origin: Origin::Default },
             memory_bytes: Setting {
-                value: (machine_bytes / 2).max(DEFAULT_MEMORY_BYTES_MIN),
+                value: (machine_bytes / 2).max(MEMORY_BYTES_MIN),
                 origin: Origin::Default,
             },
             query_memory_bytes: Setting {
@@ -186,10 +195,10 @@ impl Config {
     /// Queries have a part of the memory, and leave one.
     fn share_memory(&mut self) -> Result<()> {
         let (all, queries) = (&mut self.memory_bytes, &mut self.query_memory_bytes);
-        if all.origin == Origin::Default {
-            all.value = all.value.max(queries.value.saturating_mul(2));
-        } else if queries.origin == Origin::Default {
+        if queries.origin == Origin::Default {
             queries.value = queries.value.min(all.value / 2);
+        } else if all.origin == Origin::Default {
+            all.value = all.value.max(queries.value.saturating_mul(2));
         }
         let (all, queries) = (all.value, queries.value);
         let text = format!("memory_bytes={all} query_memory_bytes={queries}");
@@ -203,6 +212,32 @@ impl Config {
         }
         Ok(())
     }
+}
+
+/// The text of a configuration file, with LF line ends.
+fn read_file(path: &Path) -> Result<String> {
+    let name = path.display().to_string();
+    let file = std::fs::File::open(path).map_err(|e| {
+        Error::text(Code::Io, format!("cannot read the configuration: path={name} cause={e}")).caused_by(e)
+    })?;
+    let mut reader = TextReader::new(file, &name, None);
+    let mut text = String::new();
+    while let Some(chunk) = reader.next_chunk()? {
+        text.push_str(&chunk);
+        if text.len() > FILE_BYTES_MAX {
+            let detail = format!("path={name} is longer than the limit of {FILE_BYTES_MAX} bytes");
+            return Err(
+                Error::with(Code::InvalidConfig, detail).hint("check that --config names the right file")
+            );
+        }
+    }
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// `text` as a TOML basic string, which is always one line in double quotes.
+fn toml_string(text: &str) -> String {
+    // TOML has all the escapes that JSON uses, and needs one for DEL as well.
+    serde_json::Value::from(text).to_string().replace('\x7f', r"\u007F")
 }
 
 /// The whole number in a variable of the environment.
@@ -234,7 +269,12 @@ fn address(name: &str, text: Option<String>) -> Result<Option<SocketAddr>> {
 impl fmt::Display for Config {
     /// The settings as a configuration file, each with its source as a comment.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "data_dir = {:?}  # {}", self.data_dir.value, self.data_dir.origin)?;
+        writeln!(
+            f,
+            "data_dir = {}  # {}",
+            toml_string(&self.data_dir.value.to_string_lossy()),
+            self.data_dir.origin
+        )?;
         writeln!(f, "grpc = \"{}\"  # {}", self.grpc.value, self.grpc.origin)?;
         writeln!(f, "http = \"{}\"  # {}", self.http.value, self.http.origin)?;
         writeln!(f, "insecure = {}  # {}", self.insecure.value, self.insecure.origin)?;
@@ -249,7 +289,7 @@ impl fmt::Display for Config {
             "result_idle_timeout_ms = {}  # {}",
             self.result_idle_timeout_ms.value, self.result_idle_timeout_ms.origin
         )?;
-        writeln!(f, "log = {:?}  # {}", self.log.value, self.log.origin)
+        writeln!(f, "log = {}  # {}", toml_string(&self.log.value), self.log.origin)
     }
 }
 
@@ -287,7 +327,7 @@ mod tests {
         std::fs::write(&path, "log = \"info\"\ngrcp = \"127.0.0.1:1\"\n").unwrap();
         let error = Layer::from_file(&path).unwrap_err();
         assert_eq!(error.code(), Code::InvalidConfig);
-        assert!(error.message().contains("line=2") || error.message().contains("line=1"), "{error}");
+        assert!(error.message().contains("line=2"), "{error}");
         assert!(error.message().contains("grcp"), "{error}");
         let bad = Layer { grpc: Some("here".into()), ..Layer::default() };
         assert_eq!(Config::merge(vec![(Origin::Flag, bad)]).unwrap_err().code(), Code::InvalidConfig);
@@ -306,5 +346,15 @@ mod tests {
         assert_eq!(merge(Some(100), None).unwrap_err().code(), Code::InvalidConfig);
         assert_eq!(merge(None, Some(10)).unwrap_err().code(), Code::InvalidConfig);
         assert_eq!(merge(None, Some(1 << 50)).unwrap(), (1 << 51, 1 << 50), "who asks for much gets it");
+    }
+
+    #[test]
+    fn defaults_stay_within_a_small_memory_limit() {
+        let defaults = |machine_bytes| {
+            let config = Config::merge_for(machine_bytes, Vec::new()).unwrap();
+            (config.memory_bytes.value, config.query_memory_bytes.value)
+        };
+        assert_eq!(defaults(512 << 20), (256 << 20, 128 << 20));
+        assert_eq!(defaults(16 << 30), (8 << 30, 1 << 30));
     }
 }

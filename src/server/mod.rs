@@ -4,6 +4,7 @@
 pub mod clock;
 pub mod config;
 pub mod data_dir;
+pub(crate) mod descriptors;
 pub mod engine;
 pub mod held_clock;
 mod machine;

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Error, Result};
+use model::{Code, Error, Result};
 use query::engine::EngineSettings;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
@@ -22,9 +22,14 @@ use crate::cli::ServeArgs;
 /// Why it could not start, or not stop cleanly.
 pub async fn run(args: ServeArgs) -> Result<()> {
     let config = load(&args)?;
-    let filter = log_filter(&config)?;
+    let filter = crate::log_filter::parse(&config.log.value)?;
     let mut stdout = io::stdout();
     if args.print_config {
+        if config.data_dir.value.to_str().is_none() {
+            let detail = format!("data_dir={} is not UTF-8", config.data_dir.value.display());
+            return Err(Error::with(Code::InvalidConfig, detail)
+                .hint("TOML cannot hold this path: rename the directory"));
+        }
         return write!(stdout, "{config}").map_err(Error::internal);
     }
     log_to_stderr(filter)?;
@@ -46,7 +51,8 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     if let Err(error) = ready {
         tracing::warn!(%error, "nobody reads the ready line");
     }
-    tracing::info!(grpc = %server.grpc(), data_dir = %config.data_dir.value.display(), "ready");
+    let open_files_max = super::descriptors::limit();
+    tracing::info!(grpc = %server.grpc(), data_dir = %config.data_dir.value.display(), open_files_max, "ready");
     let ended = loop {
         tokio::select! {
             failed = server.failed() => break failed,
@@ -91,11 +97,6 @@ fn load(args: &ServeArgs) -> Result<Config> {
     Config::merge(layers)
 }
 
-fn log_filter(config: &Config) -> Result<EnvFilter> {
-    EnvFilter::try_new(&config.log.value)
-        .map_err(|e| Error::with(model::Code::InvalidConfig, format!("log={} cause={e}", config.log.value)))
-}
-
 fn log_to_stderr(filter: EnvFilter) -> Result<()> {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -109,10 +110,7 @@ fn log_to_stderr(filter: EnvFilter) -> Result<()> {
 /// disk.
 fn ignore_file_size_signal() {
     // tokio's handler replaces the default action; what it reports is of no interest.
-    if let Err(error) = signal(SignalKind::from_raw(SIGXFSZ)) {
+    if let Err(error) = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw())) {
         tracing::debug!(%error, "cannot catch SIGXFSZ");
     }
 }
-
-/// Linux's number on every architecture that Rust's tier-1 Linux targets have.
-const SIGXFSZ: i32 = 25;

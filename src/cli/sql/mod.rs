@@ -10,7 +10,8 @@ use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 
 use clap::Args;
-use model::{Code, Error, Place, Result, Zone};
+use encoding_rs::Encoding;
+use model::{Error, Place, Result, Zone};
 
 use super::common::{ConnectArgs, Signals, machine_zone, parse_zone, print_error, quoted};
 use super::output::{Format, Printer};
@@ -38,6 +39,9 @@ pub struct SqlArgs {
     /// Run the statements in this file; `-` is stdin
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub file: Option<String>,
+    /// Encoding of the file or stdin, such as windows-1252 [default: UTF-8 or UTF-16]
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding, conflicts_with = "statements")]
+    pub encoding: Option<&'static Encoding>,
     /// How rows are printed
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
     pub output: Format,
@@ -55,15 +59,18 @@ pub struct SqlArgs {
     pub connect: ConnectArgs,
 }
 
+fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
+    Encoding::for_label_no_replacement(name.as_bytes())
+        .ok_or_else(|| "write an encoding such as windows-1252, gbk or shift_jis".to_owned())
+}
+
 /// Runs it.
 pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
     let script = match (&args.statements, args.file.as_deref()) {
-        (Some(statements), _) => Some(Script::of(statements)),
-        (None, Some("-")) => Some(Script::of_stdin()?),
-        (None, Some(path)) => Some(Script::of(&std::fs::read_to_string(path).map_err(|e| {
-            Error::text(Code::Io, format!("cannot read the script: path={path} cause={e}")).caused_by(e)
-        })?)),
-        (None, None) if !io::stdin().is_terminal() => Some(Script::of_stdin()?),
+        (Some(statements), _) => Some(Script::of(statements)?),
+        (None, Some("-")) => Some(Script::of_stdin(args.encoding)?),
+        (None, Some(path)) => Some(Script::of_file(path, args.encoding)?),
+        (None, None) if !io::stdin().is_terminal() => Some(Script::of_stdin(args.encoding)?),
         (None, None) => None,
     };
     let default_zone = if script.is_some() { "UTC".to_owned() } else { machine_zone() };
@@ -150,6 +157,8 @@ async fn run_script(
 
 #[cfg(test)]
 mod tests {
+    use model::Code;
+
     use super::*;
 
     #[test]

@@ -57,11 +57,11 @@ impl Runner {
         Ok(Ended::Done)
     }
 
-    /// Row count and time: for people, so not where a program reads. What a statement did not do is told everywhere.
+    /// Row count and time: for people, so not where a program reads. Notes are printed everywhere.
     fn tell(&self, statement: &str, result: &QueryResult) {
         let Some(summary) = result.summary() else { return };
-        if !summary.note.is_empty() {
-            note(&format!("note: {}", summary.note));
+        for line in summary.note.lines() {
+            note(&format!("note: {line}"));
         }
         let seconds = summary.elapsed.as_secs_f64();
         let text = match (result.has_rows(), summary.affected_rows) {

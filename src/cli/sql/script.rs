@@ -1,75 +1,90 @@
-//! Where statements come from, one after the other.
+//! Reads the statements of a script one at a time, so that a script may have any length.
 
-use std::collections::VecDeque;
-use std::io::{self, BufRead as _};
+use std::fs::File;
+use std::io::{self, Read, Seek as _};
 
+use encoding_rs::Encoding;
 use model::{Code, Error, Result};
 use tokio::sync::mpsc;
 
 use super::split::{Splitter, Statement};
+use crate::text_reader::TextReader;
 
-/// Lines read ahead of the statement that runs.
-const LINES_AHEAD: usize = 256;
-
-/// A script: a text that is there, or what is piped in, whose statements run as soon as they are complete.
-pub(super) struct Script {
-    splitter: Splitter,
-    ready: VecDeque<Statement>,
-    lines: Option<mpsc::Receiver<io::Result<String>>>,
-}
+/// A script whose statements run as soon as they are complete.
+pub(super) struct Script(mpsc::Receiver<Result<Statement>>);
 
 impl Script {
-    pub(super) fn of(text: &str) -> Self {
-        let mut splitter = Splitter::default();
-        // Editors of Windows begin a file with a mark that says it is UTF-8.
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let mut ready: VecDeque<_> = splitter.add(text).into();
-        ready.extend(splitter.rest());
-        Self { splitter, ready, lines: None }
+    pub(super) fn of(text: &str) -> Result<Self> {
+        Self::spawn(io::Cursor::new(text.to_owned()), "-s".to_owned(), None)
     }
 
-    /// Reads on a thread of its own: whoever waits for a line can be told to stop, and a process that has done does not
-    /// wait for the next one.
-    pub(super) fn of_stdin() -> Result<Self> {
-        let (lines, receiver) = mpsc::channel(LINES_AHEAD);
-        let read = move || {
-            let mut stdin = io::stdin().lock();
-            loop {
-                let mut line = String::new();
-                let read = match stdin.read_line(&mut line) {
-                    Ok(0) => return,
-                    Ok(_) => Ok(line),
-                    Err(error) => Err(error),
-                };
-                let failed = read.is_err();
-                if lines.blocking_send(read).is_err() || failed {
-                    return;
-                }
-            }
+    pub(super) fn of_stdin(encoding: Option<&'static Encoding>) -> Result<Self> {
+        Self::spawn(io::stdin(), "stdin".to_owned(), encoding)
+    }
+
+    /// A regular file is checked first: none of it runs if it has invalid bytes or an overlong statement.
+    pub(super) fn of_file(path: &str, encoding: Option<&'static Encoding>) -> Result<Self> {
+        let unreadable = |e: io::Error| {
+            Error::text(Code::Io, format!("cannot read the script: path={path} cause={e}")).caused_by(e)
         };
-        let reader = std::thread::Builder::new().name("stdin".into()).spawn(read);
-        reader.map_err(|e| Error::internal("cannot start the reader of stdin").caused_by(e))?;
-        Ok(Self { splitter: Splitter::default(), ready: VecDeque::new(), lines: Some(receiver) })
+        let mut file = File::open(path).map_err(unreadable)?;
+        let metadata = file.metadata().map_err(unreadable)?;
+        if metadata.is_dir() {
+            return Err(unreadable(io::ErrorKind::IsADirectory.into()));
+        }
+        if metadata.is_file() {
+            read(&file, path, encoding, |_| Ok(()))?;
+            file.rewind().map_err(unreadable)?;
+        }
+        Self::spawn(file, path.to_owned(), encoding)
     }
 
-    /// The next statement; `None` behind the last.
+    /// Reads on a detached thread, so that a blocked read delays neither Ctrl-C nor the exit.
+    fn spawn(
+        input: impl Read + Send + 'static,
+        name: String,
+        encoding: Option<&'static Encoding>,
+    ) -> Result<Self> {
+        let (sender, receiver) = mpsc::channel(1);
+        let reader = std::thread::Builder::new().name("script".into()).spawn(move || {
+            let send =
+                |statement| sender.blocking_send(Ok(statement)).map_err(|_| Error::of(Code::Terminated));
+            if let Err(error) = read(input, &name, encoding, send) {
+                // Fails only if the script has already stopped.
+                let _ = sender.blocking_send(Err(error));
+            }
+        });
+        reader.map_err(|e| Error::internal("cannot start the script reader").caused_by(e))?;
+        Ok(Self(receiver))
+    }
+
+    /// The next statement; `None` after the last.
     pub(super) async fn next(&mut self) -> Result<Option<Statement>> {
-        loop {
-            if let Some(statement) = self.ready.pop_front() {
-                return Ok(Some(statement));
-            }
-            let Some(lines) = &mut self.lines else { return Ok(None) };
-            match lines.recv().await {
-                Some(Ok(line)) => self.ready.extend(self.splitter.add(&line)),
-                Some(Err(e)) => {
-                    let text = format!("cannot read statements from stdin: {e}");
-                    return Err(Error::text(Code::Io, text).caused_by(e));
-                }
-                None => {
-                    self.lines = None;
-                    self.ready.extend(self.splitter.rest());
-                }
-            }
+        self.0.recv().await.transpose()
+    }
+}
+
+fn read(
+    input: impl Read,
+    name: &str,
+    encoding: Option<&'static Encoding>,
+    mut each: impl FnMut(Statement) -> Result<()>,
+) -> Result<()> {
+    let with_hint = |error: Error| match error.code() {
+        Code::InvalidEncoding => {
+            error.hint("save it as UTF-8, or name its encoding, as in --encoding windows-1252")
+        }
+        _ => error,
+    };
+    let mut reader = TextReader::new(input, name, encoding);
+    let mut splitter = Splitter::default();
+    while let Some(chunk) = reader.next_chunk().map_err(with_hint)? {
+        splitter.add(&chunk).into_iter().try_for_each(&mut each)?;
+        if let Some(start) = splitter.overlong() {
+            return Err(
+                model::limits::statement_too_long().located(format!("in the statement at {name}, {start}"))
+            );
         }
     }
+    splitter.rest().map_or(Ok(()), each)
 }

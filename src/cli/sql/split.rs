@@ -1,6 +1,10 @@
 //! Where one statement ends and the next begins. Nothing else of SQL is known here.
 
 use model::Place;
+use model::limits::STATEMENT_BYTES_MAX;
+use query::lexer::{Lexer, is_blank};
+
+use crate::text_reader::Position;
 
 /// A statement without its terminator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,145 +24,142 @@ pub(super) fn statements(script: &str) -> Vec<Statement> {
     found
 }
 
-/// Splits a script that comes line by line.
-#[derive(Debug)]
-pub(super) struct Splitter {
-    /// What is not a whole statement yet.
-    pending: String,
-    /// Where that begins in the script.
-    place: Place,
+/// Whether the text's last statement has its terminator, or there is none.
+pub(super) fn is_complete(text: &str) -> bool {
+    let mut splitter = Splitter::default();
+    splitter.add(text);
+    splitter.rest().is_none()
 }
 
-impl Default for Splitter {
-    fn default() -> Self {
-        Self { pending: String::new(), place: Place { line: 1, column: 1 } }
-    }
+/// The statement's first token, after any comments.
+pub(super) fn first_word(statement: &str) -> &str {
+    let token = Lexer::new(statement).next_token();
+    statement.get(token.start..token.end).unwrap_or_default()
+}
+
+/// Splits a script that arrives in chunks, which may end anywhere. Looks at each character once.
+#[derive(Debug, Default)]
+pub(super) struct Splitter {
+    /// The unfinished statement, without the blanks and comments before it.
+    pending: String,
+    start: Position,
+    position: Position,
+    state: State,
+    /// The current line has more than blanks so far.
+    mid_line: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum State {
+    #[default]
+    Code,
+    /// After the first character of what may become `--`, `/*` or `\G`.
+    After(char),
+    /// After `--` in a `subscribe` statement, where a letter makes it an option.
+    OptionOrComment,
+    Quoted(char),
+    /// After a backslash within these quotes.
+    Escaped(char),
+    /// `kept` if it is sent as a part of the statement.
+    LineComment {
+        kept: bool,
+    },
+    /// `leading` if it comes before the statement.
+    BlockComment {
+        leading: bool,
+        after_star: bool,
+    },
 }
 
 impl Splitter {
-    /// Takes in whole lines; the statements that end in them.
-    pub(super) fn add(&mut self, lines: &str) -> Vec<Statement> {
-        self.pending.push_str(lines);
+    /// Returns the statements that end in `chunk`.
+    pub(super) fn add(&mut self, chunk: &str) -> Vec<Statement> {
         let mut found = Vec::new();
-        // Nothing else ends a statement: one of many lines is not looked through again with each of them.
-        if !lines.contains(';') && !lines.contains("\\G") {
-            return found;
+        for c in chunk.chars() {
+            self.state = self.step(c, &mut found);
+            self.position.advance(c);
+            self.mid_line = !matches!(c, '\n' | '\r') && (self.mid_line || !is_blank(c));
         }
-        let mut taken = 0;
-        while let Some(rest) = self.pending.get(taken..)
-            && let Some(End { at, behind, vertical }) = end(rest)
-        {
-            found.extend(statement(rest.get(..at).unwrap_or(rest), self.place, vertical));
-            self.place = Place::of(rest, behind).in_whole(self.place);
-            taken += behind;
-        }
-        self.pending.drain(..taken);
         found
     }
 
-    /// What has no terminator, when nothing more comes.
+    /// Where the unfinished statement begins, if it is already longer than any server accepts.
+    pub(super) fn overlong(&self) -> Option<Place> {
+        (self.pending.len() > STATEMENT_BYTES_MAX).then_some(self.start.place)
+    }
+
+    /// What has no terminator at the end of the script. An unclosed quote or comment is left for the server to report.
     pub(super) fn rest(&mut self) -> Option<Statement> {
-        statement(&std::mem::take(&mut self.pending), self.place, false)
+        self.take(false)
     }
-}
 
-/// The statement in `text`, which begins at `place`; `None` for blanks and comments alone.
-fn statement(text: &str, place: Place, vertical: bool) -> Option<Statement> {
-    let first = begin(text)?;
-    let place = Place::of(text, first).in_whole(place);
-    Some(Statement { text: text.get(first..).unwrap_or(text).trim_end().to_owned(), place, vertical })
-}
-
-/// Whether the text's last statement has its terminator, or there is none.
-pub(super) fn is_complete(text: &str) -> bool {
-    let mut rest = text;
-    while let Some(End { behind, .. }) = end(rest) {
-        rest = rest.get(behind..).unwrap_or("");
+    fn take(&mut self, vertical: bool) -> Option<Statement> {
+        let mut text = std::mem::take(&mut self.pending);
+        text.truncate(text.trim_end_matches(is_blank).len());
+        (!text.is_empty()).then_some(Statement { text, place: self.start.place, vertical })
     }
-    begin(rest).is_none()
-}
 
-struct End {
-    at: usize,
-    behind: usize,
-    vertical: bool,
-}
-
-/// The first terminator outside of quotes and comments.
-fn end(text: &str) -> Option<End> {
-    let mut chars = text.char_indices().peekable();
-    while let Some((at, c)) = chars.next() {
-        let next = chars.peek().map(|(_, c)| *c);
-        match (c, next) {
-            (';', _) => return Some(End { at, behind: at + 1, vertical: false }),
-            ('\\', Some('G')) => {
-                // `\G;` is one terminator, not two.
-                let behind = at + 2;
-                let after = text.get(behind..).unwrap_or("");
-                let semicolon = usize::from(after.starts_with(';'));
-                return Some(End { at, behind: behind + semicolon, vertical: true });
+    fn step(&mut self, c: char, found: &mut Vec<Statement>) -> State {
+        let next = match (self.state, c) {
+            (State::Quoted(quote), _) if c == quote => State::Code,
+            (State::Quoted(quote @ ('\'' | '"')), '\\') => State::Escaped(quote),
+            (State::Quoted(quote) | State::Escaped(quote), _) => State::Quoted(quote),
+            (State::LineComment { .. } | State::OptionOrComment, '\n' | '\r') => return self.code(c, found),
+            (State::LineComment { kept: false }, _) => return self.state,
+            (State::OptionOrComment, 'a'..='z' | 'A'..='Z') => State::Code,
+            (State::LineComment { .. } | State::OptionOrComment, _) => State::LineComment { kept: true },
+            (State::BlockComment { leading: true, after_star: true }, '/') => {
+                self.pending.clear();
+                return State::Code;
             }
-            ('\'' | '"', _) => {
-                while let Some((_, inner)) = chars.next() {
-                    if inner == '\\' {
-                        chars.next();
-                    } else if inner == c {
-                        break;
-                    }
-                }
+            (State::BlockComment { after_star: true, .. }, '/') => State::Code,
+            (State::BlockComment { leading, .. }, _) => State::BlockComment { leading, after_star: c == '*' },
+            (State::After('-'), '-') if self.pending == "-" => {
+                self.pending.clear();
+                return State::LineComment { kept: false };
             }
-            ('`', _) => {
-                chars.by_ref().find(|(_, inner)| *inner == '`');
+            (State::After('-'), '-') if self.is_subscribe() => State::OptionOrComment,
+            (State::After('-'), '-') => State::LineComment { kept: true },
+            (State::After('/'), '*') => {
+                State::BlockComment { leading: self.pending == "/", after_star: false }
             }
-            ('-', Some('-')) if !is_option(text, at) => {
-                chars.by_ref().find(|(_, inner)| *inner == '\n');
+            (State::After('\\'), 'G') => {
+                self.pending.pop();
+                found.extend(self.take(true));
+                return State::Code;
             }
-            ('/', Some('*')) => {
-                chars.next();
-                let mut star = false;
-                for (_, inner) in chars.by_ref() {
-                    if star && inner == '/' {
-                        break;
-                    }
-                    star = inner == '*';
-                }
-            }
-            _ => {}
-        }
-    }
-    None
-}
-
-/// Whether the dashes at `at` begin a long option of a `subscribe` statement: as the comment that they begin in SQL they
-/// would hide its `;`.
-fn is_option(text: &str, at: usize) -> bool {
-    let named = text.get(at + 2..).is_some_and(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()));
-    named && first_word(text.get(..at).unwrap_or("")).eq_ignore_ascii_case("subscribe")
-}
-
-/// The statement's first word, behind comments.
-pub(super) fn first_word(statement: &str) -> &str {
-    without_comments(statement).split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default()
-}
-
-/// Where a statement begins: behind blanks and comments; `None` where there is nothing else.
-fn begin(text: &str) -> Option<usize> {
-    let rest = without_comments(text);
-    (!rest.is_empty()).then(|| text.len() - rest.len())
-}
-
-/// The text from its first word on. A comment that does not end stays: the server says so.
-pub(super) fn without_comments(text: &str) -> &str {
-    let mut rest = text.trim_start();
-    loop {
-        let next = if let Some(comment) = rest.strip_prefix("--") {
-            comment.split_once('\n').map_or("", |(_, next)| next)
-        } else if let Some((_, next)) = rest.strip_prefix("/*").and_then(|comment| comment.split_once("*/")) {
-            next
-        } else {
-            return rest;
+            (State::Code | State::After(_), _) => return self.code(c, found),
         };
-        rest = next.trim_start();
+        self.pending.push(c);
+        next
+    }
+
+    /// Takes a character outside quotes and comments.
+    fn code(&mut self, c: char, found: &mut Vec<Statement>) -> State {
+        /// DOS tools end a file with it.
+        const CTRL_Z: char = '\x1a';
+        let between = self.pending.is_empty();
+        let next = match c {
+            ';' => {
+                found.extend(self.take(false));
+                return State::Code;
+            }
+            // Not in the middle of a line of SQL, where a stray `#` would silently cut off a condition.
+            '#' if between || !self.mid_line => return State::LineComment { kept: false },
+            _ if between && (is_blank(c) || c == CTRL_Z) => return State::Code,
+            '\'' | '"' | '`' => State::Quoted(c),
+            '-' | '/' | '\\' => State::After(c),
+            _ => State::Code,
+        };
+        if between {
+            self.start = self.position;
+        }
+        self.pending.push(c);
+        next
+    }
+
+    fn is_subscribe(&self) -> bool {
+        self.pending.get(.."subscribe".len()).is_some_and(|word| word.eq_ignore_ascii_case("subscribe"))
     }
 }
 
@@ -191,9 +192,10 @@ mod tests {
         let found = statements(script);
         let places: Vec<_> = found.iter().map(|s| (s.text.as_str(), s.place.line, s.place.column)).collect();
         assert_eq!(places, [("a", 2, 9), ("b", 4, 3), ("c /* never ends", 4, 8)]);
-        // Line by line is the same.
+        // Character by character is the same.
         let mut splitter = Splitter::default();
-        let mut lines: Vec<_> = script.split_inclusive('\n').flat_map(|line| splitter.add(line)).collect();
+        let mut lines: Vec<_> =
+            script.split_inclusive(|_| true).flat_map(|line| splitter.add(line)).collect();
         assert_eq!(lines.len(), 2, "the last may go on");
         lines.extend(splitter.rest());
         assert_eq!(lines, found);
@@ -219,5 +221,11 @@ mod tests {
         assert!(is_complete("-- mine\nSubscribe t --from x; select 1;"));
         assert!(!is_complete("subscribe t -- all of it;"), "a comment all the same");
         assert!(!is_complete("select 1 --from;"));
+    }
+
+    #[test]
+    fn i16_a_hash_begins_a_comment_only_before_a_line_or_statement() {
+        assert_eq!(texts("#!it's;\na; # b;\rc\n  # d;\ne"), ["a", "c\n  \ne"]);
+        assert_eq!(texts("a #1; b '\n# text'"), ["a #1", "b '\n# text'"]);
     }
 }
