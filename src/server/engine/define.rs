@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use mnode::{DatabaseSpec, DdlOutcome, DropGroupSpec, DropTopicSpec, StableSpec};
-use model::{Code, Error, Result, StableInfo, Value, VgroupId};
+use model::{Code, Error, Result, Retry, StableInfo, Value, VgroupId, VgroupOutcomes};
 use query::ast::{self, AlterTable, ColumnSpec, CreateChild, ObjectName, Statement, TableOptions};
 use query::literal::{LiteralContext, parse_tag};
 use vnode::{CreateTable, CreateTableKind, DropTable, TableChange, TableDdl};
@@ -196,11 +196,27 @@ impl Engine {
                 return Err(Error::with(Code::TableExists, taken));
             }
         }
-        let made = by_vgroup.into_iter().map(|(vgroup, tables)| async move {
-            self.shard(vgroup)?.define(TableDdl::Create(tables), session.origin).await
-        });
-        // Each to its end, whatever becomes of the others.
-        join_all(made).await.into_iter().try_for_each(|made| made.map(|_| ()))
+        let parts = by_vgroup.into_iter().map(|(vgroup, tables)| (vgroup, TableDdl::Create(tables)));
+        self.define_parts(session, parts.collect(), Retry::CreateTables).await
+    }
+
+    /// Runs each vgroup's part of a statement to its end, whatever becomes of the others.
+    async fn define_parts(
+        &self,
+        session: &Session,
+        parts: Vec<(VgroupId, TableDdl)>,
+        retry: Retry,
+    ) -> Result<()> {
+        let mut running = Vec::new();
+        for (vgroup, ddl) in parts {
+            let shard = self.shard(vgroup)?;
+            running.push(async move { (vgroup, shard.define(ddl, session.origin).await) });
+        }
+        let mut outcomes = VgroupOutcomes::default();
+        for (vgroup, outcome) in join_all(running).await {
+            outcomes.record(vgroup, outcome.map(|_| 0));
+        }
+        outcomes.finish(retry).map(drop)
     }
 
     async fn drop_tables(
@@ -234,10 +250,8 @@ impl Engine {
                 }
             }
         }
-        for (vgroup, tables) in by_vgroup {
-            self.shard(vgroup)?.define(TableDdl::Drop(tables), session.origin).await?;
-        }
-        Ok(())
+        let parts = by_vgroup.into_iter().map(|(vgroup, tables)| (vgroup, TableDdl::Drop(tables)));
+        self.define_parts(session, parts.collect(), Retry::DropTables).await
     }
 
     async fn alter_table(

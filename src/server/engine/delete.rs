@@ -1,6 +1,6 @@
 //! DELETE.
 
-use model::{Error, Result, TableUid};
+use model::{Error, Result, Retry, TableUid, VgroupOutcomes};
 use query::ast::{Expr, ObjectName};
 use query::plan::plan_delete;
 use query::source::{Relation, RelationKind, Shard as _, TableListRequest};
@@ -26,7 +26,8 @@ impl Engine {
             return Ok(Outcome::Affected(0));
         }
         let Relation { database, kind, .. } = relation;
-        let mut affected_rows = 0;
+        // Every part is prepared first, so that an offline vgroup refuses the whole statement.
+        let mut parts = Vec::new();
         match kind {
             RelationKind::Stable(stable) => {
                 for &vgroup in &database.vgroups {
@@ -46,22 +47,21 @@ impl Engine {
                             DeleteTarget::Children { stable: stable.uid, tables }
                         }
                     };
-                    let outcome = vnode
-                        .delete(DeleteRequest { target, range: plan.range, origin: session.origin })
-                        .await?;
-                    affected_rows += outcome.affected_rows;
+                    parts.push((vgroup, vnode, target));
                 }
             }
             RelationKind::Child { table, .. } | RelationKind::Normal(table) => {
-                let vnode = self.shard(Self::vgroup_for(&database, &table.name)?)?;
-                let target = DeleteTarget::Table(table.name.clone());
-                affected_rows = vnode
-                    .delete(DeleteRequest { target, range: plan.range, origin: session.origin })
-                    .await?
-                    .affected_rows;
+                let vgroup = Self::vgroup_for(&database, &table.name)?;
+                parts.push((vgroup, self.shard(vgroup)?, DeleteTarget::Table(table.name.clone())));
             }
             RelationKind::System { .. } => return Err(Error::of(model::Code::SystemTable)),
         }
-        Ok(Outcome::Affected(affected_rows))
+        let mut outcomes = VgroupOutcomes::default();
+        for (vgroup, vnode, target) in parts {
+            let deleted =
+                vnode.delete(DeleteRequest { target, range: plan.range, origin: session.origin }).await;
+            outcomes.record(vgroup, deleted.map(|outcome| outcome.affected_rows));
+        }
+        outcomes.finish(Retry::Delete).map(Outcome::Affected)
     }
 }

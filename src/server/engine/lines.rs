@@ -13,7 +13,7 @@ impl Engine {
     ///
     /// # Errors
     /// What is wrong with a line: nothing is made or written then. What was made for lines whose rows are refused later
-    /// stays; writing the same lines again is safe.
+    /// stays; writing the same lines again is safe if each has a time.
     pub async fn write_lines(
         &self,
         session: &Session,
@@ -43,7 +43,9 @@ impl Engine {
         let catalog = self.mnode.catalog();
         let found = catalog.database(database)?;
         let plan = plan_lines(&lines, &found.info, cx.now_ns, |name| found.stables.get(name).cloned())?;
-        let written = self.carry_out(session, plan, cx.now_ns).await;
+        let written = self
+            .carry_out(session, plan, cx.now_ns, || lines.iter().any(|line| line.time_ns.is_none()))
+            .await;
         drop(shared);
         written
     }

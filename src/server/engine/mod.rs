@@ -4,6 +4,7 @@ mod compact;
 mod convert;
 mod define;
 mod delete;
+mod impact;
 mod lines;
 mod names;
 mod outcome;
@@ -27,6 +28,7 @@ use rand::TryRngCore as _;
 use rand::rngs::OsRng;
 use tonic::Request;
 use vnode::ShardMemory;
+use wal::disk::DescriptorCache;
 use wal::{Disk, StdDisk};
 
 pub use outcome::{Outcome, ResultStream};
@@ -40,6 +42,7 @@ use queries::Queries;
 
 use crate::server::clock::SystemClock;
 use crate::server::data_dir::DataDir;
+use crate::server::descriptors;
 use crate::server::sessions::{Session, Sessions};
 
 /// What the server may spend.
@@ -77,7 +80,8 @@ impl Engine {
     pub async fn open(data_dir: DataDir, clock: Arc<SystemClock>, limits: &Limits) -> Result<Arc<Self>> {
         data_dir.check_mnode()?;
         let data_dir = Arc::new(data_dir);
-        let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+        let disk: Arc<dyn Disk> =
+            Arc::new(DescriptorCache::new(Arc::new(StdDisk), descriptors::cache_capacity()));
         let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
         let memory = ShardMemory::new(limits.memory_bytes.saturating_sub(limits.queries.memory_bytes));
         let vnodes = Vnodes::new(Arc::clone(&data_dir), Arc::clone(&disk), Arc::clone(&dyn_clock), memory);

@@ -20,8 +20,8 @@ pub enum Outcome {
     Affected(u64),
     /// Done.
     Done,
-    /// Nothing was to be done. Why, for people.
-    Unchanged(String),
+    /// Done, with a note for people: why nothing changed, or which topics and groups were harmed.
+    Noted(String),
     /// The current database is another from here on.
     Use(String),
 }

@@ -56,6 +56,7 @@ impl Queries {
     fn with_threads(settings: &EngineSettings, threads: usize) -> Result<Self> {
         let engine = query::engine::Engine::new(settings)?;
         let runtime = Builder::new_multi_thread()
+            .max_blocking_threads(crate::server::descriptors::blocking_threads())
             .worker_threads(threads)
             .global_queue_interval(TASKS_PER_LOOK)
             .thread_name("query")

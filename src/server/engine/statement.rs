@@ -39,7 +39,8 @@ impl Engine {
         let statement = parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() })?;
         // Reading a long text takes its time: who has gone meanwhile is noticed here.
         tokio::task::yield_now().await;
-        match statement {
+        let watch = self.watch_impact(session, cx, &statement);
+        let outcome = match statement {
             Statement::Query(query) => self.query(session, cx, *query).await,
             Statement::Explain { analyze, query } => self.explain(session, cx, analyze, *query).await,
             Statement::Show(show) => self.show(session, cx, show).await,
@@ -49,6 +50,10 @@ impl Engine {
             Statement::CreateTopic(topic) => self.create_topic(session, cx, topic).await,
             Statement::ReloadTopic(topic) => self.reload_topic(session, cx, topic).await,
             other => self.define(session, cx, other).await,
+        };
+        match watch {
+            Some(watch) => self.report_impact(session, watch, outcome),
+            None => outcome,
         }
     }
 

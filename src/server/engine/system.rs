@@ -10,9 +10,7 @@ use arrow::array::{
 use arrow::datatypes::{Field, Schema};
 use arrow::record_batch::RecordBatch;
 use mnode::{Access, Database};
-use model::{
-    Code, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid, TopicId, VgroupId, minutes_text,
-};
+use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid, VgroupId, minutes_text};
 use query::ast::ObjectName;
 use query::plan::no_table;
 use query::source::{Relation, RelationKind};
@@ -451,6 +449,9 @@ impl Engine {
                     }
                     other => {
                         let (status, note) = match other {
+                            Some(Slot::Damaged(error)) if error.may_retry() => {
+                                ("offline", error.message().to_owned())
+                            }
                             Some(Slot::Damaged(error)) => ("damaged", error.message().to_owned()),
                             _ => ("offline", "not open".to_owned()),
                         };
@@ -489,7 +490,7 @@ impl Engine {
         ]);
         let catalog = self.mnode.catalog();
         for topic in self.mnode.show_topics(&session.user) {
-            let note = catalog.topic(&topic.name).ok().and_then(|topic| self.note_of(topic.id));
+            let note = catalog.topic(&topic.name).ok().and_then(|topic| self.note_of(topic));
             table.push([
                 topic.name.into(),
                 topic.database.into(),
@@ -505,22 +506,13 @@ impl Engine {
     }
 
     /// What an operator should know of a topic whose table has changed.
-    fn note_of(&self, topic: TopicId) -> Option<String> {
-        if !self.has_table_of(topic) {
+    fn note_of(&self, topic: &mnode::TopicInfo) -> Option<String> {
+        if !self.has_table_of(topic.id) {
             return Some("the table that it reads was dropped, nothing comes of it".to_owned());
         }
-        let catalog = self.mnode.catalog();
-        let mut columns: Vec<_> = self
-            .online(catalog.topic_vgroups(topic))
-            .flat_map(|vnode| vnode.dropped_columns_of(topic))
-            .collect();
-        columns.sort_unstable();
-        columns.dedup();
+        let columns = Vec::from_iter(self.dropped_columns(topic.id));
         let text = || {
-            format!(
-                "dropped since and NULL to it: {}; RELOAD TOPIC reads the table as it is",
-                columns.join(", ")
-            )
+            format!("dropped since and NULL to it: {}; {}", columns.join(", "), super::impact::remedy(topic))
         };
         (!columns.is_empty()).then(text)
     }
@@ -682,7 +674,10 @@ impl Engine {
     }
 
     /// Shards of these vgroups that serve.
-    fn online<'a>(&'a self, vgroups: &'a [VgroupId]) -> impl Iterator<Item = Arc<vnode::Vnode>> + 'a {
+    pub(super) fn online<'a>(
+        &'a self,
+        vgroups: &'a [VgroupId],
+    ) -> impl Iterator<Item = Arc<vnode::Vnode>> + 'a {
         vgroups.iter().filter_map(|&vgroup| self.shard(vgroup).ok())
     }
 }

@@ -24,7 +24,7 @@ impl Engine {
             // An existing name answers before anything else is looked at; not to those who may not know of it.
             return if topic.if_not_exists {
                 let with = if is_defined_by(&known.sql, &topic) { "" } else { " with another definition" };
-                Ok(Outcome::Unchanged(format!("topic {} exists{with}, nothing was changed", topic.name)))
+                Ok(Outcome::Noted(format!("topic {} exists{with}, nothing was changed", topic.name)))
             } else {
                 Err(Error::with(Code::TopicExists, &topic.name))
             };

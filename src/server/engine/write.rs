@@ -4,13 +4,17 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{Clock as _, Code, DatabaseInfo, Error, Result, TableKind, TableSchema, TableUid, VgroupId};
+use model::{
+    Clock as _, Code, DatabaseInfo, Error, Result, Retry, TableKind, TableSchema, TableUid, VgroupId,
+    VgroupOutcomes,
+};
 use proto::write::WriteBlock;
 use query::ast::ObjectName;
 use query::insert::{
     InsertCatalog, InsertContext, InsertPlan, InsertTarget, PreparedInsert, TargetKind, parse_insert,
     prepare_insert,
 };
+use query::lexer::{Lexer, TokenKind};
 use vnode::{PendingWrite, WriteRequest};
 
 use super::{Engine, Outcome, StatementContext};
@@ -19,24 +23,25 @@ use crate::server::sessions::Session;
 /// A write that stands in its shards' queues, in order; [`StartedWrite::finish`] waits for it.
 #[derive(Debug)]
 pub struct StartedWrite {
-    pending: Vec<PendingWrite>,
+    pending: Vec<(VgroupId, PendingWrite)>,
+    /// Has the parts that could not be queued.
+    outcomes: VgroupOutcomes,
 }
 
 impl StartedWrite {
     /// Waits until all of it is written, as durable as the database's WAL level says; answers the rows.
     ///
     /// # Errors
-    /// The first failure. Parts for other shards may be written: writing all of it again is safe.
+    /// The first failure, which says so if other vgroups were written.
     pub async fn finish(self) -> Result<u64> {
-        let mut rows = 0;
-        let mut first_error = None;
-        for pending in self.pending {
-            match pending.finish().await {
-                Ok(outcome) => rows += outcome.affected_rows,
-                Err(error) => first_error = first_error.or(Some(error)),
-            }
+        self.outcomes().await.finish(Retry::Rows)
+    }
+
+    async fn outcomes(mut self) -> VgroupOutcomes {
+        for (vgroup, pending) in self.pending {
+            self.outcomes.record(vgroup, pending.finish().await.map(|outcome| outcome.affected_rows));
         }
-        first_error.map_or(Ok(rows), Err)
+        self.outcomes
     }
 }
 
@@ -62,8 +67,7 @@ impl Engine {
     /// Hands blocks to their shards. When this answers, their order against later writes is fixed.
     ///
     /// # Errors
-    /// A shard that is off-line: nothing is written then. What a shard refused: blocks of other shards may be under
-    /// way then.
+    /// A shard that is off-line: nothing is written then. What a shard refuses is reported by [`StartedWrite::finish`].
     pub async fn start_write(
         &self,
         session: &Session,
@@ -93,12 +97,19 @@ impl Engine {
     ) -> Result<StartedWrite> {
         let shards = parts.iter().map(|(vgroup, _)| self.shard(*vgroup)).collect::<Result<Vec<_>>>()?;
         let mut pending = Vec::with_capacity(parts.len());
-        for (shard, (_, blocks)) in shards.into_iter().zip(parts) {
+        let mut outcomes = VgroupOutcomes::default();
+        let mut parts = shards.into_iter().zip(parts);
+        while let Some((shard, (vgroup, blocks))) = parts.next() {
             let replicated = session.origin.is_replication();
             let request = WriteRequest { blocks, replicated, as_of_ns: Some(as_of_ns) };
-            pending.push(shard.begin_write(request).await?);
+            match shard.begin_write(request).await {
+                Ok(write) => pending.push((vgroup, write)),
+                Err(error) => {
+                    outcomes.fail(parts.by_ref().map(|(_, (unsent, _))| unsent).chain([vgroup]), error)
+                }
+            }
         }
-        Ok(StartedWrite { pending })
+        Ok(StartedWrite { pending, outcomes })
     }
 
     /// What a columnar writer must know of `database.table`.
@@ -150,7 +161,7 @@ impl Engine {
         sql: &str,
     ) -> Result<Outcome> {
         let plan = parse_insert(sql, &self.insert_context(cx), &mut Names { engine: self, session })?;
-        self.carry_out(session, plan, cx.now_ns).await.map(Outcome::Affected)
+        self.carry_out(session, plan, cx.now_ns, || mentions_clock(sql)).await.map(Outcome::Affected)
     }
 
     /// Reads an INSERT that has a `?` for each value.
@@ -174,12 +185,33 @@ impl Engine {
         }
     }
 
-    /// Writes what was planned at `as_of_ns`, one write a vgroup; answers the rows.
-    pub(super) async fn carry_out(&self, session: &Session, plan: InsertPlan, as_of_ns: i64) -> Result<u64> {
+    /// Writes what was planned at `as_of_ns`, one write a vgroup; answers the rows. `is_server_timed` is asked after a
+    /// failure whether some timestamps came from the clock.
+    pub(super) async fn carry_out(
+        &self,
+        session: &Session,
+        plan: InsertPlan,
+        as_of_ns: i64,
+        is_server_timed: impl FnOnce() -> bool,
+    ) -> Result<u64> {
         let parts = plan.writes.into_iter().map(|write| (write.vgroup, write.blocks)).collect();
-        self.begin_parts(session, parts, as_of_ns).await?.finish().await?;
+        let outcomes = self.begin_parts(session, parts, as_of_ns).await?.outcomes().await;
+        let retry =
+            if outcomes.has_failed() && is_server_timed() { Retry::ServerTimedRows } else { Retry::Rows };
+        outcomes.finish(retry)?;
         Ok(plan.affected)
     }
+}
+
+/// Whether an INSERT has NOW or TODAY anywhere, quoted or not.
+fn mentions_clock(sql: &str) -> bool {
+    let mut lexer = Lexer::new(sql);
+    let tokens =
+        std::iter::repeat_with(|| lexer.next_token()).take_while(|token| token.kind != TokenKind::End);
+    tokens.filter_map(|token| sql.get(token.start..token.end)).any(|text| {
+        let word = text.trim_start_matches(['\'', '"', ' ']).split(|c: char| !c.is_alphanumeric()).next();
+        word.is_some_and(|word| word.eq_ignore_ascii_case("now") || word.eq_ignore_ascii_case("today"))
+    })
 }
 
 /// Names in INSERT.

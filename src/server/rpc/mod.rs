@@ -1,5 +1,6 @@
 //! The gRPC services: thin layers that turn messages into calls of the engine and errors into statuses.
 
+mod accept;
 mod result_queue;
 mod session;
 mod sql;
@@ -18,18 +19,18 @@ use proto::v1::subscription_server::SubscriptionServer;
 use proto::v1::writer_server::WriterServer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::TcpListenerStream;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 
 use super::engine::Engine;
 
-/// Bytes that a connection, and a stream of it, may have under way: large enough that one stream of messages is not
-/// bound by the round trip.
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// Bytes that a stream may have in flight: enough that it is not bound by the round trip.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
+/// Room for 128 full streams, so that write streams under backpressure do not stall the other calls of their connection.
+const CONNECTION_WINDOW_BYTES: u32 = 128 * STREAM_WINDOW_BYTES;
+/// The longest statement with its database and zone. A longer request is refused by its length prefix, unread.
+const SQL_REQUEST_BYTES_MAX: usize = model::limits::STATEMENT_BYTES_MAX + 4_096;
 /// A peer that answers no ping for this long is gone.
 const KEEPALIVE: Duration = Duration::from_secs(20);
 
@@ -42,14 +43,6 @@ pub async fn serve(
     listener: TcpListener,
     mut stop: watch::Receiver<bool>,
 ) -> Result<()> {
-    // tonic applies TCP_NODELAY only to listeners that it opened itself, and without it small answers wait for
-    // acknowledgements.
-    let incoming = TcpListenerStream::new(listener).map(|accepted| {
-        accepted.and_then(|socket| {
-            socket.set_nodelay(true)?;
-            Ok(socket)
-        })
-    });
     // Before a message is read: whoever has not logged in shall not have the server hold one.
     let sessions = Arc::clone(&engine);
     let known = move |request: Request<()>| match sessions.session(&request) {
@@ -64,7 +57,7 @@ pub async fn serve(
         .add_service(SessionServer::new(session::SessionService(Arc::clone(&engine))))
         .add_service(InterceptedService::new(
             SqlServer::new(sql::SqlService { engine: Arc::clone(&engine), stop: stop.clone() })
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_decoding_message_size(SQL_REQUEST_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             known.clone(),
         ))
@@ -81,7 +74,7 @@ pub async fn serve(
             .max_encoding_message_size(MESSAGE_BYTES_MAX),
             known,
         ))
-        .serve_with_incoming_shutdown(incoming, async move {
+        .serve_with_incoming_shutdown(accept::incoming(listener), async move {
             // An error says that whoever could have stopped the server is gone: stop.
             let _ = stop.wait_for(|stop| *stop).await;
         })

@@ -156,7 +156,7 @@ async fn run(
             match other {
                 Outcome::Affected(count) => affected_rows = Some(count),
                 Outcome::Use(name) => (database, affected_rows) = (name, Some(0)),
-                Outcome::Unchanged(why) => (note, affected_rows) = (why, Some(0)),
+                Outcome::Noted(text) => (note, affected_rows) = (text, Some(0)),
                 _ => affected_rows = Some(0),
             }
         }

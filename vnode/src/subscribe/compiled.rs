@@ -61,23 +61,23 @@ impl QueryTopic {
     }
 }
 
-impl QueryTopic {
-    /// Names of the columns and tags that it reads and its table no longer has. They are NULL to it.
-    fn dropped_columns(&self, state: &VnodeState) -> Vec<String> {
-        let definition = self.topic.definition();
-        let Some(schema) = state.current_schema(definition.relation) else { return Vec::new() };
-        let is_read = |column: &&TopicColumn| {
-            let wanted =
-                if column.is_tag { ScanColumn::Tag(column.id) } else { ScanColumn::Column(column.id) };
-            self.topic.required().contains(&wanted)
-        };
-        let is_there = |column: &TopicColumn| {
-            let there = if column.is_tag { &schema.tags } else { &schema.columns };
-            there.iter().any(|known| known.id == column.id)
-        };
-        let read = definition.columns.iter().filter(is_read);
-        read.filter(|column| !is_there(column)).map(|column| column.name.clone()).collect()
-    }
+/// Names of the columns and tags that a topic reads and its table no longer has. They are NULL to it.
+fn dropped_columns(
+    definition: &query::topic::TopicDefinition,
+    required: &[ScanColumn],
+    state: &VnodeState,
+) -> Vec<String> {
+    let Some(schema) = state.current_schema(definition.relation) else { return Vec::new() };
+    let is_read = |column: &&TopicColumn| {
+        let wanted = if column.is_tag { ScanColumn::Tag(column.id) } else { ScanColumn::Column(column.id) };
+        required.contains(&wanted)
+    };
+    let is_there = |column: &TopicColumn| {
+        let there = if column.is_tag { &schema.tags } else { &schema.columns };
+        there.iter().any(|known| known.id == column.id)
+    };
+    let read = definition.columns.iter().filter(is_read);
+    read.filter(|column| !is_there(column)).map(|column| column.name.clone()).collect()
 }
 
 impl Compiled {
@@ -143,7 +143,12 @@ impl TopicCache {
     /// Names of the columns and tags that a topic reads and its table no longer has.
     pub(crate) fn dropped_columns(&self, definition: &TopicDefinition, state: &VnodeState) -> Vec<String> {
         match self.get(definition).as_deref() {
-            Ok(Compiled { source: Source::Query(topic), .. }) => topic.dropped_columns(state),
+            Ok(Compiled { source: Source::Query(query), .. }) => {
+                dropped_columns(query.topic.definition(), query.topic.required(), state)
+            }
+            Ok(Compiled { source: Source::Stable { filter: Some(filter), .. }, .. }) => {
+                dropped_columns(filter.definition(), filter.required(), state)
+            }
             _ => Vec::new(),
         }
     }

@@ -1,0 +1,68 @@
+//! Accepts connections, backing off while that fails.
+
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use futures::Stream;
+use tokio::net::{TcpListener, TcpStream};
+
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The connections of `listener`. It yields no errors, which tonic would retry without a pause.
+pub(super) fn incoming(listener: TcpListener) -> impl Stream<Item = io::Result<TcpStream>> {
+    futures::stream::unfold(listener, |listener| async {
+        let (socket, _) = with_backoff(|| listener.accept(), tokio::time::sleep).await;
+        // tonic sets this only on listeners that it opened. Without it small answers wait for acknowledgements.
+        if let Err(error) = socket.set_nodelay(true) {
+            tracing::debug!(%error, "cannot set TCP_NODELAY");
+        }
+        Some((Ok(socket), listener))
+    })
+}
+
+async fn with_backoff<T, A, S>(mut accept: impl FnMut() -> A, mut sleep: impl FnMut(Duration) -> S) -> T
+where
+    A: Future<Output = io::Result<T>>,
+    S: Future<Output = ()>,
+{
+    let mut pause = PAUSE_MIN;
+    loop {
+        let error = match accept().await {
+            Ok(accepted) => return accepted,
+            Err(error) => error,
+        };
+        // These concern one peer, which has left the queue.
+        if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) {
+            continue;
+        }
+        if pause == PAUSE_MIN {
+            let open_files_max = crate::server::descriptors::limit();
+            tracing::warn!(%error, open_files_max, "cannot accept connections, retrying with backoff");
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use rustix::io::Errno;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn pauses_grow_up_to_a_second_while_descriptors_are_exhausted() {
+        let mut errors = [Errno::CONNABORTED].into_iter().chain([Errno::MFILE; 10]);
+        let mut pauses = Vec::new();
+        let accept = || ready(errors.next().map_or(Ok(()), |errno| Err(errno.into())));
+        let sleep = |pause: Duration| {
+            pauses.push(pause.as_millis());
+            ready(())
+        };
+        with_backoff(accept, sleep).await;
+        assert_eq!(pauses, [5, 10, 20, 40, 80, 160, 320, 640, 1_000, 1_000]);
+    }
+}
