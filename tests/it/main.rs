@@ -18,28 +18,36 @@ mod field_replay;
 mod field_storage;
 mod field_subscriptions;
 mod field_topics;
+#[cfg(target_os = "linux")]
 mod full_disk;
 mod hand_over;
 mod import;
 mod last_cache;
 mod lifecycle;
 mod lines;
+#[cfg(target_os = "linux")]
 mod memory;
 mod offline;
+mod open_files;
 mod oracle_tmq;
 mod parquet_readers;
+#[cfg(target_os = "linux")]
+mod partial_writes;
 mod power_loss;
 mod privileges;
 mod push;
 mod real_input;
 mod replicate;
 mod rights;
+mod saved_files;
 mod shell;
 mod storage;
 mod subscribe_command;
 mod support;
 mod tags;
 mod tmq_conformance;
+mod topic_impact;
+mod unread_results;
 mod upgrade;
 mod wal_options;
 mod ways_in;

@@ -21,8 +21,8 @@ pub struct Server {
     said: Mutex<Receiver<String>>,
     dir: Arc<TempDir>,
     args: Vec<String>,
-    /// Largest file that the server may write, in 512-byte blocks.
-    file_blocks_max: Option<u32>,
+    /// Arguments of `ulimit` for the next start.
+    ulimit: Option<String>,
 }
 
 impl Server {
@@ -37,7 +37,7 @@ impl Server {
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
         let Spawned { child, grpc, said } =
             spawn(&dir.path().join("data"), &args, None).expect("the server starts");
-        Self { child, grpc, said: Mutex::new(said), dir, args, file_blocks_max: None }
+        Self { child, grpc, said: Mutex::new(said), dir, args, ulimit: None }
     }
 
     /// Starts one in a new folder on a clock that [`Self::advance`] moves: no consumer times out by itself.
@@ -55,16 +55,33 @@ impl Server {
 
     /// From the next start on no file may grow beyond so many 512-byte blocks: what a full disk looks like to a process.
     pub fn limit_files(&mut self, blocks: Option<u32>) {
-        self.file_blocks_max = blocks;
+        self.ulimit = blocks.map(|blocks| format!("-S -f {blocks}"));
+    }
+
+    /// Stops the server and starts it again under `ulimit ARGUMENTS`.
+    pub fn restart_with_ulimit(&mut self, arguments: &str) {
+        assert!(self.terminate().success());
+        self.ulimit = Some(arguments.to_owned());
+        self.start_again();
     }
 
     /// There is room again, for the server that runs and for those to come.
+    #[cfg(target_os = "linux")]
     pub fn lift_file_limit(&mut self) {
+        self.limit_file_bytes_now(None);
+        self.ulimit = None;
+    }
+
+    /// Sets the file size limit of the running server.
+    #[cfg(target_os = "linux")]
+    pub fn limit_file_bytes_now(&self, bytes: Option<u64>) {
         use rustix::process::{Pid, Resource, Rlimit, prlimit};
-        let unlimited = Rlimit { current: None, maximum: None };
-        prlimit(Some(Pid::from_child(&self.child)), Resource::Fsize, unlimited)
-            .expect("a limit can be lifted");
-        self.file_blocks_max = None;
+        prlimit(
+            Some(Pid::from_child(&self.child)),
+            Resource::Fsize,
+            Rlimit { current: bytes, maximum: None },
+        )
+        .expect("the limit can be set");
     }
 
     /// The gRPC address, `127.0.0.1:PORT`.
@@ -128,7 +145,7 @@ impl Server {
     }
 
     fn spawn_again(&mut self, args: &[String]) -> Result<(), String> {
-        let Spawned { child, grpc, said } = spawn(&self.data_dir(), args, self.file_blocks_max)?;
+        let Spawned { child, grpc, said } = spawn(&self.data_dir(), args, self.ulimit.as_deref())?;
         (self.child, self.grpc, self.said) = (child, grpc, Mutex::new(said));
         Ok(())
     }
@@ -173,14 +190,14 @@ struct Spawned {
 }
 
 /// Starts a server and waits for its ready line; `Err` is what it wrote to stderr when it ended before that.
-fn spawn(data_dir: &Path, args: &[String], file_blocks_max: Option<u32>) -> Result<Spawned, String> {
+fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawned, String> {
     let grpc: &[&str] = if args.iter().any(|a| a == "--grpc") { &[] } else { &["--grpc", "127.0.0.1:0"] };
-    let mut command = match file_blocks_max {
+    let mut command = match ulimit {
         None => tidemark(),
-        Some(blocks) => {
+        Some(arguments) => {
             // The shell sets the limit and becomes the server.
             let mut shell = Command::new("sh");
-            shell.arg("-c").arg(format!("ulimit -S -f {blocks}; exec \"$0\" \"$@\""));
+            shell.arg("-c").arg(format!("ulimit {arguments} && exec \"$0\" \"$@\""));
             shell.arg(env!("CARGO_BIN_EXE_tidemark"));
             shell
         }

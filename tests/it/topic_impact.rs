@@ -1,0 +1,145 @@
+//! A statement that harms topics or groups, or is refused because of them, names them all.
+
+use client::{ConnectOptions, Connection, Consumer};
+
+use crate::support::{PATIENCE, Server, connect, consumer, wait_for};
+
+const PASSWORD: &str = "A-better-1";
+
+fn start() -> Server {
+    let server = Server::start();
+    server.sql(&format!(
+        "CREATE DATABASE d VGROUPS 2; CREATE STABLE d.t (ts TIMESTAMP, v INT, w INT) TAGS (site INT, bay INT);
+         CREATE TABLE d.c USING d.t TAGS (1, 1); CREATE TABLE d.n (ts TIMESTAMP, v INT, w INT);
+         CREATE TOPIC alarms AS SELECT ts, v FROM d.t WHERE bay = 1;
+         CREATE TOPIC bays AS STABLE d.t WHERE bay = 1; CREATE TOPIC whole AS STABLE d.t;
+         CREATE TOPIC of_child AS SELECT ts, w FROM d.c; CREATE TOPIC of_normal AS SELECT * FROM d.n;
+         CREATE USER ann PASS '{PASSWORD}'; GRANT WRITE ON d.* TO ann; GRANT SUBSCRIBE ON whole TO ann"
+    ));
+    server
+}
+
+fn notes(server: &Server, sql: &str) -> String {
+    let output = server.run("sql", &["-s", sql]);
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success(), "{sql}: {stderr}");
+    stderr
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in {text:?}");
+}
+
+async fn ann(server: &Server) -> Connection {
+    let (host, user, password) = (server.address().into(), "ann".into(), PASSWORD.into());
+    Connection::connect(ConnectOptions { host, user, password, ..ConnectOptions::default() }).await.unwrap()
+}
+
+async fn member(connection: &Connection, group: &str, topics: &[&str]) -> Consumer {
+    let member = consumer(connection, group, &[("auto.offset.reset", "earliest")]);
+    member.subscribe(topics.iter().copied()).await.unwrap();
+    member
+}
+
+#[test]
+fn i18_dropping_a_tag_column_or_table_names_the_topics_that_read_it() {
+    let server = start();
+    for (sql, topics) in [
+        ("ALTER STABLE d.t DROP TAG bay", &["alarms", "bays"][..]),
+        ("ALTER STABLE d.t ADD TAG bay INT; ALTER STABLE d.t DROP TAG bay", &[]),
+        ("ALTER STABLE d.t DROP COLUMN w", &["of_child"]),
+        ("ALTER TABLE d.n DROP COLUMN w", &["of_normal"]),
+        ("DROP TABLE d.c, d.n", &["of_child", "of_normal"]),
+        ("DROP TOPIC bays; DROP TOPIC whole; DROP STABLE d.t", &["alarms"]),
+    ] {
+        let notes = notes(&server, sql);
+        let named: Vec<_> =
+            notes.lines().filter_map(|line| line.strip_prefix("note: topic ")?.split(':').next()).collect();
+        assert_eq!(named, topics, "{sql}: {notes}");
+    }
+}
+
+#[test]
+fn i18_a_refusal_names_every_topic_in_the_way() {
+    let server = start();
+    assert_has(&server.sql_error("DROP STABLE d.t"), ": bays, whole;");
+    let long: Vec<_> = (0..15).map(|n| format!("t{n:0190}")).collect();
+    server.sql(&long.iter().map(|name| format!("CREATE TOPIC {name} AS DATABASE d;")).collect::<String>());
+    server.sql("ALTER ALL DNODES 'tmqMaxTopicNum' '20'");
+    let all = format!("alarms, bays, whole, of_child, of_normal, {};", long.join(", "));
+    for sql in ["DROP DATABASE d", "ALTER DATABASE d WAL_RETENTION_PERIOD 0", "CREATE TOPIC x AS DATABASE d"]
+    {
+        assert_has(&server.sql_error(sql), &all);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn i18_topics_that_the_user_may_not_see_are_only_counted() {
+    let server = start();
+    let ann = ann(&server).await;
+    assert_has(ann.sql("DROP STABLE d.t").await.unwrap_err().message(), ": whole (1 not visible to you");
+    let result = ann.sql("ALTER STABLE d.t DROP TAG bay").await.unwrap();
+    assert_eq!(
+        result.summary().unwrap().note,
+        "affected topics not visible to you: 2; tell their owners or root"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn i18_dropping_or_reloading_a_topic_names_its_groups() {
+    let server = start();
+    let root = connect(&server).await;
+    let _members =
+        [member(&root, "g1", &["alarms", "bays"]).await, member(&root, "g2", &["alarms", "whole"]).await];
+    assert_has(&server.sql_error("DROP TOPIC alarms"), "groups g1, g2;");
+    assert_has(&server.sql_error("DROP CONSUMER GROUP g1 ON bays"), "g1 on topic bays");
+    assert_has(&notes(&server, "RELOAD TOPIC alarms AS SELECT ts, w FROM d.t"), "changed for groups g1, g2");
+    assert_has(
+        &notes(&server, "DROP CONSUMER GROUP FORCE g1 ON bays"),
+        "topic alarms: consumers were removed from group g1",
+    );
+    let dropped = notes(&server, "DROP TOPIC FORCE alarms");
+    assert_has(&dropped, "topic alarms: committed offsets were deleted for groups g1, g2");
+    assert_has(&dropped, "topic whole: consumers were removed from group g2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn i18_taking_a_users_access_names_the_groups_of_their_consumers() {
+    for sql in ["REVOKE SUBSCRIBE ON whole FROM ann", "ALTER USER ann PASS 'Another-1'", "DROP USER ann"] {
+        let server = start();
+        let _members = [
+            member(&ann(&server).await, "hers", &["whole"]).await,
+            member(&connect(&server).await, "roots", &["whole"]).await,
+        ];
+        let notes = notes(&server, sql);
+        assert!(
+            notes.starts_with("note: topic whole:") && notes.ends_with(" group hers\n"),
+            "{sql}: {notes}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn i18_lowering_retention_and_trimming_name_the_groups_that_are_behind() {
+    let server = Server::start_on_held_clock();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, v INT); CREATE TOPIC t AS DATABASE d;
+         INSERT INTO d.n VALUES (now, 1)",
+    );
+    let slow = consumer(
+        &connect(&server).await,
+        "slow",
+        &[("auto.offset.reset", "earliest"), ("enable.wal.marker", "true")],
+    );
+    slow.subscribe(["t"]).await.unwrap();
+    slow.poll(PATIENCE).await.unwrap().expect("a message");
+    slow.close().await.unwrap();
+    let kept = "SELECT COUNT(keep_version) n FROM information_schema.ins_vgroups";
+    wait_for("the keep version", || async { server.sql(kept) == "n\r\n1\r\n" }).await;
+    server.sql("INSERT INTO d.n VALUES (now + 1s, 2); FLUSH DATABASE d");
+    assert_eq!(notes(&server, "ALTER DATABASE d WAL_RETENTION_PERIOD -1; TRIM DATABASE d WAL"), "");
+    assert_has(&notes(&server, "ALTER DATABASE d WAL_RETENTION_PERIOD 1"), "not yet read by group slow");
+    server.advance(std::time::Duration::from_secs(5));
+    assert_has(&notes(&server, "TRIM DATABASE d WAL"), "deleted before being read by group slow");
+}
