@@ -208,7 +208,7 @@ pub(in crate::cli) async fn run(
     let wanted = match parse(words) {
         Parsed::Usage => return say(USAGE).map(|()| Ended::Done),
         Parsed::Wrong(text) => {
-            note(&text);
+            note(&model::truncate::message(text));
             return Ok(Ended::Faulty);
         }
         Parsed::Command(words) => return run_command(&words, connect, zone, out, signals).await,
@@ -269,7 +269,7 @@ async fn run_command(
             let text = error.to_string();
             let lines = text.lines().map(str::trim).take_while(|line| !line.is_empty());
             let text = lines.collect::<Vec<_>>().join(" ");
-            note(&format!("Error: {}", text.trim_start_matches("error: ")));
+            note(&model::truncate::message(format!("Error: {}", text.trim_start_matches("error: "))));
             return Ok(Ended::Faulty);
         }
     };
