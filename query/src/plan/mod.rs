@@ -233,6 +233,8 @@ pub(crate) struct Context<'a> {
     copied: Cell<usize>,
     pub(crate) shards: Cell<usize>,
     has_time: Cell<bool>,
+    /// Nesting level of the query being planned: 1 for the outermost.
+    depth: Cell<usize>,
     /// Parts of conditions that may still be shown to DataFusion one by one.
     parts: Cell<usize>,
 }
@@ -250,6 +252,7 @@ impl<'a> Context<'a> {
             copied: Cell::new(0),
             shards: Cell::new(0),
             has_time: Cell::new(false),
+            depth: Cell::new(0),
             parts: Cell::new(conditions::PARTS_MAX),
         }
     }

@@ -148,9 +148,10 @@ pub(crate) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
     } else {
         if !sort.is_empty() {
             // DataFusion removes a sort without a fetch if an outer query needs no order, even below a limit.
+            // The outermost sort is safe, and without a fetch it can spill.
             let fetch =
                 limit.map(|limit| saturating(limit.offset.saturating_add(limit.count.unwrap_or(u64::MAX))));
-            plan = build::sort(plan, sort, fetch.filter(|rows| *rows > 0));
+            plan = build::sort(plan, sort, fetch.filter(|rows| *rows > 0 && cx.depth.get() > 1));
         }
         let mut builder = LogicalPlanBuilder::from(plan);
         // With ORDER BY everything is one slice.

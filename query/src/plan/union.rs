@@ -14,6 +14,13 @@ use crate::plan::{Context, build};
 
 /// Plans a query.
 pub(crate) fn plan_query(cx: &Context<'_>, query: &Query) -> Result<Planned> {
+    let outer = cx.depth.replace(cx.depth.get() + 1);
+    let planned = plan_clauses(cx, query);
+    cx.depth.set(outer);
+    planned
+}
+
+fn plan_clauses(cx: &Context<'_>, query: &Query) -> Result<Planned> {
     if let SetExpr::Select(select) = &query.body {
         return plan_select(cx, select, &query.order_by, query.limit, query.slimit);
     }
