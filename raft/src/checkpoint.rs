@@ -11,8 +11,8 @@ use wal::Version;
 pub struct Checkpoint {
     /// The last record that is applied, none if no record is.
     pub applied: Option<LogPosition>,
-    /// The group's members as of that record; this crate's to read.
-    pub(crate) membership: Vec<u8>,
+    /// The group's members as of that record. Opaque to other crates, which only store it.
+    pub membership: Vec<u8>,
 }
 
 /// Identity of a record: two logs of one group that have a record of this version and term have the same history up to

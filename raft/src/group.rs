@@ -24,7 +24,7 @@ use crate::syncer::Syncer;
 use crate::types::log_id;
 
 /// Directory of the log within a group's directory.
-const WAL_DIR: &str = "wal";
+pub(crate) const WAL_DIR: &str = "wal";
 
 /// What a proposal costs of the in-flight bound beside its bytes, so that empty ones are bounded too.
 const PROPOSAL_BYTES: u32 = 256;

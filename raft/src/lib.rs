@@ -17,6 +17,7 @@
 
 mod checkpoint;
 mod core;
+mod coverage;
 mod entry;
 mod error;
 mod floor;
@@ -36,6 +37,7 @@ mod upkeep;
 mod tests;
 
 pub use checkpoint::{Checkpoint, LogPosition};
+pub use coverage::check_log_covers;
 pub use error::of_join;
 pub use floor::{floor_next, verify_files};
 pub use group::{Group, Pending, Positions};

@@ -371,5 +371,7 @@ pub(crate) fn load(shared: &Shared) -> Result<()> {
     let before = shared.wal.handle().before_first().map(|before| log_id(before.version, before.term));
     *shared.floor_stored.lock() = floor;
     *shared.floor.lock() = floor.max(before);
+    // openraft accepts having no snapshot, but not one that is older than the floor, such as a restored checkpoint.
+    shared.progress.lock().snapshot.take_if(|snapshot| snapshot.last_log_id < floor);
     Ok(())
 }
