@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ConsumerId, VgroupId};
-use serde::{Deserialize, Serialize};
 
 /// The vgroups of one (consumer group, topic) pair and who owns each. One entry a vgroup, so that a vgroup with two
 /// owners, or one that was forgotten, cannot be written down.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
     /// Owner of each vgroup; `None` is the pool.
     pub owners: BTreeMap<VgroupId, Option<ConsumerId>>,

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::{ConsumerId, DatabaseInfo, Epoch, Origin, Result, StableInfo, TableUid, TopicId, VgroupId};
-use serde::{Deserialize, Serialize};
 use wal::Watermark;
 
 use crate::spec::{StableChange, TopicKind, TopicMeta};
 
 /// A topic.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicInfo {
     /// Never reused: shards key offsets and groups by it, so that a topic made again remembers nothing.
     pub id: TopicId,
@@ -42,7 +41,7 @@ pub struct TopicInfo {
 }
 
 /// A change of a super table, to be applied by every shard of its database.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum StableDdl {
     /// CREATE STABLE. A shard that has this uid with this schema version or a later one has nothing to do.
     Create(Arc<StableInfo>),
@@ -63,7 +62,7 @@ pub enum StableDdl {
 }
 
 /// A change of a topic, to be applied by every shard of its database.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum TopicDdl {
     /// CREATE TOPIC.
     Create(Arc<TopicInfo>),
@@ -74,7 +73,7 @@ pub enum TopicDdl {
 }
 
 /// Who owns a vgroup for a (topic, group): what an Owner record in the shard's log says.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnerChange {
     /// Topic.
     pub topic: TopicId,

@@ -2,12 +2,10 @@
 
 use model::{
     ColumnDef, ColumnId, ColumnStorage, Compression, ConsumerId, DataType, DatabaseOptions, Encoding, Level,
-    StoredLevel,
 };
-use serde::{Deserialize, Serialize};
 
 /// CREATE DATABASE. Ranges of the options are the parser's to check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DatabaseSpec {
     /// Name, in the case that counts.
     pub name: String,
@@ -18,8 +16,7 @@ pub struct DatabaseSpec {
 }
 
 /// A column or tag in DDL.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredSpec", into = "StoredSpec")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnSpec {
     /// Name.
     pub name: String,
@@ -33,30 +30,6 @@ pub struct ColumnSpec {
     pub level: Option<Level>,
     /// PRIMARY KEY or COMPOSITE KEY
     pub is_key: bool,
-}
-
-/// A column as commands hold it.
-#[derive(Serialize, Deserialize)]
-struct StoredSpec {
-    name: String,
-    data_type: DataType,
-    encoding: Option<Encoding>,
-    compression: Option<Compression>,
-    level: StoredLevel,
-}
-
-impl From<ColumnSpec> for StoredSpec {
-    fn from(spec: ColumnSpec) -> Self {
-        let ColumnSpec { name, data_type, encoding, compression, level, is_key } = spec;
-        Self { name, data_type, encoding, compression, level: StoredLevel::new(level, is_key) }
-    }
-}
-
-impl From<StoredSpec> for ColumnSpec {
-    fn from(stored: StoredSpec) -> Self {
-        let StoredSpec { name, data_type, encoding, compression, level } = stored;
-        Self { name, data_type, encoding, compression, level: level.level(), is_key: level.is_key() }
-    }
 }
 
 impl ColumnSpec {
@@ -81,7 +54,7 @@ impl ColumnSpec {
 }
 
 /// CREATE STABLE.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StableSpec {
     /// Database.
     pub database: String,
@@ -98,7 +71,7 @@ pub struct StableSpec {
 }
 
 /// What ALTER STABLE changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StableChange {
     /// ADD COLUMN
     AddColumn(ColumnSpec),
@@ -148,7 +121,7 @@ pub enum StableChange {
 }
 
 /// What a topic reads.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicKind {
     /// AS SELECT: of one table.
     Query {
@@ -162,7 +135,7 @@ pub enum TopicKind {
 }
 
 /// Which kinds of records a topic shows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TopicMeta {
     /// Rows.
     #[default]
@@ -174,7 +147,7 @@ pub enum TopicMeta {
 }
 
 /// CREATE TOPIC, its statement already checked and compiled.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicSpec {
     /// Name, literal.
     pub name: String,
@@ -195,7 +168,7 @@ pub struct TopicSpec {
 }
 
 /// RELOAD TOPIC, its statement already checked and compiled.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReloadSpec {
     /// Name.
     pub name: String,
@@ -214,7 +187,7 @@ pub struct ReloadSpec {
 }
 
 /// DROP TOPIC.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DropTopicSpec {
     /// Name.
     pub name: String,
@@ -225,7 +198,7 @@ pub struct DropTopicSpec {
 }
 
 /// DROP CONSUMER GROUP.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DropGroupSpec {
     /// Group.
     pub group: String,
@@ -238,7 +211,7 @@ pub struct DropGroupSpec {
 }
 
 /// A right that GRANT gives and REVOKE takes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Grant {
     /// SUBSCRIBE ON topic
     Subscribe(String),
@@ -252,7 +225,7 @@ pub enum Grant {
 }
 
 /// What a user may do with a database.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Access {
     /// Query it and make topics of it.
     pub read: bool,
@@ -269,7 +242,7 @@ impl Access {
 }
 
 /// Where a consumer starts in a vgroup without a committed offset.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OffsetReset {
     /// First version kept.
     Earliest,
@@ -293,7 +266,7 @@ impl OffsetReset {
 }
 
 /// Parameters of a consumer that the coordinator keeps: those it acts on, and those that SHOW CONSUMERS shows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerParameters {
     /// `session.timeout.ms`, 6,000..=1,800,000.
     pub session_timeout_ms: u32,
@@ -326,7 +299,7 @@ impl Default for ConsumerParameters {
 }
 
 /// A consumer as it introduces itself with each subscribe request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerSpec {
     /// Chosen at random by the client.
     pub id: ConsumerId,
@@ -342,21 +315,4 @@ pub struct ConsumerSpec {
     pub end_point: String,
     /// Parameters.
     pub parameters: ConsumerParameters,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn columns_without_a_key_have_the_bytes_that_they_always_had() {
-        let mut spec = ColumnSpec::new("v", DataType::Int);
-        let bytes = |spec: &ColumnSpec| postcard::to_stdvec(spec).unwrap();
-        assert_eq!(bytes(&spec), [1, b'v', 3, 0, 0, 0]);
-        spec.level = Some(Level::Low);
-        assert_eq!(bytes(&spec), [1, b'v', 3, 0, 0, 1, 2]);
-        spec.is_key = true;
-        assert_eq!(bytes(&spec), [1, b'v', 3, 0, 0, 2, 1, 2]);
-        assert_eq!(postcard::from_bytes::<ColumnSpec>(&bytes(&spec)).unwrap(), spec);
-    }
 }

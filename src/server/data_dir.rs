@@ -12,12 +12,14 @@ use std::io::{ErrorKind, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, Error, Result, VgroupId};
+use model::{Code, Error, Result, VgroupId};
 use rustix::fs::{FlockOperation, flock};
-use wal::Disk;
+use wal::{Disk, StdDisk};
+
+use super::permissions;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 
 /// A data directory that this process holds alone.
@@ -30,15 +32,19 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Takes `path`, making it where it is missing.
+    /// Takes `path`, making it where it is missing. Raises an earlier format and makes the directory private.
     ///
     /// # Errors
     /// [`Code::DataDirLocked`] where another server has it, [`Code::NewerFormat`] where a later version wrote it, and
     /// [`Code::Io`].
     pub fn open(path: &Path) -> Result<Self> {
-        std::fs::create_dir_all(path).map_err(|e| io("cannot make the data directory", path, e))?;
+        StdDisk.create_dir_all(path).map_err(|e| io("cannot make the data directory", path, e))?;
         let lock = take_lock(&path.join("LOCK"), path)?;
-        check_format(path)?;
+        raise_format(&StdDisk, path)?;
+        // The subfolders too, because the mode of `path` cannot always be changed.
+        for dir in [path, &path.join("mnode"), &path.join("vnode")] {
+            permissions::restrict_directory(dir);
+        }
         Ok(Self { path: path.to_owned(), _lock: lock })
     }
 
@@ -65,20 +71,7 @@ impl DataDir {
     /// # Errors
     /// [`Code::Io`].
     pub fn vnodes(&self) -> Result<Vec<VgroupId>> {
-        let parent = self.path.join("vnode");
-        let failed = |e| io("cannot list the vgroups' folders", &parent, e);
-        let entries = match std::fs::read_dir(&parent) {
-            Ok(entries) => entries,
-            Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(e) => return Err(failed(e)),
-        };
-        let mut found = Vec::new();
-        for entry in entries {
-            let name = entry.map_err(failed)?.file_name();
-            found.extend(name.to_str().and_then(|name| name.parse().ok()).map(VgroupId));
-        }
-        found.sort_unstable();
-        Ok(found)
+        vnode_folders(&self.path)
     }
 
     /// That there is metadata where there are vgroups: without it a server would start as new beside their data.
@@ -101,6 +94,23 @@ impl DataDir {
     }
 }
 
+fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
+    let parent = path.join("vnode");
+    let failed = |e| io("cannot list the vgroups' folders", &parent, e);
+    let entries = match std::fs::read_dir(&parent) {
+        Ok(entries) => entries,
+        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(e) => return Err(failed(e)),
+    };
+    let mut found = Vec::new();
+    for entry in entries {
+        let name = entry.map_err(failed)?.file_name();
+        found.extend(name.to_str().and_then(|name| name.parse().ok()).map(VgroupId));
+    }
+    found.sort_unstable();
+    Ok(found)
+}
+
 /// That the log of a vgroup is there, in the data directory `path`.
 fn check_log(path: &Path, vgroup: VgroupId) -> Result<()> {
     let wal = path.join("vnode").join(vgroup.to_string()).join("wal");
@@ -112,33 +122,45 @@ fn check_log(path: &Path, vgroup: VgroupId) -> Result<()> {
     if entries.next().is_some() { Ok(()) } else { Err(gone(&wal)) }
 }
 
-/// What the catalogue in the data directory `path` says is there and is not: metadata beside vgroups, and the log of each
-/// vgroup of a database. Nothing of a path that is no data directory. Also beside a server.
+/// Compares the metadata in the data directory `path` with the vgroup folders. Reports missing metadata, missing logs and
+/// folders that the metadata does not know. Empty if `path` is not a data directory. Works beside a running server.
 ///
 /// # Errors
 /// Where the catalogue itself does not read.
 pub fn missing(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<Error>> {
-    let mnode = path.join("mnode");
-    let Some(databases) = mnode::stored_databases(disk, &mnode)? else {
-        let is_missing = is_data_dir(path) && path.join("vnode").exists();
-        return Ok(if is_missing { vec![no_metadata(&mnode)] } else { Vec::new() });
-    };
-    let faults = |databases: &[Arc<DatabaseInfo>]| -> Vec<Error> {
-        let vgroups = databases.iter().flat_map(|database| {
-            database.vgroups.iter().filter_map(|&vgroup| {
-                let error = check_log(path, vgroup).err()?;
-                let text = format!("{} vgroup={vgroup} database={}", error.message(), database.name);
-                Some(Error::text(error.code(), text).hint(error.help().to_owned()))
-            })
-        });
-        vgroups.collect()
-    };
-    if faults(&databases).is_empty() {
-        return Ok(Vec::new());
+    match mismatches(disk, path) {
+        Ok(faults) if faults.is_empty() => Ok(faults),
+        // A running server may have dropped a database or replaced its snapshot in the meantime.
+        _ => mismatches(disk, path),
     }
-    // A server beside us may have dropped the database in the meantime.
-    let databases = mnode::stored_databases(disk, &mnode)?.unwrap_or_default();
-    Ok(faults(&databases))
+}
+
+fn mismatches(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<Error>> {
+    let mnode = path.join("mnode");
+    // Listed first, because the metadata knows a new vgroup before its folder exists.
+    let folders = if is_data_dir(path) { vnode_folders(path)? } else { Vec::new() };
+    let Some(state) = mnode::stored_state(disk, &mnode)? else {
+        return Ok(if folders.is_empty() { Vec::new() } else { vec![no_metadata(&mnode)] });
+    };
+    let without_log = state.catalog().databases().flat_map(|database| {
+        database.info.vgroups.iter().filter_map(|&vgroup| {
+            let error = check_log(path, vgroup).err()?;
+            let text = format!("{} vgroup={vgroup} database={}", error.message(), database.info.name);
+            Some(Error::text(error.code(), text).hint(error.help().to_owned()))
+        })
+    });
+    let unknown = folders.into_iter().filter(|vgroup| !state.knows_vgroup(*vgroup));
+    let unknown = unknown.map(|vgroup| unknown_vgroup(&path.join("vnode").join(vgroup.to_string())));
+    Ok(without_log.chain(unknown).collect())
+}
+
+/// The error for a vgroup folder that the metadata does not know.
+pub(super) fn unknown_vgroup(folder: &Path) -> Error {
+    let text = "the metadata knows no database that this vgroup's data belongs to";
+    Error::text(Code::Damaged, format!("{text}: path={}", folder.display())).hint(
+        "the metadata folder `mnode` was lost, replaced or repaired: put a copy of it back; or, to go on without \
+         that data, move the vgroup's folder elsewhere",
+    )
 }
 
 fn is_data_dir(path: &Path) -> bool {
@@ -208,24 +230,22 @@ fn take_lock(path: &Path, dir: &Path) -> Result<Lock> {
     Ok(Lock { _file: file, _dir: handle })
 }
 
-fn check_format(dir: &Path) -> Result<()> {
-    if verify_format(dir)? { Ok(()) } else { write_format(dir, &dir.join("FORMAT")) }
-}
-
 /// Whether the directory has its mark; changes nothing.
 ///
 /// # Errors
 /// [`Code::NewerFormat`], [`Code::Damaged`] with the file's name, and the disk's.
 pub fn verify_format(dir: &Path) -> Result<bool> {
+    Ok(read_format(&StdDisk, dir)?.is_some())
+}
+
+fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
     let file = dir.join("FORMAT");
-    let text = match std::fs::read(&file) {
-        Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(false),
-        Err(e) => return Err(io("cannot read the format file", &file, e)),
-    };
+    let bytes = wal::read_file(disk, &file).map_err(|e| io("cannot read the format file", &file, e))?;
+    let Some(bytes) = bytes else { return Ok(None) };
+    let text = String::from_utf8_lossy(&bytes);
     let found = text.trim().strip_prefix(FORMAT_PREFIX).and_then(|n| n.parse::<u32>().ok());
     match found {
-        Some(FORMAT) => Ok(true),
+        Some(1..=FORMAT) => Ok(found),
         Some(newer) if newer > FORMAT => Err(Error::with(
             Code::NewerFormat,
             format!("path={} format={newer} this version reads up to={FORMAT}", dir.display()),
@@ -235,22 +255,22 @@ pub fn verify_format(dir: &Path) -> Result<bool> {
     }
 }
 
-/// Marks a new directory. One that already holds shards but has lost its mark is refused: guessing a format is worse
-/// than asking.
-fn write_format(dir: &Path, file: &Path) -> Result<()> {
-    if dir.join("mnode").exists() || dir.join("vnode").exists() {
-        return Err(Error::with(Code::Damaged, format!("path={} is missing", file.display()))
-            .hint("restore it from a copy of the directory"));
+/// Durably marks a new or older directory with the current format. This precedes every other write, so that an earlier
+/// release refuses the directory instead of misreading it. A directory that has data and no mark is refused.
+fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
+    let file = dir.join("FORMAT");
+    let failed = |e| io("cannot write the format file", &file, e);
+    match read_format(disk, dir)? {
+        // An earlier start may have been killed between the rename and this sync.
+        Some(FORMAT) => return disk.sync_dir(dir).map_err(failed),
+        Some(from) => tracing::info!(from, to = FORMAT, "upgrading the data directory"),
+        None if dir.join("mnode").exists() || dir.join("vnode").exists() => {
+            return Err(Error::with(Code::Damaged, format!("path={} is missing", file.display()))
+                .hint("restore it from a copy of the directory"));
+        }
+        None => {}
     }
-    let temporary = dir.join("FORMAT.tmp");
-    let written = File::create(&temporary).and_then(|mut f| {
-        writeln!(f, "{FORMAT_PREFIX}{FORMAT}")?;
-        f.sync_all()
-    });
-    written
-        .and_then(|()| std::fs::rename(&temporary, file))
-        .and_then(|()| File::open(dir)?.sync_all())
-        .map_err(|e| io("cannot write the format file", file, e))
+    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{FORMAT}\n").as_bytes()).map_err(failed)
 }
 
 #[cfg(test)]
@@ -268,6 +288,21 @@ mod tests {
         assert!(error.message().contains(&format!("pid={}", std::process::id())), "{error}");
         drop(first);
         DataDir::open(dir.path()).unwrap();
+    }
+
+    #[test]
+    fn raising_the_format_survives_a_crash_at_each_step() {
+        let (dir, raised) = (Path::new("data"), std::cell::Cell::new(false));
+        formats::testing::crash_at_each_step(
+            &formats::testing::format_1_files("data/FORMAT"),
+            |disk| raised.set(raise_format(disk, dir).is_ok()),
+            |disk| {
+                let found = read_format(disk, dir).unwrap();
+                assert!(found == Some(FORMAT) || (found == Some(1) && !raised.get()), "{found:?}");
+                raise_format(disk, dir).unwrap();
+                assert_eq!(read_format(disk, dir).unwrap(), Some(FORMAT));
+            },
+        );
     }
 
     #[test]

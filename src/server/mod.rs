@@ -8,6 +8,7 @@ pub(crate) mod descriptors;
 pub mod engine;
 pub mod held_clock;
 mod machine;
+mod permissions;
 pub mod rpc;
 pub mod serve;
 pub mod sessions;

@@ -44,6 +44,7 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     };
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
+    super::permissions::restrict_new_files();
     let Config { data_dir, grpc, insecure, .. } = &config;
     let mut server = Server::start(&data_dir.value, grpc.value, insecure.value, &limits, clock).await?;
     // Scripts wait for this line: from here on statements are answered.

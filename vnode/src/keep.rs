@@ -5,14 +5,13 @@
 
 use model::Version;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::propose;
 use crate::vnode::Vnode;
 
 /// From where on a shard's log survives retention, whoever asked for it last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeepVersion {
     /// Segments with versions from here on are kept until TRIM DATABASE .. WAL.
     pub from: Version,

@@ -1,13 +1,12 @@
-//! Checks a shard's data files without opening the shard: also of a bare copy, and beside a server that uses them.
+//! Checks a shard's checkpoint and data files without opening the shard: also of a bare copy, and beside a server that uses them.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, VgroupId};
 use wal::Disk;
 
-use crate::checkpoint::{DATA_DIR, FILE, OpenFile};
+use crate::checkpoint::{CheckpointFile, DATA_DIR, Recovery, inspect};
 use crate::store::{FileMeta, verify_file};
 
 /// How often a checkpoint is read again that a server may have been writing.
@@ -28,41 +27,43 @@ pub struct FileReport {
 /// no checkpoint was stored yet. Writes nothing. Blocks for long.
 ///
 /// # Errors
-/// Where the checkpoint itself cannot be read: `Damaged` with its name, or the disk's.
+/// If a server would refuse or rebuild the checkpoint: `Damaged` with its name. I/O errors.
 pub fn verify_files(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileReport>> {
     let mut reports = Vec::new();
-    for meta in named(dir)? {
+    for meta in named(disk, dir)? {
         let file = dir.join(DATA_DIR).join(&meta.name);
-        let mut fault = verify_file(disk, &dir.join(DATA_DIR), &meta).err();
-        // A server beside us may have merged it away in the meantime.
-        if fault.is_some() && !named(dir)?.iter().any(|now| now.name == meta.name) {
-            fault = None;
-        }
+        let fault = verify_file(disk, &dir.join(DATA_DIR), &meta).err();
         reports.push(FileReport { file, meta, fault });
+    }
+    if reports.iter().any(|report| report.fault.is_some()) {
+        // A running server may have compacted files away in the meantime.
+        let current = named(disk, dir)?;
+        for report in &mut reports {
+            report.fault.take_if(|_| current.iter().all(|meta| meta.name != report.meta.name));
+        }
     }
     Ok(reports)
 }
 
 /// The files of the last checkpoint.
-fn named(dir: &Path) -> Result<Vec<FileMeta>> {
-    let path = dir.join(FILE);
-    let mut last = Err(Error::internal("no try"));
-    for _ in 0..TRIES {
-        let header = match OpenFile::copied(&path) {
-            Err(e) if is_missing(&e) => return Ok(Vec::new()),
-            read => read.and_then(|mut file| file.check().and_then(|()| file.header())),
-        };
-        last = header.map(|header| header.map(|header| header.manifest.files).unwrap_or_default());
-        match &last {
-            // Read while it was being written, perhaps.
-            Err(e) if e.code() == Code::Damaged => {}
-            _ => break,
+fn named(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileMeta>> {
+    let file = CheckpointFile::new(Arc::clone(disk), dir);
+    let read = || match inspect(&file, disk, dir, vgroup_of(dir))? {
+        Recovery::FromCheckpoint(contents) => Ok(contents.header.manifest.files),
+        Recovery::FromLog => Ok(Vec::new()),
+        Recovery::Rebuild(damage) => Err(damage.hint("the next start rebuilds it from the log")),
+    };
+    for _ in 1..TRIES {
+        match read() {
+            Err(error) if error.code() == Code::Damaged => {}
+            other => return other,
         }
     }
-    last
+    read()
 }
 
-fn is_missing(error: &Error) -> bool {
-    let source = std::error::Error::source(error).and_then(|source| source.downcast_ref::<io::Error>());
-    source.is_some_and(|source| source.kind() == io::ErrorKind::NotFound)
+/// The vgroup of a folder `vnode/N`. A bare copy may have any name.
+fn vgroup_of(dir: &Path) -> Option<VgroupId> {
+    let number = dir.file_name()?.to_str()?.parse().ok()?;
+    dir.parent()?.ends_with("vnode").then_some(VgroupId(number))
 }

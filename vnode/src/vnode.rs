@@ -195,6 +195,7 @@ impl Vnode {
             compactor: Compactor::default(),
             last_loader: LastLoader::default(),
         });
+        vnode.checkpoints.remove_orphans(&vnode).await;
         compaction::start(&vnode);
         last::start(&vnode);
         let (wanted, wish) = (vnode.pressure.flush_wanted(), Arc::clone(&vnode.keep_wish));
@@ -541,7 +542,7 @@ impl Vnode {
         self.log_keep_wish().await;
         // First: what it deletes is room for a flush.
         let ticked = self.checkpoints.tick(self).await;
-        if Checkpoints::is_awaited(self) { self.flush().await } else { ticked }
+        if self.checkpoints.is_awaited(self) { self.flush().await } else { ticked }
     }
 
     /// TRIM DATABASE .. WAL: deletes the segments past their retention, also those that the keep version holds back.

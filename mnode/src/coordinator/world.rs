@@ -52,7 +52,7 @@ impl World {
 
     pub(super) fn run(&mut self, command: Command) -> Result<Vec<Event>> {
         // Through the bytes of the log, as in life.
-        let command = Command::decode(&command.encode().unwrap()).unwrap();
+        let command = Command::decode(&command.encode()).unwrap();
         self.state.check(&command)?;
         self.version += 1;
         let events = self.state.apply(Version(self.version), &command, self.now_ns);
@@ -291,9 +291,9 @@ impl World {
 
     /// The server's end and a new start from its snapshot: what only the leader knew is gone.
     pub(super) fn restart(&mut self) {
-        let snapshot = Snapshot { checkpoint: self.version, state: self.state.clone() };
-        let bytes = snapshot.encode().unwrap();
-        self.state = Snapshot::<u64>::decode(&bytes).unwrap().state;
+        let snapshot = Snapshot { checkpoint: raft::Checkpoint::default(), state: self.state.clone() };
+        let bytes = snapshot.encode();
+        self.state = Snapshot::decode(&bytes).unwrap().state;
         self.coordinator = Coordinator::default();
         self.owner_budget = None;
     }

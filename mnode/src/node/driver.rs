@@ -115,10 +115,7 @@ impl Inner {
         };
         let mut proposed = Vec::with_capacity(due.len());
         for command in due {
-            let enqueued = match self.proposal(&command) {
-                Ok(proposal) => self.group.enqueue(proposal).await,
-                Err(e) => Err(e),
-            };
+            let enqueued = self.group.enqueue(self.proposal(&command)).await;
             match enqueued {
                 Ok(pending) => proposed.push(pending),
                 Err(error) => warn!(%error, "rebalance could not be proposed, next tick tries again"),

@@ -12,6 +12,7 @@ mod password;
 mod refusals;
 mod rights;
 mod show;
+mod snapshot_file;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -39,7 +40,7 @@ pub use consumers::Listening;
 pub use ddl::DdlOutcome;
 pub use password::{DEFAULT_PASSWORD, PasswordCost};
 pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};
-pub use stored::stored_databases;
+pub use stored::stored_state;
 
 use machine::{Machine, Outcome};
 use notify::Notices;
@@ -190,9 +191,7 @@ impl Mnode {
     /// Whether a database has this vgroup, or one that is being made or dropped.
     #[must_use]
     pub fn knows_vgroup(&self, vgroup: VgroupId) -> bool {
-        let machine = self.inner.machine.read();
-        machine.state.catalog().database_of(vgroup).is_some()
-            || machine.state.intents().any(|i| machine.state.intent_vgroups(i).contains(&vgroup))
+        self.inner.read(|state| state.knows_vgroup(vgroup))
     }
 
     /// The owner in force of `vgroup` for each consumer group that has one.
@@ -257,19 +256,19 @@ impl Inner {
     /// Checks a command, has the log agree on it, and says what came of it.
     async fn submit(&self, command: &Command) -> Result<Outcome> {
         self.read(|state| state.check(command).and_then(|()| admission::check(state, command)))?;
-        let version = self.group.propose(self.proposal(command)?).await?;
+        let version = self.group.propose(self.proposal(command)).await?;
         let mut outcome = self.machine.write().take_outcome(version)?;
         outcome.refused.take().map_or(Ok(outcome), Err)
     }
 
-    fn proposal(&self, command: &Command) -> Result<Proposal> {
-        Ok(Proposal {
+    fn proposal(&self, command: &Command) -> Proposal {
+        Proposal {
             kind: wal::Kind::Command,
             flags: 0,
             time_ns: self.clock.now_ns(),
-            body: Bytes::from(command.encode()?),
+            body: Bytes::from(command.encode()),
             schemas: Vec::new(),
-        })
+        }
     }
 
     async fn bootstrap(&self) -> Result<()> {

@@ -5,31 +5,27 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, Error, Result};
-use raft::Checkpoint;
+use model::{Code, Error, Result};
 use wal::{Disk, DumpFilter, Kind};
 
-use super::checkpoint::{FILE, named};
-use crate::state::{Command, MnodeState, Snapshot};
+use super::snapshot_file;
+use crate::state::{Command, MnodeState};
 
 /// Folder of the log in that of the metadata.
 const LOG: &str = "wal";
 
-/// The databases in the metadata's folder `dir`, with their vgroups, as the last record of its log leaves them. One that is
-/// just being made or dropped is not among them. `None` where there is no such folder. Writes nothing; blocks.
+/// The state in the metadata folder `dir` after the last record of its log.
+/// `None` where there is no such folder. Writes nothing; blocks.
 ///
 /// # Errors
 /// [`Code::Damaged`] naming the file that does not read, [`Code::Io`].
-pub fn stored_databases(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<Vec<Arc<DatabaseInfo>>>> {
+pub fn stored_state(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<MnodeState>> {
     match disk.list(dir) {
         Ok(_) => {}
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(e) => return Err(unreadable(dir, e)),
     }
-    let path = dir.join(FILE);
-    let snapshot = wal::read_file(&**disk, &path).map_err(|e| unreadable(&path, e))?;
-    let snapshot = snapshot.map(|bytes| Snapshot::<Checkpoint>::decode(&bytes)).transpose();
-    let mut state = snapshot.map_err(|e| named(&e, &path))?.map_or_else(MnodeState::default, |s| s.state);
+    let mut state = snapshot_file::read(disk, dir)?.map_or_else(MnodeState::default, |s| s.state);
     let filter = DumpFilter {
         from: Some(state.applied().next()),
         kinds: vec![Kind::Command],
@@ -44,7 +40,7 @@ pub fn stored_databases(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<Vec<A
         let record = found.map_err(of_log)?.record;
         state.apply(record.version, &Command::decode(&record.body)?, record.time_ns);
     }
-    Ok(Some(state.catalog().databases().map(|database| Arc::clone(&database.info)).collect()))
+    Ok(Some(state))
 }
 
 fn unreadable(path: &Path, error: io::Error) -> Error {

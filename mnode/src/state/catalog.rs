@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableUid, TopicId, VgroupId};
-use serde::{Deserialize, Serialize};
 
 use crate::shards::TopicInfo;
 
 /// A database with its super tables.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Database {
     /// Options and vgroups.
     pub info: Arc<DatabaseInfo>,
@@ -37,11 +36,11 @@ impl Database {
 }
 
 /// Everything that has a name, at one moment.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Catalog {
-    databases: BTreeMap<String, Arc<Database>>,
-    topics: BTreeMap<TopicId, Arc<TopicInfo>>,
-    topic_names: BTreeMap<String, TopicId>,
+    pub(super) databases: BTreeMap<String, Arc<Database>>,
+    pub(super) topics: BTreeMap<TopicId, Arc<TopicInfo>>,
+    pub(super) topic_names: BTreeMap<String, TopicId>,
 }
 
 impl Catalog {

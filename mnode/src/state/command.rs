@@ -1,10 +1,8 @@
-//! What may be asked of the metadata group. A command is the body of a log record: adding a variant at the end keeps
-//! old logs readable, anything else does not.
+//! What may be asked of the metadata group. A command is the body of a log record; `format` defines its bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Code, ConsumerId, DatabaseChange, Epoch, Error, Origin, Result, TopicId, VgroupId};
-use serde::{Deserialize, Serialize};
+use model::{ConsumerId, DatabaseChange, Epoch, Origin, TopicId, VgroupId};
 
 use super::group::{GroupKey, Settled};
 use crate::rebalance::Assignment;
@@ -14,7 +12,7 @@ use crate::spec::{
 };
 
 /// A change of the metadata. `by` is the user that asks; commands without it are the coordinator's own.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs, reason = "the fields repeat the statement that the variant is named after")]
 pub enum Command {
     /// Makes `root`; nothing if there are users already.
@@ -85,7 +83,7 @@ pub enum Command {
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,
 /// whose rebalance might choose otherwise than the Owner records that the shards hold.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Rebalance {
     /// Whose.
     pub key: GroupKey,
@@ -121,23 +119,5 @@ impl Command {
             Self::Replicated(command) => (command.origin().0, Origin::Replication),
             command => (command, Origin::Client),
         }
-    }
-
-    /// The record body.
-    ///
-    /// # Errors
-    /// Internal; none is known.
-    pub fn encode(&self) -> Result<Vec<u8>> {
-        postcard::to_stdvec(self).map_err(|e| Error::internal("command is not encodable").caused_by(e))
-    }
-
-    /// Reads a record body. The log has verified its checksum, so bytes that do not decode were written by another
-    /// release.
-    ///
-    /// # Errors
-    /// 0x6F02
-    pub fn decode(body: &[u8]) -> Result<Self> {
-        postcard::from_bytes(body)
-            .map_err(|e| Error::with(Code::NewerFormat, "record of the metadata log").caused_by(e))
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use model::{ConsumerId, TopicId};
-use serde::{Deserialize, Serialize};
 
 use crate::spec::ConsumerParameters;
 
@@ -28,7 +27,7 @@ impl ConsumerState {
 }
 
 /// A consumer. Unknown before its first subscribe.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Consumer {
     /// Chosen at random by the client.
     pub id: ConsumerId,

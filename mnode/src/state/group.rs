@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use model::{ConsumerId, Epoch, TopicId, VgroupId};
-use serde::{Deserialize, Serialize};
 
 use crate::rebalance::Assignment;
 use crate::spec::OffsetReset;
 
 /// Names a group on a topic. Each is balanced, fenced and shown on its own.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GroupKey {
     /// The topic.
     pub topic: TopicId,
@@ -19,7 +18,7 @@ pub struct GroupKey {
 }
 
 /// Who owns a vgroup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// The consumer; `None` is the pool.
     pub consumer: Option<ConsumerId>,
@@ -30,7 +29,7 @@ pub struct Owner {
 }
 
 /// The position of a group in a vgroup's log as a consumer reported it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportedOffset {
     /// Nothing was polled: the policy stands.
     Policy(OffsetReset),
@@ -49,7 +48,7 @@ impl fmt::Display for ReportedOffset {
 }
 
 /// Position and log end, read by the consumer at one moment, so that the position is never beyond the end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
     /// Where it is.
     pub offset: ReportedOffset,
@@ -58,7 +57,7 @@ pub struct Place {
 }
 
 /// What was delivered of one vgroup under owners that have it no more.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Settled {
     /// Rows.
     pub rows: u64,
@@ -67,7 +66,7 @@ pub struct Settled {
 }
 
 /// An assignment that is fixed and not in force: the shards are being told.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pending {
     /// Its epoch.
     pub epoch: Epoch,
@@ -80,7 +79,7 @@ pub struct Pending {
 }
 
 /// A consumer group on one topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Group {
     /// Of the assignment in force; before the first, the version of the log at which the group was made.
     pub epoch: Epoch,

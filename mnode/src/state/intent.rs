@@ -4,13 +4,12 @@
 use std::sync::Arc;
 
 use model::{Code, DatabaseId, DatabaseInfo, Error, Origin, Result, VgroupId};
-use serde::{Deserialize, Serialize};
 
 use super::{Event, GroupKey, MnodeState};
 use crate::shards::{StableDdl, TopicDdl};
 
 /// A statement under way.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Intent {
     /// Never reused.
     pub id: u64,
@@ -25,7 +24,7 @@ pub struct Intent {
 }
 
 /// What every shard of the database has to do.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum IntentKind {
     /// CREATE DATABASE. Not in the catalogue before it is finished.
     CreateDatabase {
@@ -103,6 +102,13 @@ impl MnodeState {
                 self.catalog.database_by_id(intent.database).map_or_else(Vec::new, |d| d.info.vgroups.clone())
             }
         }
+    }
+
+    /// Whether the vgroup belongs to a database, including one that is being created or dropped.
+    #[must_use]
+    pub fn knows_vgroup(&self, vgroup: VgroupId) -> bool {
+        self.catalog.database_of(vgroup).is_some()
+            || self.intents().any(|intent| self.intent_vgroups(intent).contains(&vgroup))
     }
 
     /// 0x03D3 while another statement is under way on this database.

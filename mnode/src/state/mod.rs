@@ -6,11 +6,11 @@ mod catalog;
 mod command;
 mod consumer;
 mod databases;
+mod format;
 mod group;
 mod intent;
 mod rights;
 pub mod settings;
-mod snapshot;
 mod stables;
 mod subscribe;
 mod switch;
@@ -23,14 +23,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{ConsumerId, Error, Result, Version};
-use serde::{Deserialize, Serialize};
 
 pub use catalog::{Catalog, Database};
 pub use command::{Command, Rebalance};
 pub use consumer::{Consumer, ConsumerState};
+pub(crate) use format::Snapshot;
 pub use group::{Group, GroupKey, Owner, Pending, Place, ReportedOffset, Settled};
 pub use intent::{Intent, IntentKind};
-pub(crate) use snapshot::Snapshot;
 pub use subscribe::GROUPS_MAX;
 pub use users::{ROOT, User};
 
@@ -80,7 +79,7 @@ pub struct Farewell {
 }
 
 /// The next number of each kind. A number that was given out is not given again, whatever becomes of its bearer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Counters {
     database: u32,
     vgroup: u32,
@@ -90,7 +89,7 @@ struct Counters {
 }
 
 /// Everything the metadata group agrees on.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct MnodeState {
     applied: Version,
     counters: Counters,

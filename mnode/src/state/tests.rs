@@ -618,7 +618,7 @@ fn a_composite_key_comes_with_the_table_and_stays() {
     assert_eq!(db.fails(with(third)), Code::KeyPosition);
     assert_eq!(db.fails(with(vec![key("k", DataType::Double)])), Code::KeyType);
     let command = with(vec![key("k", DataType::Varchar(4))]);
-    assert_eq!(Command::decode(&command.encode().unwrap()).unwrap(), command);
+    assert_eq!(Command::decode(&command.encode()).unwrap(), command);
     db.run(command).unwrap();
     for change in [
         StableChange::AddColumn(key("l", DataType::Int)),
@@ -666,10 +666,10 @@ proptest! {
         apply(&mut two, 0, &root)?;
         for (n, command) in commands.iter().enumerate() {
             apply(&mut one, n + 1, command)?;
-            apply(&mut two, n + 1, &Command::decode(&command.encode().unwrap()).unwrap())?;
+            apply(&mut two, n + 1, &Command::decode(&command.encode()).unwrap())?;
             if n == cut {
-                let bytes = Snapshot { checkpoint: n, state: two }.encode().unwrap();
-                two = Snapshot::<usize>::decode(&bytes).unwrap().state;
+                let bytes = Snapshot { checkpoint: raft::Checkpoint::default(), state: two }.encode();
+                two = Snapshot::decode(&bytes).unwrap().state;
             }
         }
         prop_assert_eq!(one, two);
@@ -679,6 +679,6 @@ proptest! {
     #[test]
     fn decoding_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
         let _ = Command::decode(&bytes);
-        let _ = Snapshot::<u64>::decode(&bytes);
+        let _ = Snapshot::decode(&bytes);
     }
 }

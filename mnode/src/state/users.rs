@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Code, DatabaseId, Error, Result, TopicId};
-use serde::{Deserialize, Serialize};
 
 use super::{Command, Event, MnodeState};
 use crate::spec::{Access, Grant};
@@ -14,7 +13,7 @@ pub const ROOT: &str = "root";
 const NAME_BYTES_MAX: usize = 23;
 
 /// A user.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
     /// Name.
     pub name: String,

@@ -60,7 +60,7 @@ impl World {
         let leader = &mut self.leader;
         leader.state.check(&command)?;
         // Through the bytes of the log, as in life.
-        let command = Command::decode(&command.encode().unwrap()).unwrap();
+        let command = Command::decode(&command.encode()).unwrap();
         leader.version += 1;
         let events = leader.state.apply(Version(leader.version), &command, self.now_ns);
         for event in &events {

@@ -89,11 +89,12 @@ impl Engine {
         let shards: Arc<dyn mnode::Shards> = Arc::<Vnodes>::clone(&vnodes);
         let options = MnodeOptions { ticking: !clock.is_held(), ..MnodeOptions::new(data_dir.mnode()) };
         let mnode = Mnode::open(options, disk, dyn_clock, shards).await?;
+        // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.
+        vnodes.refuse_strangers(|vgroup| mnode.knows_vgroup(vgroup))?;
         let catalog = mnode.catalog();
         for database in catalog.databases() {
             vnodes.open_database(&database.info).await;
         }
-        vnodes.refuse_strangers(|vgroup| mnode.knows_vgroup(vgroup))?;
         for database in catalog.databases() {
             vnodes.catch_up(&mnode, database).await;
         }

@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use vnode::{ShardMemory, Vnode, VnodeOptions};
 use wal::{Disk, Watermark};
 
-use crate::server::data_dir::DataDir;
+use crate::server::data_dir::{DataDir, unknown_vgroup};
 
 /// A shard, or why there is none.
 #[derive(Clone, Debug)]
@@ -126,17 +126,7 @@ impl Vnodes {
     pub fn refuse_strangers(&self, known: impl Fn(VgroupId) -> bool) -> Result<()> {
         match self.data_dir.vnodes()?.into_iter().find(|vgroup| !known(*vgroup)) {
             None => Ok(()),
-            Some(vgroup) => Err(Error::text(
-                Code::Damaged,
-                format!(
-                    "the metadata knows no database that this vgroup's data belongs to: path={}",
-                    self.data_dir.vnode(vgroup).display()
-                ),
-            )
-            .hint(
-                "the metadata folder `mnode` was lost, replaced or repaired: put a copy of it back; or, to go on without \
-                 that data, move the vgroup's folder elsewhere",
-            )),
+            Some(vgroup) => Err(unknown_vgroup(&self.data_dir.vnode(vgroup))),
         }
     }
 

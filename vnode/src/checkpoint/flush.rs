@@ -32,16 +32,21 @@ struct Taken {
 
 impl Checkpoints {
     pub(crate) async fn flush(&self, vnode: &Vnode) -> Result<()> {
-        let stored = self.store(vnode).await;
+        let stored = match self.store(vnode).await {
+            // The second attempt replaces the damaged file.
+            Err(error) if error.code() == Code::Damaged && self.base().is_none() => self.store(vnode).await,
+            stored => stored,
+        };
         // Also where there was no room to store anything: what is past its time makes some.
         stored.and(self.tick(vnode).await)
     }
 
     async fn store(&self, vnode: &Vnode) -> Result<()> {
         let mut jobs = self.turn().await?;
-        let taken = vnode.proposer.at_rest(|| take(vnode, &mut jobs)).await??;
-        let applied = taken.header.raft.applied.map(|applied| applied.version);
-        if applied == self.last() {
+        let has_base = self.base().is_some();
+        let taken = vnode.proposer.at_rest(|| take(vnode, &mut jobs, has_base)).await??;
+        let applied = taken.header.applied();
+        if has_base && applied == self.last() {
             vnode.state.write().still_dirty(taken.dirty);
         } else {
             let Taken { header, snapshot, dirty } = taken;
@@ -81,18 +86,27 @@ impl Checkpoints {
         }
         // The log on disk must not end before a checkpoint that is on disk.
         vnode.group.sync().await?;
-        let (file, raft) = (Arc::clone(&self.file), header.raft.clone());
-        let is_first = self.last().is_none();
-        let manifest = blocking(move || {
-            if is_first {
-                // A disk without room may have cut one short in its first page, which nothing mends.
-                file.begin_anew()?;
-            }
-            file.store(&header, &snapshot).map(|()| header.manifest)
-        })
-        .await?;
-        vnode.state.write().store.manifest_saved(&manifest);
-        vnode.group.compacted(&raft).await
+        let header = self.save(header, snapshot).await?;
+        vnode.state.write().store.manifest_saved(&header.manifest);
+        vnode.group.compacted(&header.raft).await
+    }
+
+    /// Whether the floor was set by a checkpoint that has since been lost. The log below the floor is then the only
+    /// durable copy of the state, and nothing may be deleted until there is a new checkpoint.
+    fn is_behind_floor(&self, vnode: &Vnode) -> bool {
+        let floor = vnode.group.positions().floor;
+        floor > self.base().map_or_else(|| self.last(), |base| base.applied())
+    }
+
+    /// Removes the data files that a current checkpoint does not name. Runs once, after the log is replayed.
+    pub(crate) async fn remove_orphans(&self, vnode: &Vnode) {
+        if self.last().is_none() || self.is_behind_floor(vnode) {
+            return;
+        }
+        let state = Arc::clone(&vnode.state);
+        if let Err(error) = blocking(move || state.read().store.remove_orphans()).await {
+            tracing::warn!(vgroup = %vnode.vgroup(), %error, "unused data files stay until the next start");
+        }
     }
 
     /// Log and data past their time.
@@ -104,7 +118,7 @@ impl Checkpoints {
     }
 
     async fn tick_log(&self, vnode: &Vnode) -> Result<()> {
-        if !vnode.group.needs_upkeep(retention(vnode)) {
+        if !vnode.group.needs_upkeep(retention(vnode)) || self.is_behind_floor(vnode) {
             return Ok(());
         }
         // A new segment takes space, and a full disk has none before retention has made some.
@@ -113,13 +127,17 @@ impl Checkpoints {
         rolled.and(retained.map(|retained| note_deleted(vnode, retained)))
     }
 
-    /// Whether log past its time stays only because no checkpoint holds its records.
-    pub(crate) fn is_awaited(vnode: &Vnode) -> bool {
-        vnode.group.awaits_checkpoint(retention(vnode))
+    /// Whether a checkpoint is due: the file has to be replaced, or expired log segments wait for a checkpoint.
+    pub(crate) fn is_awaited(&self, vnode: &Vnode) -> bool {
+        let needs_migration = self.last().is_some() && self.base().is_none();
+        needs_migration || self.is_behind_floor(vnode) || vnode.group.awaits_checkpoint(retention(vnode))
     }
 
     /// Log past its time, whatever the keep version.
     pub(crate) async fn trim_log(&self, vnode: &Vnode) -> Result<()> {
+        if self.is_behind_floor(vnode) {
+            self.store(vnode).await?;
+        }
         let trimmed = vnode.group.trim(retention(vnode)).await?;
         note_deleted(vnode, trimmed);
         Ok(())
@@ -173,22 +191,15 @@ impl Checkpoints {
         if !vnode.state.read().store.has_obsolete() {
             return Ok(());
         }
+        // Without a base the files stay until the next flush has replaced the checkpoint.
+        let Some(base) = self.base() else { return Ok(()) };
+        let Some(applied) = base.applied() else { return Ok(()) };
         // What made files obsolete may be a record that is not on disk yet, such as a table's end.
         vnode.group.sync().await?;
-        let (file, state) = (Arc::clone(&self.file), Arc::clone(&vnode.state));
-        let manifest = blocking(move || {
-            let stored = file.read()?.map(|open| open.header()).transpose()?.flatten();
-            let Some(mut header) = stored else { return Ok(None) };
-            let Some(applied) = header.raft.applied.map(|applied| applied.version) else { return Ok(None) };
-            let durable = std::mem::take(&mut header.manifest);
-            header.manifest = state.read().store.manifest_at(applied, durable);
-            file.store(&header, &Snapshot::default())?;
-            Ok(Some(header.manifest))
-        })
-        .await?;
-        if let Some(manifest) = manifest {
-            vnode.state.write().store.manifest_saved(&manifest);
-        }
+        let mut header = Header::clone(&base);
+        header.manifest = vnode.state.read().store.manifest_at(applied, header.manifest);
+        let header = self.save(header, Snapshot::default()).await?;
+        vnode.state.write().store.manifest_saved(&header.manifest);
         Ok(())
     }
 }
@@ -209,7 +220,7 @@ fn note_deleted(vnode: &Vnode, deleted: RetainOutcome) {
 
 /// Takes the state of this moment. Nothing of ours is in flight; records of the group's own may still come between the
 /// two looks, hence the loop.
-fn take(vnode: &Vnode, jobs: &mut Vec<FlushJob>) -> Result<Taken> {
+fn take(vnode: &Vnode, jobs: &mut Vec<FlushJob>, has_base: bool) -> Result<Taken> {
     for _ in 0..TAKE_MAX {
         let raft = vnode.group.checkpoint()?;
         let mut state = vnode.state.write();
@@ -221,7 +232,7 @@ fn take(vnode: &Vnode, jobs: &mut Vec<FlushJob>) -> Result<Taken> {
         }
         jobs.extend(state.store.freeze());
         let dirty = state.take_dirty();
-        let snapshot = Snapshot::of(&state, &dirty);
+        let snapshot = if has_base { Snapshot::of(&state, &dirty) } else { Snapshot::complete(&state) };
         let header = Header {
             vgroup: vnode.vgroup(),
             raft,

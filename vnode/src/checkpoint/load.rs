@@ -1,12 +1,14 @@
 //! Opening: the checkpoint, or everything from the log where the checkpoint is lost.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::{Code, DatabaseInfo, Error, Result, Version, VgroupId};
-use wal::Disk;
+use wal::{Disk, StdDisk};
 
-use super::{CheckpointFile, Checkpoints, FILE, Header, OpenFile};
+use super::format::FORMAT;
+use super::tables::Contents;
+use super::{CheckpointFile, Checkpoints, Header, Recovery, Snapshot, inspect};
 use crate::memory::ShardMemory;
 use crate::state::VnodeState;
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions};
@@ -14,10 +16,6 @@ use crate::vnode::VnodeOptions;
 
 /// Directory of the data files in a shard's directory.
 pub(crate) const DATA_DIR: &str = "data";
-/// Directory of the log in a shard's directory, as the Raft group has it.
-const WAL_DIR: &str = "wal";
-/// A log that begins at or below this version has everything.
-const FIRST_OF_ALL: u64 = 1;
 
 /// What opening a shard's files takes.
 #[derive(Debug)]
@@ -27,6 +25,7 @@ pub(crate) struct Loading {
     dir: PathBuf,
     disk: Arc<dyn Disk>,
     memory: Arc<ShardMemory>,
+    pub(super) file: CheckpointFile,
 }
 
 /// Files opened.
@@ -45,6 +44,8 @@ impl Loading {
             dir: options.dir.clone(),
             disk: Arc::clone(disk),
             memory: Arc::clone(&options.memory),
+            // redb updates the file on the real file system, even if `disk` is simulated.
+            file: CheckpointFile::new(Arc::new(StdDisk), &options.dir),
         }
     }
 
@@ -52,69 +53,50 @@ impl Loading {
     pub(crate) fn load(self) -> Result<Loaded> {
         let made = self.disk.create_dir_all(&self.dir);
         made.map_err(|e| Error::with(Code::Io, format!("making {}: {e}", self.dir.display())).caused_by(e))?;
-        match self.checkpoint() {
-            Ok(None) => {
-                self.check_log_is_whole("no checkpoint is stored")?;
+        match inspect(&self.file, &self.disk, &self.dir, Some(self.vgroup))? {
+            Recovery::FromCheckpoint(contents) => self.restore(*contents),
+            Recovery::FromLog => self.empty(),
+            Recovery::Rebuild(cause) => {
+                let aside = self.file.set_aside()?;
+                tracing::warn!(vgroup = %self.vgroup, %cause, kept_as = %aside.display(), "checkpoint is rebuilt from the log");
                 self.empty()
             }
-            Ok(Some((file, header))) => self.restore(&file, header),
-            Err(e) if e.code() == Code::Damaged => self.rebuild(&e),
-            Err(e) => Err(e),
         }
     }
 
-    fn file(&self) -> CheckpointFile {
-        CheckpointFile::at(self.dir.join(FILE))
-    }
-
-    fn checkpoint(&self) -> Result<Option<(OpenFile, Header)>> {
-        let Some(file) = self.file().read()? else { return Ok(None) };
-        Ok(file.header()?.map(|header| (file, header)))
-    }
-
-    fn restore(&self, file: &OpenFile, header: Header) -> Result<Loaded> {
-        if header.vgroup != self.vgroup {
-            let what = format!(
-                "file={} vgroup={} wanted={}",
-                self.dir.join(FILE).display(),
-                header.vgroup,
-                self.vgroup
-            );
-            return Err(
-                Error::with(Code::InvalidConfig, what).hint("this directory belongs to another shard")
-            );
+    fn restore(&self, contents: Contents) -> Result<Loaded> {
+        self.file.sync()?;
+        let Contents { header, format, shown_end, keep, stables, tables, topics, groups } = contents;
+        let store = self.store(header.manifest.clone())?;
+        let (applied, checkpoint) = (header.applied(), Some(header.raft.clone()));
+        let mut state =
+            VnodeState::new(store, applied.unwrap_or_default(), header.received_ns, header.next_table);
+        (state.stables, state.tables, state.topics, state.groups) = (stables, tables, topics, groups);
+        if let Some(shown_end) = shown_end {
+            state.restore_shown_end(shown_end);
         }
-        let Header { raft, manifest, received_ns, next_table, .. } = header;
-        let store = self.store(manifest)?;
-        let applied = raft.applied.map(|applied| applied.version);
-        let mut state = VnodeState::new(store, applied.unwrap_or_default(), received_ns, next_table);
-        match file.load(&mut state) {
-            Ok(()) => {
-                let checkpoints = Checkpoints::new(self.file(), applied);
-                Ok(Loaded { state, checkpoint: Some(raft), checkpoints })
-            }
-            Err(e) if e.code() == Code::Damaged => self.rebuild(&e),
-            Err(e) => Err(e),
+        if let Some(keep) = keep {
+            state.restore_keep_version(keep);
         }
+        let base = if format == FORMAT { Some(header) } else { self.migrate(header, &state) };
+        Ok(Loaded { state, checkpoint, checkpoints: Checkpoints::new(self.file.clone(), base, applied) })
     }
 
-    /// The checkpoint cannot be read. Where the log still has every record, it makes the same state.
-    fn rebuild(&self, cause: &Error) -> Result<Loaded> {
-        let path = self.dir.join(FILE);
-        self.check_log_is_whole(cause)?;
-        let aside = path.with_extension("redb.damaged");
-        tracing::warn!(vgroup = %self.vgroup, %cause, kept_as = %aside.display(), "checkpoint is rebuilt from the log");
-        let moved = self.disk.rename(&path, &aside);
-        moved.map_err(|e| {
-            Error::with(Code::Io, format!("moving {} aside: {e}", path.display())).caused_by(e)
-        })?;
-        self.empty()
+    /// Rewrites the checkpoint in the current format and returns its header. After a failure the old file is still valid,
+    /// so the vnode opens on a full disk too.
+    fn migrate(&self, header: Header, state: &VnodeState) -> Option<Header> {
+        if let Err(error) = self.file.replace(&header, &Snapshot::complete(state)) {
+            tracing::warn!(vgroup = %self.vgroup, %error, "checkpoint not migrated, will be tried again");
+            return None;
+        }
+        tracing::info!(vgroup = %self.vgroup, format = FORMAT, "checkpoint migrated");
+        Some(header)
     }
 
     fn empty(&self) -> Result<Loaded> {
         let store = self.store(Manifest::default())?;
         let state = VnodeState::new(store, Version(0), i64::MIN, 1);
-        Ok(Loaded { state, checkpoint: None, checkpoints: Checkpoints::new(self.file(), None) })
+        Ok(Loaded { state, checkpoint: None, checkpoints: Checkpoints::new(self.file.clone(), None, None) })
     }
 
     fn store(&self, manifest: Manifest) -> Result<Store> {
@@ -129,35 +111,4 @@ impl Loading {
         store.set_options(&self.database.options);
         Ok(store)
     }
-
-    /// Without a checkpoint everything has to come from the log.
-    fn check_log_is_whole(&self, why: impl std::fmt::Display) -> Result<()> {
-        let Some(first) = self.first_version()?.filter(|first| *first > FIRST_OF_ALL) else { return Ok(()) };
-        let path = self.dir.join(FILE);
-        let what = format!(
-            "file={} cause={why}; the log begins at version {first} and cannot replace it",
-            path.display()
-        );
-        Err(Error::with(Code::Damaged, what).hint("restore the file from a backup of the same directory"))
-    }
-
-    /// First version of the log, by the name of its first segment; `None` if there is no log yet.
-    fn first_version(&self) -> Result<Option<u64>> {
-        let dir = self.dir.join(WAL_DIR);
-        let entries = match self.disk.list(&dir) {
-            Ok(entries) => entries,
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => {
-                return Err(Error::with(Code::Io, format!("listing {}: {e}", dir.display())).caused_by(e));
-            }
-        };
-        Ok(entries.iter().filter_map(|entry| segment_version(Path::new(&entry.name))).min())
-    }
-}
-
-fn segment_version(name: &Path) -> Option<u64> {
-    if name.extension()? != "log" {
-        return None;
-    }
-    name.file_stem()?.to_str()?.parse().ok()
 }

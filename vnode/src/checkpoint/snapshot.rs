@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
-use serde::{Deserialize, Serialize};
 
 use crate::keep::KeepVersion;
 use crate::record::TopicDefinition;
@@ -12,7 +11,7 @@ use crate::state::{Dirty, GroupKey, GroupState, Packed, StableEntry, VnodeState}
 use crate::store::Manifest;
 
 /// Small and written with every checkpoint.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     /// Whose it is: a file copied from elsewhere is refused.
     pub(crate) vgroup: VgroupId,
@@ -24,6 +23,13 @@ pub(crate) struct Header {
     pub(crate) received_ns: i64,
     /// Number that the next table gets.
     pub(crate) next_table: u64,
+}
+
+impl Header {
+    /// The last version that the checkpoint holds.
+    pub(crate) fn applied(&self) -> Option<Version> {
+        self.raft.applied.map(|applied| applied.version)
+    }
 }
 
 /// Places in the log, as they were when the checkpoint was taken.
@@ -41,7 +47,7 @@ type Changes<K, V> = Vec<(K, Option<V>)>;
 /// Child and normal tables that changed: there may be a million.
 #[derive(Debug, Default)]
 pub(crate) struct ChangedTables {
-    /// As they are stored.
+    /// In their in-memory encoding: they are converted after the lock on the state is released.
     pub(crate) held: Packed,
     /// Those that are gone.
     pub(crate) gone: Vec<TableUid>,
@@ -51,7 +57,7 @@ impl ChangedTables {
     fn of(state: &VnodeState, changed: &BTreeSet<TableUid>) -> Self {
         let mut tables = Self::default();
         for uid in changed {
-            match state.tables.stored(*uid) {
+            match state.tables.packed(*uid) {
                 Some(bytes) => tables.held.insert(*uid, &bytes),
                 None => tables.gone.push(*uid),
             }
@@ -75,6 +81,11 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
+    /// The whole state.
+    pub(crate) fn complete(state: &VnodeState) -> Self {
+        Self::of(state, &Dirty::everything(state))
+    }
+
     /// What `dirty` names, as it is now.
     pub(crate) fn of(state: &VnodeState, dirty: &Dirty) -> Self {
         let schema = |key: &(TableUid, SchemaVersion)| (*key, state.stables.schema(key.0, key.1).cloned());

@@ -19,3 +19,32 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordError
         None => Err(RecordError::Truncated { at: 0, have: 0 }),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use formats::testing::Golden;
+
+    use super::*;
+    use crate::record::schema::StoredSchema;
+    use crate::record::{DeleteRecord, MetaRecord, OffsetRecord, OwnerRecord, TopicRecord};
+
+    fn check<T: Serialize + DeserializeOwned + std::fmt::Debug>(golden: &Golden<'_>) {
+        golden.check(|_, bytes| decode::<T>(bytes).unwrap(), |value| encode(value).unwrap().to_vec());
+    }
+
+    /// Fails if a field or variant of a record, or of a `model` type inside one, is inserted, removed or moved.
+    #[test]
+    fn golden_bytes_of_record_bodies() {
+        for golden in Golden::parse(include_str!("golden.txt")) {
+            match golden.kind {
+                "MetaRecord" => check::<MetaRecord>(&golden),
+                "DeleteRecord" => check::<DeleteRecord>(&golden),
+                "OffsetRecord" => check::<OffsetRecord>(&golden),
+                "OwnerRecord" => check::<OwnerRecord>(&golden),
+                "TopicRecord" => check::<TopicRecord>(&golden),
+                "StoredSchema" => check::<StoredSchema>(&golden),
+                other => panic!("unknown type {other}"),
+            }
+        }
+    }
+}

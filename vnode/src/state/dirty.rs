@@ -19,6 +19,18 @@ pub(crate) struct Dirty {
 }
 
 impl Dirty {
+    /// Every key of `state`, for a checkpoint that does not build on an earlier one.
+    pub(crate) fn everything(state: &VnodeState) -> Self {
+        Self {
+            tables: state.tables.uids().collect(),
+            stables: state.stables.uids().collect(),
+            schemas: state.stables.schema_keys().collect(),
+            gone: BTreeSet::new(),
+            groups: state.groups.keys().collect(),
+            topics: state.topics.iter().map(|topic| topic.id).collect(),
+        }
+    }
+
     pub(super) fn table(&mut self, uid: TableUid) {
         self.tables.insert(uid);
     }

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ConsumerId, Epoch, TopicId, Version};
-use serde::{Deserialize, Serialize};
 
 use crate::record::OwnerRecord;
 
 /// One group on one topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupState {
     /// Who reads; `None` before the first owner and after the last.
     pub owner: Option<ConsumerId>,
@@ -21,7 +20,7 @@ pub struct GroupState {
 }
 
 /// A committed offset and the commit that made it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
     /// Next version to deliver.
     pub offset: Version,
@@ -73,6 +72,11 @@ impl Groups {
     /// All groups of a topic, by name.
     pub fn of_topic(&self, topic: TopicId) -> impl Iterator<Item = (&String, &GroupState)> {
         self.by_topic.get(&topic).into_iter().flatten()
+    }
+
+    /// Every group of every topic.
+    pub(super) fn keys(&self) -> impl Iterator<Item = GroupKey> {
+        self.by_topic.iter().flat_map(|(topic, groups)| groups.keys().map(|name| (*topic, name.clone())))
     }
 
     /// Takes in a group from a checkpoint.

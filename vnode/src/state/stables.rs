@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use model::{SchemaVersion, StableInfo, TableSchema, TableUid, Value, Version};
-use serde::{Deserialize, Serialize};
 
 /// A super table, also for as long as the log still has records of it after it was dropped.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct StableEntry {
     /// As it is now, or was last.
     pub info: Arc<StableInfo>,
@@ -54,6 +53,16 @@ impl Stables {
     #[must_use]
     pub fn schema(&self, owner: TableUid, version: SchemaVersion) -> Option<&Arc<TableSchema>> {
         self.schemas.get(&(owner, version))
+    }
+
+    /// Every super table that exists or is still in the log.
+    pub(crate) fn uids(&self) -> impl Iterator<Item = TableUid> {
+        self.by_uid.keys().copied()
+    }
+
+    /// Owner and version of every schema.
+    pub(crate) fn schema_keys(&self) -> impl Iterator<Item = (TableUid, SchemaVersion)> {
+        self.schemas.keys().copied()
     }
 
     /// Takes in a schema, of a normal table too.

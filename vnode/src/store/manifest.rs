@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use model::{TableUid, Version};
 use query::source::TimeRange;
-use serde::{Deserialize, Serialize};
 
 /// Files, deletions that they do not yet reflect, and the next number. Swapped as a whole: a file exists for readers
 /// from the moment a manifest names it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
     /// Data files, oldest generation first.
     pub files: Vec<FileMeta>,
@@ -22,7 +21,7 @@ pub struct Manifest {
 }
 
 /// One Parquet file: rows of one super table (all its children of this vnode) or normal table, of one time bucket.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileMeta {
     /// Name within the data directory.
     pub name: String,
@@ -70,7 +69,7 @@ impl FileMeta {
 }
 
 /// Whose rows a DELETE hides.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeleteScope {
     /// Of all tables of the owner.
     All,
@@ -79,7 +78,7 @@ pub enum DeleteScope {
 }
 
 /// One DELETE: hides the rows that are older than it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     /// The super table or the normal table.
     pub owner: TableUid,

@@ -28,6 +28,7 @@ mod manifest;
 mod mem_source;
 mod memtable;
 mod merge;
+mod orphans;
 mod output;
 mod page_cache;
 mod page_prune;
@@ -75,6 +76,7 @@ pub use flush::{FlushJob, FlushOutcome, SchemaSource};
 pub(crate) use labels::value_array;
 pub use last::{LastLoad, LastRows, LoadedRows};
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
+pub(crate) use orphans::check_manifest_is_current;
 pub(crate) use page_cache::PageCache;
 pub use scan::ScanPlan;
 pub use selection::{SelectedTable, Selection, TableDirectory};
@@ -141,7 +143,7 @@ impl fmt::Debug for Store {
 
 impl Store {
     /// Opens the files of a manifest: of each the length and the footer's checksum are checked, the rest is read when
-    /// it is needed. Removes files that the manifest does not name: parts of flushes that did not get that far.
+    /// it is needed. Removes nothing: see [`remove_orphans`](Self::remove_orphans).
     ///
     /// # Errors
     /// The disk's. A file that is missing or is not the one that was written is no reason: reads of its time range get
@@ -149,7 +151,6 @@ impl Store {
     pub fn new(options: StoreOptions, disk: Arc<dyn Disk>, manifest: Manifest) -> Result<Self> {
         let dir = &options.dir;
         disk.create_dir_all(dir).map_err(|e| io_error("creating the directory of", dir, e))?;
-        remove_unnamed(&*disk, &options, &manifest)?;
         let files: Vec<_> = manifest
             .files
             .into_iter()
@@ -398,20 +399,4 @@ impl Store {
         }
         self.obsolete.len() - before
     }
-}
-
-/// Removes data files that no manifest names.
-fn remove_unnamed(disk: &dyn Disk, options: &StoreOptions, manifest: &Manifest) -> Result<()> {
-    let dir = &options.dir;
-    let named: BTreeSet<&str> = manifest.files.iter().map(|file| file.name.as_str()).collect();
-    let entries = disk.list(dir).map_err(|e| io_error("listing the directory of", dir, e))?;
-    for entry in entries.into_iter().filter(|entry| !entry.is_dir) {
-        let ours = entry.name.ends_with(".parquet") || entry.name.ends_with(".parquet.tmp");
-        if ours && !named.contains(entry.name.as_str()) {
-            let path = dir.join(&entry.name);
-            tracing::info!(path = %path.display(), "removing a data file that no checkpoint names");
-            disk.remove(&path).map_err(|e| io_error("removing", &path, e))?;
-        }
-    }
-    Ok(())
 }

@@ -3,6 +3,7 @@
 
 mod aggregates;
 mod changes;
+mod checkpoint_damage;
 mod compaction;
 mod groups;
 mod joining;

@@ -1,6 +1,6 @@
 //! Child and normal tables: by name, by uid, and as they were at any version that the log still has.
 //!
-//! There may be millions of children, of which few are looked at at a time. So they are kept as a checkpoint has them,
+//! There may be millions of children, of which few are looked at at a time. So they are kept as postcard,
 //! in bytes that lie close together, and made into a [`TableEntry`] where somebody asks.
 
 mod children;
@@ -55,7 +55,7 @@ struct Named {
 /// Tables by uid.
 #[derive(Debug, Default)]
 struct Entries {
-    /// Every table: a child as a checkpoint has it, nothing for one that is `whole`.
+    /// Every table: a child as postcard, nothing for one that is `whole`.
     packed: Packed,
     /// Normal tables, whose schemas are asked for with every write.
     whole: BTreeMap<TableUid, TableEntry>,
@@ -220,8 +220,7 @@ impl Tables {
 
     /// Names of the tables that exist, in uid order.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        let uids = self.entries.packed.iter_from(TableUid(0)).map(|(uid, _)| uid);
-        uids.filter(move |uid| self.exists(*uid)).filter_map(move |uid| self.entries.name(uid))
+        self.uids().filter(move |uid| self.exists(*uid)).filter_map(move |uid| self.entries.name(uid))
     }
 
     /// Normal tables, in uid order.
@@ -267,8 +266,18 @@ impl Tables {
         self.by_name.is_empty()
     }
 
-    /// What a checkpoint stores of a table; `None` for one that is not known any more.
-    pub(crate) fn stored(&self, uid: TableUid) -> Option<Cow<'_, [u8]>> {
+    /// Every table that exists or is still in the log.
+    pub(crate) fn uids(&self) -> impl Iterator<Item = TableUid> {
+        self.entries.packed.iter_from(TableUid(0)).map(|(uid, _)| uid)
+    }
+
+    /// Decodes the result of [`packed`](Self::packed).
+    pub(crate) fn unpack(packed: &[u8]) -> model::Result<TableEntry> {
+        postcard::from_bytes(packed).map_err(|e| model::Error::internal("invalid packed table").caused_by(e))
+    }
+
+    /// A table in its in-memory encoding, which is cheap to copy and never reaches the disk.
+    pub(crate) fn packed(&self, uid: TableUid) -> Option<Cow<'_, [u8]>> {
         match self.entries.packed.get(uid)? {
             [] => postcard::to_stdvec(self.entries.whole.get(&uid)?).ok().map(Cow::Owned),
             bytes => Some(Cow::Borrowed(bytes)),

@@ -76,7 +76,7 @@ fn names_and_super_tables_are_read_from_the_front() {
         tables.put(entry);
         assert_eq!(tables.find(&name), Some(TableKey { uid, stable }));
         assert_eq!((tables.name(uid), tables.owner(uid)), (Some(name.as_str()), Some(stable.unwrap_or(uid))));
-        let stored: TableEntry = postcard::from_bytes(&tables.stored(uid).unwrap()).unwrap();
+        let stored = Tables::unpack(&tables.packed(uid).unwrap()).unwrap();
         assert_eq!(stored.info, tables.get(uid).unwrap().info);
     }
     assert_eq!(tables.names().collect::<Vec<_>>(), ["a", "n", "née ☃"]);

@@ -25,7 +25,9 @@ fn open_on(disk: &SimDisk, manifest: Manifest) -> Store {
         levels: CompressionLevels::default(),
         memory: Arc::default(),
     };
-    Store::new(options, Arc::new(disk.clone()), manifest).unwrap()
+    let store = Store::new(options, Arc::new(disk.clone()), manifest).unwrap();
+    store.remove_orphans().unwrap();
+    store
 }
 
 enum Entry {

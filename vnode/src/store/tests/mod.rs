@@ -275,8 +275,7 @@ impl Fixture {
 
     /// Opens the store again from its manifest: what was not flushed is gone.
     pub(super) fn reopen(&mut self) {
-        let bytes = postcard::to_stdvec(&self.store.manifest()).unwrap();
-        self.store = open(&self.dir, postcard::from_bytes(&bytes).unwrap()).unwrap();
+        self.store = open(&self.dir, self.store.manifest()).unwrap();
     }
 
     pub(super) fn plan(&self, columns: &[ColumnId]) -> ScanPlan {
@@ -328,7 +327,9 @@ pub(super) fn open(dir: &TempDir, manifest: Manifest) -> Result<Store> {
         levels: CompressionLevels::default(),
         memory: Arc::default(),
     };
-    Store::new(options, Arc::new(StdDisk), manifest)
+    let store = Store::new(options, Arc::new(StdDisk), manifest)?;
+    store.remove_orphans()?;
+    Ok(store)
 }
 
 pub(super) fn output_schema(schema: &TableSchema, columns: &[ScanColumn]) -> Arc<Schema> {

@@ -323,8 +323,7 @@ impl World {
     fn restart(&mut self) {
         self.frozen.clear();
         self.load = None;
-        let bytes = postcard::to_stdvec(&self.saved.0).unwrap();
-        self.fixture.store = open(&self.fixture.dir, postcard::from_bytes(&bytes).unwrap()).unwrap();
+        self.fixture.store = open(&self.fixture.dir, self.saved.0.clone()).unwrap();
         self.fixture.store.set_options(&self.options);
         for (version, entry) in self.log.iter().filter(|(version, _)| *version > self.saved.1) {
             let store = &mut self.fixture.store;

@@ -1,0 +1,113 @@
+//! Format 2: Protocol Buffers. Maps the types that the mnode and the vnodes share to `proto/common.proto`.
+
+use model::{DataType, Result};
+use prost::Message;
+
+use crate::pb::common as pb;
+use crate::{FromStored, ToStored, enumeration, invalid, message, oneof, required};
+
+/// Writes `value` as the message `S`.
+pub fn encode<S: Message, T: ToStored<S>>(value: &T) -> Vec<u8> {
+    value.to_stored().encode_to_vec()
+}
+
+/// Reads `bytes` as the message `S` and converts it.
+///
+/// # Errors
+/// [`model::Code::Damaged`] if the bytes are no such message, a required field is missing or a number is out of range.
+pub fn decode<S: Message + Default, T: FromStored<S>>(bytes: &[u8]) -> Result<T> {
+    T::from_stored(S::decode(bytes).map_err(invalid)?)
+}
+
+message!(model::DatabaseInfo = pb::DatabaseInfo { id, name, options, vgroups, create_time_ns });
+message!(model::StableInfo = pb::StableInfo { uid, name, schema, create_time_ns, comment });
+message!(model::TableInfo = pb::TableInfo { uid, name, kind, create_time_ns, created_at, ttl_days, comment });
+oneof!(model::TableKind = pb::TableKind in table_kind { Child { stable, tags }, Normal { schema } });
+message!(
+    model::DatabaseOptions = pb::DatabaseOptions {
+        vgroups,
+        precision,
+        replica,
+        buffer_mib,
+        pages,
+        pagesize_kib,
+        tsdb_pagesize_kib,
+        cache_model,
+        cachesize_mib,
+        comp,
+        duration_minutes,
+        keep_minutes,
+        keep_time_offset_hours,
+        minrows,
+        maxrows,
+        stt_trigger,
+        single_stable,
+        table_prefix,
+        table_suffix,
+        wal,
+    }
+);
+oneof!(model::DatabaseChange = pb::DatabaseChange in database_change {
+    Replica(value),
+    BufferMib(value),
+    Pages(value),
+    CacheModel(value),
+    CachesizeMib(value),
+    KeepMinutes(value),
+    KeepTimeOffsetHours(value),
+    Minrows(value),
+    SttTrigger(value),
+    WalLevel(value),
+    WalFsyncPeriodMs(value),
+    WalRetentionPeriodS(value),
+    WalRetentionSizeKib(value),
+    WalRollPeriodS(value),
+    WalSegmentSizeKib(value),
+});
+message!(
+    model::WalOptions = pb::WalOptions {
+        level,
+        fsync_period_ms,
+        retention_period_s,
+        retention_size_kib,
+        roll_period_s,
+        segment_size_kib,
+    }
+);
+enumeration!(model::CacheModel = pb::CacheModel { None, LastRow, LastValue, Both });
+enumeration!(model::Precision = pb::Precision { Ms, Us, Ns });
+message!(model::ColumnStorage = pb::ColumnStorage { encoding, compression, level });
+message!(model::ColumnDef = pb::ColumnDef { id, name, data_type, encoding, compression, level, is_key });
+message!(model::TableSchema = pb::TableSchema { version, columns, tags, next_column_id });
+oneof!(model::Value = pb::Value in value {
+    Null {},
+    Bool(value),
+    Int(value),
+    UInt(value),
+    Float(value),
+    Double(value),
+    Timestamp(value),
+    Text(value),
+    Bytes(value),
+});
+message!(raft::Checkpoint = pb::Checkpoint { applied, membership });
+message!(raft::LogPosition = pb::LogPosition { version, term });
+enumeration!(model::Encoding = pb::Encoding { Simple8b, BitPacking, DeltaI, DeltaD, Disabled });
+enumeration!(model::Compression = pb::Compression { Lz4, Zlib, Zstd, Tsz, Xz, Disabled });
+enumeration!(model::Level = pb::Level { High, Medium, Low });
+
+required!(DataType = pb::DataType);
+
+impl ToStored<pb::DataType> for DataType {
+    fn to_stored(&self) -> pb::DataType {
+        let length = if self.has_length() { self.length() } else { 0 };
+        pb::DataType { id: self.wire_id().into(), length: length.into() }
+    }
+}
+
+impl FromStored<pb::DataType> for DataType {
+    fn from_stored(stored: pb::DataType) -> Result<Self> {
+        proto::convert::type_from_wire(stored.id, stored.length)
+            .map_err(|_| invalid(format_args!("{stored:?}")))
+    }
+}

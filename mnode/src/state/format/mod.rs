@@ -1,0 +1,10 @@
+//! The bytes of commands and snapshots. Format 2 is written; formats 1 and 2 are read.
+
+mod command;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+mod v1;
+mod v2;
+
+pub(crate) use snapshot::Snapshot;

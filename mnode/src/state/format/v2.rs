@@ -1,0 +1,159 @@
+//! Maps commands and snapshots to `formats/proto/mnode.proto`.
+
+use formats::pb::mnode as pb;
+use formats::{enumeration, message, oneof};
+
+use crate::{rebalance, shards, spec, state};
+
+message!(state::Snapshot = pb::Snapshot { checkpoint, state });
+message!(state::Counters = pb::Counters { database, vgroup, stable, topic, intent });
+message!(
+    state::MnodeState =
+        pb::MnodeState { applied, counters, settings, users, catalog, intents, groups, consumers }
+);
+message!(state::Database = pb::Database { info, creator, stables });
+message!(state::Catalog = pb::Catalog { databases, topics, topic_names });
+oneof!(state::Command = pb::Command in command {
+    Bootstrap { root_hash },
+    Set { by, name, value },
+    CreateUser { by, name, hash, sysinfo, createdb },
+    AlterUser { by, name, hash, enable, sysinfo, createdb },
+    DropUser { by, name, if_exists },
+    Grant { by, user, grant },
+    Revoke { by, user, grant },
+    CreateDatabase { by, spec },
+    AlterDatabase { by, name, changes },
+    DropDatabase { by, name, if_exists },
+    CreateStable { by, spec },
+    AlterStable { by, database, name, change },
+    DropStable { by, database, name, if_exists },
+    CreateTopic { by, spec },
+    ReloadTopic { by, spec },
+    DropTopic { by, spec },
+    DropGroup { by, spec },
+    FinishIntent { id },
+    UndoIntent { id },
+    Subscribe { consumer, topics },
+    Expire { consumers },
+    Delete { consumers },
+    Rebalance(value),
+    Activate { key, epoch, settled },
+    Replicated(value),
+});
+message!(state::Rebalance = pb::Rebalance { key, from_epoch, members, next });
+message!(
+    state::Consumer = pb::Consumer {
+        id,
+        group,
+        client_id,
+        user,
+        host,
+        end_point,
+        parameters,
+        epoch,
+        topics,
+        target,
+        shown,
+        subscription,
+        expired,
+        up_time_ns,
+        subscribe_time_ns,
+        rebalance_time_ns,
+    }
+);
+message!(state::GroupKey = pb::GroupKey { topic, group });
+message!(state::Owner = pb::Owner { consumer, epoch, settled });
+oneof!(state::ReportedOffset = pb::ReportedOffset in reported_offset { Policy(value), Log(value) });
+message!(state::Place = pb::Place { offset, end });
+message!(state::Settled = pb::Settled { rows, place });
+message!(state::Pending = pb::Pending { epoch, members, next, moved });
+message!(state::Group = pb::Group { epoch, members, owners, pending, settled });
+message!(state::Intent = pb::Intent { id, database, kind, undo, create_time_ns });
+oneof!(state::IntentKind = pb::IntentKind in intent_kind {
+    CreateDatabase { database, creator },
+    AlterDatabase { database },
+    DropDatabase { database },
+    Stable(value),
+    Topic(value),
+    DropGroup { key },
+    ReplicatedStable(value),
+});
+message!(
+    state::User = pb::User {
+        name,
+        hash,
+        super_user,
+        enable,
+        sysinfo,
+        createdb,
+        create_time_ns,
+        topics,
+        databases,
+        everywhere,
+    }
+);
+message!(rebalance::Assignment = pb::Assignment { owners });
+message!(
+    shards::TopicInfo = pb::TopicInfo {
+        id,
+        name,
+        database,
+        database_name,
+        kind,
+        stable,
+        meta,
+        sql,
+        schema_json,
+        definition,
+        definition_version,
+        creator,
+        create_time_ns,
+    }
+);
+oneof!(shards::StableDdl = pb::StableDdl in stable_ddl {
+    Create(value),
+    Alter { stable, change },
+    Drop { uid, name },
+});
+oneof!(shards::TopicDdl = pb::TopicDdl in topic_ddl { Create(value), Reload(value), Drop(value) });
+message!(spec::DatabaseSpec = pb::DatabaseSpec { name, if_not_exists, options });
+message!(spec::ColumnSpec = pb::ColumnSpec { name, data_type, encoding, compression, level, is_key });
+message!(spec::StableSpec = pb::StableSpec { database, name, if_not_exists, columns, tags, comment });
+oneof!(spec::StableChange = pb::StableChange in stable_change {
+    AddColumn(value),
+    DropColumn(value),
+    ModifyColumn { name, data_type },
+    RenameColumn { name, new_name },
+    AddTag(value),
+    DropTag(value),
+    ModifyTag { name, data_type },
+    RenameTag { name, new_name },
+    Comment(value),
+    ModifyStorage { name, storage },
+});
+oneof!(spec::TopicKind = pb::TopicKind in topic_kind { Query { of_stable }, Stable(value), Database {} });
+enumeration!(spec::TopicMeta = pb::TopicMeta { Without, With, Only });
+message!(
+    spec::TopicSpec =
+        pb::TopicSpec { name, if_not_exists, database, kind, meta, sql, schema_json, definition }
+);
+message!(
+    spec::ReloadSpec = pb::ReloadSpec { name, if_exists, database, of_stable, sql, schema_json, definition }
+);
+message!(spec::DropTopicSpec = pb::DropTopicSpec { name, if_exists, force });
+message!(spec::DropGroupSpec = pb::DropGroupSpec { group, topic, if_exists, force });
+oneof!(spec::Grant = pb::Grant in grant { Subscribe(value), Database { name, access } });
+message!(spec::Access = pb::Access { read, write });
+enumeration!(spec::OffsetReset = pb::OffsetReset { Earliest, Latest, None });
+message!(
+    spec::ConsumerParameters = pb::ConsumerParameters {
+        session_timeout_ms,
+        max_poll_interval_ms,
+        auto_commit,
+        auto_commit_interval_ms,
+        offset_reset,
+        with_table_name,
+        replay,
+    }
+);
+message!(spec::ConsumerSpec = pb::ConsumerSpec { id, group, client_id, user, host, end_point, parameters });

@@ -1,0 +1,74 @@
+//! The bytes of the values in a checkpoint. Format 2 is written; formats 1 and 2 are read.
+
+mod v1;
+mod v2;
+
+use formats::pb::{common, vnode as pb};
+use model::{Result, TableSchema};
+
+use super::Header;
+use crate::keep::KeepVersion;
+use crate::record::TopicDefinition;
+use crate::state::{GroupState, StableEntry, TableEntry};
+
+/// The format that this version writes. All values of a file have the same format.
+pub(super) const FORMAT: u64 = 2;
+
+/// A value in one of the checkpoint's tables.
+pub(super) trait Entry: Sized {
+    fn encode(&self) -> Vec<u8>;
+    /// `format` must be in `1..=FORMAT`.
+    fn decode(format: u64, bytes: &[u8]) -> Result<Self>;
+}
+
+macro_rules! entry {
+    ($live:ty, $frozen:ty, $message:ty) => {
+        impl Entry for $live {
+            fn encode(&self) -> Vec<u8> {
+                formats::v2::encode::<$message, _>(self)
+            }
+
+            fn decode(format: u64, bytes: &[u8]) -> Result<Self> {
+                match format {
+                    1 => formats::v1::decode::<$frozen, _>(bytes),
+                    _ => formats::v2::decode::<$message, _>(bytes),
+                }
+            }
+        }
+    };
+}
+
+entry!(Header, v1::Header, pb::Header);
+entry!(KeepVersion, v1::KeepVersion, pb::KeepVersion);
+entry!(StableEntry, v1::StableEntry, pb::StableEntry);
+entry!(TableSchema, formats::v1::TableSchema, common::TableSchema);
+entry!(TableEntry, v1::TableEntry, pb::TableEntry);
+entry!(TopicDefinition, v1::TopicDefinition, pb::TopicDefinition);
+entry!(GroupState, v1::GroupState, pb::GroupState);
+
+#[cfg(test)]
+mod tests {
+    use formats::testing::Golden;
+
+    use super::*;
+
+    fn check<T: Entry + std::fmt::Debug>(golden: &Golden<'_>) {
+        golden.check(|format, bytes| T::decode(format, bytes).unwrap(), T::encode);
+    }
+
+    #[test]
+    fn golden_bytes_of_checkpoint_values() {
+        for golden in Golden::parse(include_str!("golden.txt")) {
+            match golden.kind {
+                "Header" => check::<Header>(&golden),
+                "KeepVersion" => check::<KeepVersion>(&golden),
+                "StableEntry" => check::<StableEntry>(&golden),
+                "TableSchema" => check::<TableSchema>(&golden),
+                "TableEntry" => check::<TableEntry>(&golden),
+                "TopicDefinition" => check::<TopicDefinition>(&golden),
+                "GroupState" => check::<GroupState>(&golden),
+                other => panic!("unknown type {other}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Orphans: data files that the manifest does not name. An interrupted flush or compaction leaves them behind, but they
+//! are also what a stale manifest makes of the only copy of some rows.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use model::{Code, Error, Result};
+use wal::Disk;
+
+use super::error::io_error;
+use super::{Manifest, Store};
+
+impl Store {
+    /// Removes orphans, unless a file of the manifest is missing or damaged. Call it after the manifest is verified and
+    /// the log is replayed, and before the first flush or compaction. Blocks.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn remove_orphans(&self) -> Result<()> {
+        let dir = &self.options.dir;
+        let mut orphans = data_files(&*self.disk, dir)?;
+        for file in self.files.iter().chain(&self.obsolete) {
+            if file.damage().is_some() {
+                return Ok(());
+            }
+            orphans.remove(&file.meta.name);
+        }
+        for path in orphans.iter().map(|name| dir.join(name)) {
+            tracing::info!(path = %path.display(), "removing a data file that no checkpoint names");
+            self.disk.remove(&path).map_err(|e| io_error("removing", &path, e))?;
+        }
+        Ok(())
+    }
+}
+
+/// Fails if a file of `manifest` is gone and an orphan was compacted from it. Inputs of a compaction are only removed
+/// once a newer manifest is durable, so this one is stale.
+pub(crate) fn check_manifest_is_current(disk: &dyn Disk, dir: &Path, manifest: &Manifest) -> Result<()> {
+    let mut orphans = data_files(disk, dir)?;
+    let missing: Vec<_> = manifest.files.iter().filter(|file| !orphans.remove(&file.name)).collect();
+    for file in missing {
+        if let Some(newer) = orphans.iter().find(|orphan| supersedes(orphan, &file.name)) {
+            return Err(Error::text(Code::Damaged, format!("{} has been compacted into {newer}", file.name)));
+        }
+    }
+    Ok(())
+}
+
+/// Whether `newer` is a later compaction of the bucket of `older`. A flush names its files `owner_bucket_generation`,
+/// and a compaction appends `_number`.
+fn supersedes(newer: &str, older: &str) -> bool {
+    let numbers = |name: &str| -> Option<Vec<i128>> {
+        name.strip_suffix(".parquet")?.split('_').map(|part| part.parse().ok()).collect()
+    };
+    let (Some(newer), Some(older)) = (numbers(newer), numbers(older)) else { return false };
+    newer.len() == 4 && newer.get(..2) == older.get(..2) && newer > older
+}
+
+fn data_files(disk: &dyn Disk, dir: &Path) -> Result<BTreeSet<String>> {
+    let entries = match disk.list(dir) {
+        Err(e) if e.kind() == ErrorKind::NotFound => Vec::new(),
+        listed => listed.map_err(|e| io_error("listing the directory of", dir, e))?,
+    };
+    let names = entries.into_iter().filter(|entry| !entry.is_dir).map(|entry| entry.name);
+    Ok(names.filter(|name| name.ends_with(".parquet") || name.ends_with(".parquet.tmp")).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_compaction_of_the_same_bucket_supersedes_a_file() {
+        for (newer, older, expected) in [
+            ("7_-3_10_12", "7_-3_9", true),
+            ("7_-3_9_12", "7_-3_9", true),
+            ("7_-3_9_12", "7_-3_9_11", true),
+            ("7_-3_9_11", "7_-3_9_12", false),
+            ("7_-3_10", "7_-3_9", false),
+            ("7_3_10_12", "7_-3_9", false),
+            ("export", "7_-3_9", false),
+        ] {
+            assert_eq!(
+                supersedes(&format!("{newer}.parquet"), &format!("{older}.parquet")),
+                expected,
+                "{newer} {older}"
+            );
+        }
+    }
+}
