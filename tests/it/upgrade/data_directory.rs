@@ -1,5 +1,8 @@
 //! A directory of each format gives the recorded answers, accepts changes and survives restarts.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
 use super::fixture::{Fixture, verify};
 use crate::support::Server;
 
@@ -9,6 +12,46 @@ const ROUNDS: [&str; 2] = ["a", "b"];
 #[test]
 fn format_1_opens_with_all_its_data() {
     check(&Fixture::named("format-1"));
+}
+
+#[test]
+fn format_2_opens_with_all_its_data() {
+    check(&Fixture::named("format-2"));
+}
+
+#[test]
+fn new_and_upgraded_directories_are_private_and_of_format_2() {
+    let mut upgraded = Fixture::named("format-1").unpack();
+    fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
+    upgraded.start_again();
+    let mut new = Server::start();
+    new.sql("CREATE DATABASE d VGROUPS 1");
+    assert!(new.terminate().success());
+    for server in [upgraded, new] {
+        let dir = server.data_dir();
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 2\n");
+        for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
+            assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
+        }
+    }
+}
+
+#[test]
+fn migration_on_a_full_disk_is_finished_later() {
+    let fixture = Fixture::named("format-1");
+    let mut server = fixture.unpack();
+    let checkpoint = server.data_dir().join("vnode/4/checkpoint.redb");
+    let original = fs::read(&checkpoint).unwrap();
+    server.limit_files(Some(2));
+    server.start_again();
+    assert!(server.sql("SELECT * FROM trimmed_a.ports").contains("Rotterdam"));
+    assert!(fs::read(&checkpoint).unwrap() == original);
+    server.lift_file_limit();
+    server.sql("FLUSH DATABASE trimmed_a");
+    assert!(fs::read(&checkpoint).unwrap() != original);
+    server.kill();
+    server.start_again();
+    fixture.assert_answers(&server, "sql");
 }
 
 fn check(fixture: &Fixture) {

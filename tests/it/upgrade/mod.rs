@@ -1,5 +1,6 @@
 //! Data directories and programs of earlier releases keep working.
 
+mod damaged_metadata;
 mod data_directory;
 mod fixture;
 mod sdk_0_1;
