@@ -7,6 +7,7 @@ use clap::ValueEnum;
 use client::{Block, Column, Message};
 use model::Zone;
 
+use crate::cli::formula;
 use crate::cli::output::{Format, Printer, json_row, json_string, unique_names};
 
 /// How rows are printed.
@@ -74,6 +75,7 @@ pub(super) struct RowPrinter<W: Write> {
     printer: Printer<W>,
     format: RowFormat,
     zone: Zone,
+    raw_text: bool,
     /// Columns of the last header.
     columns: Option<(bool, Vec<Column>)>,
 }
@@ -81,12 +83,12 @@ pub(super) struct RowPrinter<W: Write> {
 impl<W: Write> RowPrinter<W> {
     pub(super) fn new(out: W, format: RowFormat, zone: Zone) -> Self {
         let cells = if format == RowFormat::Csv { Format::Csv } else { Format::Table };
-        Self { printer: Printer::new(out, cells, zone).live(), format, zone, columns: None }
+        Self { printer: Printer::new(out, cells, zone).live(), format, zone, raw_text: false, columns: None }
     }
 
     /// See [`Printer::raw_text`].
     pub(super) fn raw_text(self, raw_text: bool) -> Self {
-        Self { printer: self.printer.raw_text(raw_text), ..self }
+        Self { printer: self.printer.raw_text(raw_text), raw_text, ..self }
     }
 
     /// Prints a message's events, if wanted, and rows, as many as are `left`.
@@ -119,6 +121,9 @@ impl<W: Write> RowPrinter<W> {
             RowFormat::Json => {
                 let version = message.last_version();
                 writeln!(self.printer.out(), "{{{},\"version\":{version},\"meta\":{json}}}", place(message))
+            }
+            RowFormat::Csv if !self.raw_text => {
+                writeln!(self.printer.out(), "Meta: {}", formula::escape_json(json))
             }
             RowFormat::Csv | RowFormat::Table => writeln!(self.printer.out(), "Meta: {json}"),
         }

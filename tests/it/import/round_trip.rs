@@ -72,3 +72,23 @@ fn i10_formulas_are_exported_as_text_and_imported_back() {
         assert_eq!(all(&copy.table, &["-o", "json"]), all(&table, &["-o", "json"]));
     }
 }
+
+#[test]
+fn i10_metadata_lines_start_no_formula_and_stay_json() {
+    let f = Fixture::new();
+    let table = f.create("(ts TIMESTAMP, v INT) TAGS (site VARCHAR(16))");
+    f.server.sql(&format!(
+        "CREATE TOPIC m WITH META AS DATABASE d; CREATE TABLE d.c USING {table} TAGS ('a,=1+1,'); INSERT INTO d.c VALUES (NOW, 1)"
+    ));
+    let events = |flags: &[&str]| {
+        let args =
+            ["m", "--from", "earliest", "-o", "csv", "--with-meta", "--limit", "1", "--timeout", "20s"];
+        let text = String::from_utf8(f.server.run("subscribe", &[&args, flags].concat()).stdout).unwrap();
+        let json = text.lines().filter_map(|line| line.strip_prefix("Meta: "));
+        let events: Vec<serde_json::Value> = json.map(|json| serde_json::from_str(json).unwrap()).collect();
+        (text.contains(",=1+1"), events)
+    };
+    let (has_formula, raw) = events(&["-g", "a", "--raw-text"]);
+    assert!(has_formula);
+    assert_eq!(events(&["-g", "b"]), (false, raw));
+}
