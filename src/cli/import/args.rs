@@ -88,9 +88,9 @@ pub struct ImportArgs {
     /// Text that means NULL in every column, besides the empty cell; may be given more than once
     #[arg(long, value_name = "TEXT")]
     pub null: Vec<String>,
-    /// Zone of times without an offset
-    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, default_value = "UTC")]
-    pub zone: String,
+    /// Zone of times without an offset [default: an offset in the column's name, else UTC]
+    #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
+    pub zone: Option<String>,
     /// For local times that occur twice, when the order of the lines does not decide [default: refuse]
     #[arg(long, value_enum, value_name = "WHICH")]
     pub repeated_hour: Option<Occurrence>,
@@ -110,7 +110,7 @@ pub struct ImportArgs {
 
 impl ImportArgs {
     pub(super) fn zone(&self) -> Zone {
-        Zone::parse(&self.zone).unwrap_or_default()
+        self.zone.as_deref().and_then(Zone::parse).unwrap_or_default()
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn detected(detected: &Detected, plan: &Plan, notes: &[String]) {
         first => note(&format!("ignored lines 1 to {} above the table", first - 1)),
     }
     for (lines, what) in [
-        (profile.ignored, "ignored lines with comments, units, totals or a repeated header"),
+        (profile.ignored, "ignored lines with comments, borders, units, totals or a repeated header"),
         (profile.multiline, "rows with a line break inside quotes"),
     ] {
         if lines.count > 0 {
@@ -97,7 +97,9 @@ pub(super) fn summary(args: &ImportArgs, outcome: &Outcome, is_new_table: bool) 
     if moved_times.count > 0 {
         note(&format!(
             "times that a clock change skips in {} were moved forward: {}, first on line {}",
-            args.zone, moved_times.count, moved_times.first
+            args.zone.as_deref().unwrap_or("UTC"),
+            moved_times.count,
+            moved_times.first
         ));
     }
     if repeats.count > 0 {

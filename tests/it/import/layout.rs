@@ -133,3 +133,40 @@ fn i14_the_encoding_is_detected_and_named() {
         .fails(&["line=3 is not valid UTF-8", "--encoding"]);
     f.load(b"ts,v\n2026-01-25,\xff\n", &["--encoding", "gbk"]).is_refused(&["line=2 is not valid GBK"]);
 }
+
+#[test]
+fn i13_tables_printed_by_shells_are_read() {
+    let f = Fixture::new();
+    for file in [
+        "ts|v\n{8}|1\n{9}|2\n(2 rows)\n",
+        " ts | v \n----+---\n {8} | 1\n {9} | 2\n(2 rows)\n\n",
+        "+---+---+\n| ts | v |\n+---+---+\n| {8} | 1 |\n| {9} | 2 |\n+---+---+\n",
+        "| ts | v |\n|:---|---:|\n| {8} | 1 |\n| {9} | 2 |\n",
+        "name: cpu\nts   v\n---- -\n{8} 1\n{9} 2\n",
+    ] {
+        f.load(with_times(file), &[]).has("ts, v", &TWO_ROWS).says(&["ignored"]);
+    }
+}
+
+#[test]
+fn i13_headers_are_aligned_with_their_data() {
+    let f = Fixture::new();
+    for file in [
+        "\"ts\" \"v\"\n\"1\" \"{8}\" 1\n\"5\" \"{9}\" 2\n",
+        "ts\tv\n1\t{8}\t1\n2\t{9}\t2\n",
+        "# ts v\n{8} 1\n{9} 2\n",
+        "ts   v\n2026-01-25 08:00  1\n2026-01-25 09:00  2\n",
+    ] {
+        f.load(with_times(file), &[]).has("ts, v", &TWO_ROWS);
+    }
+    f.load(with_times("field,v,w\nsite,a,a\nts,,\n{8},1,0\n{9},2,0\n"), &[]).has("ts, v_a", &TWO_ROWS);
+    f.load(with_times("v,ts\n1,5,{8}\n2,5,{9}\n"), &[]).is_refused(&["cells=3 expected=2"]);
+}
+
+#[test]
+fn i13_a_file_without_a_header_gets_numbered_columns() {
+    let f = Fixture::new();
+    f.load(with_times("{8},1\n{9},2\n"), &[]).has("ts, column_2", &TWO_ROWS).says(&["no header"]);
+    let table = f.load("1,2026-01-25,08:00,7\n", &[]).table;
+    f.load_into(&table, "2,2026-01-25,09:00,7\n", &[]).has("ts, column_1", &TWO_ROWS);
+}

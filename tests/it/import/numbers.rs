@@ -75,3 +75,26 @@ fn i12_the_last_line_of_a_pipe_can_decide_the_decimal_mark() {
     let cells = [vec!["1,250"; 20_000], vec!["0,5"]].concat();
     Fixture::new().pipe("-", values(';', &cells).as_bytes()).has("SUM(v)", &["25000.5"]);
 }
+
+#[test]
+fn i12_three_digits_after_a_point_are_ambiguous_in_decimal_comma_dialects() {
+    let f = Fixture::new();
+    for file in [&values(';', &["1.200"]), "ts\tv\n25.01.2026\t1.200\n"] {
+        f.load(file, &[]).is_refused(&["two readings", "--decimal"]);
+        f.load(file, &["--decimal", ","]).has("v", &["1200"]);
+    }
+    f.load(values(';', &["1.200", "0.125"]), &[]).has("v", &["1.2", "0.125"]);
+    f.load(values('\t', &["1.200"]), &[]).has("v", &["1.2"]);
+}
+
+#[test]
+fn i12_words_of_spreadsheets_and_dashboards_are_read() {
+    let f = Fixture::new();
+    f.load(values(';', &["#NV", "#DIV/0!", "undefined", "unavailable", "unknown", "1,5"]), &[])
+        .has("SUM(v)", &["1.5"])
+        .says(&["nulls=5"]);
+    f.load_into(&f.create("(ts TIMESTAMP, v BOOL)"), values(';', &["WAHR", "FAUX"]), &[])
+        .has("v", &["true", "false"]);
+    let history = "entity_id,state,last_changed\na,1,2026-01-25\na,2,2026-01-26\nb,on,2026-01-25\n";
+    f.load(history, &["--tags", "entity_id"]).has("`state`", &["1", "2", "on"]);
+}

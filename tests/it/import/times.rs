@@ -117,3 +117,91 @@ fn i11_day_and_month_are_decided_by_the_whole_column() {
     f.load("ts,v\n13/02/2026,1\n02/14/2026,2\n", &[]).is_refused(&["mixes"]);
     f.load("ts,due\n2026-01-25,01/02/2026\n", &[]).has("due", &["01/02/2026"]);
 }
+
+#[test]
+fn i01_equally_likely_time_columns_need_a_flag() {
+    let f = Fixture::new();
+    let rows = "2026-01-25 08:00,2026-01-25 08:30,1\n2026-01-25 09:00,2026-01-25 09:30,2\n";
+    for names in ["received,measured", "created_at,updated_at", "time,timestamp"] {
+        f.load(format!("{names},v\n{rows}"), &[]).is_refused(&[&names.replace(',', ", "), "--ts"]);
+    }
+    for (first, other) in [("ts", "updated"), ("start", "end"), ("time_utc", "time_local")] {
+        f.load(format!("{first},{other},v\n{rows}"), &[]).has(&format!("`{first}`, v"), &TWO_ROWS);
+    }
+    let table = f.create("(ts TIMESTAMP, b TIMESTAMP, v INT)");
+    f.load_into(&table, format!("a,b,v\n{rows}"), &[]).has("ts, v", &TWO_ROWS);
+    // The same instants, a constant, a gap, bare dates.
+    for (x, y) in [
+        ("2026-01-25 09:00+01", "2026-01-25 10:00+01"),
+        ("2020-01-01 01:00", "2020-01-01 01:00"),
+        ("2026-01-25 08:30", ""),
+        ("2026-02-01", "2026-02-02"),
+    ] {
+        f.load(format!("a,b,v\n2026-01-25 08:00,{x},1\n2026-01-25 09:00,{y},2\n"), &[])
+            .has("a, v", &TWO_ROWS);
+    }
+    f.load("time,rx\n08:00,1700000000\n", &[]).is_refused(&["time, rx", "--ts"]);
+}
+
+#[test]
+fn i01_all_parts_of_a_time_are_joined() {
+    let f = Fixture::new();
+    for file in [
+        "Date,Time,AM/PM,v\n1/25/2026,8:00,PM,1\n",
+        "year,month,day,hour,v\n2026,1,25,20,1\n",
+        "Day,Month,Year,Time,v\n25,1,2026,20:00,1\n",
+        "Date;Time;v\n25/01/2026;20.00.00;1\n",
+    ] {
+        f.load(file, &[]).has("*", &["2026-01-25T20:00:00.000Z,1"]);
+    }
+    f.load("date,time,v\n20260125,0800,1\n20260125,0900,2\n", &[]).has("*", &TWO_ROWS);
+    f.load("year,month,day,start,v\n2026,1,25,20:00,1\n", &[]).is_refused(&["--ts"]);
+}
+
+#[test]
+fn a_zone_in_the_header_applies_unless_the_flag_names_one() {
+    let f = Fixture::new();
+    let file = |name: &str| format!("\"{name}\",v\n2026-01-25 03:00,1\n2026-01-25 09:00Z,2\n");
+    for name in ["Date Time, GMT-05:00", "Time (UTC-5)"] {
+        f.load(file(name), &[]).has("*", &TWO_ROWS).says(&["--tz"]);
+    }
+    f.load(file("Time (UTC+1)"), &["--tz", "America/New_York"]).has("*", &TWO_ROWS);
+    f.load(file("Time (CET)"), &[]).is_refused(&["CET", "--tz"]);
+    f.load("ts,tz,v\n2026-01-25 03:00,EST,1\n", &[]).says(&["column tz is not applied"]);
+}
+
+#[test]
+fn a_time_cut_off_by_the_end_of_the_file_is_a_bad_line() {
+    let f = Fixture::new();
+    for (whole, cut) in
+        [("1769328000", "17693"), ("2026-01-25 08:00", "2026-01-2"), ("2026-01-25 08:00", "2026-01-25 08:3")]
+    {
+        f.load(format!("v,ts\n1,{whole}\n2,{cut}"), &[]).fails(&["line=3", "cut off", "written=1"]);
+    }
+    f.load("v,ts\n1,2026-01-25 08:00:00.000\n2,2026-01-25 09:00", &[]).has("*", &TWO_ROWS);
+}
+
+#[test]
+fn i11_notations_of_other_locales_and_programs_are_read() {
+    let f = Fixture::new();
+    for time in [
+        "25-MAR-26 08.00.00.000000 PM",
+        "2026:03:25 20:00:00",
+        "2026-03-25_20-00-00",
+        "25. Mär 2026 20:00",
+        "25 mars 2026 20:00",
+        "25. 3. 2026 20:00",
+        "25/03/2026 8:00 p. m.",
+        "2026-03-25 8:00 p.m.",
+    ] {
+        f.load(format!("ts,v\n{time},1\n"), &[]).has("ts", &["2026-03-25T20:00:00.000Z"]);
+    }
+    f.load("month,v\n2026-03,1\n", &[]).has("*", &["2026-03-01T00:00:00.000Z,1"]);
+}
+
+#[test]
+fn i11_month_first_dates_with_dots_are_not_read_day_first() {
+    let (f, skip) = (Fixture::new(), ["--on-error", "skip"]);
+    f.load("ts,v\n01.02.2026,1\n01.25.2026,2\n", &skip).is_refused(&["line=3", "%m.%d.%Y"]);
+    f.load("ts,v\n25.01.2026,1\n01.13.2026,2\n", &skip).has("v", &["1"]);
+}

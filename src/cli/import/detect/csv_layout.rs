@@ -4,10 +4,11 @@ use encoding_rs::Encoding;
 use model::{Code, Error, Result};
 
 use super::header::{Sample, is_all_quoted};
+use super::header_shape;
 use crate::cli::formula;
 use crate::cli::import::args::ImportArgs;
 use crate::cli::import::read::csv::{CsvReader, Dialect};
-use crate::cli::import::read::csv_table::CsvLayout;
+use crate::cli::import::read::csv_table::{CsvLayout, is_border};
 use crate::cli::import::read::lines::Lines;
 use crate::cli::import::read::record::{Kind, LINE_BYTES_MAX, Next, Record, Records as _};
 use crate::cli::import::read::source::Source;
@@ -43,7 +44,7 @@ pub fn detect(source: &Source, encoding: &'static Encoding, args: &ImportArgs) -
                 }
                 fault.get_or_insert(error);
             }
-            if let Some((score, layout)) = evaluate(&rows, dialect, args)
+            if let Some((score, layout)) = evaluate(rows, dialect, args)
                 && best.as_ref().is_none_or(|(best, _)| score > *best)
             {
                 best = Some((score, layout));
@@ -79,7 +80,7 @@ fn read_sample(mut lines: Lines, dialect: Dialect, first_line: u64, rows: &mut V
     while rows.len() < SAMPLE_ROWS && bytes < 2 * LINE_BYTES_MAX {
         match reader.next(&mut record)? {
             Next::End => break,
-            Next::Row if record.used() == 0 => {}
+            Next::Row if record.used() == 0 || is_border(&record) => {}
             _ => {
                 bytes += record.memory_bytes();
                 rows.push(record.clone());
@@ -89,8 +90,10 @@ fn read_sample(mut lines: Lines, dialect: Dialect, first_line: u64, rows: &mut V
     Ok(())
 }
 
-fn evaluate(rows: &[Record], dialect: Dialect, args: &ImportArgs) -> Option<(Score, CsvLayout)> {
-    let sample = Sample::new(rows, args);
+fn evaluate(mut rows: Vec<Record>, dialect: Dialect, args: &ImportArgs) -> Option<(Score, CsvLayout)> {
+    let level_lines = header_shape::merge_levels(&mut rows);
+    header_shape::align(&mut rows, dialect.delimiter, args);
+    let sample = Sample::new(&rows, args);
     let header = sample.header();
     let first = header.or_else(|| sample.first_data_row())?;
     let score = Score {
@@ -113,7 +116,11 @@ fn evaluate(rows: &[Record], dialect: Dialect, args: &ImportArgs) -> Option<(Sco
         dialect: Dialect { is_padded: first.was_padded || !score.is_usual_delimiter, ..dialect },
         first: first.clone(),
         has_header: header.is_some(),
-        unit_lines: header.map(|header| sample.unit_lines(header)).unwrap_or_default(),
+        unit_lines: header
+            .into_iter()
+            .flat_map(|header| sample.unit_lines(header))
+            .chain(level_lines)
+            .collect(),
         width: header.map_or(sample.width, Record::used),
         time_column: sample.time_column,
     };

@@ -159,7 +159,7 @@ fn labels_numbers(row: &Record, data: &Record) -> bool {
             .any(|(label, value)| is_label(label.trimmed()) && is_numeric(value.trimmed()))
 }
 
-fn has_values(row: &Record) -> bool {
+pub fn has_values(row: &Record) -> bool {
     row.cells().any(|cell| is_number(cell.trimmed()) || Calendar::parse(cell.trimmed()).is_some())
 }
 

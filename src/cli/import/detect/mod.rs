@@ -4,11 +4,13 @@ mod csv_layout;
 mod encoding;
 mod format;
 mod header;
+mod header_shape;
 pub(super) mod names;
 pub(super) mod numbers;
 pub(super) mod profile;
 mod time_column;
 pub(super) mod times;
+mod zone;
 
 use model::{Code, Error, Result};
 
@@ -26,6 +28,8 @@ pub(super) struct Detected {
     pub profile: Profile,
     /// The column with the time.
     pub time: usize,
+    /// Seconds east of UTC that the header states for it.
+    pub offset: Option<i32>,
     /// The columns of `--tags`.
     pub tags: Vec<usize>,
     /// The remaining columns that hold data.
@@ -40,8 +44,16 @@ pub(super) fn columns(
     notes: &mut Vec<String>,
 ) -> Result<Detected> {
     if let Some(layout) = input.csv().filter(|layout| !layout.has_header) {
-        input.names = names::by_position(input.file(), layout, table)?;
-        notes.push(format!("no header: cells are matched to the columns of {} by position", args.into));
+        let has_time = layout.time_column.is_some() || !args.ts.is_empty();
+        if has_time && table.is_none_or(names::are_numbered) {
+            input.names = vec![String::new(); layout.width];
+            notes.push(
+                "no header: columns are named ts and column_N; create the table first to choose names".into(),
+            );
+        } else {
+            input.names = names::by_position(input.file(), layout, table)?;
+            notes.push(format!("no header: cells are matched to the columns of {} by position", args.into));
+        }
     }
     names::check_unique(&input)?;
     input.time_parts = names::of_flag(&input, "--ts", &args.ts)?;
@@ -66,5 +78,6 @@ pub(super) fn columns(
         .filter(|column| !has_role(column))
         .partition(|column| ignored.contains(column));
     notes.extend(names::ignored_note(&input, &ignored));
-    Ok(Detected { input, profile, time, tags, values })
+    let offset = zone::of_header(&input, profile.column(time)?, args, notes)?;
+    Ok(Detected { input, profile, time, offset, tags, values })
 }

@@ -70,6 +70,28 @@ pub fn is_quantity(name: &str) -> bool {
     name.split(|c: char| !c.is_alphanumeric()).any(|word| is_one_of(word, WORDS))
 }
 
+/// Whether the names are the start and the end of a period, or one time in UTC and in a local zone.
+pub fn is_leading_time(name: &str, other: &str) -> bool {
+    const PAIRS: &[(&str, &str)] = &[
+        ("start", "end"),
+        ("start", "stop"),
+        ("begin", "end"),
+        ("from", "to"),
+        ("open", "close"),
+        ("von", "bis"),
+        ("utc", "local"),
+    ];
+    let (name, other) = (name.to_lowercase(), other.to_lowercase());
+    PAIRS.iter().any(|(first, second)| name.contains(first) && other.contains(second))
+}
+
+/// Whether the table has the names that [`label`] makes up. They tell each column's position in the file.
+pub fn are_numbered(table: &Table) -> bool {
+    let mut numbers =
+        table.columns.iter().skip(1).chain(&table.tags).map(|column| column.name.strip_prefix("column_"));
+    numbers.all(|number| number.is_some_and(|number| number.parse::<usize>().is_ok()))
+}
+
 /// The position of `wanted`: an exact match, else the only match that ignores case.
 pub fn position<'a>(names: impl Iterator<Item = &'a String> + Clone, wanted: &str) -> Option<usize> {
     names.clone().position(|name| name == wanted).or_else(|| {
@@ -145,6 +167,9 @@ pub fn influx_metadata(input: &Input) -> Vec<usize> {
 pub fn index_and_empty(input: &Input, profile: &Profile) -> Vec<usize> {
     let unnamed = profile.columns.iter().filter(|column| input.name(column.index).is_empty());
     let ignored = unnamed.filter(|column| {
+        if input.csv().is_some_and(|csv| !csv.has_header) {
+            return column.bytes_max == 0;
+        }
         column.values == 0
             || ((column.index == 0 || input.csv().is_none()) && column.numbers.unmarked == column.values)
     });

@@ -141,6 +141,7 @@ impl NumberStats {
         &self,
         of_file: Option<DecimalMark>,
         delimiter: Option<u8>,
+        suggests_comma: bool,
     ) -> Result<DecimalMark, Ambiguity> {
         let (point, comma) = (self.ambiguous_point.as_ref(), self.ambiguous_comma.as_ref());
         let Some(example) = comma.or(point) else { return Ok(self.evident_mark().unwrap_or_default()) };
@@ -151,16 +152,11 @@ impl NumberStats {
                 (self.comma_only == 0 && comma.is_none() && self.unmarked == 0).then_some(Point)
             }
             Some(mark) => Some(mark),
-            // `1.200` is plain notation, unless `950` stands next to it in the dialect of decimal-comma locales.
-            None if comma.is_some() || (delimiter == Some(b';') && self.unmarked > 0) => None,
+            // `1.200` is plain notation, except in the dialect of decimal-comma locales.
+            None if comma.is_some() || suggests_comma => None,
             None => Some(Point),
         };
         mark.ok_or_else(|| ambiguity(example))
-    }
-
-    /// The readings of a column in which nothing but convention makes `1.200` a fraction.
-    pub fn doubt(&self) -> Option<Ambiguity> {
-        self.ambiguous_point.as_ref().filter(|_| self.evident_mark().is_none()).map(ambiguity)
     }
 
     /// The numeric type that keeps every digit of the whole numbers, if there is one.

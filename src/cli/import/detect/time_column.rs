@@ -5,12 +5,13 @@ use model::{Code, Error, Precision, Result, Zone, parse_timestamp};
 use super::names::{self, TimeName};
 use super::profile::{ColumnProfile, Profile};
 use crate::cli::import::message::{excerpt, list};
+use crate::cli::import::parse::calendar::Calendar;
 use crate::cli::import::parse::is_one_of;
 use crate::cli::import::parse::number::is_number;
 use crate::cli::import::read::Input;
 use crate::cli::import::table::Table;
 
-/// Returns one column, or a date column and a time-of-day column. The `excluded` columns are not considered.
+/// Returns one column, or the columns that hold the time together. The `excluded` columns are not considered.
 pub fn choose(
     input: &Input,
     profile: &Profile,
@@ -23,11 +24,25 @@ pub fn choose(
     }
     let columns = profile.columns.iter().filter(|column| !excluded.contains(&column.index)).collect();
     let chooser = Chooser { input, table, columns };
-    let time = match chooser.named_by_table() {
-        Some(column) => column,
-        None => chooser.first_of_dates(notes)?.map_or_else(|| chooser.only_number(), Ok)?,
+    let dates = match chooser.named_by_table() {
+        None => chooser.first_of_dates(notes)?,
+        named => named,
     };
-    Ok([time].into_iter().chain(chooser.time_of_day(time)?).map(|column| column.index).collect())
+    let time = dates.map_or_else(|| chooser.only_number(), Ok);
+    let mut parts = match chooser.calendar_fields() {
+        // A table made from such a file has its primary timestamp named after the year column.
+        Some(fields)
+            if time.as_ref().ok().is_none_or(|time| fields.iter().any(|field| field.index == time.index)) =>
+        {
+            fields
+        }
+        _ => {
+            let time = time?;
+            [time].into_iter().chain(chooser.time_of_day(time)?).collect()
+        }
+    };
+    parts.extend(chooser.meridiem(&parts));
+    Ok(parts.iter().map(|column| column.index).collect())
 }
 
 struct Chooser<'a> {
@@ -60,7 +75,9 @@ impl<'a> Chooser<'a> {
         let numbers = self.having(|column| {
             !is_formatted && self.has_numeric_times(column) && self.rank(column) > TimeName::No
         });
-        let mut rivals: Vec<_> = others.iter().copied().chain(numbers).filter(is_rival).collect();
+        let mut rivals: Vec<_> =
+            others.iter().copied().filter(|other| is_rival(other) || !self.outranks(first, other)).collect();
+        rivals.extend(numbers.into_iter().filter(is_rival));
         if !is_formatted && self.rank(first) < TimeName::Exact {
             rivals.extend(
                 self.having(|column| self.is_unreadable_time(column) && self.rank(column) == TimeName::Exact),
@@ -77,6 +94,57 @@ impl<'a> Chooser<'a> {
         Ok(Some(first))
     }
 
+    /// Whether more than its position speaks for `first`.
+    fn outranks(&self, first: &ColumnProfile, other: &ColumnProfile) -> bool {
+        let (name, other_name) = (self.input.name(first.index), self.input.name(other.index));
+        let is_named =
+            |name: &str| TimeName::of(name) == TimeName::Exact || (name.is_empty() && first.index == 0);
+        (is_named(name) && !is_named(other_name))
+            || names::is_leading_time(name, other_name)
+            || (first.times.has_time_of_day() && !other.times.has_time_of_day())
+            || (other.times.is_constant() && !first.times.is_constant())
+            || other.values < first.values
+            || first.times.has_same_instants(&other.times)
+            || (self.is_stored(other) && !self.is_stored(first))
+    }
+
+    /// Columns named `year`, `month`, `day` and so on, if nothing else holds a time.
+    fn calendar_fields(&self) -> Option<Vec<&'a ColumnProfile>> {
+        const NAMES: [&[&str]; 6] = [
+            &["year", "yr", "yyyy", "jahr"],
+            &["month", "mo", "monat"],
+            &["day", "dy", "tag"],
+            &["hour", "hr", "hh", "time", "stunde"],
+            &["minute"],
+            &["second", "sec", "sekunde"],
+        ];
+        let fields: Vec<_> = NAMES.iter().map_while(|names| self.named(names)).collect();
+        let rivals = self.having(|column| {
+            // `min` may be a minute or a minimum.
+            let may_be_minute =
+                fields.len() == 4 && is_one_of(self.input.name(column.index), &["min", "mn", "mm"]);
+            (may_be_minute || is_clock(column) || self.has_numeric_times(column))
+                && fields.iter().all(|field| field.index != column.index)
+        });
+        (fields.len() >= 3 && rivals.is_empty() && reads_joined(&fields)).then_some(fields)
+    }
+
+    /// The column that completes a 12-hour clock.
+    fn meridiem(&self, parts: &[&ColumnProfile]) -> Option<&'a ColumnProfile> {
+        self.named(&["am/pm", "ampm", "am_pm", "meridiem"])
+            .filter(|half| !self.is_stored(half) && reads_joined(&[parts, &[*half]].concat()))
+    }
+
+    fn named(&self, names: &[&str]) -> Option<&'a ColumnProfile> {
+        self.columns.iter().copied().find(|column| is_one_of(self.input.name(column.index), names))
+    }
+
+    /// Whether the table has a value column of this name.
+    fn is_stored(&self, column: &ColumnProfile) -> bool {
+        let stored = self.table.into_iter().flat_map(|table| table.columns.iter().skip(1));
+        names::position(stored.map(|column| &column.name), self.input.name(column.index)).is_some()
+    }
+
     /// A number may be a counter or an identifier, so it is the time only if nothing else could be.
     fn only_number(&self) -> Result<&'a ColumnProfile> {
         let numbers = self.having(|column| self.has_numeric_times(column));
@@ -87,7 +155,10 @@ impl<'a> Chooser<'a> {
         };
         let rivals = self.having(|other| match self.rank(number) {
             TimeName::Exact => false,
-            _ if self.rank(other) == TimeName::Exact => other.values > 0 && !is_clock(other),
+            _ if self.rank(other) == TimeName::Exact => {
+                other.values > 0
+                    && (!is_clock(other) || (self.rank(number) == TimeName::No && !number.times.is_compact()))
+            }
             TimeName::Partial => false,
             TimeName::No => self.is_unreadable_time(other) || (is_clock(other) && !number.times.is_compact()),
         });
@@ -113,19 +184,24 @@ impl<'a> Chooser<'a> {
         if date.times.has_time_of_day() {
             return Ok(None);
         }
-        let is_stored = |clock: &&ColumnProfile| {
-            let stored = self.table.into_iter().flat_map(|table| table.columns.iter().skip(1));
-            names::position(stored.map(|column| &column.name), self.input.name(clock.index)).is_some()
-        };
+        let is_stored = |clock: &&ColumnProfile| self.is_stored(clock);
         if clocks.is_empty() {
             let hours = self
                 .having(|column| column.index != date.index && self.has_hours(column) && !is_stored(&column));
-            return if hours.is_empty() { Ok(None) } else { Err(self.ask_to_join(date, &hours)) };
+            // `0800` and `18.00.00` are times of day; `8` may be a duration.
+            let is_evident =
+                |text: &str| (text.len() >= 4 && text.starts_with('0')) || text.matches('.').count() == 2;
+            return match hours[..] {
+                [] => Ok(None),
+                [hour] if is_evident(first_value(hour)) && reads_joined(&[date, hour]) => Ok(Some(hour)),
+                _ => Err(self.ask_to_join(date, &hours)),
+            };
         }
         let is_likely = |clock: &&ColumnProfile| {
             // `Time (UTC)` is a time of day, `run time` is not.
             let first_word = self.input.name(clock.index).split([' ', '(', '[']).next().unwrap_or_default();
             TimeName::of(first_word) == TimeName::Exact
+                || (self.input.name(clock.index).is_empty() && clock.index == date.index + 1)
         };
         match self.only_named(&clocks).ok().filter(is_likely) {
             Some(clock) if !is_stored(&clock) && date.times.formatted.count == 0 => Ok(Some(clock)),
@@ -199,6 +275,8 @@ impl<'a> Chooser<'a> {
             "the header has one column; name the separator with --delimiter".to_owned()
         } else if self.columns.iter().all(|column| column.bytes_max == 0) {
             "the file needs lines below the header".to_owned()
+        } else if self.named(&["year"]).is_some() {
+            "name the columns of the time in order, as in --ts year,month --time-format '%Y %m'".to_owned()
         } else if let Some((column, first)) = likely.and_then(|column| Some((column, column.first.as_ref()?)))
         {
             let name = excerpt(self.input.name(column.index));
@@ -231,6 +309,12 @@ impl<'a> Chooser<'a> {
 
 fn first_value(column: &ColumnProfile) -> &str {
     column.first.as_ref().map_or("", |first| &first.text)
+}
+
+/// Whether the first values make a time together, and `--time-format` does not describe one of them alone.
+fn reads_joined(parts: &[&ColumnProfile]) -> bool {
+    let values: Vec<_> = parts.iter().map(|part| first_value(part)).collect();
+    parts.iter().all(|part| part.times.formatted.count == 0) && Calendar::parse(&values.join(" ")).is_some()
 }
 
 fn is_clock(column: &ColumnProfile) -> bool {

@@ -30,6 +30,9 @@ pub struct Extent {
     pub earliest_s: i64,
     pub has_time_of_day: bool,
     pub has_repeated_hour: bool,
+    latest_s: i64,
+    /// Equal for columns with the same instants.
+    checksum: i64,
     digits: u8,
     resolver: Resolver,
 }
@@ -37,6 +40,10 @@ pub struct Extent {
 impl Extent {
     fn add(&mut self, time: WallTime) {
         self.count += 1;
+        self.latest_s = self.latest_s.max(time.seconds);
+        for part in [time.seconds - i64::from(time.offset.unwrap_or(0)), time.fraction_ns.into()] {
+            self.checksum = self.checksum.wrapping_mul(1_000_003).wrapping_add(part);
+        }
         self.earliest_s = self.earliest_s.min(time.seconds);
         self.digits = self.digits.max(time.digits);
         self.has_time_of_day |= time.seconds % SECONDS_PER_DAY != 0;
@@ -46,6 +53,8 @@ impl Extent {
     fn merge(self, other: &Self) -> Self {
         Self {
             count: self.count + other.count,
+            latest_s: self.latest_s.max(other.latest_s),
+            checksum: self.checksum.wrapping_add(other.checksum),
             earliest_s: self.earliest_s.min(other.earliest_s),
             has_time_of_day: self.has_time_of_day || other.has_time_of_day,
             has_repeated_hour: self.has_repeated_hour || other.has_repeated_hour,
@@ -75,6 +84,9 @@ pub struct TimeStats {
     first_unordered: Option<Example>,
     /// The first date for which two orders give different valid days.
     first_ambiguous: Option<Example>,
+    /// Whether there is a date like `25.01.2026`, and the first like `01.25.2026`.
+    has_dotted_day_first: bool,
+    dotted_month_first: Option<Example>,
     numbers: u64,
     by_unit: [(EpochUnit, Extent); 4],
     compact: Extent,
@@ -90,6 +102,8 @@ impl TimeStats {
         let empty = Extent {
             count: 0,
             earliest_s: i64::MAX,
+            latest_s: i64::MIN,
+            checksum: 0,
             has_time_of_day: false,
             has_repeated_hour: false,
             digits: 0,
@@ -102,6 +116,8 @@ impl TimeStats {
             by_order: DateOrder::ALL.map(|order| (order, empty)),
             first_unordered: None,
             first_ambiguous: None,
+            has_dotted_day_first: false,
+            dotted_month_first: None,
             numbers: 0,
             by_unit: EpochUnit::ALL.map(|unit| (unit, empty)),
             compact: empty,
@@ -117,7 +133,18 @@ impl TimeStats {
 
     /// Returns whether the cell is a date.
     pub fn add_text(&mut self, text: &str, line: u64) -> bool {
+        match calendar::dotted_fields(text) {
+            Some((13..=31, 1..=12)) => self.has_dotted_day_first = true,
+            Some((1..=12, 13..=31)) => {
+                _ = self.dotted_month_first.get_or_insert_with(|| Example::new(line, text))
+            }
+            _ => {}
+        }
         let Some(calendar) = Calendar::parse(text) else {
+            if let Some(month) = calendar::compact(text) {
+                self.numbers += 1;
+                self.compact.add(month);
+            }
             self.clocks += u64::from(calendar::is_time_of_day(text));
             return false;
         };
@@ -179,12 +206,31 @@ impl TimeStats {
     }
 
     pub fn has_time_of_day(&self) -> bool {
+        self.all_dates().has_time_of_day || self.epochs() > 0
+    }
+
+    pub fn is_constant(&self) -> bool {
+        let all = self.all_dates();
+        all.earliest_s == all.latest_s
+    }
+
+    pub fn has_same_instants(&self, other: &Self) -> bool {
+        self.all_dates().checksum == other.all_dates().checksum
+    }
+
+    fn all_dates(&self) -> Extent {
         let others = self.by_order.iter().map(|(_, extent)| extent).chain([&self.formatted, &self.compact]);
-        others.fold(self.known, Extent::merge).has_time_of_day || self.epochs() > 0
+        others.fold(self.known, Extent::merge)
     }
 
     /// The reading without `--time-format`. `first` is the column's first value.
     pub fn reading(&self, first: Option<&Example>) -> Result<TimeReading, Ambiguity> {
+        if let Some(example) = self.dotted_month_first.clone().filter(|_| !self.has_dotted_day_first) {
+            let [mdy, dmy] =
+                [DateOrder::Mdy, DateOrder::Dmy].map(|order| calendar::pattern(&example.text, order));
+            let hint = format!("give --time-format '{mdy}', or '{dmy}' if this cell is wrong");
+            return Err(Ambiguity { example, what: "has the month before the day".into(), hint });
+        }
         if self.unordered > 0 || self.dates() >= self.numbers {
             return self.order().map(TimeReading::Calendar);
         }

@@ -10,7 +10,7 @@ use crate::cli::import::args::{ImportArgs, Occurrence};
 use crate::cli::import::detect::times::TimeReading;
 use crate::cli::import::parse::calendar::{self, Calendar, DateOrder};
 use crate::cli::import::parse::epoch::EpochUnit;
-use crate::cli::import::parse::local_time::{Instant, Resolver};
+use crate::cli::import::parse::local_time::{Instant, Resolver, WallTime};
 use crate::cli::import::parse::number::{DecimalMark, is_infinity, is_number, normalize, scaled};
 use crate::cli::import::parse::{is_null_word, is_one_of};
 use crate::cli::import::plan::field::Field;
@@ -123,7 +123,9 @@ impl<'a> Cells<'a> {
             Some(time) if time.digits > 9 => {
                 Err(Misfit::new("has more than nine digits of a second", "round it to nanoseconds"))
             }
-            Some(time) => Ok(self.resolver.resolve(time)),
+            Some(time) => {
+                Ok(self.resolver.resolve(WallTime { offset: time.offset.or(field.offset), ..time }))
+            }
             None => epoch_ns(text, field).map(Instant::Unique).ok_or_else(|| {
                 Misfit::new("is no TIMESTAMP", "correct the cell, or describe the column with --time-format")
             }),
@@ -184,8 +186,11 @@ fn sql_literal(text: &str, field: &Field) -> Result<Value, Misfit> {
 }
 
 fn boolean(text: &str) -> Option<Value> {
-    let is_true = is_one_of(text, &["true", "t", "1", "1.0", "yes", "on"]);
-    (is_true || is_one_of(text, &["false", "f", "0", "0.0", "no", "off"])).then_some(Value::Bool(is_true))
+    let is_true =
+        is_one_of(text, &["true", "t", "1", "1.0", "yes", "on", "wahr", "vrai", "verdadero", "vero", "waar"]);
+    (is_true
+        || is_one_of(text, &["false", "f", "0", "0.0", "no", "off", "falsch", "faux", "falso", "onwaar"]))
+    .then_some(Value::Bool(is_true))
 }
 
 fn number(text: &str, kind: Kind, field: &Field) -> Result<Value, Misfit> {

@@ -6,6 +6,7 @@ use chrono::{Month, NaiveDate, NaiveTime, Weekday};
 use model::Zone;
 
 use super::local_time::WallTime;
+use super::month;
 
 /// The order of the fields of a numeric date.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,7 +48,12 @@ impl Calendar {
         }
         let mut scanner = Scanner(text.as_bytes());
         let date = scanner.attempt(Scanner::numeric_date).or_else(|| scanner.attempt(Scanner::named_date));
-        let Some(date) = date else { return scanner.attempt(Scanner::basic).or_else(|| scanner.ctime()) };
+        let Some(date) = date else {
+            return scanner
+                .attempt(Scanner::basic)
+                .or_else(|| scanner.attempt(Scanner::spaced))
+                .or_else(|| scanner.ctime());
+        };
         let mut clock = WallTime::default();
         // A spreadsheet's date column may show midnight, before the time column that was joined to it.
         while clock.seconds == 0
@@ -87,14 +93,25 @@ fn date(year: Field, month: u32, day: Field) -> Option<NaiveDate> {
     NaiveDate::from_ymd_opt(year.try_into().ok()?, month, day.value)
 }
 
+/// The first two fields of a cell that starts like `25.01.20`.
+pub fn dotted_fields(text: &str) -> Option<(u32, u32)> {
+    let mut scanner = Scanner(text.as_bytes());
+    let mut field = || scanner.field(2).filter(|_| scanner.take(b".")).map(|field| field.value);
+    Some((field()?, field()?))
+}
+
 /// Whether `text` is a time of day without a date.
 pub fn is_time_of_day(text: &str) -> bool {
     let mut scanner = Scanner(text.as_bytes());
-    scanner.clock().is_some() && scanner.offset().is_some()
+    // Without a date, `01.00.00` may be a version.
+    scanner.clock().is_some() && text.contains(':') && scanner.offset().is_some()
 }
 
-/// Reads `YYYYMMDD[HH[MM[SS[mmm]]]]` in the years 1900 to 2099.
+/// Reads `YYYYMMDD[HH[MM[SS[mmm]]]]` or `YYYY-MM` in the years 1900 to 2099.
 pub fn compact(text: &str) -> Option<WallTime> {
+    if let [_, _, _, _, b'-', _, _] = text.as_bytes() {
+        return compact(&(text.replace('-', "") + "01"));
+    }
     if !matches!(text.as_bytes(), [b'1', b'9', ..] | [b'2', b'0', ..])
         || !matches!(text.len(), 8 | 10 | 12 | 14 | 17)
     {
@@ -142,16 +159,19 @@ impl<'a> Scanner<'a> {
     /// `2026-01-25`, `25.01.2026`, `1/25/26`, `2026年1月25日`
     fn numeric_date(&mut self) -> Option<Date> {
         let first = self.field(4)?;
-        let [separator @ (b'-' | b'/' | b'.'), rest @ ..] = self.0 else {
+        let [separator @ (b'-' | b'/' | b'.' | b':'), rest @ ..] = self.0 else {
             let month = self.take("年".as_bytes()).then(|| self.field(2))??;
             let day = self.take("月".as_bytes()).then(|| self.field(2))??;
             return self.take("日".as_bytes()).then(|| date(first, month.value, day).map(Date::Known))?;
         };
         self.0 = rest;
+        let is_spaced = *separator == b'.' && self.take(b" ");
         let second = self.field(2)?;
-        let third = self.take(&[*separator]).then(|| self.field(4))??;
+        let third =
+            (self.take(&[*separator]) && (!is_spaced || self.take(b" "))).then(|| self.field(4))??;
         match separator {
             _ if first.digits == 4 => date(first, second.value, third).map(Date::Known),
+            b':' => None,
             // `1.2.10` is a version.
             b'.' if first.digits + second.digits + third.digits < 6 && self.0.is_empty() => None,
             b'.' => date(third, second.value, first).map(Date::Known),
@@ -163,7 +183,8 @@ impl<'a> Scanner<'a> {
     fn named_date(&mut self) -> Option<Date> {
         self.attempt(Self::name::<Weekday>);
         let before = self.day_or_year();
-        let month = self.name::<Month>()?.number_from_month();
+        let english = self.attempt(Self::name::<Month>).map(|month| month.number_from_month());
+        let month = english.or_else(|| before.and_then(|_| self.local_month()))?;
         let (first, last) = (before.or_else(|| self.day_or_year())?, self.field(4)?);
         if last.digits < 4 && self.0.starts_with(b":") {
             // Syslog's `Jan 25 08:00:00` has an hour here, and no year.
@@ -171,6 +192,26 @@ impl<'a> Scanner<'a> {
         }
         let (year, day) = if first.digits == 4 { (first, last) } else { (last, first) };
         date(year, month, day).map(Date::Known)
+    }
+
+    fn local_month(&mut self) -> Option<u32> {
+        let letters = self.0.iter().take_while(|b| b.is_ascii_alphabetic() || !b.is_ascii()).count();
+        let (word, rest) = self.0.split_at(letters);
+        self.0 = rest;
+        self.skip(b" ,.-/");
+        month::number(std::str::from_utf8(word).ok()?)
+    }
+
+    /// `2026 1 25 8 30`, `2026 1 25 08:30`: columns that were joined
+    fn spaced(&mut self) -> Option<Calendar> {
+        let next = |s: &mut Self| s.take(b" ").then(|| s.field(2))?;
+        let year = self.field(4).filter(|year| (1900..2100).contains(&year.value))?;
+        let date = Date::Known(date(year, next(self)?.value, next(self)?)?);
+        let clock = self.attempt(|s| s.take(b" ").then(|| s.clock())?).or_else(|| {
+            let mut part = || self.attempt(next).map_or(0, |field| field.value);
+            Some(WallTime { seconds: second_of_day(part(), part(), part())?, ..WallTime::default() })
+        })?;
+        self.0.is_empty().then_some(Calendar { date, clock })
     }
 
     fn day_or_year(&mut self) -> Option<Field> {
@@ -212,17 +253,21 @@ impl<'a> Scanner<'a> {
         Some(WallTime { seconds: second_of_day(pair()?, pair()?, pair()?)?, ..WallTime::default() })
     }
 
-    /// `8:00`, `08:00:00.25`, `8:00 PM`
+    /// `8:00`, `08:00:00.25`, `8:00 PM`, `08.00.00`, `08-00-00`
     fn clock(&mut self) -> Option<WallTime> {
         let mut hour = self.field(2)?.value;
-        let minute = self.take(b":").then(|| self.field(2))??.value;
+        let separator = [b":", b".", b"-"].into_iter().find(|separator| self.take(*separator))?;
+        let minute = self.field(2)?.value;
         let (mut clock, mut second) = (WallTime::default(), 0);
-        if self.take(b":") {
+        if self.take(separator) {
             second = self.field(2)?.value;
             if let [b'.' | b',', rest @ ..] = self.0 {
                 self.0 = rest;
                 self.fraction(&mut clock)?;
             }
+        } else if separator != b":" {
+            // `8.50` may be decimal hours, and `08-09` a range.
+            return None;
         }
         if self.0.len() > 1
             && let Some(half) = self.attempt(Self::meridiem)
@@ -237,6 +282,8 @@ impl<'a> Scanner<'a> {
         match self.word() {
             "AM" | "am" => Some(0),
             "PM" | "pm" => Some(12),
+            half @ ("a" | "p") => (self.skip(". \u{a0}\u{202f}".as_bytes()) && self.take(b"m."))
+                .then_some(if half == "a" { 0 } else { 12 }),
             _ => None,
         }
     }
@@ -322,7 +369,7 @@ fn second_of_day(hour: u32, minute: u32, second: u32) -> Option<i64> {
 }
 
 /// Abbreviations in common use for several zones, such as CST, IST and BST, are left out.
-fn abbreviation_hours(name: &str) -> Option<i32> {
+pub fn abbreviation_hours(name: &str) -> Option<i32> {
     Some(match name {
         "Z" | "z" | "UTC" | "utc" | "GMT" | "WET" => 0,
         "CET" | "WEST" => 1,

@@ -3,6 +3,7 @@
 pub(super) mod calendar;
 pub(super) mod epoch;
 pub(super) mod local_time;
+mod month;
 pub(super) mod number;
 pub(super) mod time_format;
 
@@ -18,7 +19,11 @@ pub(super) fn is_one_of(text: &str, words: &[&str]) -> bool {
 pub(super) fn is_null_word(text: &str) -> bool {
     const WORDS: &[&str] = &[
         "na", "n/a", "n.a.", "#n/a", "<na>", "nan", "-nan", "nat", "null", "(null)", "none", "nil",
-        "missing", "-", "--", "---", "\u{2013}", "\u{2014}", "?", "\\n",
+        "missing", "-", "--", "---", "\u{2013}", "\u{2014}", "?", "\\n", "unknown",
     ];
-    text.len() <= "missing".len() && is_one_of(text, WORDS)
+    const SPREADSHEET_ERRORS: &[&str] =
+        &["#nv", "#n/d", "#n/b", "#div/0!", "#value!", "#wert!", "#valeur!", "#num!", "#zahl!", "#ref!"];
+    (text.len() <= "missing".len() && is_one_of(text, WORDS))
+        || is_one_of(text, &["undefined", "unavailable"])
+        || (text.starts_with('#') && is_one_of(text, SPREADSHEET_ERRORS))
 }

@@ -15,6 +15,8 @@ pub struct Field {
     pub mark: DecimalMark,
     /// For TIMESTAMP columns.
     pub times: TimeReading,
+    /// Seconds east of UTC for times without an offset, if the header states it.
+    pub offset: Option<i32>,
     /// For text and binary columns.
     pub text: TextRules,
 }

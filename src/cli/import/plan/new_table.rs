@@ -74,6 +74,12 @@ fn numeric_type(readings: &Readings<'_>, stats: &ColumnProfile, is_tag: bool) ->
     if !stats.is_majority(numbers.count(readings.args.decimal)) || stats.strings == stats.values {
         return Ok(None);
     }
+    // Home Assistant's history has the states of sensors and switches in one column.
+    let input = &readings.detected.input;
+    let is_state = input.name(stats.index) == "state" && input.names.iter().any(|name| name == "entity_id");
+    if is_state && numbers.count(None) < stats.values {
+        return Ok(None);
+    }
     if !is_tag {
         return Ok(numbers.data_type(readings.mark(stats)?, stats.has_infinity));
     }

@@ -11,6 +11,7 @@ use crate::cli::import::detect::profile::ColumnProfile;
 use crate::cli::import::detect::times::TimeReading;
 use crate::cli::import::detect::{Detected, names};
 use crate::cli::import::message::{Ambiguity, list};
+use crate::cli::import::parse::calendar::dotted_fields;
 use crate::cli::import::parse::number::DecimalMark;
 
 pub struct Readings<'a> {
@@ -43,6 +44,7 @@ impl<'a> Readings<'a> {
             } else {
                 TimeReading::Ticks
             },
+            offset: self.detected.offset.filter(|_| source == self.detected.time),
             text: TextRules {
                 quoted_empty_is_null: profile.quotes_everything,
                 bare_word_is_null: profile.quotes_text && stats.bare == 0,
@@ -52,9 +54,20 @@ impl<'a> Readings<'a> {
     }
 
     pub fn mark(&self, column: &ColumnProfile) -> Result<DecimalMark> {
-        let detected =
-            || column.numbers.mark(self.file_mark, self.delimiter).map_err(|why| self.error(column, why));
+        let detected = || {
+            column
+                .numbers
+                .mark(self.file_mark, self.delimiter, self.suggests_comma())
+                .map_err(|why| self.error(column, why))
+        };
         self.args.decimal.map_or_else(detected, Ok)
+    }
+
+    /// Whether the file is written as in locales with a decimal comma: semicolons, or tabs and `25.01.2026`.
+    fn suggests_comma(&self) -> bool {
+        let time = self.detected.profile.columns.get(self.detected.time).and_then(|time| time.first.as_ref());
+        self.delimiter == Some(b';')
+            || (self.delimiter == Some(b'\t') && time.is_some_and(|time| dotted_fields(&time.text).is_some()))
     }
 
     pub fn times(&self, column: &ColumnProfile) -> Result<TimeReading> {
@@ -68,23 +81,11 @@ impl<'a> Readings<'a> {
 
     /// Reports decimal marks that the user did not name and might not expect.
     pub fn notes(&self, fields: &[Field]) -> Vec<String> {
-        let mut numeric =
+        let numeric =
             fields.iter().filter(|field| self.args.decimal.is_none() && field.column.data_type.is_numeric());
-        let commas: Vec<_> = numeric
-            .clone()
-            .filter(|field| field.mark == DecimalMark::Comma)
-            .map(|field| &field.label)
-            .collect();
-        let commas = (!commas.is_empty()).then(|| format!("decimal comma in {}", list(commas, ", ")));
-        let doubt =
-            numeric.find_map(|field| self.detected.profile.columns.get(field.source)?.numbers.doubt());
-        let doubt = doubt.filter(|_| self.delimiter == Some(b';') && self.file_mark.is_none()).map(|why| {
-            format!(
-                "assumed a decimal point in {} on line {}; {}",
-                why.example.text, why.example.line, why.hint
-            )
-        });
-        commas.into_iter().chain(doubt).collect()
+        let commas: Vec<_> =
+            numeric.filter(|field| field.mark == DecimalMark::Comma).map(|field| &field.label).collect();
+        (!commas.is_empty()).then(|| format!("decimal comma in {}", list(commas, ", "))).into_iter().collect()
     }
 
     fn error(&self, column: &ColumnProfile, why: Ambiguity) -> model::Error {

@@ -15,7 +15,7 @@ pub struct CsvLayout {
     /// The header, or the first data row if there is none.
     pub first: Record,
     pub has_header: bool,
-    /// Lines of units below the header.
+    /// Lines of units or further names below the header.
     pub unit_lines: Vec<u64>,
     /// Number of columns.
     pub width: usize,
@@ -34,11 +34,37 @@ pub fn is_influx_header(record: &Record) -> bool {
     record.cells().take(3).map(|cell| cell.text).eq(["", "result", "table"])
 }
 
+/// Whether this is a line such as `----+---` in a table that a shell printed.
+pub fn is_border(record: &Record) -> bool {
+    record.cells().all(|cell| cell.text.bytes().all(|byte| b"-=+|: ".contains(&byte)))
+        && record.cells().any(|cell| cell.text.contains("--") || cell.text.contains("=="))
+}
+
+/// `(2 rows)` of psql, or `(2 rows affected)` of sqlcmd.
+fn is_row_count(text: &str) -> bool {
+    let words = text.strip_prefix('(').map(|rest| rest.trim_start_matches(|c: char| c.is_ascii_digit()));
+    matches!(words, Some(" row)" | " rows)" | " row affected)" | " rows affected)"))
+}
+
+/// Whether `time` ends inside a field that has a fixed width in `previous`, a Unix or ISO time.
+fn is_cut_off(time: &str, previous: &str) -> bool {
+    let (time, previous) = (time.as_bytes(), previous.as_bytes());
+    let is_unix = previous.first_chunk::<10>().is_some_and(|start| start.iter().all(u8::is_ascii_digit));
+    let is_iso = matches!(previous, [_, _, _, _, b'-', _, _, b'-', ..]);
+    (is_unix || is_iso)
+        && !time.contains(&b'.')
+        && !time.contains(&b',')
+        && previous.get(time.len()).is_some_and(u8::is_ascii_digit)
+        && time.iter().zip(previous).all(|(a, b)| a == b || (a.is_ascii_digit() && b.is_ascii_digit()))
+}
+
 /// Yields records that have a cell for each column.
 pub struct CsvTable {
     reader: CsvReader,
     layout: CsvLayout,
     is_influx: bool,
+    /// The last cell of the previous row, if that is the time.
+    previous_time: String,
 }
 
 impl CsvTable {
@@ -50,7 +76,7 @@ impl CsvTable {
         {
             return Err(error);
         }
-        Ok(Self { reader, is_influx: layout.is_influx(), layout })
+        Ok(Self { reader, is_influx: layout.is_influx(), layout, previous_time: String::new() })
     }
 
     fn is_ignored(&self, record: &Record, fits: bool) -> bool {
@@ -70,8 +96,14 @@ impl CsvTable {
         let label = time.map(|time| if time.is_empty() { first.trimmed() } else { time });
         let is_total =
             label.is_some_and(|label| is_one_of(label, &["total", "totals", "grand total", "sum"]));
-        let is_end_marker = record.len() == 1 && matches!(first.text, "```" | "\u{1a}");
-        is_comment || is_header || is_total || is_end_marker || layout.unit_lines.contains(&record.line)
+        let is_end_marker =
+            record.len() == 1 && (matches!(first.text, "```" | "\u{1a}") || is_row_count(first.text));
+        is_comment
+            || is_header
+            || is_total
+            || is_end_marker
+            || is_border(record)
+            || layout.unit_lines.contains(&record.line)
     }
 }
 
@@ -93,9 +125,22 @@ impl Records for CsvTable {
             Err(bad_line(file, record.line, "starts a table with other columns")
                 .hint("export each table to its own file"))
         } else if fits {
+            if self.layout.time_column == Some(record.len() - 1) {
+                let time = record.cell(record.len() - 1).trimmed();
+                if self.reader.lines.line_end().is_empty() && is_cut_off(time, &self.previous_time) {
+                    let error = bad_line(file, record.line, "is cut off in the middle of its time");
+                    return Ok(Next::Bad(
+                        error.hint("copy the file again, or add a line end if it is complete"),
+                    ));
+                }
+                time.clone_into(&mut self.previous_time);
+            }
             Ok(Next::Row)
         } else {
-            Ok(Next::Bad(bad_line(file, record.line, &format!("cells={} expected={width}", record.len()))))
+            Ok(Next::Bad(
+                bad_line(file, record.line, &format!("cells={} expected={width}", record.len()))
+                    .hint("give one cell per column, and quote cells that contain the delimiter"),
+            ))
         }
     }
 }

@@ -120,7 +120,7 @@ impl Record {
     }
 
     /// Sets a cell, filling any gap before it with NULL.
-    pub(super) fn set(&mut self, column: usize, text: &str, kind: Kind) {
+    pub fn set(&mut self, column: usize, text: &str, kind: Kind) {
         let span = (self.text.len()..self.text.len() + text.len(), kind);
         self.text.push_str(text);
         match self.spans.get_mut(column) {
@@ -129,6 +129,18 @@ impl Record {
                 self.spans.resize(column, (0..0, Kind::Bare));
                 self.spans.push(span);
             }
+        }
+    }
+
+    /// Inserts an empty cell, quoted like the first.
+    pub fn insert_blank(&mut self, column: usize) {
+        let (column, kind) = (column.min(self.len()), self.cell(0).kind);
+        self.spans.insert(column, (0..0, kind));
+    }
+
+    pub fn remove_first(&mut self) {
+        if !self.spans.is_empty() {
+            self.spans.remove(0);
         }
     }
 
