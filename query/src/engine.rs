@@ -255,7 +255,7 @@ impl Engine {
                 };
                 tokio::task::yield_now().await;
                 let prepared = self.prepare(&plan).await.map_err(from_datafusion)?;
-                if is_common && !plan.has_time {
+                if is_common && !plan.single_use {
                     self.plans.keep(common, &prepared);
                 }
                 tokio::task::yield_now().await;

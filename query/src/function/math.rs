@@ -1,6 +1,8 @@
 //! Mathematical functions. What is not a finite number becomes NULL.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, Float32Array, Float64Array, Int64Array};
 use arrow::datatypes::{Decimal128Type, Float32Type, Float64Type, Int64Type};
@@ -11,6 +13,7 @@ use model::{DataType, Result};
 
 use crate::function::native::{call, call_with};
 use crate::function::{Call, type_error};
+use crate::plan::Context;
 use crate::plan::coerce::{self, to_double};
 use crate::plan::types::{Ty, Typed};
 
@@ -50,7 +53,7 @@ pub(super) fn knows(name: &str) -> bool {
         || matches!(name, "greatest" | "least")
 }
 
-pub(super) fn bind(call: &Call<'_>) -> Result<Typed> {
+pub(super) fn bind(cx: &Context<'_>, call: &Call<'_>) -> Result<Typed> {
     if let Some(f) = unary(call.name) {
         call.only()?;
         return doubles(call.name, vec![call.number(0)?.clone()], move |v| v.first().map(|v| f(*v)));
@@ -85,7 +88,7 @@ pub(super) fn bind(call: &Call<'_>) -> Result<Typed> {
             call.count(0, 0)?;
             Ok(Typed::double(lit(std::f64::consts::PI)))
         }
-        "rand" => random(call),
+        "rand" => random(cx, call),
         _ => extreme(call),
     }
 }
@@ -222,31 +225,30 @@ fn round_to(value: f64, digits: i64, is_round: bool) -> f64 {
 }
 
 /// A seeded call gives one sequence, an unseeded one another each time.
-fn random(call: &Call<'_>) -> Result<Typed> {
+fn random(cx: &Context<'_>, call: &Call<'_>) -> Result<Typed> {
     call.count(0, 1)?;
     let seed = match call.args.first() {
         None => None,
         Some(arg) => Some(arg.integer().ok_or_else(|| type_error("rand"))?),
     };
+    // Without a seed the process's own randomness (that of its hash maps) is the seed.
+    let start = seed.map_or_else(|| RandomState::new().hash_one(0), i64::cast_unsigned);
+    // The sequence continues from batch to batch, and starts over with each statement.
+    let drawn = AtomicU64::new(0);
+    cx.forbid_caching();
     let expr =
         call_with(format!("rand_{seed:?}"), Arrow::Float64, vec![], Volatility::Volatile, move |_, rows| {
-            use std::hash::{BuildHasher as _, RandomState};
-            // Without a seed the process's own randomness (that of its hash maps) is the seed.
-            let mut state = match seed {
-                Some(seed) => seed.cast_unsigned(),
-                None => RandomState::new().hash_one(rows),
-            };
-            let values: Float64Array = (0..rows).map(|_| Some(next_random(&mut state))).collect();
-            Ok(Arc::new(values) as ArrayRef)
+            let before = drawn.fetch_add(rows as u64, Ordering::Relaxed);
+            let values = (1..=rows as u64).map(|row| nth_random(start, before.wrapping_add(row)));
+            Ok(Arc::new(Float64Array::from_iter_values(values)) as ArrayRef)
         });
     Ok(Typed::double(expr))
 }
 
-/// SplitMix64 (Steele, Lea, Flood 2014) as a number in [0, 1).
+/// The `n`th output of SplitMix64 (Steele, Lea, Flood 2014) as a number in [0, 1).
 #[expect(clippy::cast_precision_loss, reason = "53 bits fit")]
-fn next_random(state: &mut u64) -> f64 {
-    *state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
-    let mut z = *state;
+fn nth_random(seed: u64, n: u64) -> f64 {
+    let mut z = seed.wrapping_add(n.wrapping_mul(0x9E37_79B9_7F4A_7C15));
     z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
     ((z ^ (z >> 31)) >> 11) as f64 / (1_u64 << 53) as f64

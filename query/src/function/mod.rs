@@ -94,7 +94,7 @@ pub(crate) fn bind(binder: &mut Binder<'_, '_>, name: &str, source: &[Expr]) -> 
     }
     let call = Call { name, source, args };
     let bound = if math::knows(name) {
-        math::bind(&call)?
+        math::bind(binder.cx, &call)?
     } else if string::knows(name) {
         string::bind(&call)?
     } else if string_more::knows(name) {

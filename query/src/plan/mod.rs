@@ -199,8 +199,8 @@ pub struct Plan {
     pub(crate) columns: Vec<OutputColumn>,
     /// Most shards that one of its scans reads.
     pub(crate) shards: usize,
-    /// Whether the time of its statement is in it.
-    pub(crate) has_time: bool,
+    /// Whether it holds its statement's time or a random generator, and so must not be cached.
+    pub(crate) single_use: bool,
 }
 
 impl Plan {
@@ -221,7 +221,7 @@ pub fn plan(query: &Query, relations: &Relations, session: &Session) -> Result<P
         .map(|c| OutputColumn { name: c.name.clone(), data_type: c.ty.declared(), precision: c.ty.precision })
         .collect();
     let logical = output::print_json_members(planned)?;
-    Ok(Plan { logical, columns, shards: cx.shards.get(), has_time: cx.has_time.get() })
+    Ok(Plan { logical, columns, shards: cx.shards.get(), single_use: cx.single_use.get() })
 }
 
 /// What planning shares from the outermost query to the innermost.
@@ -232,7 +232,7 @@ pub(crate) struct Context<'a> {
     /// Parts of expressions that were copied.
     copied: Cell<usize>,
     pub(crate) shards: Cell<usize>,
-    has_time: Cell<bool>,
+    single_use: Cell<bool>,
     /// Nesting level of the query being planned: 1 for the outermost.
     depth: Cell<usize>,
     /// Parts of conditions that may still be shown to DataFusion one by one.
@@ -251,7 +251,7 @@ impl<'a> Context<'a> {
             counter: Cell::new(0),
             copied: Cell::new(0),
             shards: Cell::new(0),
-            has_time: Cell::new(false),
+            single_use: Cell::new(false),
             depth: Cell::new(0),
             parts: Cell::new(conditions::PARTS_MAX),
         }
@@ -284,8 +284,13 @@ impl<'a> Context<'a> {
 
     /// The statement's start, for what stays in the plan.
     pub(crate) fn now_ns(&self) -> i64 {
-        self.has_time.set(true);
+        self.forbid_caching();
         self.session.now_ns
+    }
+
+    /// Keeps the plan out of the plan cache.
+    pub(crate) fn forbid_caching(&self) {
+        self.single_use.set(true);
     }
 
     /// A number that no other part of the plan has.

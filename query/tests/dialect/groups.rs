@@ -57,3 +57,14 @@ fn offset_in_a_subquery_skips_rows_in_its_order() {
         answer(&store(), &sql, json!([[sum]]));
     }
 }
+
+#[test]
+fn seeded_rand_continues_across_batches_and_restarts_with_each_statement() {
+    let rows: String = (0..10_000).map(|ts| format!("({ts},0)")).collect();
+    let insert = format!("INSERT INTO a USING s TAGS (1) VALUES {rows} b USING s TAGS (2) VALUES {rows}");
+    let store = Store::with("UTC", &["CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (g INT)", &insert]);
+    for _ in 0..2 {
+        answer(&store, "SELECT COUNT(*) FROM (SELECT DISTINCT rand(1) r FROM s)", json!([[20_000]]));
+        answer(&store, "SELECT rand(1) FROM a LIMIT 1", json!([[0.566_561_575_172_280_9]]));
+    }
+}
