@@ -354,22 +354,20 @@ impl Proposer {
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
     ) -> Result<Option<Version>> {
-        let flight = {
-            let mut order = self.send_waiting(self.lock().await?).await?;
-            self.drain(&order).await?;
-            let context = self.receive(&mut order);
-            let checked = {
-                let state = self.state.read();
-                order.overlay.settle(&state);
-                check(&state, &context, &mut order.overlay)?
-            };
-            let Some(checked) = checked else { return Ok(None) };
-            let (order, flight) = self.queue(order, checked, |_, queued| queued).await?;
-            let flight = flight?;
-            self.drain(&order).await?;
-            flight
+        let mut order = self.send_waiting(self.lock().await?).await?;
+        self.drain(&order).await?;
+        let context = self.receive(&mut order);
+        let checked = {
+            let state = self.state.read();
+            order.overlay.settle(&state);
+            check(&state, &context, &mut order.overlay)?
         };
-        flight.landed().await.map(Some)
+        let Some(checked) = checked else { return Ok(None) };
+        let (order, flight) = self.queue(order, checked, |_, queued| queued).await?;
+        // Together: a record whose append fails is never applied, and only its outcome says so.
+        let applied = async move { self.drain(&order).await };
+        let (version, ()) = futures::future::try_join(flight?.landed(), applied).await?;
+        Ok(Some(version))
     }
 
     /// As [`exclusive`](Self::exclusive), and fsynced before it answers at every WAL level. For control records, which the

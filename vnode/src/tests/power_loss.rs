@@ -99,3 +99,14 @@ async fn surviving_reader_is_told_of_a_truncation_and_gets_every_new_row() {
     }
     assert!(outcomes.iter().all(|count| *count > 0), "{outcomes:?}");
 }
+
+#[tokio::test]
+async fn ddl_whose_append_fails_reports_the_disk_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let (vnode, disk) = on_a_small_disk(dir.path()).await;
+    disk.fail_nth(Op::Write, 0, SimFault::Errno(28));
+    let drop = || vnode.apply_stable(StableDdl::Drop { uid: METER }, Origin::Client);
+    assert_eq!(drop().await.unwrap_err().code(), model::Code::NoDiskSpace);
+    drop().await.unwrap();
+    assert!(vnode.stable(METER).is_none());
+}
