@@ -44,7 +44,7 @@ fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<boo
         }
         Ok(())
     };
-    small(verify_format(path).map(drop))?;
+    small(verify_format(path))?;
     let shards = shards(disk, path)?;
     for dir in [&path.join("mnode")].into_iter().chain(&shards) {
         small(raft::verify_files(&**disk, dir))?;

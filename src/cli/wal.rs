@@ -209,6 +209,11 @@ fn has_rows_of(record: &Record, table: TableUid) -> bool {
 /// Repairs each log; whether all can be used now.
 fn repair(disk: &Arc<dyn Disk>, path: &Path, dry_run: bool, out: &mut impl Write) -> Result<bool> {
     let _no_server = data_dir::lock_around(path)?;
+    if let Err(error) = data_dir::verify_format(path)
+        && error.code() == Code::NewerFormat
+    {
+        return Err(error);
+    }
     let mut damaged = false;
     let dirs = wal::log_dirs(disk, path).map_err(failed)?;
     if dirs.is_empty() {
@@ -239,7 +244,32 @@ fn repair(disk: &Arc<dyn Disk>, path: &Path, dry_run: bool, out: &mut impl Write
             writeln!(out, "{} repaired", dir.display()).map_err(output_failed)?;
         }
     }
-    Ok(!(damaged && dry_run))
+    if damaged && dry_run {
+        return Ok(false);
+    }
+    let faults = startup_faults(disk, path)?;
+    for fault in &faults {
+        writeln!(out, "{} cannot be repaired from the log: {fault}", path.display())
+            .map_err(output_failed)?;
+    }
+    Ok(faults.is_empty())
+}
+
+/// What keeps a server or one of its vgroups from starting although the logs are intact. Empty for a copy of logs alone.
+fn startup_faults(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<Error>> {
+    let mut faults = data_dir::missing(disk, path).unwrap_or_else(|error| vec![error]);
+    let mnode = path.join("mnode");
+    if mnode.exists() {
+        faults.extend(data_dir::verify_format(path).err());
+        faults.extend(raft::verify_files(&**disk, &mnode).err());
+        for vgroup in data_dir::vnode_folders(path)? {
+            let dir = path.join("vnode").join(vgroup.to_string());
+            faults.extend(
+                raft::verify_files(&**disk, &dir).and_then(|()| vnode::check_recoverable(disk, &dir)).err(),
+            );
+        }
+    }
+    Ok(faults)
 }
 
 fn tell(plan: &Repair, held_below: Version, dry_run: bool, out: &mut impl Write) -> io::Result<()> {

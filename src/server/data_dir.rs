@@ -94,7 +94,8 @@ impl DataDir {
     }
 }
 
-fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
+/// The vgroups that have a folder in the data directory `path`, in ascending order.
+pub(crate) fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
     let parent = path.join("vnode");
     let failed = |e| io("cannot list the vgroups' folders", &parent, e);
     let entries = match std::fs::read_dir(&parent) {
@@ -230,18 +231,25 @@ fn take_lock(path: &Path, dir: &Path) -> Result<Lock> {
     Ok(Lock { _file: file, _dir: handle })
 }
 
-/// Whether the directory has its mark; changes nothing.
+/// Checks `FORMAT` as a start does. Changes nothing.
 ///
 /// # Errors
 /// [`Code::NewerFormat`], [`Code::Damaged`] with the file's name, and the disk's.
-pub fn verify_format(dir: &Path) -> Result<bool> {
-    Ok(read_format(&StdDisk, dir)?.is_some())
+pub fn verify_format(dir: &Path) -> Result<()> {
+    read_format(&StdDisk, dir).map(drop)
 }
 
+/// `None` for a directory without data. One that has data and no `FORMAT` is refused.
 fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
     let file = dir.join("FORMAT");
     let bytes = wal::read_file(disk, &file).map_err(|e| io("cannot read the format file", &file, e))?;
-    let Some(bytes) = bytes else { return Ok(None) };
+    let Some(bytes) = bytes else {
+        if dir.join("mnode").exists() || dir.join("vnode").exists() {
+            return Err(Error::with(Code::Damaged, format!("path={} is missing", file.display()))
+                .hint("restore it from a copy of the directory"));
+        }
+        return Ok(None);
+    };
     let text = String::from_utf8_lossy(&bytes);
     let found = text.trim().strip_prefix(FORMAT_PREFIX).and_then(|n| n.parse::<u32>().ok());
     match found {
@@ -256,7 +264,7 @@ fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
 }
 
 /// Durably marks a new or older directory with the current format. This precedes every other write, so that an earlier
-/// release refuses the directory instead of misreading it. A directory that has data and no mark is refused.
+/// release refuses the directory instead of misreading it.
 fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
     let file = dir.join("FORMAT");
     let failed = |e| io("cannot write the format file", &file, e);
@@ -264,10 +272,6 @@ fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
         // An earlier start may have been killed between the rename and this sync.
         Some(FORMAT) => return disk.sync_dir(dir).map_err(failed),
         Some(from) => tracing::info!(from, to = FORMAT, "upgrading the data directory"),
-        None if dir.join("mnode").exists() || dir.join("vnode").exists() => {
-            return Err(Error::with(Code::Damaged, format!("path={} is missing", file.display()))
-                .hint("restore it from a copy of the directory"));
-        }
         None => {}
     }
     wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{FORMAT}\n").as_bytes()).map_err(failed)

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use client::{Consumer, Message};
 
 use crate::support::one_table::{reading, values, write};
-use crate::support::{PATIENCE, Server, connect, query, tidemark};
+use crate::support::{PATIENCE, Server, connect, query, tidemark, wait_for};
 
 const SETUP: &str = "CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, v BIGINT); \
                      CREATE TOPIC t AS SELECT ts, v FROM d.n";
@@ -150,4 +150,43 @@ fn torn_first_insert_of_a_table_is_not_damage() {
     assert_eq!(server.sql("SELECT v FROM d.n"), "v\r\n2\r\n");
     server.kill();
     assert_checks(&server, None);
+}
+
+#[test]
+fn verify_and_repair_fail_whenever_a_start_does() {
+    let mut server = Server::start();
+    server.sql(SETUP);
+    server.sql("ALTER DATABASE d WAL_RETENTION_PERIOD 0; INSERT INTO d.n VALUES (now, 1); FLUSH DATABASE d");
+    server.terminate();
+    for name in ["FORMAT", "vnode/2/checkpoint.redb", "vnode/2/wal"] {
+        let (path, aside) = (server.data_dir().join(name), server.scratch().join("aside"));
+        std::fs::rename(&path, &aside).unwrap();
+        for args in [&["verify"][..], &["wal", "repair"]] {
+            let (passed, text) = tool(&server, args);
+            assert!(!passed && text.contains(name), "{args:?} without {name}: {text}");
+        }
+        let refusal = server.try_start_again().err().unwrap_or_else(|| server.sql_error("SELECT * FROM d.n"));
+        assert!(refusal.contains(name), "{refusal}");
+        server.kill();
+        std::fs::rename(&aside, &path).unwrap();
+        assert_checks(&server, None);
+    }
+}
+
+#[tokio::test]
+async fn repeated_create_database_keeps_a_vgroup_that_does_not_open() {
+    let mut server = Server::start();
+    server.sql("CREATE DATABASE kept VGROUPS 1; CREATE TABLE kept.n (ts TIMESTAMP, v INT); INSERT INTO kept.n VALUES (now, 1)");
+    let vote = server.data_dir().join("vnode/2/vote");
+    std::fs::write(&vote, "").unwrap();
+    let (file, bytes) = log_end(&server, "mnode");
+    restart_truncated(&mut server, &(file, bytes - 70));
+    wait_for("the statement to end", || async {
+        !vote.exists() || server.sql("SHOW DATABASES").contains("kept")
+    })
+    .await;
+    server.kill();
+    std::fs::remove_file(&vote).expect("the vgroup is still there");
+    server.start_again();
+    assert_eq!(server.sql("SELECT v FROM kept.n"), "v\r\n1\r\n");
 }

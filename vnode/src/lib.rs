@@ -34,7 +34,7 @@ pub use propose::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
     OwnerChange, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
 };
-pub use verify::{FileReport, verify_files};
+pub use verify::{FileReport, check_recoverable, verify_files};
 pub use vnode::{GroupOffsets, PendingWrite, Vnode, VnodeCounts, VnodeOptions, VnodePositions};
 
 #[cfg(test)]

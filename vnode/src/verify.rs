@@ -45,6 +45,14 @@ pub fn verify_files(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileReport>>
     Ok(reports)
 }
 
+/// Checks that a start can recover the vnode in `dir`, from its checkpoint or from its log. Writes nothing. Blocks.
+///
+/// # Errors
+/// What would take the vgroup offline.
+pub fn check_recoverable(disk: &Arc<dyn Disk>, dir: &Path) -> Result<()> {
+    inspect(&CheckpointFile::new(Arc::clone(disk), dir), disk, dir, vgroup_of(dir)).map(drop)
+}
+
 /// The files of the last checkpoint.
 fn named(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileMeta>> {
     let file = CheckpointFile::new(Arc::clone(disk), dir);

@@ -162,8 +162,17 @@ impl Shards for Vnodes {
         if self.get(vgroup).is_ok() {
             return Ok(());
         }
-        let vnode = self.open(database, vgroup).await?;
-        self.slots.write().insert(vgroup, Slot::Online(vnode));
+        let has_log = self.data_dir.check_vnode(vgroup).is_ok();
+        let slot = match self.open(database, vgroup).await {
+            Ok(vnode) => Slot::Online(vnode),
+            // The mnode may only have lost the record that finished this statement. Its undo would delete the rows.
+            Err(error) if has_log => {
+                tracing::error!(%vgroup, database = database.name, %error, "vgroup is offline");
+                Slot::Damaged(error)
+            }
+            Err(error) => return Err(error),
+        };
+        self.slots.write().insert(vgroup, slot);
         Ok(())
     }
 
