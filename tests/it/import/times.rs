@@ -167,7 +167,23 @@ fn a_zone_in_the_header_applies_unless_the_flag_names_one() {
     }
     f.load(file("Time (UTC+1)"), &["--tz", "America/New_York"]).has("*", &TWO_ROWS);
     f.load(file("Time (CET)"), &[]).is_refused(&["CET", "--tz"]);
-    f.load("ts,tz,v\n2026-01-25 03:00,EST,1\n", &[]).says(&["column tz is not applied"]);
+}
+
+#[test]
+fn a_zone_column_needs_a_flag_unless_it_says_utc() {
+    let f = Fixture::new();
+    let file = "ts,tz,v\n2026-01-25 03:00,EST,1\n2026-01-25 04:00,EST,2\n";
+    f.load(file, &[]).is_refused(&["EST", "--tz", "--ts"]);
+    f.load(file, &["--ts", "ts,tz"]).has("*", &TWO_ROWS);
+    f.load("ts,tz,v\n2026-01-25 08:00,UTC,1\n2026-01-25 09:00,UTC,2\n", &[]).has("ts, v", &TWO_ROWS);
+}
+
+#[test]
+fn whole_spreadsheet_days_are_not_taken_for_ticks() {
+    let f = Fixture::new();
+    let file = "day,v\n46047,1\n";
+    f.load(file, &["--ts", "day"]).is_refused(&["46047", "excel"]);
+    f.load(file, &["--ts", "day", "--time-format", "excel"]).has("*", &["2026-01-25T00:00:00.000Z,1"]);
 }
 
 #[test]

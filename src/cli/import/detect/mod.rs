@@ -78,6 +78,6 @@ pub(super) fn columns(
         .filter(|column| !has_role(column))
         .partition(|column| ignored.contains(column));
     notes.extend(names::ignored_note(&input, &ignored));
-    let offset = zone::of_header(&input, profile.column(time)?, args, notes)?;
+    let offset = zone::of_header(&input, &profile, profile.column(time)?, args, notes)?;
     Ok(Detected { input, profile, time, offset, tags, values })
 }

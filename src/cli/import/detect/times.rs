@@ -9,6 +9,9 @@ use crate::cli::import::parse::epoch::EpochUnit;
 use crate::cli::import::parse::local_time::{Instant, Resolver, WallTime};
 use crate::cli::import::parse::time_format::TimeFormat;
 
+/// A spreadsheet's serial days of the years 1990 to 2049.
+const SERIAL_DAYS: std::ops::Range<u32> = 32_874..54_789;
+
 /// How the cells of a TIMESTAMP column are read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TimeReading {
@@ -238,6 +241,16 @@ impl TimeStats {
         let unit = unit.filter(|_| self.epochs() * 2 >= self.numbers).map(|(unit, _)| *unit);
         let pattern = match unit {
             None if self.is_compact() => return Ok(TimeReading::Compact),
+            None if first
+                .is_some_and(|first| first.text.parse().is_ok_and(|day| SERIAL_DAYS.contains(&day))) =>
+            {
+                return Err(Ambiguity {
+                    example: first.cloned().unwrap_or_default(),
+                    what: "has two readings".into(),
+                    hint: "give --time-format excel for a spreadsheet's days, or unix_ms for a time in 1970"
+                        .into(),
+                });
+            }
             None => return Ok(TimeReading::Ticks),
             Some(_) if self.is_compact() => "%Y%m%d%H",
             Some(_) if self.is_nearly_all(self.short_compact) => "%y%m%d%H%M",

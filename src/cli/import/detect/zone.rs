@@ -2,7 +2,7 @@
 
 use model::{Result, Zone};
 
-use super::profile::ColumnProfile;
+use super::profile::{ColumnProfile, Profile};
 use crate::cli::import::args::ImportArgs;
 use crate::cli::import::message::{Ambiguity, excerpt};
 use crate::cli::import::parse::calendar::{self, Calendar, DateOrder};
@@ -12,6 +12,7 @@ use crate::cli::import::read::Input;
 /// Seconds east of UTC, unless `--tz` is given or the times have their own offset.
 pub fn of_header(
     input: &Input,
+    profile: &Profile,
     time: &ColumnProfile,
     args: &ImportArgs,
     notes: &mut Vec<String>,
@@ -38,15 +39,25 @@ pub fn of_header(
             return Err(why.into_error(input.file(), name));
         }
     }
-    let zones = input
-        .names
-        .iter()
-        .find(|name| is_one_of(name, &["tz", "tz_cd", "timezone", "time zone", "time_zone", "utc_offset"]));
-    notes.extend(zones.map(|name| {
-        format!(
-            "times are read as UTC and column {name} is not applied; give --tz, or add the column to --ts"
+    let is_zone_column = |column: &&ColumnProfile| {
+        is_one_of(
+            input.name(column.index),
+            &["tz", "tz_cd", "timezone", "time zone", "time_zone", "utc_offset"],
         )
-    }));
+    };
+    let Some(zones) = profile.columns.iter().find(is_zone_column) else { return Ok(None) };
+    let name = input.name(zones.index);
+    let hint = format!("give --tz (UTC too), or add {name} to --ts if it holds offsets or abbreviations");
+    let is_other_zone = |text: &str| {
+        let is_zone =
+            text.starts_with(char::is_alphabetic) || text.contains(':') || !is_one_of(name, &["tz"]);
+        is_zone && !is_one_of(text, &["utc", "etc/utc", "gmt", "z", "0", "+00:00", "+0000"])
+    };
+    if let Some(example) = zones.first.clone().filter(|first| is_other_zone(&first.text)) {
+        let why = Ambiguity { example, what: "may be the zone of the times".into(), hint };
+        return Err(why.into_error(input.file(), name));
+    }
+    notes.push(format!("times are read as UTC and column {name} is not applied; {hint}"));
     Ok(None)
 }
 
