@@ -109,3 +109,27 @@ async fn select_topics_and_delete_agree_on_table_conditions() {
     server.sql(r"DELETE FROM d.s WHERE tbname = 'n'; DELETE FROM d.s WHERE b = '\xBEEF'");
     assert_eq!(rows(&server, "SELECT v FROM d.s UNION ALL SELECT v FROM d.n"), ["1", "3"]);
 }
+
+#[test]
+fn long_ids_compare_exactly_whether_quoted_or_not() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d; CREATE STABLE d.s (ts TIMESTAMP, v INT, n BIGINT UNSIGNED) TAGS (id BIGINT, sim VARCHAR(20)); \
+         INSERT INTO d.a USING d.s TAGS (1234567890123456789, '1234567890123456789') VALUES (now, 1, 1234567890123456789) \
+         d.b USING d.s TAGS (1234567890123456788, '1234567890123456787') VALUES (now, 2, 1234567890123456788)",
+    );
+    for condition in [
+        "id = '1234567890123456789'",
+        "'1234567890123456788' < n",
+        "id IN ('1234567890123456789', '7')",
+        "id IN ('1234567890123456789', '1234567890123456786')",
+        "n BETWEEN '1234567890123456789' AND '1e300'",
+        "sim = 1234567890123456789",
+        "sim = id",
+    ] {
+        assert_eq!(server.sql(&format!("SELECT v FROM d.s WHERE {condition}")), "v\r\n1\r\n", "{condition}");
+    }
+    assert!(server.sql_error("DELETE FROM d.s WHERE sim = 89490200001234567890").contains("quotes"));
+    server.sql("DELETE FROM d.s WHERE id = '1234567890123456789'");
+    assert_eq!(server.sql("SELECT v FROM d.s"), "v\r\n2\r\n");
+}

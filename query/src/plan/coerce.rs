@@ -13,6 +13,7 @@ use model::{Code, DataType, Error, Precision, Result, Zone};
 use crate::function::native::call;
 use crate::function::{cast, json, text};
 use crate::plan::error::to_datafusion;
+use crate::plan::long_integers;
 use crate::plan::types::{Ty, Typed, scalar_ticks, timestamp_scalar};
 
 /// `left op right` as DataFusion has it.
@@ -124,6 +125,12 @@ pub(crate) fn unify(left: Typed, right: Typed, zone: Zone) -> Result<Option<(Typ
     }
     if let Some(constant) = as_float(&left, &right) {
         return Ok(Some((constant, right)));
+    }
+    if let Some(exact) = long_integers::unify(&left, &right) {
+        return Ok(Some(exact));
+    }
+    if let Some((right, left)) = long_integers::unify(&right, &left) {
+        return Ok(Some((left, right)));
     }
     if left.ty.is_string() || right.ty.is_string() || left.ty.is_float() || right.ty.is_float() {
         return Ok(Some((bool_or_double(left)?, bool_or_double(right)?)));
@@ -260,6 +267,9 @@ pub(crate) fn rescaled(value: Typed, to: Precision) -> Result<Typed> {
 
 /// A comparison that is NULL where an operand is: for places that take NULL for false. See [`exact`].
 pub(crate) fn compare(left: Typed, op: Operator, right: Typed, zone: Zone) -> Result<Expr> {
+    if matches!(op, Operator::Eq | Operator::NotEq) {
+        long_integers::check_equality(&left, &right)?;
+    }
     Ok(match unify(left, right, zone)? {
         None => lit(false),
         Some((left, right)) => {

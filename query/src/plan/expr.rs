@@ -294,6 +294,7 @@ impl<'a> Binder<'a, '_> {
                 }
                 continue;
             }
+            super::long_integers::check_equality(&value, &item)?;
             if let Some(pair) = coerce::unify(value.clone(), item, zone)? {
                 pairs.push(pair);
             }

@@ -17,6 +17,7 @@ pub(crate) mod from;
 pub(crate) mod grid;
 pub(crate) mod group;
 pub(crate) mod items;
+mod long_integers;
 pub(crate) mod output;
 pub(crate) mod scope;
 pub(crate) mod select;
