@@ -81,6 +81,8 @@ impl Wal {
         let found = open::open(&disk, dir, &options)?;
         let salts = Salts::new(options.salt_seed ^ now_ns.cast_unsigned());
         let padding = found.marker.padding.clone();
+        let has_records = found.tail.as_ref().is_some_and(|tail| !tail.is_empty(found.next));
+        let unclean_end = (has_records && options.reserved_versions > 0).then_some(found.next);
         let writer = Writer {
             tail: found.tail,
             last: found.last,
@@ -90,7 +92,7 @@ impl Wal {
             superseded: Vec::new(),
             anchored: false,
             sequence: found.sequence,
-            reservation: Reservation::new(found.marker),
+            reservation: Reservation::new(found.marker, unclean_end),
             salts,
             batch: Batch::default(),
             rolling: options.rolling(),

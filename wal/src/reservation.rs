@@ -17,6 +17,8 @@ use crate::{Kind, NewRecord, Version};
 
 /// The largest reservation. Its padding takes 4 MiB.
 const VERSIONS_MAX: u64 = 1 << 16;
+/// The reservation that recovery assumes if the `end` file was lost, or never written.
+const VERSIONS_ASSUMED: u64 = 1 << 14;
 /// A reservation that is used up sooner than this is followed by a larger one, any other by a smaller one.
 const TARGET_LIFETIME_NS: i64 = 10_000_000_000;
 /// Padded ranges that the `end` file remembers. Older ones read as plain no-op records.
@@ -34,7 +36,11 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
-    pub(crate) const fn new(marker: EndMarker) -> Self {
+    /// `unclean_end` is the log's end if it reserves versions and its last segment has records, as it has after a crash.
+    pub(crate) fn new(mut marker: EndMarker, unclean_end: Option<Version>) -> Self {
+        if let Some(end) = unclean_end.filter(|_| marker.limit == Version::ZERO) {
+            marker.limit = Version(end.0.saturating_add(VERSIONS_ASSUMED));
+        }
         Self { recovered_limit: marker.limit, marker, is_stored: true, versions: 0, reserved_ns: i64::MIN }
     }
 

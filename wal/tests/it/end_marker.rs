@@ -134,3 +134,19 @@ fn no_version_is_assigned_twice_across_power_losses_and_io_errors() {
     }
     assert!(truncations > 1_000, "{truncations}");
 }
+
+#[test]
+fn versions_are_skipped_even_if_the_end_file_is_lost_too() {
+    for is_repaired in [false, true] {
+        let disk = SimDisk::new();
+        append(&reserving(&disk), 0, 6);
+        disk.damage(&segment(0), |bytes| bytes.truncate(256));
+        if is_repaired {
+            disk.damage(&dir().join("end"), |bytes| bytes[33] ^= 1);
+            plan(&sim(&disk), dir(), Version(0)).unwrap().carry_out(&disk).unwrap();
+        } else {
+            disk.remove(&dir().join("end")).unwrap();
+        }
+        assert!(reserving(&disk).unpadded().contains(&Version(6)));
+    }
+}
