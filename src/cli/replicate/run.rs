@@ -248,12 +248,7 @@ impl Replication {
 
     async fn take(&mut self, message: Message) -> Result<()> {
         match message.skipped() {
-            Some(lost) if message.is_truncation() => note(&format!(
-                "the source lost records that were already copied; the target keeps them: vgroup={} versions={}..{}",
-                message.vgroup(),
-                lost.from,
-                lost.to
-            )),
+            Some(lost) if message.is_truncation() => self.diverged(message.vgroup(), lost)?,
             Some(lost) => self.lost(message.vgroup(), lost)?,
             None => {}
         }
@@ -272,6 +267,20 @@ impl Replication {
                 Ok(())
             }
         }
+    }
+
+    /// The target may hold rows, tables and tags that the source no longer has, and new rows would join them.
+    fn diverged(&self, vgroup: u32, lost: client::Skipped) -> Result<()> {
+        let text = format!(
+            "the source lost records that were already copied: vgroup={vgroup} versions={}..{}",
+            lost.from, lost.to
+        );
+        if self.source.accept_loss {
+            note(&format!("{text}; the target keeps them"));
+            return Ok(());
+        }
+        Err(Error::text(Code::OffsetOutOfRange, text)
+            .hint("rows, tables and tags may differ now: make a new copy, or continue with --accept-loss"))
     }
 
     fn lost(&self, vgroup: u32, lost: client::Skipped) -> Result<()> {
