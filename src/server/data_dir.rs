@@ -199,8 +199,17 @@ pub fn lock_around(path: &Path) -> Result<Option<Lock>> {
 /// running server would be made anew and lock nothing.
 #[derive(Debug)]
 pub struct Lock {
-    _file: File,
-    _dir: File,
+    file: File,
+    dir: File,
+}
+
+impl Drop for Lock {
+    /// Closing is not enough: a child process that is being started shares the descriptors until its `exec`.
+    fn drop(&mut self) {
+        for target in [&self.file, &self.dir] {
+            let _ = flock(target, FlockOperation::Unlock);
+        }
+    }
 }
 
 fn take_lock(path: &Path, dir: &Path) -> Result<Lock> {
@@ -228,7 +237,7 @@ fn take_lock(path: &Path, dir: &Path) -> Result<Lock> {
     // Who holds it is a help to the reader of the error above, no more: a failure here is no reason not to start.
     let _ =
         file.set_len(0).and_then(|()| file.rewind()).and_then(|()| writeln!(file, "{}", std::process::id()));
-    Ok(Lock { _file: file, _dir: handle })
+    Ok(Lock { file, dir: handle })
 }
 
 /// Checks `FORMAT` as a start does. Changes nothing.
