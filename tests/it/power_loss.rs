@@ -156,7 +156,7 @@ fn torn_first_insert_of_a_table_is_not_damage() {
 fn verify_and_repair_fail_whenever_a_start_does() {
     let mut server = Server::start();
     server.sql(SETUP);
-    server.sql("ALTER DATABASE d WAL_RETENTION_PERIOD 0; INSERT INTO d.n VALUES (now, 1); FLUSH DATABASE d");
+    server.sql("DROP TOPIC t; ALTER DATABASE d WAL_RETENTION_PERIOD 0; INSERT INTO d.n VALUES (now, 1); FLUSH DATABASE d");
     server.terminate();
     for name in ["FORMAT", "vnode/2/checkpoint.redb", "vnode/2/wal"] {
         let (path, aside) = (server.data_dir().join(name), server.scratch().join("aside"));
@@ -189,4 +189,25 @@ async fn repeated_create_database_keeps_a_vgroup_that_does_not_open() {
     std::fs::remove_file(&vote).expect("the vgroup is still there");
     server.start_again();
     assert_eq!(server.sql("SELECT v FROM kept.n"), "v\r\n1\r\n");
+}
+
+#[test]
+fn ids_that_the_mnode_has_lost_are_not_assigned_again() {
+    for statement in [
+        "ALTER STABLE d.s ADD COLUMN NAME INT",
+        "CREATE STABLE d.NAME (ts TIMESTAMP, v INT) TAGS (k INT)",
+        "CREATE TOPIC NAME AS SELECT ts FROM d.s",
+    ] {
+        let mut server = Server::start();
+        server.sql("CREATE DATABASE d VGROUPS 1; CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (k INT)");
+        let kept = log_end(&server, "mnode");
+        server.sql(&statement.replace("NAME", "lost"));
+        restart_truncated(&mut server, &kept);
+        assert!(
+            server.sql_error(&statement.replace("NAME", "other")).contains("lost definitions"),
+            "{statement}"
+        );
+        server.sql("INSERT INTO d.c USING d.s TAGS (1) VALUES (now, 7)");
+        assert_eq!(server.sql("SELECT v FROM d.s"), "v\r\n7\r\n");
+    }
 }

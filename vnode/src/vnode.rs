@@ -410,6 +410,18 @@ impl Vnode {
         self.state.read().stables.get(uid).cloned()
     }
 
+    /// All super tables, as this vnode has them.
+    #[must_use]
+    pub fn stables(&self) -> Vec<Arc<StableInfo>> {
+        self.state.read().stables.iter().cloned().collect()
+    }
+
+    /// All topics, with the version of the definition that this vnode has.
+    #[must_use]
+    pub fn topic_versions(&self) -> Vec<(TopicId, u32)> {
+        self.state.read().topics.iter().map(|topic| (topic.id, topic.definition_version)).collect()
+    }
+
     /// Number of children of a super table.
     #[must_use]
     pub fn child_count(&self, stable: TableUid) -> usize {

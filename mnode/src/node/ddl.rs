@@ -114,6 +114,7 @@ impl Mnode {
     /// # Errors
     /// In this order: 0x03E0 exists; 0x0388; 0x038C; 0x4004; 0x0303; 0x03E5; 0x0362.
     pub async fn create_topic(&self, by: &str, spec: TopicSpec) -> Result<DdlOutcome> {
+        self.inner.check_not_stale(&spec.database)?;
         self.inner.statement(Command::CreateTopic { by: by.into(), spec }).await
     }
 
@@ -191,6 +192,7 @@ impl Inner {
             Err(error) if error.code() == Code::Conflict => {}
             checked => checked?,
         }
+        self.check_not_stale(database)?;
         for vgroup in self.vgroups_of(database) {
             self.shards.ready(vgroup).await?;
         }
@@ -225,14 +227,15 @@ impl Inner {
         let done = timeout(SHARDS_WAIT, async {
             loop {
                 changes.mark_unchanged();
-                let undoing = match self.read(|state| state.intent(id).map(|i| i.undo)) {
-                    // It may have been taken back.
-                    None => return self.notices.take_error(id).map_or(Ok(()), Err),
-                    Some(undoing) => undoing,
-                };
+                let (undoing, can_undo) =
+                    match self.read(|state| state.intent(id).map(|i| (i.undo, i.can_undo()))) {
+                        // It may have been taken back.
+                        None => return self.notices.take_error(id).map_or(Ok(()), Err),
+                        Some(intent) => intent,
+                    };
                 if !undoing && let Some(error) = self.notices.take_error(id) {
                     return Err(
-                        error.hint("the statement goes on in the background until every shard has it")
+                        error.hint(if can_undo { "the statement is being rolled back: remove the cause and repeat it with IF NOT EXISTS" } else { "the statement goes on in the background until every shard has it" })
                     );
                 }
                 self.is_stopping()?;

@@ -13,11 +13,13 @@ mod refusals;
 mod rights;
 mod show;
 mod snapshot_file;
+mod stale;
 mod stored;
 #[cfg(test)]
 mod tests;
 mod users;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,7 +27,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::{Clock, Code, Error, Result, VgroupId};
+use model::{Clock, Code, DatabaseId, Error, Result, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Fsync, Group, GroupOptions, Proposal};
 use tokio::sync::watch;
@@ -99,6 +101,7 @@ struct Inner {
     checkpointed: AtomicU64,
     /// Checks of consumers made so far.
     checks: AtomicU64,
+    stale_databases: Mutex<BTreeSet<DatabaseId>>,
     report: OpenReport,
     stop: watch::Sender<bool>,
     driver: Mutex<Option<JoinHandle<()>>>,
@@ -150,6 +153,7 @@ impl Mnode {
             hasher,
             checkpointed,
             checks: AtomicU64::new(0),
+            stale_databases: Mutex::default(),
             report,
             stop: watch::Sender::new(false),
             driver: Mutex::default(),

@@ -118,6 +118,16 @@ impl Default for MnodeState {
 }
 
 impl MnodeState {
+    /// Whether a super table ever got this uid.
+    pub(crate) fn has_issued_stable(&self, uid: model::TableUid) -> bool {
+        uid.counter() < self.counters.stable
+    }
+
+    /// Whether a topic ever got this id.
+    pub(crate) const fn has_issued_topic(&self, id: model::TopicId) -> bool {
+        id.0 < self.counters.topic
+    }
+
     /// The last command applied.
     #[must_use]
     pub const fn applied(&self) -> Version {

@@ -99,6 +99,7 @@ impl Vnodes {
     pub async fn catch_up(&self, mnode: &Mnode, database: &Database) {
         for &vgroup in &database.info.vgroups {
             let Ok(vnode) = self.get(vgroup) else { continue };
+            mnode.compare_definitions(database, &vnode.stables(), &vnode.topic_versions());
             if let Err(error) = self.catch_up_vnode(mnode, database, &vnode).await {
                 tracing::warn!(%vgroup, %error, "vgroup could not catch up with the catalog");
             }
