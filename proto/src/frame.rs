@@ -2,7 +2,7 @@
 //!
 //! It carries rows in gRPC writes, in the log's Data records and in messages to consumers. It holds no names: whoever
 //! reads it knows the columns in order. A one-row frame of four fixed-width columns takes 44 bytes, where an Arrow IPC
-//! message takes several hundred. Layout in `docs/frame.md`; all integers little-endian:
+//! message takes several hundred. Layout in `docs/internals/frame.md`; all integers little-endian:
 //!
 //! ```text
 //! u32 rows | u16 columns | u16 zero

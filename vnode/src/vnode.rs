@@ -44,7 +44,7 @@ pub struct VnodeOptions {
     pub memory: Arc<ShardMemory>,
 }
 
-/// Positions of a shard in its log; `docs/positions.md` defines each. `retained <= checkpoint + 1`,
+/// Positions of a shard in its log; `docs/internals/positions.md` defines each. `retained <= checkpoint + 1`,
 /// `checkpoint <= applied <= committed <= appended`, `durable <= appended`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VnodePositions {
@@ -65,7 +65,7 @@ pub struct VnodePositions {
 }
 
 impl VnodePositions {
-    /// Whether they stand in the order that `docs/positions.md` draws.
+    /// Whether they stand in the order that `docs/internals/positions.md` draws.
     #[must_use]
     pub fn check(&self) -> bool {
         let checkpoint = self.checkpoint.unwrap_or_default();

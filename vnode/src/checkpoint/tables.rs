@@ -1,4 +1,4 @@
-//! The tables and keys of a checkpoint's redb database, as `docs/checkpoint.md` lists them.
+//! The tables and keys of a checkpoint's redb database, as `docs/internals/checkpoint.md` lists them.
 
 use std::io::ErrorKind;
 

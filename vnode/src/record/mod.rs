@@ -4,7 +4,7 @@
 //! is small and postcard behind a format byte. Bytes come from the log, which has verified them; they are checked all
 //! the same, since a fault must show as an error and never as a panic.
 //!
-//! `docs/data-record.md` draws the Data body, `docs/decisions/0002-what-a-data-record-holds.md` says why it is so.
+//! `docs/internals/data-record.md` draws the Data body, `docs/decisions/0002-data-record-contents.md` says why it is so.
 
 mod bytes;
 pub mod data;

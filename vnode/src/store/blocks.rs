@@ -2,7 +2,7 @@
 //! sum, least, largest, first and last. Aggregates over a block are answered from it without reading the block.
 //!
 //! Bytes between the last row group and the Parquet footer, as the table index; the footer's key `tidemark.blocks` says
-//! where. docs/data-files.md draws them. Tables with few rows in the file have no blocks: summing their rows up is as
+//! where. docs/internals/data-files.md draws them. Tables with few rows in the file have no blocks: summing their rows up is as
 //! quick, and what they come to would take more room than they do.
 
 use std::ops::Range;

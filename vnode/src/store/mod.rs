@@ -7,7 +7,7 @@
 //!
 //! Rows are applied ([`memtable`]), merged by age ([`merge`], over [`mem_source`] and [`file_source`], in the order of
 //! [`row_key`]), gathered into columns ([`output`]), and end in a file ([`flush`], [`compaction`], both through [`bucket_rows`] and [`writer`]) or a
-//! stream ([`scan`], [`stream`]). Which files become one [`compaction_plan`] says. What is on disk is fixed by [`format`], [`table_index`] and [`manifest`], and drawn in docs/data-files.md.
+//! stream ([`scan`], [`stream`]). Which files become one [`compaction_plan`] says. What is on disk is fixed by [`format`], [`table_index`] and [`manifest`], and drawn in docs/internals/data-files.md.
 
 mod as_came;
 mod blocks;

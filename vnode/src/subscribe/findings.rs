@@ -16,7 +16,7 @@ pub const SKIPPED_VERSIONS: &str = "tidemark_subscribe_skipped_versions_total";
 /// Gaps that readers met.
 pub const GAPS: &str = "tidemark_subscribe_gaps_total";
 
-/// How far a group is behind, as SHOW SUBSCRIPTIONS tells it. `docs/positions.md` defines both.
+/// How far a group is behind, as SHOW SUBSCRIPTIONS tells it. `docs/internals/positions.md` defines both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Behind {
     /// Versions that may hold something for the group; `None` where it is not known where it would go on.

@@ -1,5 +1,5 @@
 //! The bytes on disk and nothing else: every offset, magic number and checksum rule of segments, records and indexes is
-//! fixed here and drawn in `docs/wal-format.md`. Little-endian throughout.
+//! fixed here and drawn in `docs/internals/wal-format.md`. Little-endian throughout.
 
 pub(crate) mod index;
 pub(crate) mod marker;
