@@ -51,7 +51,7 @@ use crate::memory::{Budget, QueryMemory};
 use crate::operator::fair::{TakeTurns, without_turns};
 use crate::operator::node::OperatorPlanner;
 use crate::operator::runs::GroupRuns;
-use crate::operator::scan::ShardTable;
+use crate::operator::scan::VnodeTable;
 use crate::operator::sides::AggregateSides;
 use crate::operator::sums::SumBlocks;
 use crate::operator::tables::GroupTables;
@@ -59,7 +59,7 @@ use crate::plan::error::from_datafusion;
 use crate::plan::{OutputColumn, Plan, plan};
 
 use plans::Plans;
-pub use plans::Question;
+pub use plans::QueryRequest;
 
 /// A batch of an operator (joins, sorts and aggregates make batches of their own) is made of so many rows that it takes
 /// no more than this if all values are as long as their columns allow. Values that long are rare, batches of few rows
@@ -89,7 +89,7 @@ impl Default for EngineSettings {
 /// Runs plans. Made once, shared by all queries; a clone shares it too.
 #[derive(Clone)]
 pub struct Engine {
-    /// For plans over one shard: no repartitioning, no merging.
+    /// For plans over one vnode: no repartitioning, no merging.
     narrow: Arc<SessionState>,
     /// For plans over several.
     wide: Arc<SessionState>,
@@ -167,7 +167,7 @@ impl Engine {
             let mut config = SessionConfig::new()
                 .with_target_partitions(partitions)
                 .with_collect_statistics(false)
-                // Rows come by shard, table and time, which aggregations make use of; dealt out they would not.
+                // Rows come by vnode, table and time, which aggregations make use of; dealt out they would not.
                 .with_round_robin_repartition(false)
                 // Tables are never read from files here.
                 .with_information_schema(false)
@@ -202,7 +202,7 @@ impl Engine {
     }
 
     fn state(&self, plan: &Plan) -> &SessionState {
-        if plan.shards <= 1 { &self.narrow } else { &self.wide }
+        if plan.vnodes <= 1 { &self.narrow } else { &self.wide }
     }
 
     /// The physical plan. Between its steps it can be dropped.
@@ -238,8 +238,8 @@ impl Engine {
     }
 
     /// Plans and starts a query. What is asked again, be it of another child or time, has its plan.
-    pub async fn answer(&self, question: Question) -> Result<QueryStream> {
-        let Question { query, relations, session } = &question;
+    pub async fn answer(&self, question: QueryRequest) -> Result<QueryStream> {
+        let QueryRequest { query, relations, session } = &question;
         let Some((common, about)) = question.parted() else {
             let plan = plan(query, relations, session)?;
             tokio::task::yield_now().await;
@@ -308,7 +308,7 @@ fn row_bytes_max(plan: &LogicalPlan) -> DfResult<usize> {
     let mut bytes = 0_usize;
     plan.apply(|node| {
         if let LogicalPlan::TableScan(scan) = node
-            && let Some(table) = source_as_provider(&scan.source)?.downcast_ref::<ShardTable>()
+            && let Some(table) = source_as_provider(&scan.source)?.downcast_ref::<VnodeTable>()
         {
             bytes = bytes.saturating_add(table.row_bytes(scan.projection.as_deref()));
         }
@@ -445,7 +445,7 @@ mod tests {
         let mut relations = Relations::new();
         for name in relations_named(&query) {
             let kind = RelationKind::System { name: "w".into(), batch: batch.clone() };
-            relations.insert(name, Relation { database: Arc::new(database.clone()), kind, shards: vec![] });
+            relations.insert(name, Relation { database: Arc::new(database.clone()), kind, vnodes: vec![] });
         }
         let plan = plan(&query, &relations, &Session::default()).unwrap();
         let engine = Engine::new(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }).unwrap();

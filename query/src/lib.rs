@@ -1,7 +1,7 @@
 //! The SQL dialect: text to statements, statements to DataFusion plans, and the operators that DataFusion lacks (time
 //! windows, fill, selection functions). Also the compiled filters of topics, and lines of the line protocol.
 //!
-//! Not for: knowing where rows lie (that is a [`source::Shard`]'s business), executing DDL, or any wire format.
+//! Not for: knowing where rows lie (that is a [`source::VnodeSource`]'s business), executing DDL, or any wire format.
 
 pub mod ast;
 mod calendar;

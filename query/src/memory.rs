@@ -1,6 +1,6 @@
 //! The memory that all queries share: whoever holds rows for one says how many bytes, and is refused past the budget.
 //!
-//! DataFusion's operators say so themselves. What is ours does it here: scans of shards and the operators of
+//! DataFusion's operators say so themselves. What is ours does it here: scans of vnodes and the operators of
 //! [`crate::operator`].
 
 mod pool;
@@ -20,7 +20,7 @@ pub(crate) use pool::GROUPS;
 pub use pool::Waiting;
 pub(crate) use pool::{Budget, QueryPool};
 
-/// Bytes that the server holds, by `holder`: here `queries`, of shards `memtables`, `last_caches` and `merges`. Through the `metrics`
+/// Bytes that the server holds, by `holder`: here `queries`, of vnodes `memtables`, `last_caches` and `merges`. Through the `metrics`
 /// facade, for whatever recorder the process has when the server starts.
 pub const MEMORY_BYTES: &str = "tidemark_memory_bytes";
 

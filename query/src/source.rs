@@ -1,4 +1,4 @@
-//! What a table source must satisfy: the contract between the planner and the shards that hold rows.
+//! What a table source must satisfy: the contract between the planner and the vnodes that hold rows.
 //!
 //! A relation is resolved before planning (the only asynchronous step), so that planning itself is a pure function of
 //! the tree and of what its names meant.
@@ -24,8 +24,8 @@ pub struct Relation {
     pub database: Arc<DatabaseInfo>,
     /// What it is.
     pub kind: RelationKind,
-    /// The shards that may hold its rows: every vgroup for a super table, one for a child or normal table.
-    pub shards: Vec<Arc<dyn Shard>>,
+    /// The vnodes that may hold its rows: every vgroup for a super table, one for a child or normal table.
+    pub vnodes: Vec<Arc<dyn VnodeSource>>,
 }
 
 /// Kind of relation.
@@ -102,9 +102,9 @@ impl RelationKind {
     }
 }
 
-/// One shard's side of a scan.
-pub trait Shard: Send + Sync + fmt::Debug {
-    /// Starts a scan. The stream shows the shard at one log version: the applied one of this moment, or
+/// One vnode's side of a scan.
+pub trait VnodeSource: Send + Sync + fmt::Debug {
+    /// Starts a scan. The stream shows the vnode at one log version: the applied one of this moment, or
     /// [`ScanRequest::as_of`] where given and still held.
     ///
     /// Rows come deduplicated (per table, timestamp and composite key the last write wins, column by column), without deleted rows, and
@@ -112,7 +112,7 @@ pub trait Shard: Send + Sync + fmt::Debug {
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream>;
 
     /// As [`scan`](Self::scan), for aggregates: rows that something in `summary` stands for need not be among the rows. A
-    /// shard that knows of nothing gives all rows, as here.
+    /// vnode that knows of nothing gives all rows, as here.
     fn scan_summed(&self, request: ScanRequest, _summary: &Summary) -> Result<SummedScan> {
         Ok(SummedScan { rows: self.scan(request)?, blocks: Arc::default(), latest: Arc::default() })
     }
@@ -145,11 +145,11 @@ impl From<&TableInfo> for SelectedTable {
     }
 }
 
-/// The shard of a plan that is kept for later: it has to be put in the place of one that has rows.
+/// The vnode of a plan that is kept for later: it has to be put in the place of one that has rows.
 #[derive(Debug)]
 pub(crate) struct Nowhere;
 
-impl Shard for Nowhere {
+impl VnodeSource for Nowhere {
     fn scan(&self, _request: ScanRequest) -> Result<SendableRecordBatchStream> {
         Err(Error::internal("a plan that is kept was run"))
     }
@@ -354,7 +354,7 @@ pub struct RowFilter {
 pub struct TableFilter {
     /// Names, where the condition holds for a known few only (`tbname = 'd1'`, `tbname IN (..)`): looked up, not scanned.
     pub names: Option<Vec<String>>,
-    /// What the condition says of single tags: all of it holds wherever the predicate does. A shard that knows which values
+    /// What the condition says of single tags: all of it holds wherever the predicate does. A vnode that knows which values
     /// there are need not ask about each child.
     pub tags: Vec<TagCondition>,
     /// Whether `tags` say all that the predicate says.
@@ -394,7 +394,7 @@ pub enum ScanOrder {
     Any,
     /// By table (rows of one table lie together), then time, then composite key.
     TableTime,
-    /// By time over all tables of the shard; rows of one instant and table by composite key.
+    /// By time over all tables of the vnode; rows of one instant and table by composite key.
     Time,
 }
 

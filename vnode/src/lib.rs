@@ -3,7 +3,7 @@
 //!
 //! Not for: the catalogue, placement, or deciding who owns what (that is the mnode's), nor for SQL.
 //!
-//! [`Vnode`] is the shard: open it, write, scan (it is a [`query::source::Shard`]), subscribe, close. Inside, each layer
+//! [`Vnode`] is the shard: open it, write, scan (it is a [`query::source::VnodeSource`]), subscribe, close. Inside, each layer
 //! knows those before it: `block` and [`record`] (what lies in the log) > `store` (rows: memtable and files) > `state`
 //! (what the log amounts to; deterministic) > `checkpoint` (the state on disk), [`propose`] (what may enter the log) and
 //! [`subscribe`] (what consumers read) > `vnode`. `docs/internals/positions.md` names every position.

@@ -10,7 +10,8 @@ use futures::TryStreamExt;
 use model::{Code, ColumnId, Error, Result, TableUid};
 use query::memory::QueryMemory;
 use query::source::{
-    ScanColumn, ScanOrder, ScanRequest, Shard, Summary, SummedScan, TableChunks, TableListRequest, TimeRange,
+    ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange,
+    VnodeSource,
 };
 
 use crate::candidates::{Candidates, Directory};
@@ -19,7 +20,7 @@ use crate::state::VnodeState;
 use crate::store::{LastRows, ScanPlan, Selection, StoreSnapshot, TableDirectory};
 use crate::vnode::Vnode;
 
-impl Shard for Vnode {
+impl VnodeSource for Vnode {
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
         let (snapshot, plan, _) = self.plan_scan(request, false)?;
         Ok(snapshot.scan(plan))

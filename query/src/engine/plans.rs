@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::Prepared;
 use crate::ast::Query;
-use crate::operator::scan::ShardScan;
+use crate::operator::scan::VnodeScan;
 use crate::plan::about::About;
 use crate::plan::{Relations, Session};
 
@@ -22,7 +22,7 @@ const COLUMNS_MAX: usize = 512;
 
 /// A query with all that its plan depends on.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct QueryRequest {
     /// What is asked.
     pub query: Query,
     /// What the names in it mean.
@@ -31,12 +31,12 @@ pub struct Question {
     pub session: Session,
 }
 
-impl Question {
+impl QueryRequest {
     /// What of it many questions have in common, and what it is about. `None` where its plan is not worth keeping, or holds
     /// rows.
     pub(super) fn parted(&self) -> Option<(Self, About)> {
         self.relations.width().filter(|columns| *columns <= COLUMNS_MAX)?;
-        let (mut query, mut relations) = (self.query.clone(), self.relations.without_shards());
+        let (mut query, mut relations) = (self.query.clone(), self.relations.without_vnodes());
         let about = About::taken_from(&mut query, &mut relations, &self.session);
         Some((Self { query, relations, session: self.session.clone() }, about))
     }
@@ -50,13 +50,13 @@ impl Question {
 
 #[derive(Default)]
 pub(super) struct Plans {
-    entries: Mutex<VecDeque<(Question, Prepared)>>,
+    entries: Mutex<VecDeque<(QueryRequest, Prepared)>>,
     hits: AtomicU64,
 }
 
 impl Plans {
     /// The plan of such a question. It reads nothing yet: see [`Prepared::about`].
-    pub(super) fn get(&self, common: &Question) -> Option<Prepared> {
+    pub(super) fn get(&self, common: &QueryRequest) -> Option<Prepared> {
         let mut plans = self.entries.lock();
         let at = plans.iter().position(|(kept, _)| kept.plans_as(common))?;
         let found = plans.remove(at)?;
@@ -70,7 +70,7 @@ impl Plans {
         self.hits.load(Ordering::Relaxed)
     }
 
-    pub(super) fn keep(&self, common: Question, prepared: &Prepared) {
+    pub(super) fn keep(&self, common: QueryRequest, prepared: &Prepared) {
         let mut plans = self.entries.lock();
         // Somebody may have asked the same meanwhile.
         plans.retain(|(kept, _)| !kept.plans_as(&common));
@@ -80,10 +80,10 @@ impl Plans {
 }
 
 impl Prepared {
-    /// The same plan as if it had never run, over the shards that `relations` names.
+    /// The same plan as if it had never run, over the vnodes that `relations` names.
     pub(super) fn about(&self, about: &About, relations: &Relations) -> DfResult<Self> {
         let fresh = Arc::clone(&self.physical).transform_up(|node| {
-            Ok(Transformed::yes(match node.downcast_ref::<ShardScan>() {
+            Ok(Transformed::yes(match node.downcast_ref::<VnodeScan>() {
                 Some(scan) => Arc::new(scan.about(about, relations)),
                 None => node.reset_state()?,
             }))

@@ -1,4 +1,4 @@
-//! Operators that DataFusion lacks: scans of shards, FILL, limits inside partitions.
+//! Operators that DataFusion lacks: scans of vnodes, FILL, limits inside partitions.
 
 pub(crate) mod fair;
 pub(crate) mod fill;

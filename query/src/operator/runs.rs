@@ -33,7 +33,7 @@ use model::ColumnId;
 use crate::function::native;
 use crate::memory::{QueryMemory, Reservation};
 use crate::operator::partial::{in_place_of, is_made_of, reads_all};
-use crate::operator::scan::ShardScan;
+use crate::operator::scan::VnodeScan;
 use crate::operator::sums::{over, with_input};
 use crate::source::ScanColumn;
 
@@ -121,7 +121,7 @@ fn add_steps(key: &Arc<dyn PhysicalExpr>, steps: &mut Vec<Arc<dyn PhysicalExpr>>
 
 /// Which column of a scan each column of a plan is; `None` where its rows are not those of one scan in their order.
 pub(super) fn scanned(plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<Option<ScanColumn>>> {
-    if let Some(scan) = plan.downcast_ref::<ShardScan>() {
+    if let Some(scan) = plan.downcast_ref::<VnodeScan>() {
         return scan.gives_rows().then(|| scan.columns().iter().copied().map(Some).collect());
     }
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {

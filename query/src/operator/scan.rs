@@ -1,4 +1,4 @@
-//! Shards as a DataFusion table: what a plan wants of a relation becomes one [`ScanRequest`] a shard.
+//! Vnodes as a DataFusion table: what a plan wants of a relation becomes one [`ScanRequest`] a vnode.
 
 use std::fmt;
 use std::sync::Arc;
@@ -31,8 +31,8 @@ use crate::plan::conditions::all_of;
 use crate::plan::error::to_datafusion;
 use crate::plan::types::physical_expr;
 use crate::source::{
-    RowFilter, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Shard, Summary, SummedScan, TableFilter,
-    TableListRequest, TagCondition, TimeRange,
+    RowFilter, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary, SummedScan, TableFilter,
+    TableListRequest, TagCondition, TimeRange, VnodeSource,
 };
 
 /// What a plan reads of a relation.
@@ -46,10 +46,10 @@ pub(crate) enum Reading {
 
 /// A relation as a table of DataFusion.
 #[derive(Debug)]
-pub(crate) struct ShardTable {
+pub(crate) struct VnodeTable {
     pub(crate) relation: TableUid,
     pub(crate) child: Option<TableUid>,
-    pub(crate) shards: Vec<Arc<dyn Shard>>,
+    pub(crate) vnodes: Vec<Arc<dyn VnodeSource>>,
     pub(crate) columns: Vec<ScanColumn>,
     /// Bytes that a value of each may have at most.
     pub(crate) widths: Vec<u32>,
@@ -64,7 +64,7 @@ pub(crate) struct ShardTable {
     pub(crate) tag_ids: Arc<[ColumnId]>,
 }
 
-impl ShardTable {
+impl VnodeTable {
     fn time_index(&self) -> Option<usize> {
         self.columns.iter().position(|c| *c == ScanColumn::Column(ColumnId::TIMESTAMP))
     }
@@ -214,7 +214,7 @@ fn tag_conditions(
 }
 
 #[async_trait]
-impl TableProvider for ShardTable {
+impl TableProvider for VnodeTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }
@@ -250,7 +250,7 @@ impl TableProvider for ShardTable {
             None => (Arc::clone(&self.schema), (0..self.columns.len()).collect()),
         };
         let columns: Vec<_> = indices.iter().filter_map(|index| self.columns.get(*index).copied()).collect();
-        // A shard is never asked for rows without a column: the timestamp stands in and is dropped again.
+        // A vnode is never asked for rows without a column: the timestamp stands in and is dropped again.
         let (request_columns, schema) = if columns.is_empty() {
             let index = self.time_index().unwrap_or(0);
             let column = self.columns.get(index).copied().unwrap_or(ScanColumn::Tbname);
@@ -281,16 +281,16 @@ impl TableProvider for ShardTable {
             let key = self.key.and_then(|id| indices.iter().position(|index| self.is_column(*index, id)));
             ordering.extend(key);
         }
-        let shards = if request.time.is_empty() { Vec::new() } else { self.shards.clone() };
+        let vnodes = if request.time.is_empty() { Vec::new() } else { self.vnodes.clone() };
         let tag_ids = Arc::clone(&self.tag_ids);
-        Ok(Arc::new(ShardScan::new(shards, request, output, self.reading, ordering, tag_ids)))
+        Ok(Arc::new(VnodeScan::new(vnodes, request, output, self.reading, ordering, tag_ids)))
     }
 }
 
-/// Reads shards, one a partition.
+/// Reads vnodes, one a partition.
 #[derive(Debug)]
-pub(crate) struct ShardScan {
-    shards: Vec<Arc<dyn Shard>>,
+pub(crate) struct VnodeScan {
+    vnodes: Vec<Arc<dyn VnodeSource>>,
     request: ScanRequest,
     reading: Reading,
     tag_ids: Arc<[ColumnId]>,
@@ -300,9 +300,9 @@ pub(crate) struct ShardScan {
     properties: Arc<PlanProperties>,
 }
 
-impl ShardScan {
+impl VnodeScan {
     fn new(
-        shards: Vec<Arc<dyn Shard>>,
+        vnodes: Vec<Arc<dyn VnodeSource>>,
         request: ScanRequest,
         output: SchemaRef,
         reading: Reading,
@@ -322,12 +322,12 @@ impl ShardScan {
         }
         let properties = Arc::new(PlanProperties::new(
             equivalence,
-            Partitioning::UnknownPartitioning(shards.len().max(1)),
+            Partitioning::UnknownPartitioning(vnodes.len().max(1)),
             EmissionType::Incremental,
             Boundedness::Bounded,
         ));
         Self {
-            shards,
+            vnodes,
             request,
             reading,
             tag_ids,
@@ -337,7 +337,7 @@ impl ShardScan {
         }
     }
 
-    /// The same scan, not yet run, about another child and time, of the shards that `relations` names.
+    /// The same scan, not yet run, about another child and time, of the vnodes that `relations` names.
     pub(crate) fn about(&self, about: &About, relations: &Relations) -> Self {
         let mut request = self.request.clone();
         request.child = about.child.or(request.child);
@@ -345,15 +345,15 @@ impl ShardScan {
             request.time = request.time.intersect(about.time);
         }
         // As many as it had, unless no time is left.
-        let shards = relations.shards(request.relation, request.child);
-        let shards = if request.time.is_empty() { Vec::new() } else { shards };
-        Self { shards, ..self.asking(request) }
+        let vnodes = relations.vnodes(request.relation, request.child);
+        let vnodes = if request.time.is_empty() { Vec::new() } else { vnodes };
+        Self { vnodes, ..self.asking(request) }
     }
 
     /// The same scan, not yet run, with another request.
     fn asking(&self, request: ScanRequest) -> Self {
         Self {
-            shards: self.shards.clone(),
+            vnodes: self.vnodes.clone(),
             request,
             reading: self.reading,
             tag_ids: Arc::clone(&self.tag_ids),
@@ -379,16 +379,16 @@ impl ShardScan {
         self.gives_rows() && request.row_filters.is_empty() && request.limit.is_none() && self.fetch.is_none()
     }
 
-    /// As [`ExecutionPlan::execute`], with what `summary` allows in place of rows. `None` where there is no shard.
+    /// As [`ExecutionPlan::execute`], with what `summary` allows in place of rows. `None` where there is no vnode.
     pub(crate) fn execute_summed(
         &self,
         partition: usize,
         summary: &Summary,
         context: &TaskContext,
     ) -> DfResult<Option<SummedScan>> {
-        let Some(shard) = self.shards.get(partition) else { return Ok(None) };
+        let Some(vnode) = self.vnodes.get(partition) else { return Ok(None) };
         let request = self.request(context);
-        let scanned = shard.scan_summed(request, summary).map_err(to_datafusion)?;
+        let scanned = vnode.scan_summed(request, summary).map_err(to_datafusion)?;
         Ok(Some(SummedScan { rows: self.rows(partition, scanned.rows), ..scanned }))
     }
 
@@ -396,7 +396,7 @@ impl ShardScan {
         ScanRequest { memory: QueryMemory::of(context), ..self.request.clone() }
     }
 
-    /// Rows of a shard as those of this node.
+    /// Rows of a vnode as those of this node.
     fn rows(&self, partition: usize, rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
         let schema = self.schema();
         let drop_columns = schema.fields().is_empty();
@@ -409,10 +409,10 @@ impl ShardScan {
         Box::pin(RecordBatchStreamAdapter::new(schema, rows))
     }
 
-    fn children(&self, shard: &dyn Shard) -> DfResult<SendableRecordBatchStream> {
+    fn children(&self, vnode: &dyn VnodeSource) -> DfResult<SendableRecordBatchStream> {
         let ScanRequest { relation, table_filter, columns, schema, .. } = self.request.clone();
         let request = TableListRequest { stable: relation, filter: table_filter };
-        let (tables, tag_ids) = (shard.tables(request).map_err(to_datafusion)?, Arc::clone(&self.tag_ids));
+        let (tables, tag_ids) = (vnode.tables(request).map_err(to_datafusion)?, Arc::clone(&self.tag_ids));
         let drop_columns = self.schema().fields().is_empty();
         let batches = tables.map(move |tables| {
             let batch = table_batch(&tables.map_err(to_datafusion)?, &tag_ids, &columns, &schema)?;
@@ -422,10 +422,10 @@ impl ShardScan {
     }
 }
 
-impl DisplayAs for ShardScan {
+impl DisplayAs for VnodeScan {
     fn fmt_as(&self, _t: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let TimeRange { first, last_inclusive } = self.request.time;
-        write!(f, "ShardScan: shards={}, reading={:?}", self.shards.len(), self.reading)?;
+        write!(f, "VnodeScan: vnodes={}, reading={:?}", self.vnodes.len(), self.reading)?;
         if self.request.time != TimeRange::ALL {
             write!(f, ", time=[{first}, {last_inclusive}]")?;
         }
@@ -447,9 +447,9 @@ impl DisplayAs for ShardScan {
     }
 }
 
-impl ExecutionPlan for ShardScan {
+impl ExecutionPlan for VnodeScan {
     fn name(&self) -> &str {
-        "ShardScan"
+        "VnodeScan"
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {
@@ -492,19 +492,19 @@ impl ExecutionPlan for ShardScan {
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
         let schema = self.schema();
-        let Some(shard) = self.shards.get(partition) else {
+        let Some(vnode) = self.vnodes.get(partition) else {
             let empty = futures::stream::empty();
             return Ok(Box::pin(RecordBatchStreamAdapter::new(schema, empty)));
         };
         if self.reading == Reading::Children {
-            return Ok(truncated(ShardScan::children(self, shard.as_ref())?, self.fetch));
+            return Ok(truncated(VnodeScan::children(self, vnode.as_ref())?, self.fetch));
         }
-        let rows = shard.scan(self.request(&context)).map_err(to_datafusion)?;
+        let rows = vnode.scan(self.request(&context)).map_err(to_datafusion)?;
         Ok(truncated(self.rows(partition, rows), self.fetch))
     }
 }
 
-/// Ends a stream after so many rows: a shard may give more than the limit that it was told.
+/// Ends a stream after so many rows: a vnode may give more than the limit that it was told.
 fn truncated(stream: SendableRecordBatchStream, fetch: Option<usize>) -> SendableRecordBatchStream {
     let Some(fetch) = fetch else { return stream };
     let schema = stream.schema();

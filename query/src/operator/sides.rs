@@ -1,7 +1,7 @@
 //! Aggregations over a union: each side by itself, without the projection that made it like the others.
 //!
 //! COUNT by tags reads the rows and, beside them, a row for each child, which counts nothing. Below the union the rows are
-//! those of a scan again, which shards may sum up (see [`super::sums`]).
+//! those of a scan again, which vnodes may sum up (see [`super::sums`]).
 
 use std::sync::Arc;
 

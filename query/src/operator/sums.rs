@@ -1,6 +1,6 @@
-//! Aggregates that shards answer without their rows, over all rows or by tags and name: COUNT, SUM, AVG, MIN, MAX, FIRST, LAST
+//! Aggregates that vnodes answer without their rows, over all rows or by tags and name: COUNT, SUM, AVG, MIN, MAX, FIRST, LAST
 //! and LAST_ROW of plain columns from sums of blocks, LAST and LAST_ROW of anything from the latest rows of each table. A
-//! shard gives the rows that it has nothing better for, and the rest in short; all become states of the same partial
+//! vnode gives the rows that it has nothing better for, and the rest in short; all become states of the same partial
 //! aggregation, which the final one cannot tell apart.
 
 mod latest;
@@ -28,13 +28,13 @@ use crate::operator::fair::Turn;
 use crate::operator::once::Once;
 use crate::operator::partial::{in_place_of, is_made_of, reads_all};
 use crate::operator::runs::RunAggregate;
-use crate::operator::scan::ShardScan;
+use crate::operator::scan::VnodeScan;
 use crate::source::{ScanColumn, Summand, Summary, SummedBlocks};
 
 use latest::Latest;
 use state::State;
 
-/// Has shards sum up what they can.
+/// Has vnodes sum up what they can.
 #[derive(Debug)]
 pub(crate) struct SumBlocks;
 
@@ -66,7 +66,7 @@ impl PhysicalOptimizerRule for SumBlocks {
 /// The aggregation over summed blocks, where all of it can be had from them.
 fn summed(aggregate: &AggregateExec) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
     // Blocks come behind all rows, so in no order.
-    let scan = aggregate.input().downcast_ref::<ShardScan>();
+    let scan = aggregate.input().downcast_ref::<VnodeScan>();
     let Some(scan) = scan.filter(|scan| scan.can_sum() && reads_all(aggregate)) else { return Ok(None) };
     let keys: Vec<Arc<dyn PhysicalExpr>> =
         aggregate.group_expr().expr().iter().map(|(expr, _)| Arc::clone(expr)).collect();
@@ -126,7 +126,7 @@ fn is_label(expr: &Arc<dyn PhysicalExpr>, columns: &[ScanColumn]) -> bool {
     })
 }
 
-/// A partial aggregation of which shards do a part.
+/// A partial aggregation of which vnodes do a part.
 #[derive(Debug)]
 struct SummedAggregate {
     /// The same without them, over the scan.
@@ -139,7 +139,7 @@ struct SummedAggregate {
 }
 
 /// The scan that an aggregation reads; turns may lie between them.
-fn scan_below(input: &Arc<dyn ExecutionPlan>) -> Option<&ShardScan> {
+fn scan_below(input: &Arc<dyn ExecutionPlan>) -> Option<&VnodeScan> {
     Turn::below(input).downcast_ref()
 }
 
@@ -150,7 +150,7 @@ impl SummedAggregate {
     }
 }
 
-/// What the shards have to know of blocks.
+/// What the vnodes have to know of blocks.
 fn summands(states: &[State]) -> Vec<Summand> {
     let mut summands: Vec<Summand> = Vec::new();
     for wanted in states.iter().filter_map(|state| state.wanted.summand()) {

@@ -1,5 +1,5 @@
-//! Aggregations by table. The rows of a table come from one shard, so where its name is among the keys no group has rows of
-//! two, and what a shard's rows come to is finished beside them. Others have to bring the states of all shards together
+//! Aggregations by table. The rows of a table come from one vnode, so where its name is among the keys no group has rows of
+//! two, and what a vnode's rows come to is finished beside them. Others have to bring the states of all vnodes together
 //! first.
 
 use std::fmt;
@@ -25,7 +25,7 @@ use crate::operator::runs::scanned;
 use crate::operator::sums::fed;
 use crate::source::ScanColumn;
 
-/// Finishes aggregations by table shard by shard. It has to stand before the rule that brings rows of one key together.
+/// Finishes aggregations by table vnode by vnode. It has to stand before the rule that brings rows of one key together.
 #[derive(Debug)]
 pub(crate) struct GroupTables;
 

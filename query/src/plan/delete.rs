@@ -9,7 +9,7 @@ use crate::operator::pushdown::conjuncts;
 use crate::operator::scan::Reading;
 use crate::plan::error::from_datafusion;
 use crate::plan::expr::{Binder, Clause, walk};
-use crate::plan::from::shard_table;
+use crate::plan::from::vnode_table;
 use crate::plan::scope::Scope;
 use crate::plan::types::Typed;
 use crate::plan::{Context, Relations, Session};
@@ -33,7 +33,7 @@ pub struct DeletePlan {
 pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session) -> Result<DeletePlan> {
     let relations = Relations::new();
     let cx = Context::new(&relations, session);
-    let (source, table) = shard_table(relation, 0, Reading::Rows)?;
+    let (source, table) = vnode_table(relation, 0, Reading::Rows)?;
     let Some(filter) = filter else { return Ok(DeletePlan { range: TimeRange::ALL, children: None }) };
     refuse_text_for_numbers(filter, relation)?;
     let scope = Scope { tables: vec![table], driving: Some(0) };
@@ -140,7 +140,7 @@ mod tests {
         Relation {
             database: Arc::new(database),
             kind: RelationKind::Stable(Arc::new(stable)),
-            shards: vec![],
+            vnodes: vec![],
         }
     }
 

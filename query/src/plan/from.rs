@@ -11,7 +11,7 @@ use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, Table
 use crate::ast::{Expr, JoinKind, ObjectName, Query, TableRef};
 use crate::function::time;
 use crate::operator::pushdown::conjuncts;
-use crate::operator::scan::{Reading, ShardTable};
+use crate::operator::scan::{Reading, VnodeTable};
 use crate::plan::Context;
 use crate::plan::error::from_datafusion;
 use crate::plan::expr::{Binder, Clause};
@@ -45,7 +45,7 @@ fn plan_table(cx: &Context<'_>, name: &ObjectName, alias: Option<&str>, reading:
     let alias: Arc<str> = alias.unwrap_or(&name.name).into();
     let number = cx.unique();
     let (provider, mut table) = relation_table(relation, number, reading)?;
-    cx.shards.set(cx.shards.get().max(relation.shards.len()));
+    cx.vnodes.set(cx.vnodes.get().max(relation.vnodes.len()));
     table.alias = Some(alias);
     let qualifier = format!("r{number}");
     for column in &mut table.columns {
@@ -67,16 +67,16 @@ pub(crate) fn relation_table(
     if let RelationKind::System { batch, .. } = &relation.kind {
         return system_table(batch, number);
     }
-    let (source, table) = shard_table(relation, number, reading)?;
+    let (source, table) = vnode_table(relation, number, reading)?;
     Ok((Arc::new(source), table))
 }
 
-/// A relation of shards as a table, under column names that end in `number`.
-pub(crate) fn shard_table(
+/// A relation of vnodes as a table, under column names that end in `number`.
+pub(crate) fn vnode_table(
     relation: &Relation,
     number: usize,
     reading: Reading,
-) -> Result<(ShardTable, ScopeTable)> {
+) -> Result<(VnodeTable, ScopeTable)> {
     let precision = relation.database.options.precision;
     let (kind, uid, child, schema) = match &relation.kind {
         RelationKind::Stable(stable) => (SourceKind::Stable, stable.uid, None, &stable.schema),
@@ -106,10 +106,10 @@ pub(crate) fn shard_table(
         maker.add(tag, Role::Tag);
     }
     maker.add_tbname();
-    let source = ShardTable {
+    let source = VnodeTable {
         relation: uid,
         child,
-        shards: relation.shards.clone(),
+        vnodes: relation.vnodes.clone(),
         columns: maker.scan,
         widths: maker.widths,
         schema: Arc::new(Schema::new(maker.fields)),

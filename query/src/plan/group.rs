@@ -244,7 +244,7 @@ fn kept_when(cx: &Context<'_>, scope: &Scope, groups: &mut Groups, calls: &[Expr
     if let Some(call) = calls.iter().find(|call| is_pick(call, &["last_row"]))
         && calls.iter().all(|call| is_pick(call, &["first", "last", "last_row"]))
     {
-        // Says the same as a count, and shards know it without counting.
+        // Says the same as a count, and vnodes know it without counting.
         let mut binder = Binder { groups: Some(groups), ..Binder::rows(cx, scope, Clause::Select) };
         return binder.finds_row(call);
     }

@@ -36,7 +36,7 @@ use model::{Code, DataType, Error, Precision, Result, TableUid, Zone};
 
 use crate::ast::{ObjectName, Query, Select, SetExpr, TableRef};
 use crate::plan::types::Typed;
-use crate::source::{Nowhere, Relation, Shard};
+use crate::source::{Nowhere, Relation, VnodeSource};
 
 /// What a statement knows of its surroundings. One value for the whole statement.
 #[derive(Clone, Debug, PartialEq)]
@@ -108,19 +108,19 @@ impl Relations {
         widths.sum()
     }
 
-    /// The same on as many shards, of which none can be reached.
-    pub(crate) fn without_shards(&self) -> Self {
+    /// The same on as many vnodes, of which none can be reached.
+    pub(crate) fn without_vnodes(&self) -> Self {
         let bare = |relation: &Relation| {
-            let shards = relation.shards.iter().map(|_| Arc::new(Nowhere) as Arc<dyn Shard>);
-            Relation { shards: shards.collect(), ..relation.clone() }
+            let vnodes = relation.vnodes.iter().map(|_| Arc::new(Nowhere) as Arc<dyn VnodeSource>);
+            Relation { vnodes: vnodes.collect(), ..relation.clone() }
         };
         Self { known: self.known.iter().map(|(name, relation)| (name.clone(), bare(relation))).collect() }
     }
 
-    /// The shards of a relation, or of one child of it.
-    pub(crate) fn shards(&self, relation: TableUid, child: Option<TableUid>) -> Vec<Arc<dyn Shard>> {
+    /// The vnodes of a relation, or of one child of it.
+    pub(crate) fn vnodes(&self, relation: TableUid, child: Option<TableUid>) -> Vec<Arc<dyn VnodeSource>> {
         let found = self.known.iter().find(|(_, known)| known.uids() == Some((relation, child)));
-        found.map(|(_, known)| known.shards.clone()).unwrap_or_default()
+        found.map(|(_, known)| known.vnodes.clone()).unwrap_or_default()
     }
 
     /// Whether a plan for the one does for the other.
@@ -129,7 +129,7 @@ impl Relations {
         self.known.len() == other.known.len()
             && pairs.into_iter().all(|((name, relation), (other_name, other))| {
                 name == other_name
-                    && relation.shards.len() == other.shards.len()
+                    && relation.vnodes.len() == other.vnodes.len()
                     && relation.database == other.database
                     && relation.kind.is_same(&other.kind)
             })
@@ -198,8 +198,8 @@ pub struct OutputColumn {
 pub struct Plan {
     pub(crate) logical: LogicalPlan,
     pub(crate) columns: Vec<OutputColumn>,
-    /// Most shards that one of its scans reads.
-    pub(crate) shards: usize,
+    /// Most vnodes that one of its scans reads.
+    pub(crate) vnodes: usize,
     /// Whether it holds its statement's time or a random generator, and so must not be cached.
     pub(crate) single_use: bool,
 }
@@ -222,7 +222,7 @@ pub fn plan(query: &Query, relations: &Relations, session: &Session) -> Result<P
         .map(|c| OutputColumn { name: c.name.clone(), data_type: c.ty.declared(), precision: c.ty.precision })
         .collect();
     let logical = output::print_json_members(planned)?;
-    Ok(Plan { logical, columns, shards: cx.shards.get(), single_use: cx.single_use.get() })
+    Ok(Plan { logical, columns, vnodes: cx.vnodes.get(), single_use: cx.single_use.get() })
 }
 
 /// What planning shares from the outermost query to the innermost.
@@ -232,7 +232,7 @@ pub(crate) struct Context<'a> {
     counter: Cell<usize>,
     /// Parts of expressions that were copied.
     copied: Cell<usize>,
-    pub(crate) shards: Cell<usize>,
+    pub(crate) vnodes: Cell<usize>,
     single_use: Cell<bool>,
     /// Nesting level of the query being planned: 1 for the outermost.
     depth: Cell<usize>,
@@ -251,7 +251,7 @@ impl<'a> Context<'a> {
             session,
             counter: Cell::new(0),
             copied: Cell::new(0),
-            shards: Cell::new(0),
+            vnodes: Cell::new(0),
             single_use: Cell::new(false),
             depth: Cell::new(0),
             parts: Cell::new(conditions::PARTS_MAX),

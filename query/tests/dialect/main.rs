@@ -1,4 +1,4 @@
-//! The dialect from text to rows, over shards that hold their rows in memory.
+//! The dialect from text to rows, over vnodes that hold their rows in memory.
 #![cfg(test)]
 
 mod acceptance;
@@ -10,10 +10,10 @@ mod numbers;
 mod oracle;
 mod plans;
 mod refusals;
-mod shard;
 mod store;
 mod sums;
 mod topics;
 mod turns;
 mod type_sweep;
+mod vnode;
 mod wide;

@@ -112,9 +112,9 @@ fn a_plan_that_is_kept_is_that_of_the_table_as_it_was() {
     }
 }
 
-/// With more of them than there are shards, rows could be dealt out before they are added up: then nothing is known of them.
+/// With more of them than there are vnodes, rows could be dealt out before they are added up: then nothing is known of them.
 #[test]
-fn shards_add_up_their_own_rows_however_many_cores_there_are() {
+fn vnodes_add_up_their_own_rows_however_many_cores_there_are() {
     let mut store = fixture();
     for sql in [
         "SELECT COUNT(*), AVG(i) FROM m",
@@ -141,7 +141,7 @@ fn groups_of_one_table_are_finished_where_its_rows_are() {
     for (sql, moves) in [
         ("SELECT tbname, _wstart, AVG(i) FROM m WHERE i > 2 PARTITION BY tbname INTERVAL(10m)", false),
         ("SELECT tbname, g, LAST(i) FROM m GROUP BY tbname, g", false),
-        ("SELECT g, LAST(i) FROM m GROUP BY g", true), // a tag has rows in several shards
+        ("SELECT g, LAST(i) FROM m GROUP BY g", true), // a tag has rows in several vnodes
     ] {
         let plan = store.explain(sql);
         assert_eq!(plan.iter().any(|line| line.contains("RepartitionExec")), moves, "{sql}: {plan:#?}");

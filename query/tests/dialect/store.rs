@@ -11,13 +11,13 @@ use model::{
 use query::ast::{
     AlterTable, CreateChild, CreateTopic, ObjectName, Query, Statement, TagLiteral, first_schema,
 };
-use query::engine::{Engine, EngineSettings, Question};
+use query::engine::{Engine, EngineSettings, QueryRequest};
 use query::literal::{LiteralContext, Raw, parse_tag, parse_value};
 use query::plan::{OutputColumn, Relations, Session, no_table, plan, relations_named};
 use query::source::{Relation, RelationKind};
 
 use crate::insert::{Block, Token, blocks, shift};
-use crate::shard::{MemoryShard, MemoryTable};
+use crate::vnode::{MemoryTable, MemoryVnode};
 
 /// Start of every statement: 2024-06-01T00:00:00Z.
 const NOW_NS: i64 = 1_717_200_000_000_000_000;
@@ -32,7 +32,7 @@ pub(crate) struct Store {
 struct Database {
     info: Arc<DatabaseInfo>,
     stables: BTreeMap<String, Arc<StableInfo>>,
-    shards: Vec<MemoryShard>,
+    vnodes: Vec<MemoryVnode>,
 }
 
 /// Rows of a query.
@@ -104,7 +104,7 @@ impl Store {
             return Err(Error::not_supported("not a query"));
         };
         let relations = self.relations(&query)?;
-        let question = Question { query: *query, relations, session: self.session.clone() };
+        let question = QueryRequest { query: *query, relations, session: self.session.clone() };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             self.engine.answer(question.clone()).await?.collect().await?;
@@ -163,16 +163,16 @@ impl Store {
         let database = name.database.as_ref().or(self.session.database.as_ref());
         let database = database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified))?;
         let database = self.databases.get(database).ok_or_else(|| info(Code::DatabaseNotExist))?;
-        let relation = |kind, shards: &[MemoryShard]| Relation {
+        let relation = |kind, vnodes: &[MemoryVnode]| Relation {
             database: Arc::clone(&database.info),
             kind,
-            shards: shards.iter().map(|s| Arc::new(s.clone()) as _).collect(),
+            vnodes: vnodes.iter().map(|s| Arc::new(s.clone()) as _).collect(),
         };
         if let Some(stable) = database.stables.get(&name.name) {
-            return Ok(relation(RelationKind::Stable(Arc::clone(stable)), &database.shards));
+            return Ok(relation(RelationKind::Stable(Arc::clone(stable)), &database.vnodes));
         }
-        for shard in &database.shards {
-            if let Some(table) = shard.tables.lock().unwrap().get(&name.name) {
+        for vnode in &database.vnodes {
+            if let Some(table) = vnode.tables.lock().unwrap().get(&name.name) {
                 let kind = match &table.info.kind {
                     TableKind::Normal { .. } => RelationKind::Normal(Arc::clone(&table.info)),
                     TableKind::Child { stable, .. } => RelationKind::Child {
@@ -180,7 +180,7 @@ impl Store {
                         stable: Arc::clone(database.stables.values().find(|s| s.uid == *stable).unwrap()),
                     },
                 };
-                return Ok(relation(kind, std::slice::from_ref(shard)));
+                return Ok(relation(kind, std::slice::from_ref(vnode)));
             }
         }
         Err(info(Code::TableNotExist))
@@ -201,9 +201,9 @@ impl Store {
             vgroups: vec![VgroupId(2), VgroupId(3)],
             create_time_ns: 0,
         };
-        // Two shards whatever VGROUPS says, so that super tables are merged from several.
-        let shards = vec![MemoryShard::default(), MemoryShard::default()];
-        let database = Database { info: Arc::new(info), stables: BTreeMap::new(), shards };
+        // Two vnodes whatever VGROUPS says, so that super tables are merged from several.
+        let vnodes = vec![MemoryVnode::default(), MemoryVnode::default()];
+        let database = Database { info: Arc::new(info), stables: BTreeMap::new(), vnodes };
         self.databases.insert(name.to_owned(), database);
     }
 
@@ -229,8 +229,8 @@ impl Store {
         };
         let table = MemoryTable { info: Arc::new(info), schema, rows: BTreeMap::new() };
         let database = self.database(name);
-        let slot = name.name.bytes().map(usize::from).sum::<usize>() % database.shards.len();
-        database.shards[slot].tables.lock().unwrap().insert(name.name.clone(), table);
+        let slot = name.name.bytes().map(usize::from).sum::<usize>() % database.vnodes.len();
+        database.vnodes[slot].tables.lock().unwrap().insert(name.name.clone(), table);
     }
 
     fn context(&self, name: &ObjectName) -> LiteralContext {
@@ -258,8 +258,8 @@ impl Store {
 
     fn set_tags(&mut self, name: &ObjectName, changes: &[(String, TagLiteral)]) -> Result<()> {
         let context = self.context(name);
-        for shard in &self.database(name).shards {
-            let mut tables = shard.tables.lock().unwrap();
+        for vnode in &self.database(name).vnodes {
+            let mut tables = vnode.tables.lock().unwrap();
             let Some(table) = tables.get_mut(&name.name) else { continue };
             let TableKind::Child { stable, tags } = &table.info.kind else { continue };
             let mut tags = tags.to_vec();
@@ -299,8 +299,8 @@ impl Store {
             })?;
         }
         let context = self.context(&name);
-        for shard in &self.database(&name).shards {
-            let mut tables = shard.tables.lock().unwrap();
+        for vnode in &self.database(&name).vnodes {
+            let mut tables = vnode.tables.lock().unwrap();
             let Some(table) = tables.get_mut(&name.name) else { continue };
             let columns: Vec<usize> = match &block.columns {
                 Some(names) => names.iter().map(|n| table.schema.column(n).expect("a column").0).collect(),

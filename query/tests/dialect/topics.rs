@@ -10,8 +10,8 @@ use query::ast::TopicSource;
 use query::source::{RelationKind, ScanColumn};
 use query::topic::{ChildFilter, CompiledTopic, TopicDefinition};
 
-use crate::shard::array;
 use crate::store::Store;
+use crate::vnode::array;
 
 fn store() -> Store {
     let mut store = Store::new(Zone::UTC);
@@ -187,8 +187,8 @@ fn conditions_on_children() {
         let RelationKind::Stable(stable) = &relation.kind else { panic!("m is a super table") };
         let request = query::source::TableListRequest { stable: stable.uid, filter: None };
         let mut tables = Vec::new();
-        for shard in &relation.shards {
-            tables.extend(shard.tables(request.clone()).unwrap().flat_map(Result::unwrap));
+        for vnode in &relation.vnodes {
+            tables.extend(vnode.tables(request.clone()).unwrap().flat_map(Result::unwrap));
         }
         tables.sort_by_key(|t| t.uid);
         let ids: Vec<_> = stable.schema.tags.iter().map(|t| t.id).collect();

@@ -12,11 +12,11 @@ use model::{Code, ColumnId, Error, Result, Zone};
 use query::ast::Statement;
 use query::engine::{Engine, EngineSettings, QueryStream};
 use query::plan::{Plan, Relations, plan, relations_named};
-use query::source::{Relation, ScanColumn, ScanRequest, Shard, TableChunks, TableListRequest};
+use query::source::{Relation, ScanColumn, ScanRequest, TableChunks, TableListRequest, VnodeSource};
 
 use crate::store::Store;
 
-/// A shard of so many batches, each of so many rows of one instant.
+/// A vnode of so many batches, each of so many rows of one instant.
 #[derive(Debug)]
 struct OneInstant {
     batches: usize,
@@ -24,7 +24,7 @@ struct OneInstant {
     given: Arc<AtomicUsize>,
 }
 
-impl Shard for OneInstant {
+impl VnodeSource for OneInstant {
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
         let columns = request.columns.iter().map(|column| -> ArrayRef {
             match column {
@@ -74,8 +74,8 @@ fn planned(sql: &str, batches: usize, rows: usize) -> (Engine, Plan, Arc<AtomicU
     let given = Arc::new(AtomicUsize::new(0));
     let mut relations = Relations::new();
     for name in relations_named(&query) {
-        let shard = OneInstant { batches, rows, given: Arc::clone(&given) };
-        let relation = Relation { shards: vec![Arc::new(shard)], ..store.relation(&name).unwrap() };
+        let vnode = OneInstant { batches, rows, given: Arc::clone(&given) };
+        let relation = Relation { vnodes: vec![Arc::new(vnode)], ..store.relation(&name).unwrap() };
         relations.insert(name, relation);
     }
     let plan = plan(&query, &relations, &store.session).unwrap();
@@ -177,6 +177,6 @@ fn a_plan_is_shown_with_what_its_operators_did() {
     let done = futures::executor::block_on(engine.analyze(&plan)).unwrap();
     assert_eq!(given.load(Ordering::Relaxed), 5);
     assert_eq!(done.len(), shown.len(), "{done:#?}");
-    let scan = done.iter().find(|line| line.contains("ShardScan")).unwrap();
+    let scan = done.iter().find(|line| line.contains("VnodeScan")).unwrap();
     assert!(scan.contains("output_rows=50"), "{scan}");
 }

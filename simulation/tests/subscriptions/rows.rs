@@ -67,7 +67,7 @@ fn compile(filter: Filter) -> String {
         create_time_ns: START_NS,
     };
     let kind = RelationKind::Stable(Arc::new(meter()));
-    let relation = Relation { database: Arc::new(database), kind, shards: Vec::new() };
+    let relation = Relation { database: Arc::new(database), kind, vnodes: Vec::new() };
     let mut relations = query::plan::Relations::new();
     for name in query::plan::relations_named(&select) {
         relations.insert(name, relation.clone());

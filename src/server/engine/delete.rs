@@ -3,7 +3,7 @@
 use model::{Error, Result, Retry, TableUid, VgroupOutcomes};
 use query::ast::{Expr, ObjectName};
 use query::plan::plan_delete;
-use query::source::{Relation, RelationKind, Shard as _, TableListRequest};
+use query::source::{Relation, RelationKind, TableListRequest, VnodeSource as _};
 use vnode::{DeleteRequest, DeleteTarget};
 
 use super::names::Purpose;

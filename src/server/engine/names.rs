@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind, VgroupId, vgroup_slot};
 use query::ast::{ObjectName, Query};
 use query::plan::{Relations, no_table, relations_named};
-use query::source::{Relation, RelationKind, Shard};
+use query::source::{Relation, RelationKind, VnodeSource};
 use vnode::Vnode;
 
 use super::{Engine, StatementContext, system};
@@ -126,12 +126,13 @@ impl Engine {
         let missing = || self.missing(database, name, no_table(Code::TableNotExist, name));
         match self.find(cx, name)?.ok_or_else(missing)? {
             Found::Stable { database, stable } => {
-                let shards = database.vgroups.iter().map(|&id| self.shard(id).map(|v| v as Arc<dyn Shard>));
-                let shards: Vec<Arc<dyn Shard>> = match purpose {
-                    Purpose::Read | Purpose::Delete => shards.collect::<Result<_>>()?,
-                    Purpose::Topic => shards.filter_map(Result::ok).collect(),
+                let vnodes =
+                    database.vgroups.iter().map(|&id| self.shard(id).map(|v| v as Arc<dyn VnodeSource>));
+                let vnodes: Vec<Arc<dyn VnodeSource>> = match purpose {
+                    Purpose::Read | Purpose::Delete => vnodes.collect::<Result<_>>()?,
+                    Purpose::Topic => vnodes.filter_map(Result::ok).collect(),
                 };
-                Ok(Relation { shards, database, kind: RelationKind::Stable(stable) })
+                Ok(Relation { vnodes, database, kind: RelationKind::Stable(stable) })
             }
             Found::Table(FoundTable { database, vnode, table }) => {
                 let kind = match &table.kind {
@@ -146,7 +147,7 @@ impl Engine {
                         RelationKind::Child { table, stable }
                     }
                 };
-                Ok(Relation { shards: vec![vnode], database, kind })
+                Ok(Relation { vnodes: vec![vnode], database, kind })
             }
         }
     }

@@ -15,7 +15,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{Stream, StreamExt as _};
 use model::{Error, Result};
 use proto::size::batch_bytes;
-use query::engine::{EngineSettings, QueryStream, Question};
+use query::engine::{EngineSettings, QueryRequest, QueryStream};
 use query::memory::QueryMemory;
 use query::plan::{OutputColumn, Plan};
 use tokio::runtime::{Builder, Runtime};
@@ -74,7 +74,7 @@ impl Queries {
 
     /// Plans and starts a query. Dropping the stream ends it, or, before there is one, what is waited for: between two
     /// steps of the planning too.
-    pub(super) async fn ask(&self, question: Question) -> Result<ResultStream> {
+    pub(super) async fn ask(&self, question: QueryRequest) -> Result<ResultStream> {
         self.run(|engine| async move { engine.answer(question).await }).await
     }
 
@@ -261,7 +261,7 @@ mod tests {
     };
     use query::ast::Statement;
     use query::plan::{Relations, Session, plan, relations_named};
-    use query::source::{Relation, RelationKind, ScanRequest, Shard, TableChunks, TableListRequest};
+    use query::source::{Relation, RelationKind, ScanRequest, TableChunks, TableListRequest, VnodeSource};
 
     use super::*;
 
@@ -278,7 +278,7 @@ mod tests {
 
     const BATCHES: usize = 100_000;
 
-    impl Shard for Long {
+    impl VnodeSource for Long {
         fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
             self.given.fetch_add(1, Ordering::Relaxed);
             let ticks: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![1]));
@@ -321,7 +321,7 @@ mod tests {
             let relation = Relation {
                 database: Arc::new(database.clone()),
                 kind: RelationKind::Normal(Arc::new(table.clone())),
-                shards: vec![Arc::new(Long { given: Arc::clone(given) })],
+                vnodes: vec![Arc::new(Long { given: Arc::clone(given) })],
             };
             relations.insert(name, relation);
         }

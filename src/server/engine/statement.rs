@@ -3,7 +3,7 @@
 use mnode::settings;
 use model::{Clock as _, Precision, Result, Zone};
 use query::ast::{Query, Statement};
-use query::engine::Question;
+use query::engine::QueryRequest;
 use query::parser::{self, ParseOptions};
 use query::plan::Relations;
 
@@ -81,7 +81,7 @@ impl Engine {
         relations: Relations,
     ) -> Result<Outcome> {
         let session = self.plan_session(session, cx);
-        Ok(Outcome::Rows(self.queries.ask(Question { query, relations, session }).await?))
+        Ok(Outcome::Rows(self.queries.ask(QueryRequest { query, relations, session }).await?))
     }
 
     async fn explain(

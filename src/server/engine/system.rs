@@ -175,7 +175,7 @@ impl SystemTable {
             create_time_ns: 0,
         });
         let kind = RelationKind::System { name, batch: self.batch()? };
-        Ok(Relation { database: system, kind, shards: Vec::new() })
+        Ok(Relation { database: system, kind, vnodes: Vec::new() })
     }
 }
 

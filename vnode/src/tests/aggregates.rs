@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use query::ast::Statement;
-use query::engine::{Engine, EngineSettings, Question};
+use query::engine::{Engine, EngineSettings, QueryRequest};
 use query::plan::{Relations, Session, relations_named};
 use query::source::{Relation, RelationKind};
 use rand::{Rng, SeedableRng};
@@ -128,11 +128,11 @@ async fn answer(engine: &Engine, vnode: &Arc<Vnode>, sql: &str) -> Vec<Vec<Strin
         let relation = Relation {
             database: Arc::new(database(1)),
             kind: RelationKind::Stable(Arc::new(meter())),
-            shards: vec![Arc::clone(vnode) as Arc<dyn Shard>],
+            vnodes: vec![Arc::clone(vnode) as Arc<dyn VnodeSource>],
         };
         relations.insert(name, relation);
     }
-    let question = Question { query: *query, relations, session: Session::default() };
+    let question = QueryRequest { query: *query, relations, session: Session::default() };
     let batches = engine.answer(question).await.unwrap().collect().await.unwrap();
     let mut rows = Vec::new();
     for batch in &batches {

@@ -34,7 +34,7 @@ use model::{
 };
 use proto::write::{TableName, TableRun, WriteBlock};
 use query::memory::QueryMemory;
-use query::source::{ScanColumn, ScanOrder, ScanRequest, Shard, TimeRange};
+use query::source::{ScanColumn, ScanOrder, ScanRequest, TimeRange, VnodeSource};
 use wal::StdDisk;
 
 use crate::record::{TopicDefinition, TopicKind, TopicMeta};

@@ -446,7 +446,7 @@ pub(super) fn select_topic(sql: &str, version: u32) -> crate::record::TopicDefin
     let relation = Relation {
         database: Arc::new(database(1)),
         kind: RelationKind::Stable(Arc::new(meter())),
-        shards: vec![],
+        vnodes: vec![],
     };
     let session = query::plan::Session::default();
     let (kind, definition) = match &source {

@@ -40,7 +40,7 @@ const CONDITIONS: [&str; 16] = [
 
 fn filter(stable: &Arc<StableInfo>, condition: &str) -> TableFilter {
     let kind = RelationKind::Stable(Arc::clone(stable));
-    let relation = Relation { database: Arc::new(database(1)), kind, shards: vec![] };
+    let relation = Relation { database: Arc::new(database(1)), kind, vnodes: vec![] };
     let plan = plan_delete(Some(&parse_expr(condition).unwrap()), &relation, &Session::default()).unwrap();
     plan.children.unwrap()
 }

@@ -46,7 +46,7 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
-    /// What the shard has to know for it.
+    /// What the vnode has to know for it.
     pub(super) fn summand(&self) -> Option<Summand> {
         match *self {
             Self::Count(column)

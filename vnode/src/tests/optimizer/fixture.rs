@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::{CacheModel, DatabaseInfo, Origin, Result, StableInfo, TableUid, Value, vgroup_slot};
 use query::ast::{ObjectName, Statement, first_schema};
-use query::engine::Question;
+use query::engine::QueryRequest;
 use query::insert::{InsertCatalog, InsertContext, InsertTarget, TargetKind, parse_insert};
 use query::plan::{Relations, Session, relations_named};
 use query::source::{Relation, RelationKind, TimeRange};
@@ -144,7 +144,7 @@ impl Fixture {
         &self.probes[vgroup_slot(table, self.probes.len()).unwrap()]
     }
 
-    pub(super) fn question(&self, sql: &str) -> Question {
+    pub(super) fn question(&self, sql: &str) -> QueryRequest {
         let Statement::Query(query) = query::parser::parse(sql).expect(sql) else { panic!("{sql}") };
         let mut relations = Relations::new();
         for name in relations_named(&query) {
@@ -155,11 +155,11 @@ impl Fixture {
                 Some(table) if table.name == "n" => (RelationKind::Normal(table), one),
                 Some(table) => (RelationKind::Child { table, stable }, one),
             };
-            let shards = probes.iter().map(|probe| Arc::clone(probe) as _).collect();
-            relations.insert(name, Relation { database: Arc::clone(&self.database), kind, shards });
+            let vnodes = probes.iter().map(|probe| Arc::clone(probe) as _).collect();
+            relations.insert(name, Relation { database: Arc::clone(&self.database), kind, vnodes });
         }
         let zone = model::Zone::parse("America/New_York").unwrap();
-        Question {
+        QueryRequest {
             query: *query,
             relations,
             session: Session { zone, now_ns: START_NS, ..Session::default() },

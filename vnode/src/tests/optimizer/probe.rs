@@ -6,7 +6,9 @@ use datafusion::physical_plan::SendableRecordBatchStream;
 use futures::TryStreamExt;
 use model::Result;
 use parking_lot::Mutex;
-use query::source::{ScanRequest, Shard, Summary, SummedScan, TableChunks, TableListRequest, TimeRange};
+use query::source::{
+    ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange, VnodeSource,
+};
 
 use super::Fired;
 use crate::Vnode;
@@ -71,7 +73,7 @@ impl Probe {
     }
 }
 
-impl Shard for Probe {
+impl VnodeSource for Probe {
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
         if PUSHDOWNS.iter().any(|(_, remove)| remove(&mut request.clone())) {
             self.scans.lock().push((request.clone(), None));
@@ -85,7 +87,7 @@ impl Shard for Probe {
     }
 
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
-        Shard::tables(self.vnode.as_ref(), request)
+        VnodeSource::tables(self.vnode.as_ref(), request)
     }
 }
 

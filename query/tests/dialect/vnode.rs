@@ -1,4 +1,4 @@
-//! A shard in memory: tables of values, scanned the slow and plain way.
+//! A vnode in memory: tables of values, scanned the slow and plain way.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,7 +10,7 @@ use datafusion::common::ScalarValue;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{PhysicalExpr, SendableRecordBatchStream};
 use model::{Result, TableInfo, TableKind, TableSchema, Value};
-use query::source::{ScanColumn, ScanRequest, SelectedTable, Shard, TableChunks, TableListRequest};
+use query::source::{ScanColumn, ScanRequest, SelectedTable, TableChunks, TableListRequest, VnodeSource};
 
 /// A table with its rows.
 #[derive(Clone, Debug)]
@@ -22,16 +22,16 @@ pub(crate) struct MemoryTable {
     pub(crate) rows: BTreeMap<(i64, i64), Vec<Value>>,
 }
 
-/// Tables of one shard, shared with the store that writes them.
+/// Tables of one vnode, shared with the store that writes them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct MemoryShard {
+pub(crate) struct MemoryVnode {
     pub(crate) tables: Arc<Mutex<BTreeMap<String, MemoryTable>>>,
 }
 
 /// Rows of one batch: small, so that batches end inside partitions and windows.
 const BATCH_ROWS: usize = 3;
 
-impl Shard for MemoryShard {
+impl VnodeSource for MemoryVnode {
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
         let tables = self.tables.lock().unwrap();
         let mut batches = Vec::new();
@@ -93,7 +93,7 @@ fn filter_passes(table: &MemoryTable, filter: Option<&query::source::TableFilter
         mask.is_valid(0) && mask.value(0)
     };
     let passes = holds(predicate.as_ref(), &filter.columns, &filter.schema);
-    // What a shard may look for children by.
+    // What a vnode may look for children by.
     for tag in filter.tags.iter().filter(|_| passes) {
         let columns = [ScanColumn::Tag(tag.tag)];
         assert!(holds(tag.predicate.as_ref(), &columns, &tag.schema), "{} is no part of it", tag.predicate);
