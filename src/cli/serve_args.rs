@@ -6,73 +6,74 @@ use clap::{Args, Subcommand, ValueEnum};
 
 use super::common::ConnectArgs;
 
-/// `tidemark serve`. Flags win over `TIDEMARK_*` variables, those over the configuration file.
+/// `tidemark serve`. Flags override `TIDEMARK_*` variables, which override the configuration file.
 #[derive(Debug, Default, Args)]
 #[command(
-    after_help = "Once statements are answered, `ready grpc=ADDR http=ADDR` is printed on stdout (http=- while HTTP is\n\
-                        not served); the log goes to stderr. SIGTERM and Ctrl-C stop in order, SIGKILL loses nothing\n\
-                        that was acknowledged.\n\n\
-                        Each setting comes from its flag, else from TIDEMARK_DATA_DIR, TIDEMARK_GRPC, TIDEMARK_HTTP,\n\
-                        TIDEMARK_INSECURE, TIDEMARK_MEMORY_BYTES, TIDEMARK_QUERY_MEMORY_BYTES,\n\
-                        TIDEMARK_RESULT_IDLE_TIMEOUT_MS or TIDEMARK_LOG, else from the file. What --print-config\n\
-                        prints is such a file.\n\n\
-                        tidemark serve --data-dir /var/lib/tidemark --config /etc/tidemark.toml"
+    after_help = "Prints `ready grpc=ADDR http=-` on stdout when it accepts requests, and logs to stderr.\n\
+                  SIGTERM and Ctrl-C shut down cleanly. Acknowledged writes survive SIGKILL.\n\n\
+                  Flags override environment variables, which override the configuration file. The variables are\n\
+                  TIDEMARK_DATA_DIR, TIDEMARK_GRPC, TIDEMARK_HTTP, TIDEMARK_INSECURE, TIDEMARK_MEMORY_BYTES,\n\
+                  TIDEMARK_QUERY_MEMORY_BYTES, TIDEMARK_RESULT_IDLE_TIMEOUT_MS and TIDEMARK_LOG.\n\
+                  The output of --print-config is a valid configuration file. See docs/configuration.md.\n\n\
+                  Example:\n\
+                  tidemark serve --data-dir /var/lib/tidemark --config /etc/tidemark.toml"
 )]
 pub struct ServeArgs {
-    /// Where everything is stored [default: tidemark-data]
+    /// Data directory [default: tidemark-data]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Where gRPC clients connect; port 0 lets the system choose [default: 127.0.0.1:6030]
+    /// gRPC listen address; port 0 picks a free port [default: 127.0.0.1:6030]
     #[arg(long, value_name = "ADDR")]
     pub grpc: Option<String>,
-    /// Where HTTP clients connect; not served yet [default: 127.0.0.1:6041]
+    /// HTTP listen address; reserved, HTTP is not served yet [default: 127.0.0.1:6041]
     #[arg(long, value_name = "ADDR")]
     pub http: Option<String>,
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Listen beyond this machine although root still has the default password
+    /// Allow a non-loopback address while root has the default password
     #[arg(long)]
     pub insecure: bool,
-    /// Memory for rows not yet in files, caches and queries together [default: half of the machine's]
+    /// Memory budget for memtables, caches and queries [default: half of the machine's memory]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub memory_bytes: Option<usize>,
-    /// Of it, for all queries; one that needs more ends with 0x0102 [default: half, up to 1 GiB]
+    /// Share of that budget for all queries; a query that exceeds it fails [default: half, up to 1 GiB]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub query_memory_bytes: Option<usize>,
-    /// A result of which the client reads nothing for so long ends with 0x020f [default: 600000]
+    /// Cancel queries whose results stay unread this long [default: 600000]
     #[arg(long, value_name = "MS")]
     pub result_idle_timeout_ms: Option<u64>,
-    /// Time passes as stdin says: for tests of what takes long
+    /// Advance the clock only by the milliseconds read from stdin (for tests)
     #[arg(long, hide = true)]
     pub held_clock: bool,
-    /// Show the settings in force, each with its source, and exit
+    /// Print the effective settings with their sources and exit
     #[arg(long)]
     pub print_config: bool,
-    /// What this node does; so far each node does all
+    /// Roles of this node; only `all` is supported
     #[arg(long, value_name = "ROLES", value_enum, value_delimiter = ',')]
     pub roles: Vec<Role>,
 }
 
 fn parse_bytes(text: &str) -> Result<usize, String> {
-    text.parse().map_err(|_| format!("`{text}` is no number of bytes: write one such as {}", 8_u64 << 30))
+    text.parse()
+        .map_err(|_| format!("`{text}` is not a number of bytes: use an integer such as {}", 8_u64 << 30))
 }
 
-/// What a node does.
+/// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Role {
-    /// Metadata, data and clients
+    /// Store metadata and data, and serve clients
     All,
 }
 
 /// `tidemark demo`.
 #[derive(Debug, Default, Args)]
 #[command(
-    after_help = "Starts a server of its own on a port that is free, in a temporary folder; both go when it ends.\n\
-                        It kills that server and one of its consumers on purpose."
+    after_help = "Starts its own server on a free port with a temporary data directory, and removes both on exit.\n\
+                  It kills that server and one consumer on purpose to show recovery."
 )]
 pub struct DemoArgs {
-    /// Keep the data directory and say where it is
+    /// Keep the data directory and print its path
     #[arg(long)]
     pub keep: bool,
 }
@@ -80,22 +81,23 @@ pub struct DemoArgs {
 /// `tidemark bench`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Each run makes a database and a topic called tidemark_bench anew on the server that it measures,\n\
-                        dropping those that are there, and touches nothing else. They stay for a look.\n\n\
-                        Bytes a row and CPU seconds of the server are known with --embedded only; what was not\n\
-                        measured is null in JSON. Rows are of meters that walk at random by 3.25 bytes a row, the\n\
-                        same in every run: data files cannot take less.\n\n\
-                        tidemark bench write --embedded --tables 1000 --rows 10000 --batch 10000\n\
-                        tidemark bench latency --embedded --rate 1000 --seconds 10 -o json"
+    after_help = "Each run drops and recreates the database and the topic named tidemark_bench on the target server,\n\
+                  and leaves them there afterwards. It changes nothing else.\n\n\
+                  Bytes per row and server CPU time are measured only with --embedded; otherwise they are null in JSON.\n\
+                  The data is a seeded random walk of meter readings. Its entropy is 3.25 bytes per row, which is the\n\
+                  lower bound for compression.\n\n\
+                  Examples:\n\
+                  tidemark bench write --embedded --tables 1000 --rows 10000 --batch 10000\n\
+                  tidemark bench latency --embedded --rate 1000 --seconds 10 -o json"
 )]
 pub struct BenchArgs {
     /// What to measure
     #[command(subcommand)]
     pub command: BenchCommand,
-    /// Measure a server of its own, started in a temporary folder
+    /// Start a temporary server and measure that
     #[arg(long, global = true)]
     pub embedded: bool,
-    /// `json` prints an object on stdout too
+    /// Output format; the table always goes to stderr, and `json` adds an object on stdout
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
     #[arg(global = true)]
     pub output: String,
@@ -107,80 +109,80 @@ pub struct BenchArgs {
 /// What to measure.
 #[derive(Debug, Subcommand)]
 pub enum BenchCommand {
-    /// Rows written a second
+    /// Measure write throughput
     #[command(disable_help_flag = true)]
     Write {
-        /// Child tables
+        /// Number of child tables
         #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
         tables: u64,
-        /// Rows of each table
+        /// Rows per table
         #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
         rows: u64,
-        /// Rows of one write
+        /// Rows per write
         #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
         batch: u64,
-        /// Connections that write side by side
+        /// Concurrent connections
         #[arg(long, default_value_t = 4)]
         clients: u32,
-        /// Columns by the SDK's writer, or INSERT text
+        /// Write API to use
         #[arg(long, value_enum, default_value_t = WriteMode::Columnar)]
         mode: WriteMode,
-        /// Table after table, or all tables instant by instant
+        /// Order in which rows are written
         #[arg(long, value_enum, default_value_t = WriteOrder::Device)]
         order: WriteOrder,
     },
-    /// Rows read a second from a backlog
+    /// Measure consumer throughput on a backlog
     #[command(disable_help_flag = true)]
     Consume {
-        /// Kind of the topic
+        /// Topic kind
         #[arg(long, value_enum, default_value_t = TopicKindArg::Query)]
         kind: TopicKindArg,
         /// Consumers in the group
         #[arg(long, default_value_t = 1)]
         consumers: u32,
-        /// Rows of the backlog
+        /// Rows in the backlog
         #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..))]
         rows: u64,
-        /// Rows of one write
+        /// Rows per write
         #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
         batch: u64,
     },
-    /// Time from write to delivery, beside a bare round trip
+    /// Measure write-to-delivery latency and compare it with a ping
     #[command(disable_help_flag = true)]
     Latency {
-        /// One-row writes a second
+        /// Single-row writes per second
         #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
         rate: u64,
-        /// For how many seconds
+        /// Duration in seconds
         #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
         seconds: u64,
-        /// Kind of the topic
+        /// Topic kind
         #[arg(long, value_enum, default_value_t = TopicKindArg::Query)]
         kind: TopicKindArg,
     },
-    /// Child tables created a second, what they take in memory, and how quick they are to find
+    /// Measure the creation rate, memory use and lookup time of child tables
     #[command(disable_help_flag = true)]
     Tables {
-        /// Child tables
+        /// Number of child tables
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
         tables: u64,
-        /// Tables of one statement or write
+        /// Tables per statement or write
         #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
         batch: u64,
-        /// Connections that create side by side
+        /// Concurrent connections
         #[arg(long, default_value_t = 4)]
         clients: u32,
-        /// By CREATE TABLE, or on the way of a write
+        /// How tables are created
         #[arg(long, value_enum, default_value_t = CreateMode::Sql)]
         mode: CreateMode,
     },
-    /// Time of typical queries
+    /// Measure the latency of typical queries
     #[command(disable_help_flag = true)]
     Query {
-        /// Child tables
+        /// Number of child tables
         #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
         tables: u64,
-        /// Rows of each table
+        /// Rows per table
         #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
         rows: u64,
     },
@@ -189,29 +191,29 @@ pub enum BenchCommand {
 /// How rows are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum WriteMode {
-    /// Columns
+    /// The SDK's columnar writer
     Columnar,
-    /// INSERT text
+    /// INSERT statements
     Sql,
 }
 
 /// How tables are created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum CreateMode {
-    /// CREATE TABLE of many
+    /// Multi-table CREATE TABLE statements
     Sql,
-    /// INSERT text with USING, a row each
+    /// INSERT .. USING, one row per table
     Insert,
-    /// Columns with tags, a row each
+    /// The SDK's columnar writer, one row per table
     Columnar,
 }
 
 /// In which order rows are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum WriteOrder {
-    /// Table after table
+    /// All rows of one table, then the next table
     Device,
-    /// Instant after instant
+    /// One timestamp for all tables, then the next timestamp
     Time,
 }
 

@@ -203,12 +203,15 @@ impl Config {
         let (all, queries) = (all.value, queries.value);
         let text = format!("memory_bytes={all} query_memory_bytes={queries}");
         if all < MEMORY_BYTES_MIN || queries < QUERY_MEMORY_BYTES_MIN {
-            let hint = format!("the least are {MEMORY_BYTES_MIN} and {QUERY_MEMORY_BYTES_MIN}");
+            let hint = format!(
+                "set memory_bytes to at least {MEMORY_BYTES_MIN} and query_memory_bytes to at least \
+                 {QUERY_MEMORY_BYTES_MIN}"
+            );
             return Err(Error::with(Code::InvalidConfig, text).hint(hint));
         }
         if queries >= all {
             return Err(Error::with(Code::InvalidConfig, text)
-                .hint("queries have a part of memory_bytes: raise that, or leave query_memory_bytes out"));
+                .hint("set query_memory_bytes below memory_bytes, or leave it unset"));
         }
         Ok(())
     }
@@ -261,7 +264,7 @@ fn address(name: &str, text: Option<String>) -> Result<Option<SocketAddr>> {
     let text = text.replace("localhost", "127.0.0.1");
     match text.parse() {
         Ok(address) => Ok(Some(address)),
-        Err(_) => Err(Error::with(Code::InvalidConfig, format!("{name}={text} is no address"))
+        Err(_) => Err(Error::with(Code::InvalidConfig, format!("{name}={text} is not a valid address"))
             .hint("write HOST:PORT with a numeric host, such as 127.0.0.1:6030")),
     }
 }

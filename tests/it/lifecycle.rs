@@ -121,7 +121,7 @@ fn settings_and_where_they_come_from() {
     let output =
         tidemark().args(["serve", "--print-config", "--memory-bytes", "2GB"]).output().expect("it runs");
     let told = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && told.contains("no number of bytes"), "{told}");
+    assert!(!output.status.success() && told.contains("not a number of bytes"), "{told}");
 }
 
 #[test]
