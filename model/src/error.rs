@@ -15,30 +15,30 @@ const NAMES_BYTES_MAX: usize = 4_096;
 /// Longest message, with everything that was appended to it.
 const MESSAGE_BYTES_MAX: usize = truncate::TEXT_BYTES_MAX + NAMES_BYTES_MAX;
 
-/// What the reader of an error should do.
+/// The category of an error, which tells the caller how to react.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ErrorKind {
     /// Correct the statement, value or option.
     Invalid,
-    /// The thing named does not exist.
+    /// The object does not exist.
     NotFound,
-    /// The thing named exists already.
+    /// The object already exists.
     Exists,
-    /// Ask for the right, or log in.
+    /// Authentication failed or a privilege is missing.
     Denied,
-    /// Something else holds it: end that first, or try again.
+    /// The object is in use: release it or retry.
     Busy,
-    /// The service cannot do it just now: try again.
+    /// The service is temporarily unavailable: retry.
     Unavailable,
     /// A configured or built-in limit is reached.
     Limit,
     /// The consumer's own state forbids the call.
     State,
-    /// Stored data is damaged or from another version: an operator has to look.
+    /// Stored data is damaged or from another version: an operator must intervene.
     Damaged,
-    /// Not built.
+    /// The feature is not implemented.
     Unsupported,
-    /// A fault of ours.
+    /// An internal error, which indicates a bug in Tidemark.
     Internal,
 }
 
@@ -59,7 +59,7 @@ macro_rules! codes {
                 match self { $(Self::$name => $number),+ }
             }
 
-            /// What the reader should do.
+            /// The category.
             #[must_use]
             pub const fn kind(self) -> ErrorKind {
                 match self { $(Self::$name => ErrorKind::$kind),+ }
@@ -71,13 +71,13 @@ macro_rules! codes {
                 match self { $(Self::$name => $retry),+ }
             }
 
-            /// The fixed text that clients know it by.
+            /// The fixed message. Clients match on it, so it keeps TDengine's wording.
             #[must_use]
             pub const fn message(self) -> &'static str {
                 match self { $(Self::$name => $message),+ }
             }
 
-            /// How to mend it, in a line; empty where the message says it all.
+            /// The default one-line hint; may be empty.
             #[must_use]
             pub const fn help(self) -> &'static str {
                 match self { $(Self::$name => $help),+ }
@@ -88,14 +88,15 @@ macro_rules! codes {
 
 codes! {
     // connection and service
-    Unreachable = 0x000B, Unavailable, true, "Unable to establish connection", "check the address and that the server runs";
-    NotSupported = 0x0100, Unsupported, false, "Operation not supported", "docs/sql.md lists what is";
+    Unreachable = 0x000B, Unavailable, true, "Unable to establish connection", "check the address and that the server is running";
+    NotSupported = 0x0100, Unsupported, false, "Operation not supported", "see docs/sql.md for the supported SQL";
     OutOfMemory = 0x0102, Unavailable, true, "Out of Memory", "narrow the query, or raise query_memory_bytes in the configuration";
     OutOfRange = 0x0112, Invalid, false, "Out of range", "";
     InvalidParameters = 0x0118, Invalid, false, "Invalid parameters", "";
-    InvalidTimestamp = 0x0127, Invalid, false, "Invalid timestamp format", "write 'YYYY-MM-DD HH:MM:SS.fff' or epoch ticks";
+    InvalidTimestamp = 0x0127, Invalid, false, "Invalid timestamp format",
+        "use 'YYYY-MM-DD HH:MM:SS.fff' or an epoch time in the database's precision";
     NoDiskSpace = 0x012B, Unavailable, true, "No disk space", "free space on the data directory's file system, then try again";
-    ShuttingDown = 0x0131, Unavailable, true, "Database is closing down", "connect again when it is back";
+    ShuttingDown = 0x0131, Unavailable, true, "Database is closing down", "reconnect after the server restarts";
     InvalidOperation = 0x0200, Invalid, false, "Invalid operation", "";
     InvalidUserName = 0x0207, Invalid, false, "Invalid user name", "";
     DatabaseNameTooLong = 0x0209, Invalid, false, "Database name too long", "at most 64 bytes";
@@ -107,12 +108,13 @@ codes! {
     InvalidEncoding = 0x0231, Invalid, false, "Invalid encode", "";
     InvalidCompression = 0x0233, Invalid, false, "Invalid compress", "";
     // users
-    NoPrivilege = 0x0303, Denied, false, "Insufficient privilege for operation", "ask root for the right";
+    NoPrivilege = 0x0303, Denied, false, "Insufficient privilege for operation", "ask root to grant the privilege";
     UserDisabled = 0x0315, Denied, false, "User is disabled", "";
     VgroupNotExist = 0x0332, NotFound, false, "Vgroup does not exist", "";
     UserExists = 0x0350, Exists, false, "User already exists", "";
     UserNotExist = 0x0351, NotFound, false, "Invalid user", "SHOW USERS lists them";
-    InvalidPasswordFormat = 0x0353, Invalid, false, "Invalid password format", "8 to 255 characters of at least three classes";
+    InvalidPasswordFormat = 0x0353, Invalid, false, "Invalid password format",
+        "use 8 to 255 characters from at least three classes: upper case, lower case, digits, symbols";
     AuthFailure = 0x0357, Denied, false, "Authentication failure", "check user and password";
     // catalogue
     StableExists = 0x0360, Exists, false, "STable already exists", "use IF NOT EXISTS or another name";
@@ -124,10 +126,11 @@ codes! {
     FunctionNotExist = 0x0374, NotFound, false, "Func not exists", "docs/sql.md lists the functions";
     DatabaseExists = 0x0381, Exists, false, "Database already exists", "use IF NOT EXISTS or another name";
     InvalidDatabaseOptions = 0x0382, Invalid, false, "Invalid database options", "";
-    DatabaseDropping = 0x0386, Busy, true, "Database in dropping status", "another session drops it";
+    DatabaseDropping = 0x0386, Busy, true, "Database in dropping status", "another session is dropping it; wait for that to finish";
     DatabaseNotExist = 0x0388, NotFound, false, "Database not exist", "SHOW DATABASES lists them";
     OptionsNotChanged = 0x038A, Invalid, false, "Database options not changed", "";
-    WalRetentionZero = 0x038C, Invalid, false, "WAL retention period is zero", "ALTER DATABASE .. WAL_RETENTION_PERIOD to more than 0";
+    WalRetentionZero = 0x038C, Invalid, false, "WAL retention period is zero",
+        "set WAL_RETENTION_PERIOD above 0 with ALTER DATABASE";
     PrimaryTimestampDrop = 0x03C2, Invalid, false, "Primary timestamp column cannot be dropped",
         "drop the table instead";
     SingleStableMode = 0x03C5, Limit, false, "Database is single stable mode", "";
@@ -139,7 +142,7 @@ codes! {
     TopicOptionInvalid = 0x03E5, Invalid, false, "Topic with invalid option", "";
     ConsumerNotExist = 0x03E6, State, false, "Consumer not exist", "subscribe again";
     GroupNotExist = 0x03E8, NotFound, false, "Subcribe not exist", "SHOW SUBSCRIPTIONS lists the groups";
-    ConsumerNotReady = 0x03EA, Busy, true, "Consumer not ready", "a rebalance is under way: try again";
+    ConsumerNotReady = 0x03EA, Busy, true, "Consumer not ready", "a rebalance is in progress: try again";
     TopicInUse = 0x03EB, Busy, false, "Topic subscribed cannot be dropped", "close its consumers or use FORCE";
     GroupInUse = 0x03EC, Busy, false, "Consumer group being used by some consumer", "close its consumers or use FORCE";
     TopicMustDrop = 0x03ED, Busy, false, "Topic must be dropped first", "DROP TOPIC first";
@@ -152,7 +155,8 @@ codes! {
     TableColumnExists = 0x0525, Exists, false, "Column already exists", "";
     TableColumnNotExist = 0x0526, NotFound, false, "Column does not exist", "DESCRIBE lists them";
     TableExists = 0x0603, Exists, false, "Table already exists", "use IF NOT EXISTS or another name";
-    TimestampOutOfRange = 0x060B, Invalid, false, "Timestamp data out of range", "KEEP bounds the past, year 2970 the future (2262 in ns)";
+    TimestampOutOfRange = 0x060B, Invalid, false, "Timestamp data out of range",
+        "use a timestamp within KEEP and no later than the year 2970 (2262 with ns precision)";
     OtherStable = 0x061D, Invalid, false, "Table already exists in other super tables", "";
     NoCommittedOffset = 0x0A0D, State, false, "TQ no committed offset", "commit first, or use earliest or latest";
     // SQL
@@ -160,16 +164,16 @@ codes! {
     IncompleteSql = 0x2601, Invalid, false, "Incomplete SQL statement", "";
     InvalidColumn = 0x2602, NotFound, false, "Invalid column name", "DESCRIBE lists the columns";
     TableNotExist = 0x2603, NotFound, false, "Table does not exist", "SHOW TABLES lists them";
-    AmbiguousColumn = 0x2604, Invalid, false, "Column ambiguously defined", "put the table's name before it";
+    AmbiguousColumn = 0x2604, Invalid, false, "Column ambiguously defined", "qualify it as table.column";
     WrongValueType = 0x2605, Invalid, false, "Invalid value type", "";
     NoAggregation = 0x2608, Invalid, false, "There mustn't be aggregation",
         "put the condition into HAVING, or aggregate in a subquery";
     OrderByPosition = 0x2609, Invalid, false, "ORDER BY item must be the number of a SELECT-list expression",
-        "count the items of the SELECT list from 1";
+        "use a position in the SELECT list, starting at 1";
     NotGroupBy = 0x260A, Invalid, false, "Not a GROUP BY expression",
         "add the column to GROUP BY or PARTITION BY, or put it into an aggregate such as LAST(column)";
     NotSelected = 0x260B, Invalid, false, "Not SELECTed expression",
-        "ORDER BY of a SELECT DISTINCT or UNION takes what is selected";
+        "with DISTINCT or UNION, ORDER BY can use only selected expressions";
     NotSingleGroup = 0x260C, Invalid, false, "Not a single-group group function",
         "put the column into an aggregate such as LAST(column), or add GROUP BY column";
     TagsNotMatched = 0x260D, Invalid, false, "Tags number not matched",
@@ -198,15 +202,16 @@ codes! {
     SlidingTooSmall = 0x2632, Invalid, false, "sliding value can not less than 1% of interval value", "";
     JsonTagOnly = 0x2633, Invalid, false, "Only one tag if there is a json tag", "";
     ResultColumns = 0x2634, Invalid, false, "Query block has incorrect number of result columns",
-        "the SELECTs of a UNION have as many columns, of types that go together";
+        "give each SELECT of a UNION the same number of columns, with compatible types";
     IncorrectTimestamp = 0x2635, Invalid, false, "Incorrect TIMESTAMP value", "";
     NegativeOffset = 0x2637, Invalid, false, "soffset/offset can not be less than 0", "write 0 or more";
     SlimitWithoutPartition = 0x2638, Invalid, false, "slimit/soffset only available for PARTITION/GROUP BY query",
         "add PARTITION BY or GROUP BY, or use LIMIT";
-    InvalidTopicQuery = 0x2639, Invalid, false, "Invalid topic query", "a topic takes projection, filter and scalar functions of one table";
-    DropStableInBatch = 0x263A, Invalid, false, "Cannot drop super table in batch", "drop it by itself";
+    InvalidTopicQuery = 0x2639, Invalid, false, "Invalid topic query",
+        "select from one table, using only columns, scalar functions and WHERE";
+    DropStableInBatch = 0x263A, Invalid, false, "Cannot drop super table in batch", "drop it in a separate statement";
     FillRange = 0x263B, Invalid, false, "Start(end) time of query range required or time range too large",
-        "FILL makes a row for each window: bound the time in WHERE, as in ts >= .. AND ts < .., or take a longer INTERVAL";
+        "FILL returns a row for every window: limit the time range with WHERE ts >= .. AND ts < .., or use a longer INTERVAL";
     DuplicateColumn = 0x263C, Invalid, false, "Duplicated column names", "";
     TagsTooLong = 0x263D, Limit, false, "Tags length exceeds max length", "at most 16384 bytes";
     RowTooLong = 0x263E, Limit, false, "Row length exceeds max length", "at most 65531 bytes";
@@ -215,8 +220,9 @@ codes! {
     FirstColumn = 0x2641, Invalid, false, "First column must be timestamp",
         "begin the column list with a TIMESTAMP, the primary key";
     ColumnLength = 0x2642, Invalid, false, "Invalid binary/nchar column length", "";
-    TagCount = 0x2643, Invalid, false, "Invalid number of tag columns", "1 to 128";
-    PermissionDenied = 0x2644, Denied, false, "Permission denied or target object not exist", "ask root for the right; SHOW DATABASES lists what you may use";
+    TagCount = 0x2643, Invalid, false, "Invalid number of tag columns", "use 1 to 128 tags";
+    PermissionDenied = 0x2644, Denied, false, "Permission denied or target object not exist",
+        "ask root to grant the privilege; SHOW DATABASES lists the databases you can use";
     CountWindow = 0x2645, Invalid, false, "Size of Count window must exceed 1", "";
     RowTs = 0x2646, Invalid, false, "Invalid _c0 or _rowts expression", "";
     Timeline = 0x2647, Invalid, false, "Invalid timeline function", "";
@@ -225,7 +231,7 @@ codes! {
     AlterTimestamp = 0x264A, Invalid, false, "Primary timestamp column cannot be dropped", "drop the table instead";
     AlterLength = 0x264B, Invalid, false, "Only binary/nchar column length could be modified, and the length can only be increased, not decreased", "";
     InvalidTbname = 0x264C, Invalid, false, "Invalid tbname pseudo column",
-        "only tables have tbname: select it in the subquery to have it outside";
+        "select tbname in the subquery to use it in the outer query";
     InvalidFunction = 0x264D, Invalid, false, "Invalid function name", "";
     CommentTooLong = 0x264E, Limit, false, "Comment too long", "at most 1024 bytes";
     SelectListOnly = 0x264F, Invalid, false, "function(s) only allowed in SELECT list, cannot be mixed with non scalar functions or columns", "";
@@ -234,10 +240,9 @@ codes! {
     OnlyTagJson = 0x2652, Invalid, false, "Only tag can be json type", "";
     ValueTooLong = 0x2653, Invalid, false, "Value too long for column/tag", "shorten it or widen the column";
     DeleteWhere = 0x2655, Invalid, false, "The DELETE statement must only have a definite time window range",
-        "the condition may bound the primary timestamp, as in ts >= .. AND ts < .., and test tags of a super table";
+        "filter only on a primary timestamp range (ts >= .. AND ts < ..) and on the tags of a super table";
     FillNotAllowed = 0x2657, Invalid, false, "Fill not allowed", "";
-    WindowPseudoColumn = 0x2658, Invalid, false, "Window pseudo column invalid",
-        "_wstart, _wend and _wduration are there with INTERVAL only";
+    WindowPseudoColumn = 0x2658, Invalid, false, "Window pseudo column invalid", "_wstart, _wend and _wduration require INTERVAL";
     WindowNotAllowed = 0x2659, Invalid, false, "Window not allowed", "";
     GroupByNotAllowed = 0x265B, Invalid, false, "Group by not allowed", "";
     InterpClause = 0x265D, Invalid, false, "Invalid interp clause", "";
@@ -251,66 +256,71 @@ codes! {
     NoPrimaryTimestamp = 0x2666, Invalid, false, "Subquery does not output primary timestamp column", "";
     InvalidUsage = 0x2667, Invalid, false, "Invalid usage of expr", "";
     SystemTable = 0x2669, Invalid, false, "System table not allowed", "";
-    InvalidVarbinary = 0x266A, Invalid, false, "Invalid varbinary value", "\\x and an even number of hexadecimal digits, or plain text";
+    InvalidVarbinary = 0x266A, Invalid, false, "Invalid varbinary value",
+        "use \\x followed by an even number of hexadecimal digits, or plain text";
     PrimaryTimestampRequired = 0x2674, Invalid, false, "Valid primary timestamp required", "";
     OrderByExpression = 0x2675, Invalid, false, "Invalid expr in order by clause", "";
     KeyPosition = 0x2678, Invalid, false, "primary key column must be second column", "";
     KeyType = 0x2679, Invalid, false, "primary key column must be of type int, uint, bigint, ubigint, and varchar", "";
-    KeyChange = 0x267A, Invalid, false, "primary key column can not be added, modified, and dropped", "a key is part of CREATE TABLE; make another table and copy the rows";
+    KeyChange = 0x267A, Invalid, false, "primary key column can not be added, modified, and dropped",
+        "the key is fixed by CREATE TABLE; create a new table and copy the rows";
     KeyNull = 0x267B, Invalid, false, "Primary key column should not be null", "";
     RegexSyntax = 0x2681, Invalid, false, "Syntax error in regular expression", "";
     JoinCondition = 0x2701, Invalid, false, "primary timestamp equal condition is expected in join conditions",
-        "join with ON a.ts = b.ts, further conditions joined by AND";
+        "join with ON a.ts = b.ts and add other conditions with AND";
     CrossJoin = 0x2702, Unsupported, false, "not support cross join",
-        "equate the primary timestamps: ON a.ts = b.ts, or WHERE a.ts = b.ts";
+        "join on the primary timestamps: ON a.ts = b.ts, or WHERE a.ts = b.ts";
     JoinConditionUnsupported = 0x2703, Unsupported, false, "Not supported join conditions",
-        "join with ON a.ts = b.ts, further conditions joined by AND";
+        "join with ON a.ts = b.ts and add other conditions with AND";
     FunctionFailed = 0x2800, Invalid, false, "Function internal error", "";
     ParameterCount = 0x2801, Invalid, false, "Invalid number of parameters", "";
-    ParameterType = 0x2802, Invalid, false, "Invalid parameter data type",
-        "CAST makes another type of a value";
+    ParameterType = 0x2802, Invalid, false, "Invalid parameter data type", "convert the value with CAST";
     ParameterValue = 0x2803, Invalid, false, "Invalid parameter value", "";
     DuplicateTimestamps = 0x2805, Invalid, false, "Duplicate timestamps not allowed in function", "use PARTITION BY tbname";
     WrongTimestamp = 0x2807, Invalid, false, "Func to_timestamp failed for wrong timestamp", "";
-    TimestampFormat = 0x2808, Invalid, false, "Func to_timestamp failed for unsupported timestamp format", "DDD is not read";
+    TimestampFormat = 0x2808, Invalid, false, "Func to_timestamp failed for unsupported timestamp format",
+        "DDD (day of the year) cannot be parsed; use MM and DD";
     UnitInvalid = 0x280A, Invalid, false, "Invalid timzone format", "";
     UnitTooSmall = 0x280B, Invalid, false, "Time unit is too small", "";
     ParameterRange = 0x2811, Invalid, false, "Invalid parameter range", "";
     ParameterColumn = 0x2814, Invalid, false, "Parameter should have column", "";
     // lines
-    LinePrecision = 0x3001, Invalid, false, "Invalid timestamp precision type", "times of lines are counted in h, m, s, ms, us or ns";
+    LinePrecision = 0x3001, Invalid, false, "Invalid timestamp precision type", "use the precision h, m, s, ms, us or ns";
     LineFormat = 0x3002, Invalid, false, "Invalid data format", "";
     LineType = 0x3004, Invalid, false, "Not the same type as before", "";
-    LineKey = 0x3006, Unsupported, false, "Can not insert data into table with primary key", "lines have no key; use INSERT or a writer";
+    LineKey = 0x3006, Unsupported, false, "Can not insert data into table with primary key",
+        "line protocol cannot write a composite primary key; use INSERT or the columnar writer";
     // consumers
     InvalidMessage = 0x4000, Invalid, false, "Invalid message", "";
-    ConsumerMismatch = 0x4001, State, true, "Consumer mismatch", "the vgroup belongs to another consumer now";
-    ConsumerClosed = 0x4002, State, false, "Consumer closed", "make a new consumer";
+    ConsumerMismatch = 0x4001, State, true, "Consumer mismatch", "the vgroup was reassigned to another consumer";
+    ConsumerClosed = 0x4002, State, false, "Consumer closed", "create a new consumer";
     ConsumerError = 0x4003, Internal, false, "Consumer error, to see log", "";
     TopicLimit = 0x4004, Limit, false, "Topic num out of range", "drop a topic or raise tmqMaxTopicNum";
-    GroupLimit = 0x4005, Limit, false, "Group num out of range 100", "drop a group of the topic";
+    GroupLimit = 0x4005, Limit, false, "Group num out of range 100", "drop an unused consumer group of the topic";
     SnapshotMode = 0x4006, State, false, "Can not operate in snapshot mode", "";
-    OffsetOutOfRange = 0x4007, Invalid, false, "Offset out of range", "assignment() gives the range";
-    VgroupNotAssigned = 0x4008, State, false, "VgId does not belong to this consumer", "assignment() lists what does";
-    TopicNotAssigned = 0x4009, State, false, "Topic does not belong to this consumer", "subscription() lists what does";
+    OffsetOutOfRange = 0x4007, Invalid, false, "Offset out of range", "assignment() returns the valid range";
+    VgroupNotAssigned = 0x4008, State, false, "VgId does not belong to this consumer", "assignment() lists the assigned vgroups";
+    TopicNotAssigned = 0x4009, State, false, "Topic does not belong to this consumer", "subscription() lists the subscribed topics";
     NeedAssignment = 0x4010, State, false, "Assignment or poll interface need to be called first", "";
     NoCommitted = 0x4011, State, false, "No committed info", "";
     ReplayVgroups = 0x4013, Invalid, false, "Replay need only one vgroup if subscribe super table",
-        "make the topic over one child table, or the database with VGROUPS 1";
+        "create the topic on one child table, or create the database with VGROUPS 1";
     ReplayKind = 0x4014, Invalid, false, "Replay is disabled if subscribe db or stable", "";
     SubscribeFirst = 0x4017, State, false, "Invalid status, please subscribe topic first", "";
     FetchTimeout = 0x401A, State, true, "fetch timeout", "poll again";
     // ours
-    Io = 0x6F00, Unavailable, true, "input/output error", "look at the file, its rights and its disk";
-    Damaged = 0x6F01, Damaged, false, "stored data is damaged", "tidemark wal verify names the place";
+    Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
+    Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";
     NewerFormat = 0x6F02, Damaged, false, "written by a newer version", "start the version that wrote it, or a later one";
     DataDirLocked = 0x6F03, Busy, true, "data directory is in use", "stop the other server or choose another --data-dir";
     Overloaded = 0x6F04, Busy, true, "too many requests in flight", "try again in a moment";
     Internal = 0x6F05, Internal, false, "internal error", "please report it with the server's log";
     BadRequest = 0x6F06, Invalid, false, "malformed request", "";
-    CsvCell = 0x6F07, Invalid, false, "cell does not fit its column", "mend the cell, or create the table first with columns that hold it; --on-error skip leaves such lines out";
-    InsecureListen = 0x6F08, Denied, false, "refusing to listen beyond loopback with the default password", "change root's password or give --insecure";
-    InvalidConfig = 0x6F09, Invalid, false, "invalid configuration", "tidemark serve --print-config shows what is in force";
+    CsvCell = 0x6F07, Invalid, false, "cell does not fit its column",
+        "fix the cell, create the table first with a suitable column type, or skip such lines with --on-error skip";
+    InsecureListen = 0x6F08, Denied, false, "refusing to listen beyond loopback with the default password",
+        "change root's password or pass --insecure";
+    InvalidConfig = 0x6F09, Invalid, false, "invalid configuration", "tidemark serve --print-config shows the effective settings";
 }
 
 impl Code {
@@ -343,7 +353,7 @@ impl Place {
         Self { line, column }
     }
 
-    /// This place, of a part, in the whole where the part begins at `start`.
+    /// Converts a place in a substring that begins at `start` to a place in the whole text.
     #[must_use]
     pub const fn in_whole(self, start: Self) -> Self {
         let column = if self.line == 1 {
@@ -361,7 +371,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// An error on its way to the user. Message, location, hint and cause are each [truncated](truncate::message) on their
+/// A user-facing error. Message, location, hint and cause are each [truncated](truncate::message) on their
 /// own, so input of any length may be quoted in one without displacing the others.
 #[derive(Clone, Debug)]
 pub struct Error {
@@ -391,7 +401,7 @@ impl Error {
         Self::text(code, format!("{}: {detail}", code.message()))
     }
 
-    /// A text of its own under `code`.
+    /// An error with a custom message.
     #[must_use]
     pub fn text(code: Code, text: impl Into<String>) -> Self {
         Self::relayed(code, &truncate::message(text.into()))
@@ -404,13 +414,13 @@ impl Error {
         Self { code, text, place: None, location: None, hint: None, source: None }
     }
 
-    /// Adds what it is about behind the text, as `name=value` pairs.
+    /// Appends context to the message, as `name=value` pairs.
     #[must_use]
     pub fn about(self, what: impl fmt::Display) -> Self {
         self.append(&truncate::message(what.to_string()))
     }
 
-    /// Adds a list of names behind the text. No name is cut; those beyond 4 KiB are counted.
+    /// Appends a list of names to the message. No name is cut; those beyond 4 KiB are counted.
     #[must_use]
     pub fn naming<'a>(self, names: impl IntoIterator<Item = &'a str>) -> Self {
         let (mut list, mut omitted) = (String::new(), 0_usize);
@@ -434,28 +444,28 @@ impl Error {
         self
     }
 
-    /// Adds where in the statement it is.
+    /// Sets the place in the statement.
     #[must_use]
     pub const fn at(mut self, place: Place) -> Self {
         self.place = Some(place);
         self
     }
 
-    /// Says where it is in words that take the place of [`at`](Self::at): only the caller knows which file it was.
+    /// Sets a location, such as a file and line, to display instead of the place from [`at`](Self::at).
     #[must_use]
     pub fn located(mut self, location: impl Into<String>) -> Self {
         self.location = Some(truncate::message(location.into()));
         self
     }
 
-    /// Adds how to mend it, in place of the code's own help.
+    /// Replaces the code's default hint.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(truncate::message(hint.into()));
         self
     }
 
-    /// Adds where in the statement it is, unless something closer to the fault has said so.
+    /// Sets the place in the statement unless one is already set.
     #[must_use]
     pub const fn or_at(mut self, place: Option<Place>) -> Self {
         if self.place.is_none() {
@@ -464,12 +474,14 @@ impl Error {
         self
     }
 
-    /// Adds the hint of a name among `known` that is `name` but for its case, if there is one.
+    /// Suggests a name from `known` that differs from `name` only in case, if there is one.
     #[must_use]
     pub fn hint_case<'a>(self, name: &str, known: impl IntoIterator<Item = &'a str>) -> Self {
         let meant = known.into_iter().find(|known| *known != name && known.eq_ignore_ascii_case(name));
         match meant {
-            Some(meant) => self.hint(format!("there is `{meant}`: names keep their case in backticks only")),
+            Some(meant) => {
+                self.hint(format!("did you mean `{meant}`? Names keep their case only in backticks"))
+            }
             None => self,
         }
     }
@@ -490,7 +502,7 @@ impl Error {
         self
     }
 
-    /// A fault of ours.
+    /// An internal error, which indicates a bug in Tidemark.
     #[must_use]
     pub fn internal(detail: impl fmt::Display) -> Self {
         Self::with(Code::Internal, detail)
@@ -508,19 +520,19 @@ impl Error {
         self.code
     }
 
-    /// What failed and where, without code and cure.
+    /// What failed and where, without the code and hint.
     #[must_use]
     pub fn message(&self) -> &str {
         &self.text
     }
 
-    /// Where in the statement it is, where that is known.
+    /// The place in the statement, if known.
     #[must_use]
     pub const fn place(&self) -> Option<Place> {
         self.place
     }
 
-    /// How to mend it; empty where nothing is known beyond the message.
+    /// A hint on how to fix the error; may be empty.
     #[must_use]
     pub fn help(&self) -> &str {
         self.hint.as_deref().unwrap_or_else(|| self.code.help())
@@ -534,7 +546,7 @@ impl Error {
 }
 
 impl fmt::Display for Error {
-    /// `error[0x2603]: what; where; how to mend`
+    /// `error[0x2603]: message; location; hint`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "error[{:#06x}]: {}", self.code.number(), self.text)?;
         match (&self.location, self.place) {

@@ -117,11 +117,15 @@ impl DatabaseOptions {
         let [keep0, keep1, keep2] = self.keep_minutes;
         if keep0 > keep1 || keep1 > keep2 {
             let [keep0, keep1, keep2] = [keep0, keep1, keep2].map(minutes_text);
-            return format!("KEEP {keep0},{keep1},{keep2} falls: write rising values, or one");
+            return format!(
+                "KEEP {keep0},{keep1},{keep2} is not in ascending order: reorder the values, or give only \
+                 one"
+            );
         }
         let least = self.duration_minutes.saturating_mul(3);
         format!(
-            "with DURATION {} KEEP is at least {}; with KEEP {} DURATION, which only CREATE DATABASE sets, is at most {}",
+            "with DURATION {}, KEEP must be at least {}; with KEEP {}, DURATION (set only by CREATE \
+             DATABASE) must be at most {}",
             minutes_text(self.duration_minutes),
             minutes_text(least),
             minutes_text(keep0),
@@ -142,7 +146,7 @@ impl DatabaseOptions {
             );
             let days = max / MINUTES_PER_DAY;
             return Err(Error::text(Code::InvalidDatabaseOption, text)
-                .hint(format!("KEEP is 1d to {days}d; a number without a unit counts days")));
+                .hint(format!("KEEP must be 1d to {days}d; a number without a unit means days")));
         }
         if keep0 > keep1 || keep1 > keep2 || keep0 < self.duration_minutes.saturating_mul(3) {
             let text = "Invalid duration value, should be keep2 >= keep1 >= keep0 >= 3 * duration";

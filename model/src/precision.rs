@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// How long one tick of a TIMESTAMP lasts. A timestamp never travels without it.
+/// The unit (tick) of a database's TIMESTAMP values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Precision {
     /// Milliseconds.

@@ -121,7 +121,7 @@ impl DataType {
         }
     }
 
-    /// Bytes that count toward the row limit: variable types need two more, NCHAR four a character.
+    /// Bytes that count toward the row limit. Variable-length types add two bytes; NCHAR takes four per character.
     #[must_use]
     pub const fn row_bytes(self) -> u32 {
         match self {
@@ -150,7 +150,7 @@ impl DataType {
         self.is_string() || self.is_binary()
     }
 
-    /// Whether MODIFY may make `to` of it: the same type, longer.
+    /// Whether MODIFY can change this type to `to`, which must be the same type with a greater length.
     #[must_use]
     pub const fn widens_to(self, to: Self) -> bool {
         match (self, to) {

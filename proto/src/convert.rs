@@ -151,14 +151,14 @@ pub(crate) fn block_from_wire(
     let bad = |what: &str| Error::with(Code::BadRequest, what);
     let frame = frame::decode(&block.frame, 0).map_err(|e| Error::with(Code::BadRequest, &e).caused_by(e))?;
     if frame.columns.len() != block.column_ids.len() {
-        return Err(bad("as many column ids as columns are needed"));
+        return Err(bad("the number of column ids differs from the number of columns"));
     }
     if block.tables.len() != block.ends.len() {
-        return Err(bad("as many tables as run ends are needed"));
+        return Err(bad("the number of tables differs from the number of run ends"));
     }
     let ids = block.column_ids.into_iter().map(column_id).collect::<Result<Vec<_>>>()?;
     let run = |(number, end): (&u32, &u32)| {
-        let table = table(*number).ok_or_else(|| bad("a table's number that the stream has not given"))?;
+        let table = table(*number).ok_or_else(|| bad("table number is not registered on this stream"))?;
         Ok(TableRun { table, end: *end })
     };
     let runs = block.tables.iter().zip(&block.ends).map(run).collect::<Result<_>>()?;

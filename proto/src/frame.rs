@@ -34,7 +34,7 @@ use crate::size::rows_bytes;
 #[non_exhaustive]
 pub enum FrameError {
     /// The bytes end inside the frame.
-    #[error("frame is cut short: needed={needed} have={have}")]
+    #[error("frame is truncated: needed={needed} have={have}")]
     Truncated {
         /// First byte past what the frame needs.
         needed: usize,
@@ -45,7 +45,7 @@ pub enum FrameError {
     #[error("unknown physical type in frame: type={0}")]
     UnknownType(u8),
     /// A type that frames do not carry.
-    #[error("type cannot travel in a frame: type={0}")]
+    #[error("unsupported type in frame: type={0}")]
     UnsupportedType(DataType),
     /// Columns of different length, or more rows or columns than the descriptor can say.
     #[error("columns do not fit one frame: {0}")]

@@ -99,7 +99,8 @@ impl NumberedTables {
         }
         if self.overrun || self.tables.len() + request.names.len() > NUMBERS_MAX {
             *self = Self { tables: Vec::new(), overrun: true };
-            let text = format!("a write stream names at most {NUMBERS_MAX} tables before it renumbers them");
+            let text =
+                format!("a write stream can register at most {NUMBERS_MAX} tables before it must renumber");
             return Err(Error::with(Code::BadRequest, text));
         }
         self.tables.extend(request.names.into_iter().map(|table| {

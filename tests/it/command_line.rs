@@ -58,7 +58,7 @@ fn sql_stops_at_the_first_error_or_goes_on() {
 #[test]
 fn a_database_that_is_not_there_is_told_at_once() {
     let server = prepared();
-    for (database, hint) in [("nope", "SHOW DATABASES"), ("D", "there is `d`")] {
+    for (database, hint) in [("nope", "SHOW DATABASES"), ("D", "did you mean `d`")] {
         let output = server.run("sql", &["-d", database, "-s", "SELECT 1"]);
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!((output.status.code(), stdout(&output).as_str()), (Some(1), ""), "{text}");

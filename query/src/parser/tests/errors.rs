@@ -84,13 +84,13 @@ fn hints_tell_how_to_mend_it() {
         ("ALTER DATABASE d KEEP 30 PRECISION 'us'", "PRECISION is fixed when the database is created"),
         ("ALTER DATABASE d foo 3", "ALTER DATABASE changes BUFFER, CACHEMODEL"),
         ("CREATE DATABASE d foo 3", "options of a database: COMP, DURATION"),
-        ("CREATE DATABASE d KEEP 5 DURATION 10", "with DURATION 10d KEEP is at least 30d"),
+        ("CREATE DATABASE d KEEP 5 DURATION 10", "with DURATION 10d, KEEP must be at least 30d"),
         (
             "CREATE DATABASE d KEEP 36h DURATION 1d",
-            "with KEEP 36h DURATION, which only CREATE DATABASE sets, is at most 12h",
+            "with KEEP 36h, DURATION (set only by CREATE DATABASE) must be at most 12h",
         ),
         ("CREATE DATABASE d KEEP 30,20", "KEEP 30d,20d,20d falls"),
-        ("CREATE DATABASE d KEEP 0", "KEEP is 1d to 365000d"),
+        ("CREATE DATABASE d KEEP 0", "KEEP must be 1d to 365000d"),
         ("CREATE DATABASE d DURATION 5m", "DURATION is 1h to 3650d"),
         // Definitions.
         ("CREATE TABLE t (ts TIMESTAMP, v TEXT)", "types are TIMESTAMP"),
