@@ -9,7 +9,3 @@ pub mod demo;
 mod log_filter;
 pub mod server;
 mod text_reader;
-
-/// Stack of each worker thread, in bytes; a statement may nest 128 levels deep, and what walks its plan recurses. Only what
-/// is used takes memory.
-pub(crate) const STACK_BYTES: usize = 8 << 20;

@@ -5,9 +5,10 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 /// Crates that may be named without a level.
-const CRATES: [&str; 15] = [
+const CRATES: [&str; 16] = [
     "tidemark",
     "client",
+    "engine",
     "mnode",
     "model",
     "proto",

@@ -108,7 +108,7 @@ pub fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .max_blocking_threads(descriptors::blocking_threads())
         .enable_all()
-        .thread_stack_size(crate::STACK_BYTES)
+        .thread_stack_size(engine::STACK_BYTES)
         .build();
     let done = match runtime {
         Ok(runtime) => runtime.block_on(run(cli.command)),

@@ -6,13 +6,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
+use engine::local::data_dir::verify_format;
 use model::{Code, Error, Result};
 use vnode::FileReport;
 use wal::{Disk, StdDisk};
 
 use super::common::output_failed;
 use super::wal::verify_segments;
-use crate::server::data_dir::verify_format;
 
 /// `tidemark verify`.
 #[derive(Debug, Args)]

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
+use engine::local::data_dir;
 use model::{Code, Error, Precision, Result, TableUid, Zone, format_timestamp, parse_timestamp};
 use vnode::record::data::DataHeader;
 use wal::repair::Repair;
@@ -13,7 +14,6 @@ use wal::{Disk, DumpFilter, Dumped, Kind, Record, SegmentReport, SegmentState, S
 
 use super::common::{note, output_failed};
 use super::output::json_string;
-use crate::server::data_dir;
 
 /// `tidemark wal`.
 #[derive(Debug, Args)]

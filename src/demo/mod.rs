@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{ConnectOptions, Connection, ConsumerConfig};
+use engine::SystemClock;
 use model::{Clock as _, Code, Error, Result};
 
 use self::meters::Meters;
@@ -24,7 +25,6 @@ use self::screen::Screen;
 use self::tally::{Tally, Totals};
 use crate::child::ServerProcess;
 use crate::cli::DemoArgs;
-use crate::server::clock::SystemClock;
 
 const DATABASE: &str = "demo";
 const METERS: u32 = 100;

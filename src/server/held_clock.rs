@@ -6,10 +6,9 @@
 use std::io::{self, BufRead as _, Write as _};
 use std::time::Duration;
 
+use engine::Engine;
 use model::{Error, Result};
 use tokio::sync::mpsc;
-
-use super::engine::Engine;
 
 /// Lines that may wait.
 const LINES_MAX: usize = 16;

@@ -1,31 +1,27 @@
 //! The server: configuration, data directory, engine, sockets; started by `tidemark serve` and, embedded, by the demo,
 //! the benchmarks and tests.
 
-pub mod clock;
 pub mod config;
-pub mod data_dir;
 pub(crate) mod descriptors;
-pub mod engine;
 pub mod held_clock;
 mod machine;
-mod permissions;
 pub mod rpc;
 pub mod serve;
-pub mod sessions;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::SystemClock;
+use engine::local::data_dir::DataDir;
+use engine::{Engine, Limits};
 use model::{Code, Error, Result};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
-use self::clock::SystemClock;
-use self::data_dir::DataDir;
-use self::engine::{Engine, Limits};
+use wal::StdDisk;
+use wal::disk::DescriptorCache;
 
 /// How long calls that are under way at shutdown may take to end.
 pub const DRAIN: Duration = Duration::from_secs(2);
@@ -64,7 +60,8 @@ impl Server {
             return Err(Error::with(Code::InsecureListen, grpc));
         }
         let data_dir = DataDir::open(data_dir)?;
-        let engine = Engine::open(data_dir, clock, limits).await?;
+        let disk = Arc::new(DescriptorCache::new(Arc::new(StdDisk), descriptors::cache_capacity()));
+        let engine = Engine::open(data_dir, disk, clock, limits).await?;
         if is_open && engine.mnode().root_has_default_password().await? {
             engine.close().await?;
             return Err(Error::with(Code::InsecureListen, grpc));

@@ -4,15 +4,15 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::Limits;
+use engine::SystemClock;
 use model::{Code, Error, Result};
 use query::engine::EngineSettings;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use super::Server;
-use super::clock::SystemClock;
 use super::config::{Config, Layer, Origin};
-use super::engine::Limits;
 use super::held_clock::HeldClock;
 use crate::cli::ServeArgs;
 
@@ -41,10 +41,11 @@ pub async fn run(args: ServeArgs) -> Result<()> {
         memory_bytes: config.memory_bytes.value,
         queries: EngineSettings { memory_bytes: query_memory_bytes, ..EngineSettings::default() },
         result_idle_timeout: Duration::from_millis(config.result_idle_timeout_ms.value),
+        blocking_threads: super::descriptors::blocking_threads(),
     };
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
-    super::permissions::restrict_new_files();
+    engine::local::permissions::restrict_new_files();
     let Config { data_dir, grpc, insecure, .. } = &config;
     let mut server = Server::start(&data_dir.value, grpc.value, insecure.value, &limits, clock).await?;
     // Scripts wait for this line: from here on statements are answered.

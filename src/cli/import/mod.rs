@@ -15,11 +15,11 @@ mod report;
 mod table;
 mod target;
 
+use engine::SystemClock;
 use model::{Clock as _, Result};
 
 pub use args::ImportArgs;
 
-use crate::server::clock::SystemClock;
 use detect::Detected;
 use load::Job;
 use plan::{Plan, new_table};

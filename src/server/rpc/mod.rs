@@ -10,6 +10,7 @@ mod writer;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::Engine;
 use model::{Code, Error, Result};
 use proto::MESSAGE_BYTES_MAX;
 use proto::status::to_status;
@@ -22,8 +23,6 @@ use tokio::sync::watch;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
-
-use super::engine::Engine;
 
 /// Bytes that a stream may have in flight: enough that it is not bound by the round trip.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
@@ -45,7 +44,7 @@ pub async fn serve(
 ) -> Result<()> {
     // Before a message is read: whoever has not logged in shall not have the server hold one.
     let sessions = Arc::clone(&engine);
-    let known = move |request: Request<()>| match sessions.session(&request) {
+    let known = move |request: Request<()>| match sessions.session(token(&request)) {
         Ok(_) => Ok(request),
         Err(error) => Err(to_status(&error)),
     };
@@ -80,4 +79,10 @@ pub async fn serve(
         })
         .await
         .map_err(|e| Error::text(Code::Io, format!("the gRPC listener failed: {e}")).caused_by(e))
+}
+
+/// The bearer token of a call, empty if it has none.
+fn token<T>(request: &Request<T>) -> &str {
+    let header = request.metadata().get("authorization").and_then(|value| value.to_str().ok());
+    header.and_then(|value| value.strip_prefix("Bearer ")).unwrap_or_default()
 }

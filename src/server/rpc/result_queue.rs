@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use engine::SystemClock;
+use engine::{MESSAGES_AHEAD, ResultMemory};
 use futures::Stream;
 use model::{Clock as _, Code, Error, Result};
 use parking_lot::Mutex;
@@ -14,9 +16,6 @@ use proto::v1::execute_response::Part;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::mpsc::{self, Permit};
 use tonic::Status;
-
-use crate::server::clock::SystemClock;
-use crate::server::engine::{MESSAGES_AHEAD, ResultMemory};
 
 type Message = Result<ExecuteResponse, Status>;
 

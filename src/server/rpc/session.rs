@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use engine::Engine;
 use model::{Origin, Result};
 use proto::status::to_status;
 use proto::v1;
 use tonic::{Request, Response, Status};
-
-use crate::server::engine::Engine;
 
 /// The `Session` service.
 #[derive(Debug)]
@@ -28,7 +27,7 @@ impl v1::session_server::Session for SessionService {
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
-        self.0.session(&request).map_err(|e| to_status(&e))?;
+        self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
         Ok(Response::new(v1::PingResponse { payload: request.into_inner().payload }))
     }
 }

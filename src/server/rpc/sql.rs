@@ -6,6 +6,9 @@ use std::time::Instant;
 use arrow::compute::cast;
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
+use engine::Session;
+use engine::SystemClock;
+use engine::{Engine, MESSAGE_BYTES, Outcome, ResultStream, StatementContext};
 use model::{Clock as _, Code, Error, Result, Zone};
 use proto::convert::{precision_to_wire, value_to_wire};
 use proto::frame;
@@ -19,9 +22,6 @@ use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 use super::result_queue::{AnswerStream, Answers, result_queue};
-use crate::server::clock::SystemClock;
-use crate::server::engine::{Engine, MESSAGE_BYTES, Outcome, ResultStream, StatementContext};
-use crate::server::sessions::Session;
 
 /// How long after the server was told to stop a statement may go on; then its client is told. Less than what the server
 /// gives its connections ([`crate::server::DRAIN`]), so that the word arrives.
@@ -46,7 +46,7 @@ impl v1::sql_server::Sql for SqlService {
         &self,
         request: Request<v1::ExecuteRequest>,
     ) -> Result<Response<Self::ExecuteStream>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let request = request.into_inner();
         let cx = context(&self.engine, &request.database, &request.zone).map_err(|e| to_status(&e))?;
         let (answers, stream) =
@@ -75,7 +75,7 @@ impl v1::sql_server::Sql for SqlService {
         &self,
         request: Request<v1::PrepareRequest>,
     ) -> Result<Response<v1::PrepareResponse>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let v1::PrepareRequest { sql, database, zone } = request.into_inner();
         let prepared =
             context(&self.engine, &database, &zone).and_then(|cx| self.engine.prepare(&session, &cx, &sql));
@@ -93,7 +93,7 @@ impl v1::sql_server::Sql for SqlService {
         &self,
         request: Request<v1::CompleteRequest>,
     ) -> Result<Response<v1::CompleteResponse>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let names = self.engine.completions(&session, &request.into_inner().database);
         Ok(Response::new(v1::CompleteResponse { names }))
     }

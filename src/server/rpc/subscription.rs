@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use engine::Engine;
+use engine::Session;
 use futures::future::join_all;
 use mnode::{
     ConsumerAssignment, ConsumerParameters, ConsumerSpec, ConsumerState, Heartbeat, OffsetReset, PlaceReport,
@@ -23,8 +25,6 @@ use tonic::{Request, Response, Status, Streaming};
 
 use self::reader::{ConsumeStream, Opened};
 use self::streams::{Answers, Streams};
-use crate::server::engine::Engine;
-use crate::server::sessions::Session;
 
 /// Assignments that wait for a slow client: it only needs the newest, the channel bounds how many are made.
 const ASSIGNMENTS_IN_FLIGHT: usize = 2;
@@ -281,7 +281,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         &self,
         request: Request<v1::SubscribeRequest>,
     ) -> Result<Response<v1::SubscribeResponse>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let peer = request.remote_addr();
         self.do_subscribe(session, peer, request.into_inner()).await.map_err(|e| to_status(&e))?;
         Ok(Response::new(v1::SubscribeResponse {}))
@@ -291,7 +291,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         &self,
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         heartbeat(&self.engine, &session, request.into_inner()).map(Response::new).map_err(|e| to_status(&e))
     }
 
@@ -301,7 +301,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         &self,
         request: Request<v1::WatchAssignmentRequest>,
     ) -> Result<Response<Self::WatchAssignmentStream>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let consumer = ConsumerId(request.into_inner().consumer);
         require_own(&self.engine, &session, consumer).map_err(|e| to_status(&e))?;
         let (answers, receiver) = mpsc::channel(ASSIGNMENTS_IN_FLIGHT);
@@ -315,7 +315,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         &self,
         request: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Result<Response<Self::ConsumeStream>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let mut requests = request.into_inner();
         let opened = match requests.message().await?.and_then(|first| first.action) {
             Some(v1::consume_request::Action::Open(open)) => open,
@@ -337,7 +337,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         &self,
         request: Request<v1::CommitRequest>,
     ) -> Result<Response<v1::CommitResponse>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         self.do_commit(&session, request.into_inner()).await.map(Response::new).map_err(|e| to_status(&e))
     }
 
@@ -345,7 +345,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         &self,
         request: Request<v1::ReleaseRequest>,
     ) -> Result<Response<v1::ReleaseResponse>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let v1::ReleaseRequest { consumer, topic, hand_over } = request.into_inner();
         let consumer = ConsumerId(consumer);
         require_own(&self.engine, &session, consumer).map_err(|e| to_status(&e))?;
@@ -357,7 +357,7 @@ impl v1::subscription_server::Subscription for SubscriptionService {
         &self,
         request: Request<v1::OffsetsRequest>,
     ) -> Result<Response<v1::OffsetsResponse>, Status> {
-        let session = self.engine.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
         self.do_offsets(&session, &request.into_inner()).map(Response::new).map_err(|e| to_status(&e))
     }
 }

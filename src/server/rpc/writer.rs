@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use engine::Session;
+use engine::{Engine, StartedWrite};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use model::{Clock as _, Code, Error, Result, TimeUnit};
@@ -12,9 +14,6 @@ use proto::v1;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
-
-use crate::server::engine::{Engine, StartedWrite};
-use crate::server::sessions::Session;
 
 /// Writes of one connection that are under way at once; more wait in the transport's window.
 const WRITES_IN_FLIGHT: usize = 256;
@@ -29,7 +28,7 @@ impl v1::writer_server::Writer for WriterService {
         &self,
         request: Request<v1::DescribeTargetRequest>,
     ) -> Result<Response<v1::DescribeTargetResponse>, Status> {
-        let session = self.0.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let request = request.into_inner();
         let target = self
             .0
@@ -53,7 +52,7 @@ impl v1::writer_server::Writer for WriterService {
         &self,
         request: Request<v1::WriteLinesRequest>,
     ) -> Result<Response<v1::WriteLinesResponse>, Status> {
-        let session = self.0.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let v1::WriteLinesRequest { database, lines, unit } = request.into_inner();
         let unit = unit_from_wire(&unit).map_err(|e| to_status(&e))?;
         let written = self.0.write_lines(&session, &database, &lines, unit).await;
@@ -67,7 +66,7 @@ impl v1::writer_server::Writer for WriterService {
         &self,
         request: Request<Streaming<v1::WriteRequest>>,
     ) -> Result<Response<Self::WriteStream>, Status> {
-        let session = self.0.session(&request).map_err(|e| to_status(&e))?;
+        let session = self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
         let (answers, receiver) = mpsc::channel(WRITES_IN_FLIGHT);
         tokio::spawn(serve_writes(self.0.clone(), session, request.into_inner(), answers));
         Ok(Response::new(ReceiverStream::new(receiver)))

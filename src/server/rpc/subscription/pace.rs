@@ -27,7 +27,7 @@ mod tests {
     use model::Clock as _;
 
     use super::*;
-    use crate::server::clock::SystemClock;
+    use engine::SystemClock;
 
     const SECOND: i64 = 1_000_000_000;
 

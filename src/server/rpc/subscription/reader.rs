@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use engine::Engine;
+use engine::Session;
 use model::{Clock as _, Code, ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
@@ -19,8 +21,6 @@ use vnode::subscribe::{
 use super::pace::Pace;
 use super::schemas::{Announced, SchemaNumbers};
 use super::streams::{Closer, Place, Sender};
-use crate::server::engine::Engine;
-use crate::server::sessions::Session;
 
 /// Credit that a client may pile up; what it says beyond that is not counted.
 const CREDIT_MAX: usize = 1 << 16;

@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use vnode::{ShardMemory, Vnode, VnodeOptions};
 use wal::{Disk, Watermark};
 
-use crate::server::data_dir::{DataDir, unknown_vgroup};
+use crate::local::data_dir::{DataDir, unknown_vgroup};
 
 /// A shard, or why there is none.
 #[derive(Clone, Debug)]
@@ -200,7 +200,7 @@ impl Shards for Vnodes {
             StableDdl::Create(stable) => vnode::StableDdl::Create((**stable).clone()),
             StableDdl::Alter { stable, change } => vnode::StableDdl::Alter {
                 stable: (**stable).clone(),
-                change: super::convert::schema_change(change, &stable.schema),
+                change: crate::statement::convert::schema_change(change, &stable.schema),
             },
             StableDdl::Drop { uid, .. } => match self.get(vgroup) {
                 Ok(_) => vnode::StableDdl::Drop { uid: *uid },
@@ -243,7 +243,7 @@ impl Shards for Vnodes {
 }
 
 fn definition(topic: &TopicInfo) -> vnode::record::TopicDefinition {
-    super::convert::topic_definition(topic)
+    crate::statement::convert::topic_definition(topic)
 }
 
 /// Removes a vgroup's folder durably. If a power loss brought it back after the mnode has forgotten the vgroup, the next

@@ -95,7 +95,7 @@ impl DataDir {
 }
 
 /// The vgroups that have a folder in the data directory `path`, in ascending order.
-pub(crate) fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
+pub fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
     let parent = path.join("vnode");
     let failed = |e| io("cannot list the vgroups' folders", &parent, e);
     let entries = match std::fs::read_dir(&parent) {
@@ -156,7 +156,7 @@ fn mismatches(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<Error>> {
 }
 
 /// The error for a vgroup folder that the metadata does not know.
-pub(super) fn unknown_vgroup(folder: &Path) -> Error {
+pub(crate) fn unknown_vgroup(folder: &Path) -> Error {
     let text = "the metadata knows no database that this vgroup's data belongs to";
     Error::text(Code::Damaged, format!("{text}: path={}", folder.display())).hint(
         "the metadata folder `mnode` was lost, replaced or repaired: put a copy of it back; or, to go on without \

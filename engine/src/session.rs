@@ -7,7 +7,6 @@ use model::{Code, Error, Origin, Result};
 use parking_lot::RwLock;
 use rand::CryptoRng;
 use tokio::sync::watch;
-use tonic::Request;
 
 /// A logged-in user.
 #[derive(Clone, Debug)]
@@ -70,10 +69,8 @@ impl Sessions {
     ///
     /// # Errors
     /// [`Code::AuthFailure`] without a token in force.
-    pub fn of<T>(&self, request: &Request<T>) -> Result<Session> {
+    pub fn of(&self, token: &str) -> Result<Session> {
         let refused = || Error::of(Code::AuthFailure).hint("log in first");
-        let header = request.metadata().get("authorization").and_then(|value| value.to_str().ok());
-        let token = header.and_then(|value| value.strip_prefix("Bearer ")).ok_or_else(refused)?;
         self.by_token.read().get(token).map(|open| open.session.clone()).ok_or_else(refused)
     }
 }
@@ -90,20 +87,14 @@ mod tests {
     fn only_a_token_in_force_opens_the_door() {
         let sessions = Sessions::default();
         let token = sessions.open("root", Origin::Client, &mut StdRng::seed_from_u64(1));
-        let with = |token: &str| {
-            let mut request = Request::new(());
-            request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
-            request
-        };
-        assert_eq!(&*sessions.of(&with(&token)).unwrap().user, "root");
+        assert_eq!(&*sessions.of(&token).unwrap().user, "root");
         for bad in ["", "short", &"0".repeat(64)] {
-            assert_eq!(sessions.of(&with(bad)).unwrap_err().code(), Code::AuthFailure);
+            assert_eq!(sessions.of(bad).unwrap_err().code(), Code::AuthFailure);
         }
-        assert_eq!(sessions.of(&Request::new(())).unwrap_err().code(), Code::AuthFailure);
-        let session = sessions.of(&with(&token)).unwrap();
+        let session = sessions.of(&token).unwrap();
         assert!(session.closed().now_or_never().is_none());
         sessions.close_user("root");
         assert!(session.closed().now_or_never().is_some());
-        assert!(sessions.of(&with(&token)).is_err());
+        assert!(sessions.of(&token).is_err());
     }
 }

@@ -1,5 +1,13 @@
 //! One statement from text to answer.
 
+pub(crate) mod convert;
+pub(crate) mod ddl;
+pub(crate) mod delete;
+pub(crate) mod impact;
+pub(crate) mod maintenance;
+pub(crate) mod show;
+pub(crate) mod topic;
+
 use mnode::settings;
 use model::{Clock as _, Precision, Result, Zone};
 use query::ast::{Query, Statement};
@@ -7,9 +15,10 @@ use query::engine::QueryRequest;
 use query::parser::{self, ParseOptions};
 use query::plan::Relations;
 
-use super::names::Purpose;
-use super::{Engine, Outcome};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::resolve::Purpose;
+use crate::session::Session;
 
 /// What surrounds a statement: one `now` for all of it.
 #[derive(Clone, Debug)]
@@ -58,11 +67,11 @@ impl Engine {
     }
 
     /// Bytes of a statement at most, as the setting says just now.
-    pub(super) fn sql_bytes_max(&self) -> usize {
+    pub(crate) fn sql_bytes_max(&self) -> usize {
         usize::try_from(self.mnode.setting(settings::SQL_BYTES_MAX)).unwrap_or(usize::MAX)
     }
 
-    pub(super) async fn query(
+    pub(crate) async fn query(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -73,7 +82,7 @@ impl Engine {
     }
 
     /// A query whose names mean these.
-    pub(super) async fn query_of(
+    pub(crate) async fn query_of(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -95,11 +104,11 @@ impl Engine {
         let session = self.plan_session(session, cx);
         let lines =
             self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session)).await?;
-        super::show::text_rows("QUERY_PLAN", lines)
+        crate::statement::show::text_rows("QUERY_PLAN", lines)
     }
 
     /// What the planner knows of the session.
-    pub(super) fn plan_session(&self, session: &Session, cx: &StatementContext) -> query::plan::Session {
+    pub(crate) fn plan_session(&self, session: &Session, cx: &StatementContext) -> query::plan::Session {
         let catalog = self.mnode.catalog();
         // The client names it, seen or not: of one that the session may not know not even the precision shows.
         let seen = cx.database.as_deref().filter(|name| self.require_seen(session, name).is_ok());

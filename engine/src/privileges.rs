@@ -4,34 +4,34 @@ use mnode::{Access, Grant, User};
 use model::{Code, Error, Result};
 use query::ast::Right;
 
-use super::Engine;
-use super::system::{Cell, Kind, SystemTable};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::session::Session;
+use crate::system::{Cell, Kind, SystemTable};
 
 impl Engine {
     /// Refuses databases of which the session may not know, in the words for those that are not there.
-    pub(super) fn require_seen(&self, session: &Session, database: &str) -> Result<()> {
+    pub(crate) fn require_seen(&self, session: &Session, database: &str) -> Result<()> {
         self.mnode.access(&session.user, database).map(|_| ())
     }
 
-    pub(super) fn may_read(&self, session: &Session, database: &str) -> Result<()> {
+    pub(crate) fn may_read(&self, session: &Session, database: &str) -> Result<()> {
         let access = self.mnode.access(&session.user, database)?;
         access.read.then_some(()).ok_or_else(|| needs("READ", database))
     }
 
-    pub(super) fn may_write(&self, session: &Session, database: &str) -> Result<()> {
+    pub(crate) fn may_write(&self, session: &Session, database: &str) -> Result<()> {
         let access = self.mnode.access(&session.user, database)?;
         access.write.then_some(()).ok_or_else(|| needs("WRITE", database))
     }
 
     /// For what tables look like: who fills them has to know, too.
-    pub(super) fn may_read_or_write(&self, session: &Session, database: &str) -> Result<()> {
+    pub(crate) fn may_read_or_write(&self, session: &Session, database: &str) -> Result<()> {
         let access = self.mnode.access(&session.user, database)?;
         (access.read || access.write).then_some(()).ok_or_else(|| needs("READ or WRITE", database))
     }
 
     /// GRANT, or REVOKE where not `give`.
-    pub(super) async fn grant(&self, session: &Session, give: bool, right: Right, user: &str) -> Result<()> {
+    pub(crate) async fn grant(&self, session: &Session, give: bool, right: Right, user: &str) -> Result<()> {
         let grant = match right {
             Right::Subscribe(topic) => Grant::Subscribe(topic),
             Right::Database { name, read, write } => Grant::Database { name, access: Access { read, write } },
@@ -44,7 +44,7 @@ impl Engine {
     }
 
     /// The users that the session may know of: super users know all, others themselves.
-    pub(super) fn users_seen(&self, session: &Session) -> Vec<User> {
+    pub(crate) fn users_seen(&self, session: &Session) -> Vec<User> {
         let mut users = self.mnode.users();
         let is_own = |user: &User| *user.name == *session.user;
         if !users.iter().any(|user| user.super_user && is_own(user)) {
@@ -54,7 +54,7 @@ impl Engine {
     }
 
     /// Who may do what; only root sees the rights of others.
-    pub(super) fn ins_user_privileges(&self, session: &Session) -> SystemTable {
+    pub(crate) fn ins_user_privileges(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("user_name", Kind::Text),
             ("privilege", Kind::Text),

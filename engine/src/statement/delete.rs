@@ -6,12 +6,14 @@ use query::plan::plan_delete;
 use query::source::{Relation, RelationKind, TableListRequest, VnodeSource as _};
 use vnode::{DeleteRequest, DeleteTarget};
 
-use super::names::Purpose;
-use super::{Engine, Outcome, StatementContext};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::resolve::Purpose;
+use crate::session::Session;
+use crate::statement::StatementContext;
 
 impl Engine {
-    pub(super) async fn delete(
+    pub(crate) async fn delete(
         &self,
         session: &Session,
         cx: &StatementContext,

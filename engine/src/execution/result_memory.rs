@@ -12,7 +12,7 @@ pub const MESSAGES_AHEAD: usize = 3;
 /// Messages that are held: those, one that finds no room beside them, and one that the transport has taken.
 const MESSAGES_HELD: usize = MESSAGES_AHEAD + 2;
 /// Batches that are ready before anyone asks for them.
-pub(super) const BATCHES_AHEAD: usize = 1;
+pub(crate) const BATCHES_AHEAD: usize = 1;
 /// Batches that are held: those, one that finds no room beside them, and the one that is being sent.
 const BATCHES_HELD: usize = BATCHES_AHEAD + 2;
 
@@ -36,7 +36,7 @@ struct Rows {
 
 impl ResultMemory {
     /// Of a query whose operators hold so many batches of it between each other.
-    pub(super) fn new(memory: QueryMemory, batches_between: usize) -> Self {
+    pub(crate) fn new(memory: QueryMemory, batches_between: usize) -> Self {
         let reservation = memory.reservation(RESULT_ROWS);
         let rows = Rows { reservation, largest_batch_bytes: 0 };
         Self { memory, rows: Mutex::new(rows), batches_held: BATCHES_HELD + batches_between }
@@ -46,7 +46,7 @@ impl ResultMemory {
     ///
     /// # Errors
     /// [`model::Code::OutOfMemory`].
-    pub(super) fn carry(&self, batch_bytes: usize) -> Result<()> {
+    pub(crate) fn carry(&self, batch_bytes: usize) -> Result<()> {
         let mut rows = self.rows.lock();
         if batch_bytes > rows.largest_batch_bytes {
             rows.reservation.resize(self.batches_held * batch_bytes + messages_bytes(batch_bytes))?;

@@ -1,5 +1,7 @@
 //! Rows on their way to the shards: INSERT text, lines and columnar writes, one path from the blocks on.
 
+mod lines;
+
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -17,8 +19,10 @@ use query::insert::{
 use query::lexer::{Lexer, TokenKind};
 use vnode::{PendingWrite, WriteRequest};
 
-use super::{Engine, Outcome, StatementContext};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::session::Session;
+use crate::statement::StatementContext;
 
 /// A write that stands in its shards' queues, in order; [`StartedWrite::finish`] waits for it.
 #[derive(Debug)]
@@ -154,7 +158,7 @@ impl Engine {
     ///
     /// # Errors
     /// What is wrong with the statement, or the first failure of a shard.
-    pub(super) async fn insert(
+    pub(crate) async fn insert(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -187,7 +191,7 @@ impl Engine {
 
     /// Writes what was planned at `as_of_ns`, one write a vgroup; answers the rows. `is_server_timed` is asked after a
     /// failure whether some timestamps came from the clock.
-    pub(super) async fn carry_out(
+    pub(crate) async fn carry_out(
         &self,
         session: &Session,
         plan: InsertPlan,

@@ -19,9 +19,11 @@ use query::source::TimeRange;
 use vnode::Vnode;
 use vnode::store::CompactionProgress;
 
-use super::system::{Cell, Kind, SystemTable};
-use super::{Engine, Outcome, StatementContext};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::session::Session;
+use crate::statement::StatementContext;
+use crate::system::{Cell, Kind, SystemTable};
 
 /// One vgroup's part.
 #[derive(Debug)]
@@ -94,7 +96,7 @@ impl Part {
 
 /// COMPACTs of this process, by id.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Compacts(Arc<Mutex<Held>>);
+pub(crate) struct Compacts(Arc<Mutex<Held>>);
 
 #[derive(Debug, Default)]
 struct Held {
@@ -151,20 +153,20 @@ impl Compacts {
 
 impl Engine {
     /// FLUSH DATABASE: answers when the rows are in files.
-    pub(super) async fn flush(&self, session: &Session, name: &str) -> Result<()> {
+    pub(crate) async fn flush(&self, session: &Session, name: &str) -> Result<()> {
         self.may_write(session, name)?;
         self.on_shards(name, async |vnode| vnode.flush().await).await
     }
 
     /// TRIM DATABASE: files past KEEP go now.
-    pub(super) async fn trim(&self, session: &Session, name: &str) -> Result<()> {
+    pub(crate) async fn trim(&self, session: &Session, name: &str) -> Result<()> {
         self.may_write(session, name)?;
         self.on_shards(name, async |vnode| vnode.tick().await).await
     }
 
     /// TRIM DATABASE .. WAL: the log's segments past their retention go now, whatever a keep version holds back. As with
     /// a shorter WAL_RETENTION_PERIOD, consumers may miss rows for it: it takes the same right.
-    pub(super) async fn trim_log(&self, session: &Session, name: &str) -> Result<()> {
+    pub(crate) async fn trim_log(&self, session: &Session, name: &str) -> Result<()> {
         self.mnode.check_owner(&session.user, name)?;
         self.on_shards(name, async |vnode| vnode.trim_wal().await).await
     }
@@ -190,7 +192,7 @@ impl Engine {
     }
 
     /// COMPACT: answers at once.
-    pub(super) fn compact(
+    pub(crate) fn compact(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -218,7 +220,7 @@ impl Engine {
     }
 
     /// KILL COMPACT: what is merged by then stays.
-    pub(super) fn kill_compact(&self, session: &Session, id: u64) -> Result<()> {
+    pub(crate) fn kill_compact(&self, session: &Session, id: u64) -> Result<()> {
         let held = self.compacts.0.lock();
         let is_shown = |run: &&Run| !run.is_over() && self.require_seen(session, &run.database).is_ok();
         let run = u32::try_from(id).ok().and_then(|id| held.runs.get(&id)).filter(is_shown);
@@ -231,7 +233,7 @@ impl Engine {
         Ok(())
     }
 
-    pub(super) fn ins_compacts(&self, session: &Session) -> SystemTable {
+    pub(crate) fn ins_compacts(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("compact_id", Kind::Int),
             ("db_name", Kind::Text),
@@ -254,7 +256,7 @@ impl Engine {
         table
     }
 
-    pub(super) fn ins_compact_details(&self, session: &Session) -> SystemTable {
+    pub(crate) fn ins_compact_details(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("compact_id", Kind::Int),
             ("vgroup_id", Kind::Int),

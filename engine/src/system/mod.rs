@@ -15,20 +15,21 @@ use query::ast::ObjectName;
 use query::plan::no_table;
 use query::source::{Relation, RelationKind};
 
-use super::vnodes::Slot;
-use super::{Engine, show};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::local::vnodes::Slot;
+use crate::session::Session;
+use crate::statement::show;
 
 /// Tables that are taken from a shard in one go: there may be millions.
 const TABLES_AT_ONCE: usize = 4_096;
 
 /// Whether `database` is one of the two that hold system tables.
-pub(super) fn is_system(database: &str) -> bool {
+pub(crate) fn is_system(database: &str) -> bool {
     database.eq_ignore_ascii_case("information_schema") || database.eq_ignore_ascii_case("performance_schema")
 }
 
 /// A cell of a system table.
-pub(super) enum Cell {
+pub(crate) enum Cell {
     Null,
     Bool(bool),
     Int(i64),
@@ -68,7 +69,7 @@ int_cells!(u8, i16, u16, i32, u32, i64, u64, usize);
 
 /// Type of a system table's column.
 #[derive(Clone, Copy)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Bool,
     Tiny,
     Small,
@@ -79,7 +80,7 @@ pub(super) enum Kind {
 }
 
 /// Columns and rows of a system table.
-pub(super) struct SystemTable {
+pub(crate) struct SystemTable {
     columns: &'static [(&'static str, Kind)],
     builders: Vec<Builder>,
 }
@@ -147,17 +148,17 @@ impl Builder {
 }
 
 impl SystemTable {
-    pub(super) fn new(columns: &'static [(&'static str, Kind)]) -> Self {
+    pub(crate) fn new(columns: &'static [(&'static str, Kind)]) -> Self {
         Self { columns, builders: columns.iter().map(|(_, kind)| Builder::new(*kind)).collect() }
     }
 
     /// Adds a row; columns that it does not reach to are NULL.
-    pub(super) fn push<const N: usize>(&mut self, row: [Cell; N]) {
+    pub(crate) fn push<const N: usize>(&mut self, row: [Cell; N]) {
         let cells = row.iter().chain(std::iter::repeat(&Cell::Null));
         self.builders.iter_mut().zip(cells).for_each(|(builder, cell)| builder.push(cell));
     }
 
-    pub(super) fn batch(self) -> Result<RecordBatch> {
+    pub(crate) fn batch(self) -> Result<RecordBatch> {
         let arrays: Vec<ArrayRef> = self.builders.into_iter().map(Builder::finish).collect();
         let fields = self.columns.iter().zip(&arrays);
         let fields: Vec<_> =
@@ -181,7 +182,7 @@ impl SystemTable {
 
 impl Engine {
     /// A system table as a relation.
-    pub(super) fn system_relation(&self, session: &Session, database: &str, table: &str) -> Result<Relation> {
+    pub(crate) fn system_relation(&self, session: &Session, database: &str, table: &str) -> Result<Relation> {
         let name = format!("{}.{}", database.to_ascii_lowercase(), table.to_ascii_lowercase());
         let rows = match name.as_str() {
             "information_schema.ins_databases" => self.ins_databases(session),
@@ -206,7 +207,7 @@ impl Engine {
     }
 
     /// `ins_tags` of one table alone.
-    pub(super) fn tags_relation(&self, database: &str, table: &TableInfo) -> Result<Relation> {
+    pub(crate) fn tags_relation(&self, database: &str, table: &TableInfo) -> Result<Relation> {
         let mut rows = SystemTable::new(TAG_COLUMNS);
         let catalog = self.mnode.catalog();
         push_tags(&mut rows, catalog.database(database)?, table);
@@ -512,7 +513,11 @@ impl Engine {
         }
         let columns = Vec::from_iter(self.dropped_columns(topic.id));
         let text = || {
-            format!("dropped since and NULL to it: {}; {}", columns.join(", "), super::impact::remedy(topic))
+            format!(
+                "dropped since and NULL to it: {}; {}",
+                columns.join(", "),
+                crate::statement::impact::remedy(topic)
+            )
         };
         (!columns.is_empty()).then(text)
     }
@@ -674,7 +679,7 @@ impl Engine {
     }
 
     /// Shards of these vgroups that serve.
-    pub(super) fn online<'a>(
+    pub(crate) fn online<'a>(
         &'a self,
         vgroups: &'a [VgroupId],
     ) -> impl Iterator<Item = Arc<vnode::Vnode>> + 'a {

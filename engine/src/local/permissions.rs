@@ -8,13 +8,13 @@ use rustix::io::Errno;
 const GROUP_AND_OTHERS: Mode = Mode::RWXG.union(Mode::RWXO);
 
 /// Sets the umask of the process so that only the owner can access what it creates.
-pub(super) fn restrict_new_files() {
+pub fn restrict_new_files() {
     rustix::process::umask(GROUP_AND_OTHERS);
 }
 
 /// Removes the access of group and others from `dir`, if it exists. A failure is only logged, because a mounted volume
 /// may belong to another user or have no modes.
-pub(super) fn restrict_directory(dir: &Path) {
+pub(crate) fn restrict_directory(dir: &Path) {
     let restricted = stat(dir).and_then(|stat| match Mode::from_raw_mode(stat.st_mode) {
         mode if !mode.intersects(GROUP_AND_OTHERS) => Ok(()),
         // The sticky bit marks a directory that is shared on purpose, such as /tmp.

@@ -9,7 +9,7 @@ use query::engine::QueryStream;
 use query::memory::QueryMemory;
 use query::plan::OutputColumn;
 
-use super::result::ResultMemory;
+use crate::execution::result_memory::ResultMemory;
 
 /// Answer of one statement.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub struct ResultStream {
 
 impl ResultStream {
     /// Of a query that nobody has taken a batch of.
-    pub(super) fn new(query: QueryStream) -> Self {
+    pub(crate) fn new(query: QueryStream) -> Self {
         let memory = ResultMemory::new(query.memory.clone(), query.batches_between);
         Self { query, memory: Arc::new(memory) }
     }

@@ -10,12 +10,16 @@ use query::ast::{self, AlterTable, ColumnSpec, CreateChild, ObjectName, Statemen
 use query::literal::{LiteralContext, parse_tag};
 use vnode::{CreateTable, CreateTableKind, DropTable, TableChange, TableDdl};
 
-use super::names::{Found, FoundTable};
-use super::{Engine, Outcome, StatementContext, convert, system};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::resolve::{Found, FoundTable};
+use crate::session::Session;
+use crate::statement::StatementContext;
+use crate::statement::convert;
+use crate::system;
 
 impl Engine {
-    pub(super) async fn define(
+    pub(crate) async fn define(
         &self,
         session: &Session,
         cx: &StatementContext,

@@ -9,12 +9,15 @@ use query::plan::{OutputColumn, relations_named};
 use query::source::RelationKind;
 use query::topic::{ChildFilter, CompiledTopic};
 
-use super::names::Purpose;
-use super::{Engine, Outcome, StatementContext, convert};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::resolve::Purpose;
+use crate::session::Session;
+use crate::statement::StatementContext;
+use crate::statement::convert;
 
 impl Engine {
-    pub(super) async fn create_topic(
+    pub(crate) async fn create_topic(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -81,7 +84,7 @@ impl Engine {
     }
 
     /// RELOAD TOPIC: another query under the same name, for the groups and at the positions that there are.
-    pub(super) async fn reload_topic(
+    pub(crate) async fn reload_topic(
         &self,
         session: &Session,
         cx: &StatementContext,

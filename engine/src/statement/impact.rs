@@ -10,14 +10,16 @@ use mnode::{ConsumerRow, ROOT, TopicInfo, TopicKind};
 use model::{DatabaseInfo, Result, TopicId};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
 
-use super::{Engine, Outcome, StatementContext};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::session::Session;
+use crate::statement::StatementContext;
 
 /// A topic's name and a group's.
 type Subscription = (String, String);
 
 /// The state before a statement.
-pub(super) enum Watch {
+pub(crate) enum Watch {
     /// It drops tables, columns or tags.
     Sources(Vec<Source>),
     /// RELOAD TOPIC.
@@ -33,7 +35,7 @@ pub(super) enum Watch {
 }
 
 /// What a topic can still read.
-pub(super) struct Source {
+pub(crate) struct Source {
     topic: Arc<TopicInfo>,
     vgroups_with_table: usize,
     dropped_columns: BTreeSet<String>,
@@ -41,7 +43,7 @@ pub(super) struct Source {
 
 /// A group's versions over all vgroups.
 #[derive(Default)]
-pub(super) struct Backlog {
+pub(crate) struct Backlog {
     unread: u64,
     skipped: u64,
 }
@@ -53,7 +55,7 @@ struct Note {
 
 impl Engine {
     /// `None` for statements that cannot harm a topic or group.
-    pub(super) fn watch_impact(
+    pub(crate) fn watch_impact(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -99,7 +101,7 @@ impl Engine {
     }
 
     /// Adds the notes to the statement's outcome, or to its error if it was applied in part.
-    pub(super) fn report_impact(
+    pub(crate) fn report_impact(
         &self,
         session: &Session,
         watch: Watch,
@@ -180,7 +182,7 @@ impl Engine {
     }
 
     /// The columns and tags that a topic reads and its table no longer has.
-    pub(super) fn dropped_columns(&self, topic: TopicId) -> BTreeSet<String> {
+    pub(crate) fn dropped_columns(&self, topic: TopicId) -> BTreeSet<String> {
         let catalog = self.mnode.catalog();
         self.online(catalog.topic_vgroups(topic)).flat_map(|vnode| vnode.dropped_columns_of(topic)).collect()
     }
@@ -250,7 +252,7 @@ impl Engine {
 }
 
 /// What to do about a topic that has lost a column or tag.
-pub(super) const fn remedy(topic: &TopicInfo) -> &'static str {
+pub(crate) const fn remedy(topic: &TopicInfo) -> &'static str {
     match topic.kind {
         TopicKind::Query { .. } => "RELOAD TOPIC reads the table as it is",
         TopicKind::Stable(_) | TopicKind::Database => "create the topic again with another filter",

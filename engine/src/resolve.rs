@@ -8,25 +8,27 @@ use query::plan::{Relations, no_table, relations_named};
 use query::source::{Relation, RelationKind, VnodeSource};
 use vnode::Vnode;
 
-use super::{Engine, StatementContext, system};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::session::Session;
+use crate::statement::StatementContext;
+use crate::system;
 
 /// A child or normal table, and the shard that has it.
-pub(super) struct FoundTable {
+pub(crate) struct FoundTable {
     pub database: Arc<DatabaseInfo>,
     pub vnode: Arc<Vnode>,
     pub table: Arc<TableInfo>,
 }
 
 /// What `db.name` is.
-pub(super) enum Found {
+pub(crate) enum Found {
     Stable { database: Arc<DatabaseInfo>, stable: Arc<StableInfo> },
     Table(FoundTable),
 }
 
 /// What a table is looked up for: which right that takes, and which shards of a super table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     /// Its rows are read.
     Read,
     /// Rows of it are deleted.
@@ -37,14 +39,14 @@ pub(super) enum Purpose {
 
 impl Engine {
     /// The database that a name is in: its own, else the session's.
-    pub(super) fn database_of<'a>(&self, cx: &'a StatementContext, name: &'a ObjectName) -> Result<&'a str> {
+    pub(crate) fn database_of<'a>(&self, cx: &'a StatementContext, name: &'a ObjectName) -> Result<&'a str> {
         let database = name.database.as_deref().or(cx.database.as_deref());
         database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified).or_at(name.at.0))
     }
 
     /// `error` for a table or super table that is not there, with the place where it was named, and with a name of the
     /// database that differs in case only.
-    pub(super) fn missing(&self, database: &str, name: &ObjectName, error: Error) -> Error {
+    pub(crate) fn missing(&self, database: &str, name: &ObjectName, error: Error) -> Error {
         let error = error.or_at(name.at.0);
         let catalog = self.mnode.catalog();
         let Ok(found) = catalog.database(database) else { return error };
@@ -56,7 +58,7 @@ impl Engine {
     }
 
     /// The vgroup where a table of this name lives, whether it exists or not.
-    pub(super) fn vgroup_for(database: &DatabaseInfo, table: &str) -> Result<VgroupId> {
+    pub(crate) fn vgroup_for(database: &DatabaseInfo, table: &str) -> Result<VgroupId> {
         vgroup_slot(table, database.vgroups.len())
             .and_then(|slot| database.vgroups.get(slot).copied())
             .ok_or_else(|| Error::internal(format!("database {} has no vgroups", database.name)))
@@ -66,7 +68,7 @@ impl Engine {
     ///
     /// # Errors
     /// Why it does not serve.
-    pub(super) fn shard(&self, vgroup: VgroupId) -> Result<Arc<Vnode>> {
+    pub(crate) fn shard(&self, vgroup: VgroupId) -> Result<Arc<Vnode>> {
         match self.vnodes.slot(vgroup) {
             None => Err(Error::of(Code::DatabaseDropping)),
             Some(_) => self.vnodes.get(vgroup),
@@ -74,7 +76,7 @@ impl Engine {
     }
 
     /// Looks a table or super table up.
-    pub(super) fn find(&self, cx: &StatementContext, name: &ObjectName) -> Result<Option<Found>> {
+    pub(crate) fn find(&self, cx: &StatementContext, name: &ObjectName) -> Result<Option<Found>> {
         let catalog = self.mnode.catalog();
         let database = catalog.database(self.database_of(cx, name)?)?;
         if let Some(stable) = database.stables.get(&name.name) {
@@ -86,7 +88,7 @@ impl Engine {
     }
 
     /// Resolves every table of a query, with the right to do so.
-    pub(super) fn resolve(
+    pub(crate) fn resolve(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -102,7 +104,7 @@ impl Engine {
     }
 
     /// What a query's table is.
-    pub(super) fn relation(
+    pub(crate) fn relation(
         &self,
         session: &Session,
         cx: &StatementContext,

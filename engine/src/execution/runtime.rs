@@ -22,10 +22,11 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, yield_now};
 
-use super::outcome::ResultStream;
-use super::result::{BATCHES_AHEAD, ResultMemory};
-use crate::STACK_BYTES;
+use crate::execution::outcome::ResultStream;
+use crate::execution::result_memory::{BATCHES_AHEAD, ResultMemory};
 
+/// Stack size for threads that call the engine. Statements nest up to 128 levels deep, and plans are walked recursively.
+pub const STACK_BYTES: usize = 8 << 20;
 /// Threads for each that a query may keep busy. Queries take turns at every batch (see `query`'s engine), but what goes
 /// on within one, a sort, the planning of thousands of columns, has no place to stop: beside it there is a thread left,
 /// and the system shares the cores out.
@@ -35,7 +36,7 @@ const THREADS_PER_CORE: usize = 2;
 const TASKS_PER_LOOK: u32 = 2;
 
 /// The query engine and its threads.
-pub(super) struct Queries {
+pub(crate) struct Queries {
     engine: query::engine::Engine,
     /// Taken when dropped: a runtime cannot be waited for there, and a query is not worth waiting for.
     runtime: Option<Runtime>,
@@ -49,14 +50,14 @@ impl fmt::Debug for Queries {
 
 impl Queries {
     /// Starts the threads.
-    pub(super) fn new(settings: &EngineSettings) -> Result<Self> {
-        Self::with_threads(settings, settings.parallelism.max(1) * THREADS_PER_CORE)
+    pub(crate) fn new(settings: &EngineSettings, blocking_threads: usize) -> Result<Self> {
+        Self::with_threads(settings, settings.parallelism.max(1) * THREADS_PER_CORE, blocking_threads)
     }
 
-    fn with_threads(settings: &EngineSettings, threads: usize) -> Result<Self> {
+    fn with_threads(settings: &EngineSettings, threads: usize, blocking_threads: usize) -> Result<Self> {
         let engine = query::engine::Engine::new(settings)?;
         let runtime = Builder::new_multi_thread()
-            .max_blocking_threads(crate::server::descriptors::blocking_threads())
+            .max_blocking_threads(blocking_threads)
             .worker_threads(threads)
             .global_queue_interval(TASKS_PER_LOOK)
             .thread_name("query")
@@ -68,13 +69,13 @@ impl Queries {
     }
 
     /// Bytes that all of them hold.
-    pub(super) fn memory_used_bytes(&self) -> usize {
+    pub(crate) fn memory_used_bytes(&self) -> usize {
         self.engine.memory_used_bytes()
     }
 
     /// Plans and starts a query. Dropping the stream ends it, or, before there is one, what is waited for: between two
     /// steps of the planning too.
-    pub(super) async fn ask(&self, question: QueryRequest) -> Result<ResultStream> {
+    pub(crate) async fn ask(&self, question: QueryRequest) -> Result<ResultStream> {
         self.run(|engine| async move { engine.answer(question).await }).await
     }
 
@@ -140,7 +141,7 @@ impl Queries {
     }
 
     /// The plan as EXPLAIN shows it; `analyze` runs it too and adds what each operator did.
-    pub(super) async fn explain(
+    pub(crate) async fn explain(
         &self,
         analyze: bool,
         plan: impl FnOnce() -> Result<Plan> + Send + 'static,
@@ -267,7 +268,7 @@ mod tests {
 
     /// Of one thread.
     fn queries() -> Queries {
-        Queries::with_threads(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }, 1).unwrap()
+        Queries::with_threads(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }, 1, 1).unwrap()
     }
 
     /// A shard that takes long to read through, and never waits for anything.

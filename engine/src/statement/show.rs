@@ -14,12 +14,14 @@ use query::ast::{ObjectName, Show, ShowTableKind};
 use query::parser;
 use query::plan::{OutputColumn, Relations, relations_named};
 
-use super::names::{Found, FoundTable};
-use super::{Engine, Outcome, StatementContext};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::resolve::{Found, FoundTable};
+use crate::session::Session;
+use crate::statement::StatementContext;
 
 /// The three tiers of KEEP.
-pub(super) fn keep(tiers: [u64; 3]) -> String {
+pub(crate) fn keep(tiers: [u64; 3]) -> String {
     tiers.map(minutes_text).join(",")
 }
 
@@ -37,7 +39,7 @@ fn text_table(names: &[&str], columns: Vec<Vec<Option<String>>>) -> Result<Outco
 }
 
 /// One column of text.
-pub(super) fn text_rows(name: &str, lines: Vec<String>) -> Result<Outcome> {
+pub(crate) fn text_rows(name: &str, lines: Vec<String>) -> Result<Outcome> {
     text_table(&[name], vec![lines.into_iter().map(Some).collect()])
 }
 
@@ -59,7 +61,7 @@ fn backticked(name: &str) -> String {
 }
 
 impl Engine {
-    pub(super) async fn show(&self, session: &Session, cx: &StatementContext, show: Show) -> Result<Outcome> {
+    pub(crate) async fn show(&self, session: &Session, cx: &StatementContext, show: Show) -> Result<Outcome> {
         let sql = match show {
             Show::Databases { user, system } => {
                 let filter = match (user, system) {
@@ -197,7 +199,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn describe(
+    pub(crate) fn describe(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -242,7 +244,7 @@ impl Engine {
     }
 
     /// Columns and tags of a table as they are now.
-    pub(super) fn schema_of(&self, database: &DatabaseInfo, table: &TableInfo) -> Result<Arc<TableSchema>> {
+    pub(crate) fn schema_of(&self, database: &DatabaseInfo, table: &TableInfo) -> Result<Arc<TableSchema>> {
         match &table.kind {
             TableKind::Normal { schema } => Ok(schema.clone()),
             TableKind::Child { stable, .. } => {

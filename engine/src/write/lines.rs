@@ -5,8 +5,9 @@ use query::ast::{ObjectName, Statement, TableOptions};
 use query::insert::plan_lines;
 use query::lines::{self, Missing, Wanted};
 
-use super::{Engine, StatementContext};
-use crate::server::sessions::Session;
+use crate::engine::Engine;
+use crate::session::Session;
+use crate::statement::StatementContext;
 
 impl Engine {
     /// Writes lines into a database; answers the rows. `unit` is that of their times.

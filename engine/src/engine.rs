@@ -1,23 +1,5 @@
 //! The server's core: joins catalogue, shards and query engine, and runs statements.
 
-mod compact;
-mod convert;
-mod define;
-mod delete;
-mod impact;
-mod lines;
-mod names;
-mod outcome;
-mod privileges;
-mod queries;
-mod result;
-mod show;
-mod statement;
-mod system;
-mod topic;
-mod vnodes;
-mod write;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,24 +8,15 @@ use model::{Clock, Origin, Result, TableUid, TopicId};
 use query::engine::EngineSettings;
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
-use tonic::Request;
 use vnode::ShardMemory;
-use wal::disk::DescriptorCache;
-use wal::{Disk, StdDisk};
+use wal::Disk;
 
-pub use outcome::{Outcome, ResultStream};
-pub use result::{MESSAGE_BYTES, MESSAGES_AHEAD, ResultMemory};
-pub use statement::StatementContext;
-pub use vnodes::Vnodes;
-pub use write::{StartedWrite, WriteTarget};
-
-use compact::Compacts;
-use queries::Queries;
-
-use crate::server::clock::SystemClock;
-use crate::server::data_dir::DataDir;
-use crate::server::descriptors;
-use crate::server::sessions::{Session, Sessions};
+use crate::clock::SystemClock;
+use crate::execution::runtime::Queries;
+use crate::local::data_dir::DataDir;
+use crate::local::vnodes::Vnodes;
+use crate::session::{Session, Sessions};
+use crate::statement::maintenance::Compacts;
 
 /// What the server may spend.
 #[derive(Clone, Copy, Debug)]
@@ -54,21 +27,23 @@ pub struct Limits {
     pub queries: EngineSettings,
     /// A result of which the client takes nothing for so long ends.
     pub result_idle_timeout: Duration,
+    /// Threads that queries may use for disk reads. Each can hold a file descriptor.
+    pub blocking_threads: usize,
 }
 
 /// A running database without its sockets.
 #[derive(Debug)]
 pub struct Engine {
-    mnode: Mnode,
-    vnodes: Arc<Vnodes>,
-    queries: Queries,
-    limits: Limits,
-    sessions: Sessions,
-    compacts: Compacts,
+    pub(crate) mnode: Mnode,
+    pub(crate) vnodes: Arc<Vnodes>,
+    pub(crate) queries: Queries,
+    pub(crate) limits: Limits,
+    pub(crate) sessions: Sessions,
+    pub(crate) compacts: Compacts,
     /// Shared by writes of lines, held alone while one makes what its lines lack: rows that were made ready for a table
     /// would not fit one that changes meanwhile.
-    lines: tokio::sync::RwLock<()>,
-    clock: Arc<SystemClock>,
+    pub(crate) lines: tokio::sync::RwLock<()>,
+    pub(crate) clock: Arc<SystemClock>,
     _data_dir: Arc<DataDir>,
 }
 
@@ -77,11 +52,14 @@ impl Engine {
     ///
     /// # Errors
     /// Where the metadata group cannot be opened. A damaged shard is no reason not to start: its vgroup is offline.
-    pub async fn open(data_dir: DataDir, clock: Arc<SystemClock>, limits: &Limits) -> Result<Arc<Self>> {
+    pub async fn open(
+        data_dir: DataDir,
+        disk: Arc<dyn Disk>,
+        clock: Arc<SystemClock>,
+        limits: &Limits,
+    ) -> Result<Arc<Self>> {
         data_dir.check_mnode()?;
         let data_dir = Arc::new(data_dir);
-        let disk: Arc<dyn Disk> =
-            Arc::new(DescriptorCache::new(Arc::new(StdDisk), descriptors::cache_capacity()));
         let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
         let memory = ShardMemory::new(limits.memory_bytes.saturating_sub(limits.queries.memory_bytes));
         let vnodes = Vnodes::new(Arc::clone(&data_dir), Arc::clone(&disk), Arc::clone(&dyn_clock), memory);
@@ -100,7 +78,7 @@ impl Engine {
         }
         // From here on statements that a crash cut short are finished, and consumers are watched.
         mnode.start().await;
-        let queries = Queries::new(&limits.queries)?;
+        let queries = Queries::new(&limits.queries, limits.blocking_threads)?;
         let (sessions, compacts) = (Sessions::default(), Compacts::default());
         let lines = tokio::sync::RwLock::default();
         Ok(Arc::new(Self {
@@ -167,8 +145,8 @@ impl Engine {
     ///
     /// # Errors
     /// [`Code::AuthFailure`].
-    pub fn session<T>(&self, request: &Request<T>) -> Result<Session> {
-        self.sessions.of(request)
+    pub fn session(&self, token: &str) -> Result<Session> {
+        self.sessions.of(token)
     }
 
     /// Names that a shell may complete, as far as the session may know them: databases, and the tables and columns of the current one.

@@ -1,0 +1,5 @@
+//! Runs queries and carries their results to a transport within the memory budget.
+
+pub(crate) mod outcome;
+pub(crate) mod result_memory;
+pub(crate) mod runtime;
