@@ -8,15 +8,18 @@ use model::{Clock, Origin, Result, TableUid, TopicId};
 use query::engine::EngineSettings;
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
+use tokio::sync::watch;
 use vnode::ShardMemory;
 use wal::Disk;
 
 use crate::clock::SystemClock;
+use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::runtime::Queries;
 use crate::local::data_dir::DataDir;
 use crate::local::vnodes::Vnodes;
 use crate::session::{Session, Sessions};
 use crate::statement::maintenance::Compacts;
+use crate::subscription::streams::Streams;
 
 /// What the server may spend.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +47,8 @@ pub struct Engine {
     /// would not fit one that changes meanwhile.
     pub(crate) lines: tokio::sync::RwLock<()>,
     pub(crate) clock: Arc<SystemClock>,
+    pub(crate) streams: Arc<Streams>,
+    pub(crate) shutdown: watch::Sender<bool>,
     _data_dir: Arc<DataDir>,
 }
 
@@ -90,6 +95,8 @@ impl Engine {
             compacts,
             lines,
             clock,
+            streams: Arc::default(),
+            shutdown: watch::Sender::new(false),
             _data_dir: data_dir,
         }))
     }
@@ -102,6 +109,17 @@ impl Engine {
         let mnode = self.mnode.close().await;
         let vnodes = self.vnodes.close().await;
         mnode.and(vnodes)
+    }
+
+    /// Ends the consume streams and wakes [`Self::shutting_down`]. Requests in progress go on.
+    pub fn begin_shutdown(&self) {
+        self.shutdown.send_replace(true);
+    }
+
+    /// Returns once shutdown has begun.
+    pub async fn shutting_down(&self) {
+        // Cannot fail while `self` holds the sender.
+        let _ = self.shutdown.subscribe().wait_for(|begun| *begun).await;
     }
 
     /// The metadata group.
@@ -122,9 +140,9 @@ impl Engine {
         vgroups.any(|vgroup| self.vnodes.get(*vgroup).map_or(true, |vnode| vnode.has_table_of(topic)))
     }
 
-    /// A result of which the client takes nothing for so long ends.
-    pub fn result_idle_timeout(&self) -> Duration {
-        self.limits.result_idle_timeout
+    /// A queue for the encoded messages of one result. It enforces the idle timeout and the memory budget.
+    pub fn result_queue<T>(&self) -> (ResultSender<T>, ResultReceiver<T>) {
+        result_queue(Arc::clone(&self.clock), self.limits.result_idle_timeout)
     }
 
     /// The server's clock.

@@ -9,6 +9,7 @@ pub mod keys;
 pub mod names;
 pub mod size;
 pub mod status;
+pub mod subscription;
 pub mod write;
 
 /// Generated from `proto/tidemark/v1/tidemark.proto`.

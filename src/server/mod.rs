@@ -18,7 +18,6 @@ use engine::local::data_dir::DataDir;
 use engine::{Engine, Limits};
 use model::{Code, Error, Result};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wal::StdDisk;
 use wal::disk::DescriptorCache;
@@ -31,7 +30,6 @@ pub const DRAIN: Duration = Duration::from_secs(2);
 pub struct Server {
     engine: Arc<Engine>,
     grpc: SocketAddr,
-    stop: watch::Sender<bool>,
     serving: JoinHandle<Result<()>>,
 }
 
@@ -67,9 +65,8 @@ impl Server {
             return Err(Error::with(Code::InsecureListen, grpc));
         }
         let grpc = listener.local_addr().map_err(Error::internal)?;
-        let (stop, stopped) = watch::channel(false);
-        let serving = tokio::spawn(rpc::serve(Arc::clone(&engine), listener, stopped));
-        Ok(Self { engine, grpc, stop, serving })
+        let serving = tokio::spawn(rpc::serve(Arc::clone(&engine), listener));
+        Ok(Self { engine, grpc, serving })
     }
 
     /// What is behind the sockets.
@@ -89,7 +86,7 @@ impl Server {
     /// # Errors
     /// What could not be closed cleanly; everything else is closed all the same.
     pub async fn stop(mut self) -> Result<()> {
-        self.stop.send_replace(true);
+        self.engine.begin_shutdown();
         if tokio::time::timeout(DRAIN, &mut self.serving).await.is_err() {
             // Streams that clients hold open do not end by themselves.
             self.serving.abort();

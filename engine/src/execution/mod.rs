@@ -2,4 +2,5 @@
 
 pub(crate) mod outcome;
 pub(crate) mod result_memory;
+pub(crate) mod result_queue;
 pub(crate) mod runtime;

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use engine::Engine;
 use model::{Origin, Result};
-use proto::status::to_status;
 use proto::v1;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
+
+use super::call::{Reply, reply, session};
 
 /// The `Session` service.
 #[derive(Debug)]
-pub struct SessionService(pub Arc<Engine>);
+pub(super) struct SessionService(pub Arc<Engine>);
 
 impl SessionService {
     async fn log_in(&self, request: v1::LoginRequest) -> Result<v1::LoginResponse> {
@@ -22,12 +23,12 @@ impl SessionService {
 
 #[tonic::async_trait]
 impl v1::session_server::Session for SessionService {
-    async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {
-        self.log_in(request.into_inner()).await.map(Response::new).map_err(|e| to_status(&e))
+    async fn login(&self, request: Request<v1::LoginRequest>) -> Reply<v1::LoginResponse> {
+        reply(self.log_in(request.into_inner()).await)
     }
 
-    async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
-        self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
+    async fn ping(&self, request: Request<v1::PingRequest>) -> Reply<v1::PingResponse> {
+        session(&self.0, &request)?;
         Ok(Response::new(v1::PingResponse { payload: request.into_inner().payload }))
     }
 }

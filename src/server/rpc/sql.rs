@@ -6,9 +6,9 @@ use std::time::Instant;
 use arrow::compute::cast;
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
-use engine::Session;
-use engine::SystemClock;
-use engine::{Engine, MESSAGE_BYTES, Outcome, ResultStream, StatementContext};
+use engine::{Engine, MESSAGE_BYTES, Outcome, ResultSender, ResultStream, Session, StatementContext};
+use futures::TryStreamExt as _;
+use futures::stream::BoxStream;
 use model::{Clock as _, Code, Error, Result, Zone};
 use proto::convert::{precision_to_wire, value_to_wire};
 use proto::frame;
@@ -18,67 +18,49 @@ use proto::v1;
 use proto::v1::execute_response::Part;
 use query::insert::{Parameter, PreparedInsert};
 use query::plan::OutputColumn;
-use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-use super::result_queue::{AnswerStream, Answers, result_queue};
+use super::call::{Reply, session, with_statuses};
 
 /// How long after the server was told to stop a statement may go on; then its client is told. Less than what the server
 /// gives its connections ([`crate::server::DRAIN`]), so that the word arrives.
-const LATE_NS: i64 = 1_500_000_000;
+const GRACE_NS: i64 = 1_500_000_000;
 /// Rows of one message at most.
 const ROWS_PER_BATCH: usize = 65_536;
 
 /// The `Sql` service.
 #[derive(Debug)]
-pub struct SqlService {
-    /// What runs the statements.
-    pub engine: Arc<Engine>,
-    /// Turns true when the server stops.
-    pub stop: watch::Receiver<bool>,
-}
+pub(super) struct SqlService(pub Arc<Engine>);
 
 #[tonic::async_trait]
 impl v1::sql_server::Sql for SqlService {
-    type ExecuteStream = AnswerStream;
+    type ExecuteStream = BoxStream<'static, Result<v1::ExecuteResponse, Status>>;
 
-    async fn execute(
-        &self,
-        request: Request<v1::ExecuteRequest>,
-    ) -> Result<Response<Self::ExecuteStream>, Status> {
-        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
+    async fn execute(&self, request: Request<v1::ExecuteRequest>) -> Reply<Self::ExecuteStream> {
+        let session = session(&self.0, &request)?;
         let request = request.into_inner();
-        let cx = context(&self.engine, &request.database, &request.zone).map_err(|e| to_status(&e))?;
-        let (answers, stream) =
-            result_queue(Arc::clone(self.engine.clock()), self.engine.result_idle_timeout());
-        let (engine, stop) = (Arc::clone(&self.engine), self.stop.clone());
+        let cx = context(&self.0, &request.database, &request.zone).map_err(|e| to_status(&e))?;
+        let (answers, stream) = self.0.result_queue();
+        let engine = Arc::clone(&self.0);
         tokio::spawn(async move {
-            let run = async {
-                run(&engine, &session, &cx, &request.sql, &answers).await?;
-                answers.taken().await
-            };
             // A client that has gone (or pressed Ctrl-C) ends its statement, also one that has no rows to send yet.
             tokio::select! {
-                outcome = run => {
+                outcome = run(&engine, &session, &cx, &request.sql, &answers) => {
                     if let Err(error) = outcome {
                         answers.fail(&error);
                     }
                 }
                 () = answers.closed() => {}
-                () = is_late(stop, engine.clock()) => answers.fail(&stopping()),
+                () = grace_period(&engine) => answers.fail(&stopping()),
             }
         });
-        Ok(Response::new(stream))
+        Ok(Response::new(with_statuses(stream.map_ok(|part| v1::ExecuteResponse { part: Some(part) }))))
     }
 
-    async fn prepare(
-        &self,
-        request: Request<v1::PrepareRequest>,
-    ) -> Result<Response<v1::PrepareResponse>, Status> {
-        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
+    async fn prepare(&self, request: Request<v1::PrepareRequest>) -> Reply<v1::PrepareResponse> {
+        let session = session(&self.0, &request)?;
         let v1::PrepareRequest { sql, database, zone } = request.into_inner();
-        let prepared =
-            context(&self.engine, &database, &zone).and_then(|cx| self.engine.prepare(&session, &cx, &sql));
+        let prepared = context(&self.0, &database, &zone).and_then(|cx| self.0.prepare(&session, &cx, &sql));
         let PreparedInsert { target, table, tags, parameters } = prepared.map_err(|e| to_status(&e))?;
         Ok(Response::new(v1::PrepareResponse {
             database: target.database.unwrap_or_default(),
@@ -89,21 +71,18 @@ impl v1::sql_server::Sql for SqlService {
         }))
     }
 
-    async fn complete(
-        &self,
-        request: Request<v1::CompleteRequest>,
-    ) -> Result<Response<v1::CompleteResponse>, Status> {
-        let session = self.engine.session(super::token(&request)).map_err(|e| to_status(&e))?;
-        let names = self.engine.completions(&session, &request.into_inner().database);
+    async fn complete(&self, request: Request<v1::CompleteRequest>) -> Reply<v1::CompleteResponse> {
+        let session = session(&self.0, &request)?;
+        let names = self.0.completions(&session, &request.into_inner().database);
         Ok(Response::new(v1::CompleteResponse { names }))
     }
 }
 
 /// Returns when the server stops and what is under way has had its time to end.
-async fn is_late(mut stop: watch::Receiver<bool>, clock: &SystemClock) {
-    // An error says that whoever could have stopped the server is gone: it stops.
-    let _ = stop.wait_for(|stop| *stop).await;
-    clock.sleep_until(clock.now_ns().saturating_add(LATE_NS)).await;
+async fn grace_period(engine: &Engine) {
+    engine.shutting_down().await;
+    let clock = engine.clock();
+    clock.sleep_until(clock.now_ns().saturating_add(GRACE_NS)).await;
 }
 
 fn stopping() -> Error {
@@ -142,7 +121,7 @@ async fn run(
     session: &Session,
     cx: &StatementContext,
     sql: &str,
-    answers: &Answers,
+    answers: &ResultSender<Part>,
 ) -> Result<()> {
     let started = Instant::now();
     let mut database = cx.database.clone().unwrap_or_default();
@@ -162,11 +141,11 @@ async fn run(
         }
     }
     let elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-    answers.send(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note })).await
+    answers.finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note })).await
 }
 
 /// Sends header and batches; answers how many rows there were.
-async fn send_rows(result: ResultStream, answers: &Answers) -> Result<u64> {
+async fn send_rows(result: ResultStream, answers: &ResultSender<Part>) -> Result<u64> {
     let ResultStream { mut query, memory } = result;
     answers.hold(&memory);
     let columns = query.columns.iter().map(column_to_wire).collect();

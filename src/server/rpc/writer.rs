@@ -15,20 +15,22 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::call::{Reply, session};
+
 /// Writes of one connection that are under way at once; more wait in the transport's window.
 const WRITES_IN_FLIGHT: usize = 256;
 
 /// The `Writer` service.
 #[derive(Debug)]
-pub struct WriterService(pub Arc<Engine>);
+pub(super) struct WriterService(pub Arc<Engine>);
 
 #[tonic::async_trait]
 impl v1::writer_server::Writer for WriterService {
     async fn describe_target(
         &self,
         request: Request<v1::DescribeTargetRequest>,
-    ) -> Result<Response<v1::DescribeTargetResponse>, Status> {
-        let session = self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
+    ) -> Reply<v1::DescribeTargetResponse> {
+        let session = session(&self.0, &request)?;
         let request = request.into_inner();
         let target = self
             .0
@@ -48,11 +50,8 @@ impl v1::writer_server::Writer for WriterService {
         }))
     }
 
-    async fn write_lines(
-        &self,
-        request: Request<v1::WriteLinesRequest>,
-    ) -> Result<Response<v1::WriteLinesResponse>, Status> {
-        let session = self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
+    async fn write_lines(&self, request: Request<v1::WriteLinesRequest>) -> Reply<v1::WriteLinesResponse> {
+        let session = session(&self.0, &request)?;
         let v1::WriteLinesRequest { database, lines, unit } = request.into_inner();
         let unit = unit_from_wire(&unit).map_err(|e| to_status(&e))?;
         let written = self.0.write_lines(&session, &database, &lines, unit).await;
@@ -62,11 +61,8 @@ impl v1::writer_server::Writer for WriterService {
 
     type WriteStream = ReceiverStream<Result<v1::WriteResponse, Status>>;
 
-    async fn write(
-        &self,
-        request: Request<Streaming<v1::WriteRequest>>,
-    ) -> Result<Response<Self::WriteStream>, Status> {
-        let session = self.0.session(super::token(&request)).map_err(|e| to_status(&e))?;
+    async fn write(&self, request: Request<Streaming<v1::WriteRequest>>) -> Reply<Self::WriteStream> {
+        let session = session(&self.0, &request)?;
         let (answers, receiver) = mpsc::channel(WRITES_IN_FLIGHT);
         tokio::spawn(serve_writes(self.0.clone(), session, request.into_inner(), answers));
         Ok(Response::new(ReceiverStream::new(receiver)))

@@ -5,17 +5,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use futures::Stream;
 use model::{Code, ConsumerId, Error};
 use parking_lot::Mutex;
 use prost::Message;
-use proto::status::to_status;
 use proto::v1;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio_stream::Stream;
-use tonic::Status;
 
 /// What goes down a stream.
-pub type Answer = Result<v1::ConsumeResponse, Status>;
+pub type Answer = Result<v1::ConsumeResponse, Error>;
 
 /// The consume streams of all consumers: one each, the one that began last.
 #[derive(Debug, Default)]
@@ -107,7 +105,7 @@ struct Outlet {
     /// `None` once closed.
     queue: Option<mpsc::Receiver<Queued>>,
     /// Why it was closed, until the transport has taken it.
-    error: Option<Status>,
+    error: Option<Error>,
     transport: Option<Waker>,
 }
 
@@ -155,7 +153,7 @@ impl Closer {
     pub fn close(self, error: &Error) {
         let (queue, transport) = {
             let mut outlet = self.0.lock();
-            outlet.error = Some(to_status(error));
+            outlet.error = Some(error.clone());
             (outlet.queue.take(), outlet.transport.take())
         };
         drop(queue);
@@ -167,8 +165,7 @@ impl Closer {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt as _;
-    use tokio_stream::StreamExt as _;
+    use futures::{FutureExt as _, StreamExt as _};
 
     use super::*;
 

@@ -5,54 +5,58 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use engine::SystemClock;
-use engine::{MESSAGES_AHEAD, ResultMemory};
 use futures::Stream;
 use model::{Clock as _, Code, Error, Result};
 use parking_lot::Mutex;
-use proto::status::to_status;
-use proto::v1::ExecuteResponse;
-use proto::v1::execute_response::Part;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::mpsc::{self, Permit};
-use tonic::Status;
 
-type Message = Result<ExecuteResponse, Status>;
+use crate::clock::SystemClock;
+use crate::execution::result_memory::{MESSAGES_AHEAD, ResultMemory};
+
+#[derive(Debug)]
+struct Message<T> {
+    item: Result<T>,
+    is_last: bool,
+}
 
 /// Where messages are put in.
 #[derive(Debug)]
-pub(super) struct Answers {
-    messages: mpsc::Sender<Message>,
-    queue: Arc<Shared>,
+pub struct ResultSender<T> {
+    messages: mpsc::Sender<Message<T>>,
+    queue: Arc<Shared<T>>,
     clock: Arc<SystemClock>,
     idle_timeout: Duration,
 }
 
 /// What the transport takes messages from. The transport asks for one when the client's window has room for it.
 #[derive(Debug)]
-pub struct AnswerStream {
-    queue: Arc<Shared>,
+pub struct ResultReceiver<T> {
+    queue: Arc<Shared<T>>,
     /// The last message was taken. Without waiting for whoever put it in, the stream ends in the packet that brings it.
     is_over: bool,
 }
 
 #[derive(Debug)]
-struct Shared {
-    messages: Mutex<mpsc::Receiver<Message>>,
+struct Shared<T> {
+    messages: Mutex<mpsc::Receiver<Message<T>>>,
     memory: Mutex<Option<Arc<ResultMemory>>>,
 }
 
 /// A queue for one answer. A client that takes nothing for `idle_timeout` gets an error instead.
-pub(super) fn result_queue(clock: Arc<SystemClock>, idle_timeout: Duration) -> (Answers, AnswerStream) {
+pub(crate) fn result_queue<T>(
+    clock: Arc<SystemClock>,
+    idle_timeout: Duration,
+) -> (ResultSender<T>, ResultReceiver<T>) {
     let (sender, receiver) = mpsc::channel(MESSAGES_AHEAD);
     let queue = Arc::new(Shared { messages: Mutex::new(receiver), memory: Mutex::default() });
-    let answers = Answers { messages: sender, queue: Arc::clone(&queue), clock, idle_timeout };
-    (answers, AnswerStream { queue, is_over: false })
+    let sender = ResultSender { messages: sender, queue: Arc::clone(&queue), clock, idle_timeout };
+    (sender, ResultReceiver { queue, is_over: false })
 }
 
-impl Answers {
+impl<T> ResultSender<T> {
     /// The messages from here on hold this, until the last is taken.
-    pub(super) fn hold(&self, memory: &Arc<ResultMemory>) {
+    pub fn hold(&self, memory: &Arc<ResultMemory>) {
         *self.queue.memory.lock() = Some(Arc::clone(memory));
     }
 
@@ -61,25 +65,34 @@ impl Answers {
     /// # Errors
     /// [`Code::Terminated`] where the client has gone or takes nothing for too long; [`Code::OutOfMemory`] where too much
     /// waits for clients, and this longest.
-    pub(super) async fn send(&self, part: Part) -> Result<()> {
+    pub async fn send(&self, item: T) -> Result<()> {
+        self.put(item, false).await
+    }
+
+    /// Queues the last message and waits until the transport has taken all of them.
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn finish(&self, item: T) -> Result<()> {
+        self.put(item, true).await?;
+        self.drained().await
+    }
+
+    async fn put(&self, item: T, is_last: bool) -> Result<()> {
         let permit = match self.messages.try_reserve() {
             Ok(permit) => permit,
             Err(TrySendError::Closed(())) => return Err(gone()),
             Err(TrySendError::Full(())) => self.room().await?,
         };
-        permit.send(Ok(ExecuteResponse { part: Some(part) }));
+        permit.send(Message { item: Ok(item), is_last });
         Ok(())
     }
 
-    async fn room(&self) -> Result<Permit<'_, Message>> {
+    async fn room(&self) -> Result<Permit<'_, Message<T>>> {
         self.while_waiting(self.messages.reserve()).await?.map_err(|_| gone())
     }
 
-    /// Returns when all messages are taken.
-    ///
-    /// # Errors
-    /// As [`Self::send`].
-    pub(super) async fn taken(&self) -> Result<()> {
+    async fn drained(&self) -> Result<()> {
         // One by one: each that is taken is a sign of life.
         for free in 1..=self.messages.max_capacity() {
             if self.messages.capacity() < free {
@@ -89,7 +102,7 @@ impl Answers {
         Ok(())
     }
 
-    async fn while_waiting<T>(&self, done: impl Future<Output = T>) -> Result<T> {
+    async fn while_waiting<R>(&self, done: impl Future<Output = R>) -> Result<R> {
         let memory = self.queue.memory.lock().clone();
         let waiting = memory.map(|memory| memory.wait()).unwrap_or_default();
         let idle_ns = i64::try_from(self.idle_timeout.as_nanos()).unwrap_or(i64::MAX);
@@ -112,8 +125,9 @@ impl Answers {
 
     /// Ends the answer with an error. Where there is no room for it, it takes the place of what waits: the client will not
     /// get the rows after those in any case.
-    pub(super) fn fail(&self, error: &Error) {
-        let Err(TrySendError::Full(error)) = self.messages.try_send(Err(to_status(error))) else { return };
+    pub fn fail(&self, error: &Error) {
+        let message = Message { item: Err(error.clone()), is_last: true };
+        let Err(TrySendError::Full(error)) = self.messages.try_send(message) else { return };
         let mut waiting = self.queue.messages.lock();
         while waiting.try_recv().is_ok() {}
         drop(waiting);
@@ -123,7 +137,7 @@ impl Answers {
     }
 
     /// Returns when the client has gone.
-    pub(super) async fn closed(&self) {
+    pub async fn closed(&self) {
         self.messages.closed().await;
     }
 }
@@ -132,20 +146,20 @@ fn gone() -> Error {
     Error::of(Code::Terminated)
 }
 
-impl Stream for AnswerStream {
-    type Item = Message;
+impl<T> Stream for ResultReceiver<T> {
+    type Item = Result<T>;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Message>> {
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<T>>> {
         if self.is_over {
             return Poll::Ready(None);
         }
         let message = ready!(self.queue.messages.lock().poll_recv(cx));
-        self.is_over = matches!(&message, Some(Ok(ExecuteResponse { part: Some(Part::End(_)) })));
-        Poll::Ready(message)
+        self.is_over = message.as_ref().is_none_or(|message| message.is_last);
+        Poll::Ready(message.map(|message| message.item))
     }
 }
 
-impl Drop for AnswerStream {
+impl<T> Drop for ResultReceiver<T> {
     fn drop(&mut self) {
         let mut messages = self.queue.messages.lock();
         messages.close();
@@ -158,26 +172,20 @@ impl Drop for AnswerStream {
 #[cfg(test)]
 mod tests {
     use futures::{FutureExt as _, StreamExt as _};
-    use proto::status::from_status;
-    use proto::v1::{ResultBatch, ResultEnd};
 
     use super::*;
 
     const IDLE: Duration = Duration::from_secs(600);
 
-    fn queue() -> (Answers, AnswerStream, Arc<SystemClock>) {
+    fn queue() -> (ResultSender<&'static str>, ResultReceiver<&'static str>, Arc<SystemClock>) {
         let clock = Arc::new(SystemClock::held());
-        let (answers, stream) = result_queue(Arc::clone(&clock), IDLE);
-        (answers, stream, clock)
+        let (sender, stream) = result_queue(Arc::clone(&clock), IDLE);
+        (sender, stream, clock)
     }
 
-    fn batch() -> Part {
-        Part::Batch(ResultBatch { frame: vec![0; 8].into() })
-    }
-
-    async fn fill(answers: &Answers) {
+    async fn fill(sender: &ResultSender<&'static str>) {
         for _ in 0..MESSAGES_AHEAD {
-            answers.send(batch()).await.unwrap();
+            sender.send("rows").await.unwrap();
         }
     }
 
@@ -187,10 +195,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_that_takes_nothing_gets_an_error_instead_of_what_waits() {
-        let (answers, mut stream, clock) = queue();
-        fill(&answers).await;
+        let (sender, mut stream, clock) = queue();
+        fill(&sender).await;
         let error = {
-            let mut send = std::pin::pin!(answers.send(batch()));
+            let mut send = std::pin::pin!(sender.send("rows"));
             assert!(send.as_mut().now_or_never().is_none());
             pass(&clock, IDLE - Duration::from_secs(60));
             assert!(send.as_mut().now_or_never().is_none(), "not yet");
@@ -198,18 +206,18 @@ mod tests {
             send.await.unwrap_err()
         };
         assert_eq!(error.code(), Code::Terminated);
-        answers.fail(&error);
-        let status = stream.next().await.unwrap().unwrap_err();
-        assert!(from_status(&status).help().contains("result_idle_timeout_ms"), "{status}");
-        drop(answers);
+        sender.fail(&error);
+        let error = stream.next().await.unwrap().unwrap_err();
+        assert!(error.help().contains("result_idle_timeout_ms"), "{error}");
+        drop(sender);
         assert!(stream.next().await.is_none());
     }
 
     #[tokio::test]
     async fn each_message_that_is_taken_is_a_sign_of_life() {
-        let (answers, mut stream, clock) = queue();
-        fill(&answers).await;
-        let mut taken = std::pin::pin!(answers.taken());
+        let (sender, mut stream, clock) = queue();
+        fill(&sender).await;
+        let mut taken = std::pin::pin!(sender.drained());
         for _ in 0..MESSAGES_AHEAD {
             assert!(taken.as_mut().now_or_never().is_none());
             pass(&clock, IDLE - Duration::from_secs(60));
@@ -221,9 +229,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_that_is_complete_and_not_taken_ends_too() {
-        let (answers, _stream, clock) = queue();
-        answers.send(Part::End(ResultEnd::default())).await.unwrap();
-        let mut taken = std::pin::pin!(answers.taken());
+        let (sender, _stream, clock) = queue();
+        let mut taken = std::pin::pin!(sender.finish("end"));
         assert!(taken.as_mut().now_or_never().is_none());
         pass(&clock, IDLE);
         assert_eq!(taken.await.unwrap_err().code(), Code::Terminated);
@@ -232,21 +239,21 @@ mod tests {
     /// A client that has to wait for the end once more would rather reset the stream, and its connection with many of them.
     #[tokio::test]
     async fn the_stream_ends_with_its_last_message() {
-        let (answers, mut stream, _clock) = queue();
-        answers.send(batch()).await.unwrap();
-        answers.send(Part::End(ResultEnd::default())).await.unwrap();
+        let (sender, mut stream, _clock) = queue();
+        sender.send("rows").await.unwrap();
+        assert!(sender.finish("end").now_or_never().is_none());
         assert!(stream.next().await.is_some_and(|message| message.is_ok()));
         assert!(stream.next().await.is_some_and(|message| message.is_ok()));
         assert!(matches!(stream.next().now_or_never(), Some(None)), "it waits for whoever puts messages in");
-        drop(answers);
+        drop(sender);
     }
 
     #[tokio::test]
     async fn a_client_that_goes_is_noticed() {
-        let (answers, stream, _clock) = queue();
-        fill(&answers).await;
+        let (sender, stream, _clock) = queue();
+        fill(&sender).await;
         drop(stream);
-        answers.closed().await;
-        assert_eq!(answers.send(batch()).await.unwrap_err().code(), Code::Terminated);
+        sender.closed().await;
+        assert_eq!(sender.send("rows").await.unwrap_err().code(), Code::Terminated);
     }
 }

@@ -27,7 +27,7 @@ mod tests {
     use model::Clock as _;
 
     use super::*;
-    use engine::SystemClock;
+    use crate::clock::SystemClock;
 
     const SECOND: i64 = 1_000_000_000;
 

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use engine::Engine;
-use engine::Session;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
 use model::{Clock as _, Code, ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
@@ -13,7 +13,6 @@ use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
-use tonic::Streaming;
 use vnode::subscribe::{
     Batch, BatchKind, OffsetReset, Range, Read, ReadOptions, SubscribeRequest, Subscription, Tables,
 };
@@ -21,6 +20,8 @@ use vnode::subscribe::{
 use super::pace::Pace;
 use super::schemas::{Announced, SchemaNumbers};
 use super::streams::{Closer, Place, Sender};
+use crate::engine::Engine;
+use crate::session::Session;
 
 /// Credit that a client may pile up; what it says beyond that is not counted.
 const CREDIT_MAX: usize = 1 << 16;
@@ -133,7 +134,7 @@ impl ConsumeStream {
     /// Serves until the client is gone, the consumer has lost this stream or `stop` turns true.
     pub async fn run(
         mut self,
-        requests: Streaming<v1::ConsumeRequest>,
+        requests: BoxStream<'static, v1::ConsumeRequest>,
         mut stop: watch::Receiver<bool>,
         place: Place,
         closer: Closer,
@@ -148,8 +149,8 @@ impl ConsumeStream {
     }
 
     /// Takes requests until there are no more.
-    async fn serve(&mut self, mut requests: Streaming<v1::ConsumeRequest>) {
-        while let Ok(Some(request)) = requests.message().await {
+    async fn serve(&mut self, mut requests: BoxStream<'static, v1::ConsumeRequest>) {
+        while let Some(request) = requests.next().await {
             match request.action {
                 Some(Action::Start(start)) => self.start(start),
                 Some(Action::Stop(stop)) => self.stop(stop.topic, stop.vgroup),
@@ -169,7 +170,7 @@ impl ConsumeStream {
     async fn beat(&mut self, heartbeat: v1::HeartbeatRequest) {
         let Opened { engine, session, .. } = &*self.opened;
         let is_wanted = heartbeat.answer;
-        let Ok(answer) = super::heartbeat(engine, session, heartbeat) else { return };
+        let Ok(answer) = super::service::heartbeat(engine, session, heartbeat) else { return };
         if is_wanted || self.answered.as_ref() != Some(&answer) {
             self.answered = Some(answer.clone());
             // If the client is gone there is nobody to tell.
