@@ -17,7 +17,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 use crate::channels::{CONNECTION_WINDOW_BYTES, Channels, Lease, STREAM_WINDOW_BYTES};
-use crate::retry::RetryPolicy;
+use crate::retry::{RetryPolicy, is_server_gone};
 use crate::sql::QueryResult;
 
 /// Where to connect and as whom.
@@ -440,11 +440,6 @@ fn was_not_sent(status: &Status) -> bool {
         source = error.source();
     }
     false
-}
-
-/// Whether there is no server, or it is just going: it may be back soon.
-fn is_server_gone(error: &Error) -> bool {
-    matches!(error.code(), Code::Unreachable | Code::ShuttingDown)
 }
 
 fn of_unknown_fate(error: Error) -> Error {

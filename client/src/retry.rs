@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use model::{Code, Error};
+
 /// Attempts with growing pauses between them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
@@ -38,6 +40,11 @@ impl RetryPolicy {
         let doubled = self.pause_first.saturating_mul(1_u32 << failed.saturating_sub(1).min(16));
         doubled.min(self.pause_max)
     }
+}
+
+/// Whether the server is unreachable or shutting down, and so may be back soon.
+pub(crate) fn is_server_gone(error: &Error) -> bool {
+    matches!(error.code(), Code::Unreachable | Code::ShuttingDown)
 }
 
 #[cfg(test)]

@@ -4,13 +4,14 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::Stream;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
+use proto::subscription::SubscriptionService;
 use proto::v1;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use tonic::{Status, Streaming};
 
 use super::background::Background;
 use super::config::ConsumerConfig;
@@ -18,7 +19,7 @@ use super::hand_over::{OfflineVgroup, Release};
 use super::offsets::Commit;
 use super::state::{Outgoing, Request, State};
 use super::wire::{self, Decoder, News};
-use crate::connection::{Connection, Repeat};
+use crate::retry::{RetryPolicy, is_server_gone};
 
 /// Heartbeats start at multiples of this since 1970: the consumers of all processes beat together, and a server that has a
 /// thousand of them wakes up for a few dozen at a time.
@@ -27,7 +28,8 @@ const BEATS_TOGETHER: Duration = Duration::from_millis(100);
 /// What a consumer's calls and its driver share.
 #[derive(Debug)]
 pub(super) struct Shared {
-    pub(super) connection: Connection,
+    pub(super) service: Arc<dyn SubscriptionService>,
+    pub(super) retry: RetryPolicy,
     pub(super) consumer: u64,
     pub(super) config: ConsumerConfig,
     pub(super) started: Instant,
@@ -48,10 +50,9 @@ enum End {
 }
 
 impl End {
-    fn of(status: &Status) -> Self {
-        let error = proto::status::from_status(status);
-        let mends = matches!(error.code(), Code::Internal | Code::Terminated | Code::InvalidMessage);
-        if mends || error.may_retry() { Self::Broken(error) } else { Self::Gone(error) }
+    fn of(error: Error) -> Self {
+        let is_transient = matches!(error.code(), Code::Internal | Code::Terminated | Code::InvalidMessage);
+        if is_transient || error.may_retry() { Self::Broken(error) } else { Self::Gone(error) }
     }
 
     fn ended(what: &str) -> Self {
@@ -72,7 +73,7 @@ pub(super) async fn drive(shared: Arc<Shared>) {
         known = false;
         let Some(error) = shared.end_session(end) else { return };
         failed += 1;
-        let pause = shared.connection.options().retry.pause(failed);
+        let pause = shared.retry.pause(failed);
         // A target of its own: a program that tells its users by itself mutes it.
         tracing::warn!(target: "client::connection", group = shared.config.group, %error, ?pause, "consumer lost its connection");
         tokio::time::sleep(pause).await;
@@ -83,27 +84,19 @@ pub(super) async fn drive(shared: Arc<Shared>) {
 async fn session(shared: &Arc<Shared>, known: bool, reached: &mut bool) -> End {
     if !known {
         let topics = shared.state.lock().requested();
-        if let Err(status) = shared.subscribe_once(topics).await {
-            return End::of(&status);
+        if let Err(error) = shared.service.subscribe(shared.subscription(topics)).await {
+            return End::of(error);
         }
     }
-    let watch = async |session: crate::connection::Session| {
-        let request = session.request(v1::WatchAssignmentRequest { consumer: shared.consumer });
-        Ok(session.subscription().watch_assignment(request).await?.into_inner())
-    };
-    let watch = match shared.connection.once(&watch).await {
+    let request = v1::WatchAssignmentRequest { consumer: shared.consumer };
+    let watch = match shared.service.watch_assignment(request).await {
         Ok(watch) => watch,
-        Err(status) => return End::of(&status),
+        Err(error) => return End::of(error),
     };
-    let consume = async |session: crate::connection::Session| {
-        // Each attempt sends from the start: one that finds its login forgotten has already taken requests along.
-        let number = shared.state.lock().connected();
-        let request = session.request(requests(Arc::clone(shared), number));
-        Ok(session.subscription().consume(request).await?.into_inner())
-    };
-    let consume = match shared.connection.once(&consume).await {
+    let number = shared.state.lock().connected();
+    let consume = match shared.service.consume(requests(Arc::clone(shared), number).boxed()).await {
         Ok(consume) => consume,
-        Err(status) => return End::of(&status),
+        Err(error) => return End::of(error),
     };
     *reached = true;
     shared.state.lock().reached();
@@ -128,9 +121,9 @@ fn requests(shared: Arc<Shared>, number: u64) -> impl Stream<Item = v1::ConsumeR
     })
 }
 
-async fn watch_assignment(shared: &Shared, mut watch: Streaming<v1::Assignment>) -> End {
+async fn watch_assignment(shared: &Shared, mut watch: BoxStream<'static, Result<v1::Assignment>>) -> End {
     loop {
-        match watch.message().await {
+        match watch.try_next().await {
             Ok(Some(assignment)) => {
                 let applied = shared.state.lock().assign(assignment);
                 match applied {
@@ -141,7 +134,7 @@ async fn watch_assignment(shared: &Shared, mut watch: Streaming<v1::Assignment>)
                 shared.outgoing.notify_waiters();
             }
             Ok(None) => return End::ended("the assignment stream ended"),
-            Err(status) => return End::of(&status),
+            Err(error) => return End::of(error),
         }
     }
 }
@@ -170,13 +163,13 @@ async fn hand_over(shared: &Arc<Shared>) -> Infallible {
     }
 }
 
-async fn receive(shared: &Shared, mut consume: Streaming<v1::ConsumeResponse>) -> End {
+async fn receive(shared: &Shared, mut consume: BoxStream<'static, Result<v1::ConsumeResponse>>) -> End {
     let mut decoder = Decoder::default();
     loop {
-        let response = match consume.message().await {
+        let response = match consume.try_next().await {
             Ok(Some(response)) => response,
             Ok(None) => return End::ended("the message stream ended"),
-            Err(status) => return End::of(&status),
+            Err(error) => return End::of(error),
         };
         match decoder.decode(response) {
             Ok(None) => {}
@@ -289,33 +282,30 @@ impl Shared {
         wire::subscription(self.consumer, &self.config, topics, host_name())
     }
 
-    async fn subscribe_once(&self, topics: Vec<String>) -> Result<(), Status> {
-        let message = self.subscription(topics);
-        let call = async |session: crate::connection::Session| {
-            session.subscription().subscribe(session.request(message.clone())).await.map(drop)
-        };
-        self.connection.once(&call).await
+    /// Repeats an idempotent call while the server is unreachable, as far as the retry policy allows.
+    pub(super) async fn retrying<T, F: Future<Output = Result<T>>>(&self, call: impl Fn() -> F) -> Result<T> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let pause = match (call().await, self.retry.pause_after(attempts)) {
+                (Err(error), Some(pause)) if is_server_gone(&error) => pause,
+                (result, _) => return result,
+            };
+            tokio::time::sleep(pause).await;
+        }
     }
 
     /// Tells the coordinator the whole set of topics; the same request twice does no harm.
     pub(super) async fn request_topics(&self, topics: Vec<String>) -> Result<()> {
         let message = self.subscription(topics);
-        let call = self.connection.call(Repeat::Always, |session| {
-            let request = session.request(message.clone());
-            async move { session.subscription().subscribe(request).await.map(drop) }
-        });
-        call.await
+        self.retrying(|| self.service.subscribe(message.clone())).await
     }
 
     /// A last heartbeat, so that what SHOW SUBSCRIPTIONS keeps of this consumer is final. Nothing depends on it.
     pub(super) async fn report(&self) {
         let message = self.state.lock().heartbeat(self.consumer);
-        let call = async |session: crate::connection::Session| {
-            let request = session.request(message.clone());
-            session.subscription().heartbeat(request).await.map(drop)
-        };
-        if let Err(status) = self.connection.once(&call).await {
-            tracing::debug!(error = %proto::status::from_status(&status), "last heartbeat failed");
+        if let Err(error) = self.service.heartbeat(message).await {
+            tracing::debug!(%error, "last heartbeat failed");
         }
     }
 
@@ -333,11 +323,8 @@ impl Shared {
             }
         }
         let message = v1::ReleaseRequest { consumer: self.consumer, topic, hand_over };
-        let call = async |session: crate::connection::Session| {
-            session.subscription().release(session.request(message)).await.map(drop)
-        };
-        if let Err(status) = self.connection.once(&call).await {
-            tracing::debug!(error = %proto::status::from_status(&status), "a hand-over was not answered");
+        if let Err(error) = self.service.release(message).await {
+            tracing::debug!(%error, "a hand-over was not answered");
         }
     }
 
@@ -355,10 +342,7 @@ impl Shared {
         }
         let message = wire::commits(self.consumer, &self.config, commits);
         // Sequence numbers make repeating safe: an older commit changes nothing.
-        let answer = self.connection.call(Repeat::Always, |session| {
-            let request = session.request(message.clone());
-            async move { Ok(session.subscription().commit(request).await?.into_inner()) }
-        });
+        let answer = self.retrying(|| self.service.commit(message.clone()));
         let answer = answer.await.and_then(|answer| match answer.results.len() == commits.len() {
             true => Ok(answer.results),
             false => Err(Error::with(Code::InvalidMessage, "not every commit was answered")),

@@ -3,6 +3,7 @@
 mod background;
 mod config;
 mod driver;
+mod grpc;
 mod hand_over;
 #[cfg(test)]
 mod hand_over_tests;
@@ -25,6 +26,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
+use proto::subscription::SubscriptionService;
 use proto::v1;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
@@ -36,10 +38,11 @@ pub use membership::Membership;
 pub use message::{Block, Message, MessageKind, Skipped};
 pub use offsets::VgroupAssignment;
 
-use crate::connection::{Connection, Repeat};
+use crate::connection::Connection;
 use crate::retry::RetryPolicy;
 use background::Background;
 use driver::Shared;
+use grpc::GrpcService;
 use offsets::Commit;
 use state::{Settings, State, Step};
 
@@ -151,9 +154,29 @@ impl Connection {
     /// # Errors
     /// [`Code::InvalidParameters`] without a group.
     pub fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
+        Consumer::over(Arc::new(GrpcService(self.clone())), self.options().retry.clone(), config)
+    }
+}
+
+impl Consumer {
+    /// Creates a consumer that calls `service` directly, such as an engine in the same process. The service determines
+    /// the user, so `td.connect.*` is ignored.
+    ///
+    /// # Errors
+    /// [`Code::InvalidParameters`] if the configuration has no group.
+    pub fn with_service(service: Arc<dyn SubscriptionService>, config: ConsumerConfig) -> Result<Self> {
+        Self::over(service, config.connect.retry.clone(), config)
+    }
+
+    fn over(
+        service: Arc<dyn SubscriptionService>,
+        retry: RetryPolicy,
+        config: ConsumerConfig,
+    ) -> Result<Self> {
         config.check()?;
         let shared = Shared {
-            connection: self.clone(),
+            service,
+            retry,
             consumer: rand::random_range(1..=u64::MAX),
             started: Instant::now(),
             state: Mutex::new(State::new(settings(&config))),
@@ -162,15 +185,13 @@ impl Connection {
             outgoing: Notify::new(),
             background: Background::default(),
         };
-        Ok(Consumer {
+        Ok(Self {
             shared: Arc::new(shared),
             driver: Mutex::new(None),
             membership: tokio::sync::Mutex::new(()),
         })
     }
-}
 
-impl Consumer {
     /// Connects, logs in, and chooses the consumer's id. The group does not know it before [`Self::subscribe`].
     ///
     /// # Errors
@@ -601,10 +622,7 @@ impl Shared {
     /// Asks the shards about `keys` and takes their answers in.
     async fn ask_offsets(&self, keys: Vec<state::Key>) -> Result<()> {
         let request = offsets_request(&self.config.group, &keys);
-        let answer = self.connection.call(Repeat::Always, |session| {
-            let request = session.request(request.clone());
-            async move { Ok(session.subscription().offsets(request).await?.into_inner()) }
-        });
+        let answer = self.retrying(|| self.service.offsets(request.clone()));
         let offsets = answer.await?.offsets;
         if offsets.len() != keys.len() {
             return Err(Error::with(Code::InvalidMessage, "not every vgroup was answered for"));
