@@ -11,11 +11,11 @@ use tonic::codegen::Bytes;
 /// A column of a result or of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// Its name; a result may hold one name several times.
+    /// The column name. Names in a result need not be unique.
     pub name: String,
-    /// Its type in the dialect.
+    /// The SQL type.
     pub data_type: DataType,
-    /// Tick length, where it is a TIMESTAMP.
+    /// The precision of a TIMESTAMP column.
     pub precision: Precision,
 }
 

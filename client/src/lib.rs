@@ -1,9 +1,11 @@
-//! Rust SDK of Tidemark: a [`Connection`] runs SQL, a [`Writer`] sends columns, a [`Consumer`] reads topics.
+//! The Rust SDK for Tidemark. A [`Connection`] runs SQL, a [`Writer`] writes columnar batches, and a [`Consumer`] reads
+//! topics. Results and messages are Arrow record batches, with row-wise accessors.
 //!
-//! Results and messages are Arrow record batches. Nothing of the server's query engine or of its replication shows here.
+//! In Kafka's terms, a *vgroup* is a partition and a *version* is an offset: the position of a record in the vgroup's
+//! write-ahead log (WAL). A *super table* defines columns and tags, like an InfluxDB measurement, and each of its
+//! *child tables* holds one series.
 //!
-//! It is *not* for: interpreting SQL (the server does), keeping data, or deciding who reads which vgroup (the group's
-//! coordinator does).
+//! The SDK does not parse SQL, store data or assign vgroups; the server does.
 //!
 //! ```no_run
 //! use client::{ConnectOptions, Connection};

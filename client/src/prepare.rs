@@ -10,10 +10,11 @@ use crate::decode::Column;
 use crate::row::value_at;
 use crate::writer::{Batch, Table, Writer};
 
-/// An INSERT whose text has a `?` for each value of its row. Rows are bound, then written together by
-/// [`execute`](Self::execute), as often as one likes; they go the way of a [`Writer`]'s, and are checked as those are. Rows
-/// of one instant in one table (and one composite key) are one row, as within any INSERT: each column has the last value that
-/// is not NULL.
+/// A prepared INSERT with a `?` placeholder for each value.
+///
+/// Bind rows, then write them together with [`execute`](Self::execute). The statement can be reused. Rows are validated
+/// and sent by a [`Writer`]. As in any INSERT, rows with the same table and primary key are merged: each column gets
+/// its last non-NULL value.
 ///
 /// ```no_run
 /// use client::{ConnectOptions, Connection, Value};
@@ -58,11 +59,11 @@ struct Tables {
 }
 
 impl Connection {
-    /// Reads an INSERT that has a `?` for each value: of columns, and if need be of the table's name and its tags.
+    /// Prepares an INSERT that has a `?` for each column value, and optionally for the table name and tags.
     ///
     /// # Errors
-    /// What is wrong with the statement. [`Code::NotSupported`] for any other than INSERT, for a value that is written
-    /// out beside `?`, and for a table's name as `?` where nothing tells its columns.
+    /// Syntax and name errors from the server. [`Code::NotSupported`] for a statement other than INSERT, a literal
+    /// column value, or a `?` table name without USING.
     pub async fn prepare(&self, sql: &str) -> Result<PreparedInsert> {
         let zone = self.options().zone.clone();
         let message = v1::PrepareRequest { sql: sql.to_owned(), database: self.database(), zone };
@@ -74,7 +75,7 @@ impl Connection {
         let writer = self.writer(&database, &target).await?;
         let mut meanings = Vec::with_capacity(parameters.len());
         for parameter in parameters {
-            let unknown = || Error::with(Code::InvalidMessage, "a parameter of unknown meaning");
+            let unknown = || Error::with(Code::InvalidMessage, "unknown parameter kind");
             meanings.push(parameter.meaning.ok_or_else(unknown)?);
         }
         let (batch, places) = batch_of(&writer, &meanings)?;
@@ -107,7 +108,7 @@ fn batch_of(writer: &Writer, meanings: &[Meaning]) -> Result<(Batch, Vec<Place>)
 }
 
 impl PreparedInsert {
-    /// Name and type of what each `?` stands for; `None` for a table's name, which is text.
+    /// Returns the column or tag of each `?`. The entry for a table name, which is text, is `None`.
     #[must_use]
     pub fn parameters(&self) -> Vec<Option<Column>> {
         let column = |place: &Place| match place {
@@ -118,10 +119,10 @@ impl PreparedInsert {
         self.places.iter().map(column).collect()
     }
 
-    /// Adds one row: a value for each `?`.
+    /// Adds one row, with a value for each `?`.
     ///
     /// # Errors
-    /// [`Code::ColumnCount`] for too few or too many, else what is wrong with a value. The row is left out then.
+    /// [`Code::ColumnCount`] for the wrong number of values, or the error for an invalid value. The row is not added.
     pub fn bind(&mut self, values: &[Value]) -> Result<()> {
         self.check_count(values.len())?;
         let table = self.tables.table(&mut self.batch, &self.places, |at| values.get(at).cloned())?;
@@ -136,11 +137,11 @@ impl PreparedInsert {
         self.batch.push(table, &row)
     }
 
-    /// Adds as many rows as the arrays are long: one array for each `?`, of the type that carries its column's (see
-    /// [`DataType::arrow`](model::DataType::arrow)). Columns are not copied.
+    /// Adds rows from arrays of equal length, one for each `?`, without copying them. Each array must have its column's
+    /// [Arrow type](model::DataType::arrow).
     ///
     /// # Errors
-    /// As [`bind`](Self::bind); none of the rows is added then.
+    /// See [`bind`](Self::bind). No rows are added on error.
     pub fn bind_columns(&mut self, arrays: &[ArrayRef]) -> Result<()> {
         self.check_count(arrays.len())?;
         let rows = arrays.first().map_or(0, |array| array.len());
@@ -175,11 +176,10 @@ impl PreparedInsert {
         }
     }
 
-    /// Writes the rows that were bound since the last call; answers how many there were. Those of one instant in one table
-    /// count once.
+    /// Writes the rows bound since the last call and returns their number. Merged rows count once.
     ///
     /// # Errors
-    /// The first failure. The rows may then be written wholly, partly or not at all, and are not bound any more.
+    /// The first write error. All, some or none of the rows may have been written, and they are no longer bound.
     pub async fn execute(&mut self) -> Result<u64> {
         let given = self.writer.write(self.batch.take()).await;
         // Also where it was not given: what an earlier call was about to hear is told now.

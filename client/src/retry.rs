@@ -4,32 +4,32 @@ use std::time::Duration;
 
 use model::{Code, Error};
 
-/// Attempts with growing pauses between them.
+/// A retry policy with exponential backoff.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
-    /// Attempts in all, at least one.
+    /// Maximum number of attempts, including the first.
     pub attempts: u32,
-    /// Pause before the second attempt; each further pause is twice as long.
+    /// Delay before the first retry. It doubles with each retry.
     pub pause_first: Duration,
-    /// No pause is longer.
+    /// Maximum delay.
     pub pause_max: Duration,
 }
 
 impl Default for RetryPolicy {
-    /// Ten attempts within about eight seconds: a server that restarts comes back in that time.
+    /// Ten attempts over about nine seconds, enough for a typical server restart.
     fn default() -> Self {
         Self { attempts: 10, pause_first: Duration::from_millis(50), pause_max: Duration::from_secs(2) }
     }
 }
 
 impl RetryPolicy {
-    /// One attempt and no more.
+    /// Returns a policy that never retries.
     #[must_use]
     pub fn never() -> Self {
         Self { attempts: 1, ..Self::default() }
     }
 
-    /// Pause after `failed` attempts (1 after the first); `None` when they are used up.
+    /// Returns the delay after `failed` failed attempts, or `None` if no attempts are left.
     #[must_use]
     pub fn pause_after(&self, failed: u32) -> Option<Duration> {
         (failed < self.attempts).then(|| self.pause(failed))

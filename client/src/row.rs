@@ -14,7 +14,7 @@ use model::{Code, Error, Result, Value};
 
 use crate::decode::Column;
 
-/// The value at `row` of `array`; NULL behind its end and for types that Tidemark does not send.
+/// Returns the value at `row` of `array`, or NULL if `row` is out of bounds or Tidemark does not use the array's type.
 #[must_use]
 pub fn value_at(array: &dyn Array, row: usize) -> Value {
     if row >= array.len() || array.is_null(row) {
@@ -55,13 +55,13 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// Names and types.
+    /// Returns the column names and types.
     #[must_use]
     pub fn columns(&self) -> &[Column] {
         &self.columns
     }
 
-    /// The same rows as columns.
+    /// Returns the rows as Arrow record batches.
     #[must_use]
     pub fn batches(&self) -> &[RecordBatch] {
         &self.batches
@@ -73,13 +73,13 @@ impl Rows {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
 
-    /// Whether there is none.
+    /// Whether there are no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Row after row.
+    /// Iterates over the rows.
     pub fn iter(&self) -> impl Iterator<Item = Row<'_>> {
         self.batches.iter().flat_map(|batch| rows_of(&self.columns, batch, 0..batch.num_rows()))
     }
@@ -112,29 +112,29 @@ pub struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    /// Names and types.
+    /// Returns the column names and types.
     #[must_use]
     pub fn columns(&self) -> &'a [Column] {
         self.columns
     }
 
-    /// The value of the column at `index`, from 0; NULL where there is no such column.
+    /// Returns the value of the column at the zero-based `index`, or NULL if there is no such column.
     #[must_use]
     pub fn value(&self, index: usize) -> Value {
         self.batch.columns().get(index).map_or(Value::Null, |array| value_at(array, self.row))
     }
 
-    /// Every value, in order.
+    /// Iterates over the values in column order.
     pub fn values(&self) -> impl Iterator<Item = Value> + use<'a> {
         let row = self.row;
         self.batch.columns().iter().map(move |array| value_at(array, row))
     }
 
-    /// The value of the column at `index` as a Rust type; `Option` takes NULL.
+    /// Returns the value of the column at `index` as a Rust type. Use `Option<T>` for a value that may be NULL.
     ///
     /// # Errors
-    /// [`Code::WrongValueType`] when it is of another type, too wide, or NULL; [`Code::InvalidColumn`] when there is no
-    /// such column.
+    /// [`Code::WrongValueType`] if the value has another type, is out of range for `T`, or is an unexpected NULL.
+    /// [`Code::InvalidColumn`] if there is no such column.
     pub fn get<T: FromValue>(&self, index: usize) -> Result<T> {
         let column = self.columns.get(index);
         let column = column.ok_or_else(|| Error::with(Code::InvalidColumn, format!("index={index}")))?;
@@ -158,7 +158,7 @@ impl<'a> Row<'a> {
 
 /// A Rust type that a value can be read as.
 pub trait FromValue: Sized {
-    /// `None` where the value is of another type or does not fit.
+    /// Converts `value`. Returns `None` if it has another type or is out of range.
     fn from_value(value: &Value) -> Option<Self>;
 }
 

@@ -15,21 +15,21 @@ use crate::connection::Connection;
 use crate::decode::{Column, Layout};
 use crate::row::Rows;
 
-/// What the server says of a statement that has run to its end.
+/// The server's summary of a completed statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// Rows in the result.
     pub rows: u64,
-    /// Rows written or deleted, for statements that do such things.
+    /// Rows written or deleted, if the statement reports them.
     pub affected_rows: Option<u64>,
     /// Time spent in the server.
     pub elapsed: Duration,
-    /// For people: what a statement that succeeded did not do, such as CREATE TOPIC IF NOT EXISTS of a topic that exists,
-    /// or which topics and consumer groups it harmed, one a line. Empty where there is nothing to say.
+    /// Human-readable warnings, one per line; usually empty. Examples: CREATE TOPIC IF NOT EXISTS found an existing
+    /// topic, or the statement affected topics or consumer groups.
     pub note: String,
 }
 
-/// A statement's answer. Rows arrive as they are read; dropping this before the end cancels the statement.
+/// The streaming result of a statement. Dropping it before the end cancels the statement.
 pub struct QueryResult {
     stream: Streaming<v1::ExecuteResponse>,
     /// Held until the stream has ended.
@@ -55,7 +55,7 @@ impl QueryResult {
     ) -> Result<Self, tonic::Status> {
         let header = match stream.message().await?.and_then(|m| m.part) {
             Some(Part::Header(header)) => header,
-            _ => return Err(refused(&Error::with(Code::InvalidMessage, "an answer starts with its header"))),
+            _ => return Err(refused(&Error::with(Code::InvalidMessage, "response has no header"))),
         };
         let layout = Layout::from_wire(header.columns).map_err(|e| refused(&e))?;
         let mut result = Self { stream, lease: Some(lease), connection, layout, summary: None };
@@ -65,7 +65,7 @@ impl QueryResult {
         Ok(result)
     }
 
-    /// Names and types; none for statements that do not answer with rows.
+    /// Returns the column names and types; empty if the statement has no result set.
     #[must_use]
     pub fn columns(&self) -> &[Column] {
         &self.layout.columns
@@ -77,16 +77,16 @@ impl QueryResult {
         SchemaRef::clone(&self.layout.schema)
     }
 
-    /// Whether the statement answers with rows, be there none.
+    /// Whether the statement has a result set, even an empty one.
     #[must_use]
     pub fn has_rows(&self) -> bool {
         !self.layout.columns.is_empty()
     }
 
-    /// The next rows; `None` at the end, when [`QueryResult::summary`] is known.
+    /// Returns the next batch, or `None` at the end. [`QueryResult::summary`] is available after that.
     ///
     /// # Errors
-    /// What ended the statement.
+    /// The statement failed or the connection was lost.
     pub async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
         self.next_status().await.map_err(|status| proto::status::from_status(&status))
     }
@@ -113,16 +113,16 @@ impl QueryResult {
                 self.lease = None;
                 Ok(None)
             }
-            Some(Part::Header(_)) => Err(refused(&Error::with(Code::InvalidMessage, "a second header"))),
+            Some(Part::Header(_)) => Err(refused(&Error::with(Code::InvalidMessage, "duplicate header"))),
             // A stream that just stops has lost its server; rows may be missing.
-            None => Err(refused(&Error::with(Code::Unreachable, "the answer broke off"))),
+            None => Err(refused(&Error::with(Code::Unreachable, "the response ended early"))),
         }
     }
 
-    /// Reads what is left and keeps it.
+    /// Collects the remaining rows in memory.
     ///
     /// # Errors
-    /// What ended the statement.
+    /// The statement failed or the connection was lost.
     pub async fn rows(mut self) -> Result<Rows> {
         let mut batches = Vec::new();
         while let Some(batch) = self.next_batch().await? {
@@ -131,13 +131,13 @@ impl QueryResult {
         Ok(Rows { columns: self.layout.columns, batches })
     }
 
-    /// What the server said at the end; `None` before it was read.
+    /// Returns the summary, or `None` until the result has been read to the end.
     #[must_use]
     pub fn summary(&self) -> Option<&Summary> {
         self.summary.as_ref()
     }
 
-    /// Rows written or deleted; 0 for statements that do not say.
+    /// Returns the number of rows written or deleted, or 0 if the statement does not report one.
     #[must_use]
     pub fn affected_rows(&self) -> u64 {
         self.summary.as_ref().and_then(|s| s.affected_rows).unwrap_or(0)

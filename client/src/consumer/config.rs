@@ -10,20 +10,20 @@ use proto::v1;
 use super::CommitCallback;
 use crate::connection::ConnectOptions;
 
-/// Where a group starts on a vgroup of which it has no committed offset.
+/// Where a group starts reading a vgroup that has no committed offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AutoOffsetReset {
-    /// At the first version still in the log.
+    /// At the oldest version in the WAL.
     Earliest,
-    /// Behind the last version when the first poll reaches the vgroup.
+    /// At the end of the WAL, as of the first poll that reaches the vgroup.
     #[default]
     Latest,
-    /// Nowhere: poll answers 0x0A0D.
+    /// Do not start: `poll` returns [`Code::NoCommittedOffset`].
     None,
 }
 
 impl AutoOffsetReset {
-    /// The word for it.
+    /// Returns the value as written for `auto.offset.reset`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -33,7 +33,7 @@ impl AutoOffsetReset {
         }
     }
 
-    /// Reads that word in any case.
+    /// Parses `earliest`, `latest` or `none`, ignoring case.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         [Self::Earliest, Self::Latest, Self::None].into_iter().find(|v| v.as_str().eq_ignore_ascii_case(text))
@@ -48,18 +48,18 @@ impl AutoOffsetReset {
     }
 }
 
-/// Why [`ConsumerConfig::set`] refused. The configuration is then as it was.
+/// An error from [`ConsumerConfig::set`]. The configuration is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The key takes other values.
-    #[error("invalid value of consumer parameter: {key}={value}; {range}")]
+    /// The value is not valid for the key.
+    #[error("invalid value of consumer parameter: {key}={value}; allowed: {range}")]
     InvalidValue {
         /// The key.
         key: String,
         /// The value given; `***` for secrets.
         value: String,
-        /// What it takes.
+        /// A description of the valid values.
         range: &'static str,
     },
     /// No such key.
@@ -68,7 +68,7 @@ pub enum ConfigError {
         /// The key.
         key: String,
     },
-    /// The key exists, what it asks for is not built.
+    /// The key is known, but the feature is not implemented.
     #[error("consumer parameter not supported yet: {key}={value}")]
     NotSupported {
         /// The key.
@@ -79,7 +79,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// TMQ's number: -1 for a value, -2 for a key.
+    /// Returns TDengine's result code: -1 for an invalid or unsupported value, -2 for an unknown key.
     #[must_use]
     pub const fn number(&self) -> i32 {
         match self {
@@ -99,7 +99,7 @@ impl From<ConfigError> for Error {
     }
 }
 
-/// Settings of a consumer; the defaults are those of the keys.
+/// Consumer settings. Assign the fields directly, or use [`set`](Self::set) with the Kafka-style keys shown below.
 ///
 /// ```
 /// use client::{AutoOffsetReset, ConsumerConfig};
@@ -113,44 +113,45 @@ impl From<ConfigError> for Error {
 /// ```
 #[derive(Clone)]
 pub struct ConsumerConfig {
-    /// `td.connect.*`; not looked at by [`Connection::consumer`](crate::Connection::consumer).
+    /// `td.connect.*`: server address and credentials. Ignored by
+    /// [`Connection::consumer`](crate::Connection::consumer).
     pub connect: ConnectOptions,
-    /// `group.id`
+    /// `group.id`: the consumer group. Required; at most 192 bytes, without `:`.
     pub group: String,
     /// `client.id`, shown in SHOW CONSUMERS.
     pub client_id: String,
-    /// `auto.offset.reset`
+    /// `auto.offset.reset`: where to start without a committed offset. Default: latest.
     pub auto_offset_reset: AutoOffsetReset,
-    /// `enable.auto.commit`; replay switches it off.
+    /// `enable.auto.commit`: whether `poll` commits periodically. Default: true. Replay disables it.
     pub enable_auto_commit: bool,
-    /// `auto.commit.interval.ms`
+    /// `auto.commit.interval.ms`: time between automatic commits. Default: 5000.
     pub auto_commit_interval_ms: u32,
-    /// `session.timeout.ms`
+    /// `session.timeout.ms`: the group removes the consumer after this long without a heartbeat. Default: 12000.
     pub session_timeout_ms: u32,
-    /// `heartbeat.interval.ms`
+    /// `heartbeat.interval.ms`: time between heartbeats; must be below the session timeout. Default: 3000.
     pub heartbeat_interval_ms: u32,
-    /// `max.poll.interval.ms`
+    /// `max.poll.interval.ms`: the group removes the consumer after this long without a poll. Default: 300000.
     pub max_poll_interval_ms: u32,
-    /// `fetch.max.wait.ms`
+    /// `fetch.max.wait.ms`: how long the server may scan the WAL to fill one message. Default: 1000.
     pub fetch_max_wait_ms: u32,
-    /// `min.poll.rows`
+    /// `min.poll.rows`: target rows per message. The server never waits for new writes to reach it. Default: 4096.
     pub min_poll_rows: u32,
     /// `msg.with.table.name`; only shown in SHOW CONSUMERS.
     pub with_table_name: bool,
-    /// `enable.replay`: messages come with the gaps of the original writes.
+    /// `enable.replay`: deliver messages at the pace they were written. Commits have no effect. Default: false.
     pub enable_replay: bool,
-    /// `msg.enable.batchmeta`
+    /// `msg.enable.batchmeta`: allow several metadata events in one message. Default: false.
     pub batch_meta: bool,
-    /// `msg.consume.excluded`: leave out what came from replication.
+    /// `msg.consume.excluded`: skip replicated writes. Default: false.
     pub exclude_replicated: bool,
-    /// `enable.wal.marker`: each commit also asks the server to keep the log from its offset on, whatever the database's
-    /// retention, until a later commit or TRIM DATABASE .. WAL. One such mark a vgroup, whichever group set it last.
+    /// `enable.wal.marker`: each commit also pins the WAL from its offset onwards, overriding retention, until a later
+    /// commit or TRIM DATABASE .. WAL. A vgroup has one marker, and the last group to set it wins. Default: false.
     pub wal_marker: bool,
-    /// Ours: go on by itself when the connection broke. Without it the consumer closes with the error.
+    /// Whether to reconnect after a lost connection; otherwise the consumer closes with the error. Default: true.
     pub reconnect: bool,
-    /// Ours: messages fetched ahead of poll, at most.
+    /// Maximum number of prefetched messages. Default: 16.
     pub messages_ahead: u32,
-    /// Told of each automatic commit; without it failures are logged.
+    /// Called with the result of each automatic commit. If unset, failures are logged.
     pub on_auto_commit: Option<CommitCallback>,
 }
 
@@ -199,16 +200,16 @@ const INT_MAX: i64 = i32::MAX as i64;
 type Range = &'static str;
 
 impl ConsumerConfig {
-    /// Defaults, for `group`.
+    /// Returns the default settings for `group`.
     #[must_use]
     pub fn new(group: impl Into<String>) -> Self {
         Self { group: group.into(), ..Self::default() }
     }
 
-    /// Sets one parameter by its key. Keys, booleans and enumerations count in any case.
+    /// Sets one parameter by key. Keys, booleans and enumerated values are case-insensitive.
     ///
     /// # Errors
-    /// [`ConfigError`]: unknown key, value out of range, or a feature that is not built.
+    /// [`ConfigError`] for an unknown key, an invalid value or an unsupported feature.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         let lower = key.to_ascii_lowercase();
         let secret = matches!(lower.as_str(), "td.connect.pass" | "td.connect.token");
@@ -223,7 +224,7 @@ impl ConsumerConfig {
             "td.connect.db" => Ok(()),
             "group.id" => {
                 let cut = cut_at(value, GROUP_BYTES_MAX).to_owned();
-                store(&mut self.group, if value.contains(':') { Err("without `:`") } else { Ok(cut) })
+                store(&mut self.group, if value.contains(':') { Err("a name without `:`") } else { Ok(cut) })
             }
             "client.id" => store(&mut self.client_id, Ok(cut_at(value, CLIENT_ID_BYTES_MAX).to_owned())),
             "auto.offset.reset" => {
@@ -265,23 +266,23 @@ impl ConsumerConfig {
         done.map_err(|range| ConfigError::InvalidValue { key: key.to_owned(), value: shown(), range })
     }
 
-    /// The same, for chains.
+    /// The builder form of [`ConsumerConfig::set`].
     ///
     /// # Errors
-    /// As [`ConsumerConfig::set`].
+    /// See [`ConsumerConfig::set`].
     pub fn with(mut self, key: &str, value: &str) -> Result<Self, ConfigError> {
         self.set(key, value)?;
         Ok(self)
     }
 
-    /// Sets what is told of each automatic commit.
+    /// Sets the callback for the result of each automatic commit.
     #[must_use]
     pub fn on_auto_commit(mut self, callback: impl Fn(Result<()>) + Send + Sync + 'static) -> Self {
         self.on_auto_commit = Some(Arc::new(callback));
         self
     }
 
-    /// Whether poll commits by itself.
+    /// Whether auto-commit is in effect: it is enabled and replay is off.
     #[must_use]
     pub fn commits_automatically(&self) -> bool {
         self.enable_auto_commit && !self.enable_replay
@@ -305,7 +306,7 @@ impl ConsumerConfig {
             return invalid("group is empty: set group.id");
         }
         if self.group.contains(':') || self.group.len() > GROUP_BYTES_MAX {
-            return invalid("group.id is at most 192 bytes, without `:`");
+            return invalid("group.id must be at most 192 bytes, without `:`");
         }
         if self.heartbeat_interval_ms >= self.session_timeout_ms {
             return invalid("heartbeat.interval.ms must be less than session.timeout.ms");

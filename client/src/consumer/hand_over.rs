@@ -12,15 +12,14 @@ use proto::v1;
 use super::offsets::Commit;
 use super::state::{Key, Reading, Request, State};
 
-/// A vgroup of a subscribed topic of which nothing is delivered: its shard does not serve anybody, or cannot read its log
-/// where this consumer stands.
+/// A subscribed vgroup that cannot deliver: its vnode is offline, or its WAL is unreadable at this consumer's position.
 #[derive(Clone, Debug)]
 pub struct OfflineVgroup {
     /// The topic.
     pub topic: String,
     /// The vgroup.
     pub vgroup: u32,
-    /// Why.
+    /// The cause.
     pub error: Error,
 }
 

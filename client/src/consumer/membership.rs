@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 
 use model::Error;
 
-/// How a consumer stands in its group at one moment, see [`Consumer::membership`](super::Consumer::membership).
+/// A snapshot of a consumer's assignment and connection state, from
+/// [`Consumer::membership`](super::Consumer::membership).
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
-    /// Vgroups that it has, each with its topic's name. They change when members come and go.
+    /// The assigned (topic, vgroup) pairs. They change with each rebalance.
     pub vgroups: BTreeSet<(String, u32)>,
-    /// Connections that the server has answered, since the consumer was made. Grows when one breaks and another is made.
+    /// Number of connections established so far. It increases with each reconnect.
     pub connections: u64,
-    /// Why there is none now, where there was one: another is being made.
+    /// The error that ended the last connection, while the consumer is reconnecting.
     pub lost: Option<Error>,
-    /// Topics of which nothing comes because the table that they read was dropped.
+    /// Topics that deliver nothing because their table was dropped.
     pub topics_without_table: BTreeSet<String>,
 }

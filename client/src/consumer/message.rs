@@ -17,14 +17,14 @@ use crate::row::{Row, rows_of};
 pub enum MessageKind {
     /// Rows.
     Data,
-    /// Events of tables, as JSON.
+    /// Metadata events, as JSON.
     TableMeta,
-    /// Rows, and the creation of tables that they brought into being.
+    /// Rows, plus the creation events of the tables that the write auto-created.
     Metadata,
 }
 
 impl MessageKind {
-    /// TMQ's number of it.
+    /// Returns TDengine's number for this message kind.
     #[must_use]
     pub const fn number(self) -> i32 {
         match self {
@@ -35,18 +35,20 @@ impl MessageKind {
     }
 }
 
-/// Versions that retention took before the group read them, `from..to`: the log goes on without them. A new group that
-/// starts at the earliest record is told so too when that is no longer the log's first. Also the versions that a
-/// [truncation](Message::is_truncation) took after the group had read them.
+/// A range of versions, `from..to`, that is missing from the WAL.
+///
+/// Usually retention deleted them before the group read them. A new group that starts at `earliest` also gets this if
+/// older records were deleted. After a [truncation](Message::is_truncation), it holds versions that the group had
+/// already read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Skipped {
-    /// First of them.
+    /// The first missing version.
     pub from: i64,
-    /// First version behind them.
+    /// The end of the range, exclusive.
     pub to: i64,
 }
 
-/// One message: rows or events of one vgroup of one topic, in the order they were written.
+/// Rows or metadata events from one vgroup of a topic, in write order.
 #[derive(Clone)]
 pub struct Message {
     pub(crate) topic: Arc<TopicInfo>,
@@ -85,57 +87,58 @@ impl Message {
         &self.topic.database
     }
 
-    /// Tick length of the database's timestamps.
+    /// Returns the database's timestamp precision.
     #[must_use]
     pub fn precision(&self) -> Precision {
         self.topic.precision
     }
 
-    /// Vgroup it was read from. Offsets of two vgroups have nothing to do with each other.
+    /// Returns the source vgroup. Offsets of different vgroups are not comparable.
     #[must_use]
     pub fn vgroup(&self) -> u32 {
         self.key.vgroup
     }
 
-    /// The assignment under which it was read: the token that its commit is fenced with. Another one than that of the message
-    /// before means that the vgroup may have been another member's in between.
+    /// Returns the assignment epoch that fences this message's commit. If it differs from the previous message's,
+    /// another member may have owned the vgroup in between.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// Position before it: seeking there delivers it again.
+    /// Returns the position before this message. Seek to it to receive the message again.
     #[must_use]
     pub fn begin(&self) -> i64 {
         offset(self.begin)
     }
 
-    /// Position behind it: what committing it stores.
+    /// Returns the position after this message, which is the offset that a commit stores.
     #[must_use]
     pub fn next(&self) -> i64 {
         offset(self.next)
     }
 
-    /// TMQ's offset of a message: where it begins, for events where it ends.
+    /// Returns the offset as TDengine defines it: [`Self::next`] for [`MessageKind::TableMeta`], otherwise
+    /// [`Self::begin`].
     #[must_use]
     pub fn offset(&self) -> i64 {
         if self.kind == MessageKind::TableMeta { self.next() } else { self.begin() }
     }
 
-    /// What it holds.
+    /// Returns whether the message holds rows, metadata events or both.
     #[must_use]
     pub fn kind(&self) -> MessageKind {
         self.kind
     }
 
-    /// Its rows. Blocks of a query topic all have the topic's columns; a block of a stable or database topic is of one
-    /// table and has only the columns that the write supplied.
+    /// Returns the rows in blocks. In a query topic, every block has the topic's columns. In a super table or database
+    /// topic, each block belongs to one table and has only the columns that the write supplied.
     #[must_use]
     pub fn blocks(&self) -> &[Block] {
         &self.blocks
     }
 
-    /// Its events as JSON, where it has any.
+    /// Returns the metadata events as JSON, if there are any.
     #[must_use]
     pub fn json(&self) -> Option<&str> {
         self.json.as_deref()
@@ -147,25 +150,25 @@ impl Message {
         self.blocks.iter().map(Block::rows_len).sum()
     }
 
-    /// The version of the log record that each row is from, in the order of [`Self::rows`]. Rows of one write of one vgroup
-    /// share theirs; seeking there delivers them again.
+    /// Iterates over the WAL version of each row, in the order of [`Self::rows`]. Rows of one write to a vgroup share a
+    /// version. Seek to it to receive them again.
     pub fn row_versions(&self) -> impl Iterator<Item = i64> {
         self.records.iter().flat_map(|record| std::iter::repeat_n(offset(record.version), record.rows))
     }
 
-    /// The version of the last log record in it: of an event, where that is the message's only one.
+    /// Returns the version of the message's last WAL record. For a single metadata event, this is the event's version.
     #[must_use]
     pub fn last_version(&self) -> i64 {
         self.records.last().map_or_else(|| self.begin(), |record| offset(record.version))
     }
 
-    /// Row after row, through all blocks.
+    /// Iterates over the rows of all blocks.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         self.blocks.iter().flat_map(Block::rows)
     }
 
-    /// What retention took just before this message; reading fell too far behind. It is told at once: where nothing is there
-    /// to be read behind the gap, the message has no rows. Also set for a [truncation](Self::is_truncation).
+    /// Returns the versions just before this message that retention deleted before they were read. A gap is reported
+    /// immediately, so the message may have no rows. Also set for a [truncation](Self::is_truncation).
     #[must_use]
     pub fn skipped(&self) -> Option<Skipped> {
         self.skipped
@@ -179,7 +182,7 @@ impl Message {
         self.truncated
     }
 
-    /// Versions of the log behind this message when it was sent: how far the consumer is behind the writers.
+    /// Returns the consumer lag: the number of WAL versions after this message when it was sent.
     #[must_use]
     pub fn lag(&self) -> u64 {
         self.log_end.saturating_sub(self.next)
@@ -210,7 +213,7 @@ pub(crate) fn offset(version: u64) -> i64 {
     i64::try_from(version).unwrap_or(i64::MAX)
 }
 
-/// Rows of one schema; of one table in stable and database topics.
+/// Rows with the same schema. In super table and database topics, they also belong to the same table.
 #[derive(Clone)]
 pub struct Block {
     of: Arc<Blocks>,
@@ -221,19 +224,19 @@ pub struct Block {
 }
 
 impl Block {
-    /// The table; `None` in query topics, which select `tbname` if they want it.
+    /// Returns the table name, or `None` in a query topic. Select `tbname` in the topic's query to get it there.
     #[must_use]
     pub fn table(&self) -> Option<&str> {
         self.of.names.get(self.name.clone()).filter(|name| !name.is_empty())
     }
 
-    /// Names and types.
+    /// Returns the column names and types.
     #[must_use]
     pub fn columns(&self) -> &[Column] {
         &self.of.layout.columns
     }
 
-    /// The rows as columns.
+    /// Returns the rows as an Arrow record batch.
     #[must_use]
     pub fn batch(&self) -> &RecordBatch {
         let all = &self.of.batch;
@@ -249,7 +252,7 @@ impl Block {
         self.rows.len()
     }
 
-    /// Row after row.
+    /// Iterates over the rows.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         rows_of(&self.of.layout.columns, &self.of.batch, self.rows.clone())
     }
@@ -302,7 +305,12 @@ impl Blocks {
             at = next;
         }
         if !is_text || at != end {
-            let text = format!("rows={} are said to be those of tables={} rows={}", end.1, runs.len(), at.1);
+            let text = format!(
+                "block with rows={} does not match its table list: tables={} rows={}",
+                end.1,
+                runs.len(),
+                at.1
+            );
             return Err(Error::with(Code::InvalidMessage, text));
         }
         Ok(())

@@ -46,20 +46,20 @@ use grpc::GrpcService;
 use offsets::Commit;
 use state::{Settings, State, Step};
 
-/// Told how a commit ended, exactly once; when the consumer is dropped first, of that.
+/// Called exactly once with the result of a commit. It gets an error if the consumer is dropped first.
 pub type CommitCallback = Arc<dyn Fn(Result<()>) + Send + Sync>;
 
 /// Messages as a stream, see [`Consumer::stream`].
 pub type Messages<'a> = BoxStream<'a, Result<Message>>;
 
-/// Where a consumer stands.
+/// The lifecycle state of a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsumerState {
     /// Not subscribed.
     Init,
     /// Subscribed.
     Ready,
-    /// Closed, or no longer known to its group: subscribing again helps in the second case.
+    /// Closed, or removed from its group. A removed consumer can subscribe again.
     Closed,
 }
 
@@ -76,21 +76,19 @@ const SUBSCRIBE_RETRY: RetryPolicy = RetryPolicy {
 /// How long a leaving consumer waits for the coordinator to confirm.
 const LEAVE_BUDGET: Duration = Duration::from_secs(10);
 
-/// A member of a consumer group. It reads the vgroups that the group's coordinator gives it, in the order of their logs,
-/// each message at least once.
+/// A member of a consumer group. It reads its assigned vgroups in WAL order, with at-least-once delivery.
 ///
-/// Messages are pushed by the server into a small local queue, from which [`poll`](Self::poll) takes. When the
-/// connection breaks, the consumer connects, subscribes again by itself and goes on from its positions. All calls take
-/// `&self`: another task may commit while one polls.
+/// The server pushes messages into a small local queue, and [`poll`](Self::poll) takes them from there. After a lost
+/// connection, the consumer reconnects, resubscribes and resumes from its positions. All methods take `&self`, so one
+/// task can commit while another polls.
 ///
-/// When another member joins, it gets some of this one's vgroups. Of these nothing more is handed out; once the
-/// application polls again, and so has done with what it was handed, the position is committed, if that is automatic, and
-/// the other one goes on behind it. An application that commits by hand does so before it polls on, for the same. Nobody
-/// waits for that longer than some seconds: what is handled for longer, and what a member that crashed had not committed,
-/// is delivered again.
+/// When a rebalance revokes a vgroup, the consumer stops returning its messages. The next `poll` signals that the
+/// earlier messages are processed: it commits the position if auto-commit is on, and releases the vgroup to its new
+/// owner. With manual commits, commit before polling again. The group waits only a few seconds for the release. After
+/// that, or after a crash, uncommitted messages are redelivered.
 ///
-/// [`close`](Self::close) leaves the group and commits; merely dropping the consumer is as good as a crash: the group
-/// notices when the session timeout has passed.
+/// [`close`](Self::close) commits (with auto-commit) and leaves the group. Dropping the consumer acts like a crash: the
+/// group removes it after the session timeout.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -149,10 +147,11 @@ fn settings(config: &ConsumerConfig) -> Settings {
 }
 
 impl Connection {
-    /// A consumer over this connection; `td.connect.*` of the configuration is not looked at.
+    /// Creates a consumer on this connection. The `td.connect.*` settings are ignored.
     ///
     /// # Errors
-    /// [`Code::InvalidParameters`] without a group.
+    /// [`Code::InvalidParameters`] for a missing or invalid group, or a heartbeat interval not below the session
+    /// timeout.
     pub fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
         Consumer::over(Arc::new(GrpcService(self.clone())), self.options().retry.clone(), config)
     }
@@ -192,16 +191,16 @@ impl Consumer {
         })
     }
 
-    /// Connects, logs in, and chooses the consumer's id. The group does not know it before [`Self::subscribe`].
+    /// Connects, logs in and creates a consumer. It joins its group at [`Self::subscribe`].
     ///
     /// # Errors
-    /// Those of [`Connection::connect`]; [`Code::InvalidParameters`] without a group.
+    /// See [`Connection::connect`] and [`Connection::consumer`].
     pub async fn new(config: ConsumerConfig) -> Result<Self> {
         config.check()?;
         Connection::connect(config.connect.clone()).await?.consumer(config)
     }
 
-    /// Its id, random, as SHOW CONSUMERS shows it in hexadecimal.
+    /// Returns the random consumer id, which SHOW CONSUMERS prints in hexadecimal.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.shared.consumer
@@ -211,7 +210,7 @@ impl Consumer {
         format!("{:#x}", self.shared.consumer)
     }
 
-    /// Not subscribed, subscribed, or closed.
+    /// Returns the lifecycle state.
     #[must_use]
     pub fn state(&self) -> ConsumerState {
         self.shared.state.lock().shown()
@@ -219,14 +218,18 @@ impl Consumer {
 
     // ------------------------------------------------------------------------------------------------ subscription
 
-    /// Makes `topics` the whole set that the consumer reads and waits until it has its share of their vgroups. Vgroups
-    /// that stay keep their positions; with automatic commits on, and topics left out, all positions are committed first. An empty set, or one of empty names, is [`Self::unsubscribe`]. A refused call leaves the earlier
-    /// subscription as it was.
+    /// Replaces the subscription with `topics` and waits for an assignment.
+    ///
+    /// Vgroups that stay assigned keep their positions. If a topic is removed and auto-commit is on, all positions are
+    /// committed first. Empty names are ignored, and an empty set acts as [`Self::unsubscribe`]. If the server rejects
+    /// the call, the previous subscription stays in place.
     ///
     /// # Errors
-    /// The coordinator's: [`Code::TopicNotExist`], [`Code::NoPrivilege`], [`Code::GroupLimit`], those of replay;
-    /// [`Code::ConsumerNotReady`] when no assignment came within two minutes; [`Code::InvalidParameters`] for a name of
-    /// more than 192 bytes; [`Code::ConsumerClosed`] after close.
+    /// - [`Code::TopicNotExist`], [`Code::NoPrivilege`] or [`Code::GroupLimit`] from the server.
+    /// - [`Code::ReplayKind`] or [`Code::ReplayVgroups`] if a topic cannot be replayed.
+    /// - [`Code::ConsumerNotReady`] if no assignment arrives within two minutes.
+    /// - [`Code::InvalidParameters`] for a name longer than 192 bytes.
+    /// - [`Code::ConsumerClosed`] after `close`.
     pub async fn subscribe<T: Into<String>>(&self, topics: impl IntoIterator<Item = T>) -> Result<()> {
         // TDengine's clients take an empty name for none.
         let topics: BTreeSet<String> =
@@ -286,11 +289,11 @@ impl Consumer {
         }
     }
 
-    /// Leaves the group: commits all positions if automatic commits are on, and drops what was fetched. Does nothing
-    /// when not subscribed. The consumer may subscribe again.
+    /// Commits all positions if auto-commit is on, leaves the group and discards prefetched messages. Does nothing if
+    /// not subscribed. The consumer can subscribe again.
     ///
     /// # Errors
-    /// The commit's, after leaving all the same; or the coordinator's.
+    /// The commit or the request to leave failed. A failed commit does not prevent leaving.
     pub async fn unsubscribe(&self) -> Result<()> {
         let _one_at_a_time = self.membership.lock().await;
         let left = self.leave().await;
@@ -329,10 +332,10 @@ impl Consumer {
         }
     }
 
-    /// Leaves the group and ends the consumer; every later call answers [`Code::ConsumerClosed`]. Closing twice is fine.
+    /// Unsubscribes and closes the consumer. Later calls return [`Code::ConsumerClosed`], but closing again is allowed.
     ///
     /// # Errors
-    /// As [`Self::unsubscribe`]; the consumer is closed all the same.
+    /// See [`Self::unsubscribe`]. The consumer is closed even on error.
     pub async fn close(&self) -> Result<()> {
         let left = self.unsubscribe().await;
         self.shared.state.lock().shut();
@@ -362,17 +365,18 @@ impl Consumer {
 
     // -------------------------------------------------------------------------------------------------------- poll
 
-    /// The next message, waiting up to `timeout` for it: [`Duration::ZERO`] only looks, [`Duration::MAX`] waits for
-    /// ever. `None` when nothing came. A row that another client writes wakes a waiting poll at once.
+    /// Returns the next message, or `None` if there is none within `timeout`. [`Duration::ZERO`] does not wait, and
+    /// [`Duration::MAX`] waits forever. A new write wakes a waiting poll immediately.
     ///
-    /// With automatic commits on, a poll first commits, when that is due, what earlier polls handed out. Dropping the
-    /// call's future loses nothing.
+    /// When an automatic commit is due, `poll` first starts a commit of the messages that earlier polls returned. This
+    /// method is cancel safe: dropping its future loses no message.
     ///
     /// # Errors
-    /// [`Code::SubscribeFirst`] before the first subscribe; [`Code::ConsumerNotExist`] from when the group has removed
-    /// the consumer until it subscribes again; [`Code::ConsumerClosed`] after close; else what befell a vgroup or topic,
-    /// told once, such as [`Code::NoCommittedOffset`], or [`Code::NoPrivilege`] when the right to read was taken: polling
-    /// on is always right.
+    /// - [`Code::SubscribeFirst`] before the first `subscribe`.
+    /// - [`Code::ConsumerNotExist`] after removal from the group, until the consumer subscribes again.
+    /// - [`Code::ConsumerClosed`] after `close`.
+    /// - An error of one vgroup or topic, such as [`Code::NoCommittedOffset`] or [`Code::NoPrivilege`]. It is reported
+    ///   once, and it is safe to keep polling.
     pub async fn poll(&self, timeout: Duration) -> Result<Option<Message>> {
         let now = self.shared.now();
         let due = self.shared.state.lock().enter_poll(now)?;
@@ -410,30 +414,30 @@ impl Consumer {
         }
     }
 
-    /// Whether more may come of what is in the log already: the backlog is not read to its end, or replay holds a message
-    /// back until its time. False while the consumer merely waits for new writes, and while its connection is broken.
+    /// Whether a backlog remains or replay is delaying a message. False when the consumer is caught up or disconnected.
     #[must_use]
     pub fn is_reading(&self) -> bool {
         self.shared.state.lock().is_reading()
     }
 
-    /// Vgroups of the subscribed topics of which nothing is delivered because their shards do not serve: damaged, or their
-    /// files are gone. Also those whose log cannot be read where this consumer stands; [`seek`](Self::seek) behind the
-    /// place goes on. The others go on; once one is back it is left out here and its messages begin. Each is logged once,
-    /// and is no error of [`poll`](Self::poll).
+    /// Returns the subscribed vgroups that cannot deliver messages.
+    ///
+    /// Either the vnode is offline because its files are damaged or missing, or its WAL is unreadable at this
+    /// consumer's position. In the second case, [`seek`](Self::seek) past the damage to continue. Other vgroups are
+    /// unaffected, and delivery resumes when the vgroup recovers. Each is logged once and does not make
+    /// [`poll`](Self::poll) fail.
     #[must_use]
     pub fn offline(&self) -> Vec<OfflineVgroup> {
         self.shared.state.lock().offline()
     }
 
-    /// Which vgroups this consumer has, and whether it is connected: for programs that tell people of rebalances and
-    /// broken connections.
+    /// Returns the current assignment and connection state, for example to report rebalances and reconnects.
     #[must_use]
     pub fn membership(&self) -> Membership {
         self.shared.state.lock().membership()
     }
 
-    /// Messages without end: the same as polling for ever. Ends behind an error that closes the consumer.
+    /// Returns a stream that polls continuously. It ends after an error that closes the consumer.
     pub fn stream(&self) -> Messages<'_> {
         let next = async move |open: bool| {
             if !open {
@@ -452,49 +456,49 @@ impl Consumer {
 
     // ------------------------------------------------------------------------------------------------------ commit
 
-    /// Stores where `message` ends as the group's offset; returns when that is durable.
+    /// Commits [`Message::next`] as the group's offset and waits until the commit is durable.
     ///
     /// # Errors
-    /// [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`] when the vgroup is not the consumer's now,
-    /// [`Code::ConsumerMismatch`] when it was another's since the message was read.
+    /// [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`] if the vgroup is no longer assigned to this consumer.
+    /// [`Code::ConsumerMismatch`] if another member has owned it since the message was read.
     pub async fn commit_sync(&self, message: &Message) -> Result<()> {
         let commit = self.shared.state.lock().commit_message(message)?;
         self.shared.commit(commit.into_iter().collect()).await
     }
 
-    /// Stores the positions of all assigned vgroups: everything handed out so far.
+    /// Commits the positions of all assigned vgroups, covering every message returned so far.
     ///
     /// # Errors
-    /// The first that a shard answered.
+    /// The first error from any vgroup.
     pub async fn commit_all_sync(&self) -> Result<()> {
         let commits = self.shared.state.lock().commit_all()?;
         self.shared.commit(commits).await
     }
 
-    /// Stores an offset of the application's choice: the next version that the group reads.
+    /// Commits `offset` as the next version for the group to read. -1 means the start of the WAL.
     ///
     /// # Errors
-    /// In this order: [`Code::TopicNotAssigned`], [`Code::VgroupNotAssigned`], [`Code::NeedAssignment`] before a poll or
-    /// [`Self::assignment`], [`Code::OffsetOutOfRange`]. -1 means the begin.
+    /// Checked in this order: [`Code::TopicNotAssigned`], [`Code::VgroupNotAssigned`], [`Code::NeedAssignment`] before
+    /// the first poll or [`Self::assignment`], [`Code::OffsetOutOfRange`].
     pub async fn commit_offset_sync(&self, topic: &str, vgroup: u32, offset: i64) -> Result<()> {
         let commit = self.shared.state.lock().commit_offset(topic, vgroup, offset)?;
         self.shared.commit(commit.into_iter().collect()).await
     }
 
-    /// [`Self::commit_sync`] without waiting; `callback` is told, once. Of commits that follow each other quickly the last
-    /// speaks for those before it: it may be the only one that is sent.
+    /// Like [`Self::commit_sync`], but returns immediately and calls `callback` once with the result. Commits in quick
+    /// succession may be coalesced into the last one.
     pub fn commit_async(&self, message: &Message, callback: impl Fn(Result<()>) + Send + Sync + 'static) {
         let commit = self.shared.state.lock().commit_message(message);
         self.tell_later(commit.map(|commit| commit.into_iter().collect()), Arc::new(callback));
     }
 
-    /// [`Self::commit_all_sync`] without waiting; `callback` is told, once.
+    /// Like [`Self::commit_all_sync`], but returns immediately and calls `callback` once with the result.
     pub fn commit_all_async(&self, callback: impl Fn(Result<()>) + Send + Sync + 'static) {
         let commits = self.shared.state.lock().commit_all();
         self.tell_later(commits, Arc::new(callback));
     }
 
-    /// [`Self::commit_offset_sync`] without waiting; `callback` is told, once.
+    /// Like [`Self::commit_offset_sync`], but returns immediately and calls `callback` once with the result.
     pub fn commit_offset_async(
         &self,
         topic: &str,
@@ -515,10 +519,10 @@ impl Consumer {
 
     // ----------------------------------------------------------------------------------------------------- offsets
 
-    /// The group's committed offset on a vgroup: the last that this consumer stored, else asked of the shard.
+    /// Returns the group's committed offset for a vgroup. Asks the server only if the offset is not cached.
     ///
     /// # Errors
-    /// [`Code::NoCommitted`] where there is none; [`Code::TopicNotAssigned`], [`Code::VgroupNotAssigned`].
+    /// [`Code::NoCommitted`] if there is none, [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`].
     pub async fn committed(&self, topic: &str, vgroup: u32) -> Result<i64> {
         let key = self.shared.state.lock().key(topic, vgroup)?;
         if let Some(known) = self.shared.state.lock().committed(key) {
@@ -528,20 +532,20 @@ impl Consumer {
         self.shared.state.lock().committed(key).ok_or_else(|| Error::of(Code::NoCommitted))
     }
 
-    /// The next version that this consumer reads of a vgroup.
+    /// Returns the next version that this consumer will read from a vgroup.
     ///
     /// # Errors
-    /// [`Code::NeedAssignment`] before a poll or [`Self::assignment`]; [`Code::TopicNotAssigned`],
+    /// [`Code::NeedAssignment`] before the first poll or [`Self::assignment`], [`Code::TopicNotAssigned`] or
     /// [`Code::VgroupNotAssigned`].
     pub fn position(&self, topic: &str, vgroup: u32) -> Result<i64> {
         self.shared.state.lock().position(topic, vgroup)
     }
 
-    /// Where each vgroup of `topic` that is this consumer's stands; asks the shards. One whose shard does not serve at all is
-    /// nobody's until it is back, and is listed by [`Self::offline`].
+    /// Returns the assigned vgroups of `topic` with their offsets, fetching the WAL ranges from the server. A vgroup
+    /// whose vnode is offline is unassigned and appears in [`Self::offline`] instead.
     ///
     /// # Errors
-    /// [`Code::TopicNotAssigned`] when not subscribed to it.
+    /// [`Code::TopicNotAssigned`] if the consumer is not subscribed to `topic`.
     pub async fn assignment(&self, topic: &str) -> Result<Vec<VgroupAssignment>> {
         let keys = self.shared.state.lock().keys(topic)?;
         if !keys.is_empty() {
@@ -550,21 +554,22 @@ impl Consumer {
         self.shared.state.lock().assignment(topic)
     }
 
-    /// The next message of the vgroup begins at `offset`. Nothing is committed, and nothing fetched before is delivered.
+    /// Moves the vgroup's position to `offset` and discards its prefetched messages. Does not commit. -1 means the
+    /// start of the WAL.
     ///
     /// # Errors
-    /// Those of [`Self::commit_offset_sync`].
+    /// See [`Self::commit_offset_sync`].
     pub fn seek(&self, topic: &str, vgroup: u32, offset: i64) -> Result<()> {
         self.shared.state.lock().seek(topic, vgroup, offset)?;
         self.shared.outgoing.notify_waiters();
         Ok(())
     }
 
-    /// Until [`Self::resume`] nothing of the vgroup is handed out, and nothing is sent of it; the consumer keeps it. Losing it
-    /// to another member ends this too.
+    /// Stops fetching and returning a vgroup's messages while keeping it assigned. The pause lasts until
+    /// [`Self::resume`] or until the vgroup moves to another member.
     ///
     /// # Errors
-    /// [`Code::TopicNotAssigned`], [`Code::VgroupNotAssigned`].
+    /// [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`].
     pub fn pause(&self, topic: &str, vgroup: u32) -> Result<()> {
         {
             let mut state = self.shared.state.lock();
@@ -575,10 +580,10 @@ impl Consumer {
         Ok(())
     }
 
-    /// The next poll goes on with a vgroup that was paused, at its position.
+    /// Resumes a paused vgroup from its position at the next poll.
     ///
     /// # Errors
-    /// [`Code::TopicNotAssigned`], [`Code::VgroupNotAssigned`].
+    /// [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`].
     pub fn resume(&self, topic: &str, vgroup: u32) -> Result<()> {
         {
             let mut state = self.shared.state.lock();
@@ -589,7 +594,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// What the consumer was configured with.
+    /// Returns the consumer's configuration.
     #[must_use]
     pub fn config(&self) -> &ConsumerConfig {
         &self.shared.config
@@ -625,7 +630,7 @@ impl Shared {
         let answer = self.retrying(|| self.service.offsets(request.clone()));
         let offsets = answer.await?.offsets;
         if offsets.len() != keys.len() {
-            return Err(Error::with(Code::InvalidMessage, "not every vgroup was answered for"));
+            return Err(Error::with(Code::InvalidMessage, "the response has the wrong number of offsets"));
         }
         let mut state = self.state.lock();
         for (key, offsets) in keys.into_iter().zip(&offsets) {

@@ -35,7 +35,8 @@ impl Commit {
 pub struct VgroupAssignment {
     /// The vgroup.
     pub vgroup: u32,
-    /// Where the latest message began: seeking there delivers it again. Before any message, where reading starts.
+    /// The start of the most recent message; seek to it to receive that message again. Before the first message, the
+    /// position where reading starts.
     pub current: i64,
     /// First version in the log.
     pub begin: i64,

@@ -1,5 +1,5 @@
 //! What a consumer decides, without clock, tasks or sockets: events and the time go in, requests, messages and errors
-//! come out. Rules and numbers are those of TMQ (sections 3, 5, 6 of its page).
+//! come out. Behaviour and error codes follow TDengine's TMQ.
 //!
 //! `offsets` holds the calls about positions and commits, `hand_over` what is taken away, `driver` carries this out.
 

@@ -697,7 +697,7 @@ fn what_came_before_an_error_is_handed_out_first() {
     assert!(rig.poll().is_none());
 }
 
-/// C073: a vgroup whose log is damaged is told once, and holds back nobody.
+/// A vgroup whose log is damaged is told once, and holds back nobody.
 #[test]
 fn c073_what_cannot_be_read_holds_the_others_back_by_nothing() {
     let damage = |version| Event::Fault(Error::with(Code::Damaged, format!("version={version}")));

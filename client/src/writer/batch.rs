@@ -10,13 +10,13 @@ use super::tables::{Table, Tables};
 use super::target::{Target, TargetColumn};
 use crate::decode::Column;
 
-/// Rows of any number of tables, in any order. Where rows of one table repeat an instant, or an
-/// instant and a composite key, the last one given counts.
+/// Rows for any number of tables, in any order. If rows have the same table and primary key, the last one wins.
 ///
-/// A batch has the columns it was made with. Columns left out keep the value they had; a NULL that is given overwrites.
+/// A batch has a fixed set of columns. When a row already exists, omitted columns keep their stored values and an
+/// explicit NULL overwrites them.
 ///
-/// Naming a table that an earlier batch of the writer has named costs little. Who writes the same tables again and again can
-/// save that too: name them once, and give the writer what [`Self::take`] takes out.
+/// The writer caches table names across batches. To skip that lookup too, keep one batch and its [`Table`] handles, and
+/// write the result of [`Self::take`].
 #[derive(Debug)]
 pub struct Batch {
     pub(super) target: Arc<Target>,
@@ -50,10 +50,10 @@ impl Batch {
         Ok(Self { target, ids, key, columns, tables, next_table: 0, runs: Vec::new(), merges_repeats: false })
     }
 
-    /// A table that exists.
+    /// Returns a handle to an existing table.
     ///
     /// # Errors
-    /// [`Code::TableNotExist`] when the writer is for one normal table and this is another.
+    /// [`Code::TableNotExist`] if the writer targets a normal table with a different name.
     pub fn table(&mut self, name: &str) -> Result<Table> {
         let place = self.place_of(name)?;
         match place.and_then(|place| self.tables.without_tags(place)) {
@@ -62,12 +62,12 @@ impl Batch {
         }
     }
 
-    /// A child table that is created if it does not exist; `tags` in the order of the super table's. Of tags that were given
-    /// for one name the last count.
+    /// Returns a handle to a child table, which the write creates if it is missing. `tags` follow the super table's tag
+    /// order. If called again for the same name, the last tags win.
     ///
     /// # Errors
-    /// [`Code::TagsNotMatched`] for too few or too many tags, [`Code::WrongValueType`] or [`Code::ValueTooLong`] for one
-    /// that does not fit.
+    /// [`Code::TagsNotMatched`] for the wrong number of tags. [`Code::WrongValueType`], [`Code::OutOfRange`] or
+    /// [`Code::ValueTooLong`] for an invalid tag value.
     pub fn child(&mut self, name: &str, tags: &[Value]) -> Result<Table> {
         let place = self.place_of(name)?;
         if let Some(table) = place.and_then(|place| self.tables.with_tags(place, tags)) {
@@ -86,7 +86,10 @@ impl Batch {
     /// Where a table is among those that are known.
     fn place_of(&mut self, name: &str) -> Result<Option<u32>> {
         if !self.target.is_super() && name != self.target.table() {
-            return Err(Error::with(Code::TableNotExist, format!("{name} is not {}", self.target.table())));
+            return Err(Error::with(
+                Code::TableNotExist,
+                format!("{name} (this writer writes only to {})", self.target.table()),
+            ));
         }
         let place = self.tables.find(name, self.next_table);
         self.next_table = place.map_or(self.next_table, |place| place.wrapping_add(1));
@@ -100,7 +103,7 @@ impl Batch {
         Ok(table)
     }
 
-    /// The rows given so far, as a batch to be written. This one goes on without them, and knows its tables still.
+    /// Moves the rows into a new batch for writing. This batch becomes empty and its [`Table`] handles stay valid.
     #[must_use]
     pub fn take(&mut self) -> Self {
         Self {
@@ -120,20 +123,20 @@ impl Batch {
         Self { merges_repeats: true, ..self }
     }
 
-    /// Number of rows whose table is known.
+    /// Returns the number of rows that have been assigned to a table.
     #[must_use]
     pub fn len(&self) -> usize {
         self.runs.last().map_or(0, |(_, end)| *end)
     }
 
-    /// Whether there are none.
+    /// Whether the batch has no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The builder of the column at `index`, in the batch's order. After appending to each, say with [`Self::rows_of`]
-    /// whose the rows are.
+    /// Returns the builder of the column at `index`. After appending to every column, assign the new rows to a table
+    /// with [`Self::rows_of`].
     #[must_use]
     pub fn column(&mut self, index: usize) -> Option<&mut ColumnBuilder> {
         self.columns.get_mut(index)
@@ -144,12 +147,12 @@ impl Batch {
         self.columns.get(index).map(ColumnBuilder::column)
     }
 
-    /// All builders, in the batch's order.
+    /// Returns all column builders, in the batch's column order.
     pub fn columns(&mut self) -> &mut [ColumnBuilder] {
         &mut self.columns
     }
 
-    /// The next `rows` rows are `table`'s.
+    /// Assigns the next `rows` rows to `table`.
     pub fn rows_of(&mut self, table: Table, rows: usize) {
         let end = self.len() + rows;
         match self.runs.last_mut() {
@@ -162,8 +165,8 @@ impl Batch {
     /// Appends one row.
     ///
     /// # Errors
-    /// [`Code::ColumnCount`] for too few or too many values, [`Code::KeyNull`] for a NULL in a composite key, else what the
-    /// column says; the row is then not in the batch.
+    /// [`Code::ColumnCount`] for the wrong number of values, [`Code::KeyNull`] for a NULL in a composite key, or an
+    /// error from [`ColumnBuilder::append`]. The row is not added.
     pub fn push(&mut self, table: Table, row: &[Value]) -> Result<()> {
         self.check_count(row.len())?;
         if let Some(key) = self.key
@@ -188,10 +191,10 @@ impl Batch {
         Ok(())
     }
 
-    /// Appends whole arrays of one length, one a column, as rows of `table`.
+    /// Appends rows to `table` from arrays of equal length, one per column.
     ///
     /// # Errors
-    /// [`Code::ColumnCount`] or [`Code::WrongValueType`] when they are not the batch's columns.
+    /// [`Code::ColumnCount`] or [`Code::WrongValueType`] if the arrays do not match the batch's columns.
     pub fn push_arrays(&mut self, table: Table, arrays: &[ArrayRef]) -> Result<()> {
         self.push_arrays_of(&[(table, arrays.first().map_or(0, |array| array.len()))], arrays)
     }

@@ -12,7 +12,7 @@ use model::{Code, DataType, Error, Precision, Result, Value};
 
 use crate::decode::Column;
 
-/// Values of one column. Appends check type, range and length, so that a wrong value is told where it is given.
+/// Builds one column of a batch. Appending a value checks its type, range and length immediately.
 #[derive(Debug)]
 pub struct ColumnBuilder {
     column: Arc<Column>,
@@ -97,7 +97,7 @@ impl ColumnBuilder {
         Ok(Self { column, pending, chunks: Vec::new(), chunk_rows: 0 })
     }
 
-    /// Name and type.
+    /// Returns the column's name and type.
     #[must_use]
     pub fn column(&self) -> &Column {
         &self.column
@@ -109,7 +109,7 @@ impl ColumnBuilder {
         self.chunk_rows + self.pending.len()
     }
 
-    /// Whether there are none.
+    /// Whether the builder has no values.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -120,10 +120,10 @@ impl ColumnBuilder {
         self.pending.append_null();
     }
 
-    /// Appends an integer, also to FLOAT and DOUBLE, or ticks to TIMESTAMP.
+    /// Appends an integer to a numeric column, or an epoch time in the database's precision to a TIMESTAMP column.
     ///
     /// # Errors
-    /// [`Code::OutOfRange`] when it is too wide, [`Code::WrongValueType`] for a BOOL or text column.
+    /// [`Code::OutOfRange`] if the value does not fit, [`Code::WrongValueType`] for any other column.
     pub fn append_i64(&mut self, value: i64) -> Result<()> {
         let column = &self.column;
         macro_rules! narrow {
@@ -215,7 +215,7 @@ impl ColumnBuilder {
     /// Appends any value that fits the column.
     ///
     /// # Errors
-    /// As the typed appends.
+    /// The errors of the typed methods, such as [`Self::append_i64`].
     pub fn append(&mut self, value: &Value) -> Result<()> {
         match value {
             Value::Null => self.append_null(),
@@ -234,10 +234,10 @@ impl ColumnBuilder {
         Ok(())
     }
 
-    /// Appends a whole Arrow array, without copying it where it is the batch's only one.
+    /// Appends an Arrow array. It is not copied if the column gets no other values.
     ///
     /// # Errors
-    /// [`Code::WrongValueType`] when it is not of the type that carries the column's (see [`DataType::arrow`]).
+    /// [`Code::WrongValueType`] if the array does not have the column's [Arrow type](DataType::arrow).
     pub fn append_array(&mut self, array: ArrayRef) -> Result<()> {
         if *array.data_type() != self.column.data_type.arrow(self.column.precision) {
             return Err(self.column_error(Code::WrongValueType, array.data_type()));

@@ -40,9 +40,9 @@ pub(super) async fn drive(shared: Arc<Shared>) {
             Some(pause) if again => {
                 // Without unanswered writes nothing is at stake, and nobody may be there to write any more.
                 if shared.window.lock().is_empty() {
-                    tracing::debug!(%error, ?pause, "idle write stream broke");
+                    tracing::debug!(%error, ?pause, "idle write stream failed");
                 } else {
-                    tracing::warn!(%error, ?pause, "write stream broke");
+                    tracing::warn!(%error, ?pause, "write stream failed");
                 }
                 tokio::time::sleep(pause).await;
             }
@@ -155,9 +155,10 @@ impl Shared {
     /// Waits for room in the window; fails when an earlier write has.
     pub(super) async fn room(&self) -> Result<()> {
         self.wait_until(|window| match window.has_failed() {
-            true => {
-                Some(Err(Error::text(Code::InvalidOperation, "an earlier write failed: flush tells how")))
-            }
+            true => Some(Err(Error::text(
+                Code::InvalidOperation,
+                "an earlier write failed: flush returns its error",
+            ))),
             false => window.has_room().then_some(Ok(())),
         })
         .await

@@ -81,7 +81,7 @@ impl<'a> Joined<'a> {
             let pieces = writes.iter().filter_map(|write| Some(write.columns.get(at)?.1.as_ref()));
             let pieces: Vec<&dyn Array> = pieces.collect();
             let joined = arrow_select::concat::concat(&pieces);
-            Ok((*id, joined.map_err(|e| Error::internal("rows of joined writes").caused_by(e))?))
+            Ok((*id, joined.map_err(|e| Error::internal("cannot concatenate writes").caused_by(e))?))
         };
         let columns = first.columns.iter().enumerate().map(column).collect::<Result<_>>()?;
         Ok(WriteBlock { stable: first.stable, columns, runs: self.runs })

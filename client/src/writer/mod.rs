@@ -31,10 +31,10 @@ use driver::Shared;
 use tables::KnownTables;
 use window::Window;
 
-/// How a [`Writer`] sends.
+/// Options for a [`Writer`].
 #[derive(Clone, Debug)]
 pub struct WriterOptions {
-    /// Writes sent and not yet answered, at most.
+    /// Maximum number of unacknowledged writes. Defaults to 64.
     pub in_flight: usize,
 }
 
@@ -44,16 +44,17 @@ impl Default for WriterOptions {
     }
 }
 
-/// Sends batches to one super table (any of its children) or one normal table, many at a time.
+/// A pipelined columnar writer for one normal table, or for the child tables of one super table.
 ///
-/// # What an answer means
-/// [`flush`](Self::flush) returning `Ok` means that every batch given before is as durable as the database's `WAL_LEVEL`
-/// promises. A write that was sent but not answered when the connection broke is *unknown*: it may have been carried
-/// out. The writer sends it again, with everything for the same vgroup that followed it, which is safe because rows are
-/// upserts: the same rows twice are the same rows. It does the same, after a pause, for writes that the server refuses
-/// with a code that says "try again", as often as the connection's [`RetryPolicy`](crate::RetryPolicy) allows. After an
-/// error from `flush` the batches since the last flush may be written wholly, partly or not at all; giving them again is
-/// safe.
+/// # Durability and retries
+/// When [`flush`](Self::flush) returns `Ok`, every batch since the previous flush is as durable as the database's
+/// `WAL_LEVEL` guarantees. Flush before dropping the writer: dropping it abandons pending writes.
+///
+/// If the connection is lost, the writer resends each unacknowledged write and all later writes to the same vgroup. It
+/// also resends writes that fail with a retryable code, within the connection's [`RetryPolicy`](crate::RetryPolicy).
+/// Writes are upserts, so this stores no duplicates, but topics may deliver the rows twice.
+///
+/// If `flush` fails, all, some or none of those batches may have been written. It is safe to write them again.
 ///
 /// ```no_run
 /// use client::{ConnectOptions, Connection, Value};
@@ -97,18 +98,18 @@ impl Drop for Writer {
 }
 
 impl Connection {
-    /// A writer to the super table or normal table `table`, whose schema is read once, here.
+    /// Creates a writer for the super table or normal table `table`. The schema is fetched once, by this call.
     ///
     /// # Errors
-    /// [`Code::DatabaseNotExist`], [`Code::TableNotExist`], or that the server cannot be reached.
+    /// [`Code::DatabaseNotExist`], [`Code::TableNotExist`] or [`Code::Unreachable`].
     pub async fn writer(&self, database: &str, table: &str) -> Result<Writer> {
         self.writer_with(database, table, WriterOptions::default()).await
     }
 
-    /// The same with options.
+    /// Creates a writer with custom options.
     ///
     /// # Errors
-    /// As [`Connection::writer`].
+    /// See [`Connection::writer`].
     pub async fn writer_with(&self, database: &str, table: &str, options: WriterOptions) -> Result<Writer> {
         let message = v1::DescribeTargetRequest { database: database.to_owned(), table: table.to_owned() };
         let answer = self.call(Repeat::Always, |session| {
@@ -130,7 +131,7 @@ impl Connection {
 }
 
 impl Writer {
-    /// What it writes to.
+    /// Returns the destination table and its schema.
     #[must_use]
     pub fn target(&self) -> &Target {
         &self.target
@@ -152,14 +153,16 @@ impl Writer {
         Batch::new(Arc::clone(&self.target), self.target.select(names)?, self.known.lend())
     }
 
-    /// Sends a batch. Waits only while too many writes are unanswered; [`Self::flush`] tells how it went.
+    /// Queues a batch for sending. Waits only while the in-flight limit is reached; [`Self::flush`] returns the
+    /// outcome.
     ///
     /// # Errors
-    /// [`Code::ColumnCount`] or [`Code::InvalidTimestamp`] for a batch that is not whole: nothing of it is sent then. An
-    /// earlier write's failure: the batch is then not sent either, and flush will tell the error again.
+    /// [`Code::ColumnCount`] if the columns differ in length, or [`Code::InvalidTimestamp`] for a NULL primary
+    /// timestamp; nothing is sent in either case. [`Code::InvalidOperation`] if an earlier write failed; `flush`
+    /// returns that error.
     pub async fn write(&self, batch: Batch) -> Result<()> {
         if !Arc::ptr_eq(&batch.target, &self.target) {
-            return Err(Error::with(Code::InvalidParameters, "the batch is another writer's"));
+            return Err(Error::with(Code::InvalidParameters, "the batch belongs to another writer"));
         }
         let writes = {
             let batch = batch.finish()?;
@@ -176,12 +179,10 @@ impl Writer {
         Ok(())
     }
 
-    /// Waits until everything given so far is answered.
-    ///
-    /// Returns the rows written since the last flush.
+    /// Waits until all queued batches are acknowledged. Returns the number of rows written since the last flush.
     ///
     /// # Errors
-    /// The first since the last flush, see [what an answer means](Self#what-an-answer-means).
+    /// The first error since the last flush. See [durability and retries](Self#durability-and-retries).
     pub async fn flush(&self) -> Result<u64> {
         self.shared.wait_until(|window| window.is_empty().then(|| window.take_result())).await
     }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use proto::names::NUMBERS_MAX;
 use proto::write::{NameKey, TableName};
 
-/// A table that a batch has rows for.
+/// A handle to a table, valid only for the [`Batch`](crate::Batch) that returned it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Table {
     /// Place among the tables of its batch.
@@ -42,7 +42,7 @@ pub(super) struct NamedTable {
 impl Tables {
     pub(super) fn get(&self, table: Table) -> Result<&NamedTable> {
         let found = self.at(table.place).filter(|_| table.batch == self.batch);
-        found.ok_or_else(|| Error::with(Code::InvalidParameters, "the table is another batch's"))
+        found.ok_or_else(|| Error::with(Code::InvalidParameters, "the table handle belongs to another batch"))
     }
 
     /// The table at a place.

@@ -16,7 +16,7 @@ pub(super) struct TargetColumn {
     pub(super) column: Arc<Column>,
 }
 
-/// A super table or a normal table: its columns, its tags, and where its rows go.
+/// The schema of the super table or normal table that a writer writes to.
 #[derive(Clone, Debug)]
 pub struct Target {
     database: String,
@@ -65,19 +65,20 @@ impl Target {
         &self.table
     }
 
-    /// Tick length of its timestamps.
+    /// Returns the database's timestamp precision.
     #[must_use]
     pub fn precision(&self) -> Precision {
         self.precision
     }
 
-    /// Timestamps, in ticks, that the server took when it was asked: `KEEP` bounds the past, and moves on.
+    /// Returns the timestamp range that the server accepted when the writer was created, in the database's precision.
+    /// The lower bound is set by `KEEP` and advances with time.
     #[must_use]
     pub fn times(&self) -> RangeInclusive<i64> {
         self.times.clone()
     }
 
-    /// Whether rows go to children of a super table.
+    /// Whether the target is a super table.
     #[must_use]
     pub fn is_super(&self) -> bool {
         self.stable.is_some()
@@ -129,7 +130,8 @@ impl Target {
         }
         if let Some(key) = self.key().filter(|key| columns.iter().all(|column| column.id != key.id)) {
             let text = "Primary key column should not be none";
-            return Err(Error::text(Code::InvalidOperation, text).hint(format!("name {}", key.column.name)));
+            return Err(Error::text(Code::InvalidOperation, text)
+                .hint(format!("add {} to the column list", key.column.name)));
         }
         match names.iter().enumerate().find(|(at, name)| names.iter().take(*at).any(|n| n == *name)) {
             Some((_, twice)) => Err(Error::with(Code::DuplicateColumn, twice)),
