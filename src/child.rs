@@ -20,7 +20,7 @@ pub(crate) fn io_error(what: &str, error: std::io::Error) -> Error {
 
 /// This very program, to be run again.
 pub(crate) fn tidemark() -> Result<Command> {
-    std::env::current_exe().map(Command::new).map_err(|e| io_error("cannot find this program", e))
+    std::env::current_exe().map(Command::new).map_err(|e| io_error("cannot find the tidemark executable", e))
 }
 
 /// A process that is killed when dropped.
@@ -40,7 +40,7 @@ impl Process {
 
     /// Calls `line` for each line that the process prints, on a thread of its own.
     pub(crate) fn each_line(&mut self, mut line: impl FnMut(String) + Send + 'static) -> Result<()> {
-        let stdout = self.0.stdout.take().ok_or_else(|| Error::internal("a process without stdout"))?;
+        let stdout = self.0.stdout.take().ok_or_else(|| Error::internal("child process has no stdout"))?;
         std::thread::spawn(move || {
             BufReader::new(stdout).lines().map_while(std::result::Result::ok).for_each(&mut line);
         });

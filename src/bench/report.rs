@@ -53,8 +53,11 @@ impl Report {
     }
 
     fn table(&self, out: &mut impl Write) -> io::Result<()> {
-        let parts =
-            [("asked", &self.asked), ("measured", &self.measured), ("reference, same run", &self.reference)];
+        let parts = [
+            ("parameters", &self.asked),
+            ("measured", &self.measured),
+            ("reference, same run", &self.reference),
+        ];
         for (title, figures) in parts.into_iter().filter(|(_, figures)| !figures.is_empty()) {
             writeln!(out, "{title}")?;
             for (name, value) in figures {
@@ -193,7 +196,7 @@ mod tests {
         report.table(&mut table).unwrap();
         let table = String::from_utf8(table).unwrap();
         let words: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
-        assert_eq!(words[0], ["asked"]);
+        assert_eq!(words[0], ["parameters"]);
         assert_eq!(words[1], ["tables", "1,000"]);
         assert_eq!(words[3], ["rows", "per", "s", "1,234,568", "rows/s"]);
         assert_eq!(words[4], ["bytes", "per", "row", "not", "measured"]);

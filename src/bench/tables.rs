@@ -91,7 +91,7 @@ async fn find(connection: &Connection, tables: u64, report: &mut Report) -> Resu
         let sql = format!("SELECT TAGS tbname, serial FROM {DATABASE}.devices WHERE {condition}");
         let (found, first) = time_of(connection, &sql).await?;
         if found != expected {
-            let what = format!("{condition}: {found} tables found, {expected} are there");
+            let what = format!("{condition}: {found} tables found, expected {expected}");
             return Err(Error::internal(what));
         }
         let mut times = Vec::with_capacity(RUNS);

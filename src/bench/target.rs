@@ -29,8 +29,9 @@ impl Target {
         let mut options = args.connect.options();
         let embedded = if args.embedded {
             let dir = tempfile::Builder::new().prefix("tidemark-bench-").tempdir();
-            let dir =
-                dir.map_err(|e| Error::text(Code::Io, format!("cannot make a folder: {e}")).caused_by(e))?;
+            let dir = dir.map_err(|e| {
+                Error::text(Code::Io, format!("cannot create a temporary directory: {e}")).caused_by(e)
+            })?;
             let server =
                 ServerProcess::start(&dir.path().join("data"), "127.0.0.1:0", &dir.path().join("log"))?;
             options.host.clone_from(&server.address);

@@ -14,19 +14,19 @@ use tokio::net::unix::pipe;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-/// Where the server is and as whom to log in.
+/// Server address and credentials.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct ConnectArgs {
-    /// Server
+    /// Server address
     #[arg(short = 'h', long = "host", env = "TIDEMARK_HOST", value_name = "HOST:PORT", global = true)]
     #[arg(default_value = "127.0.0.1:6030", hide_env_values = true)]
     pub host: String,
-    /// User
+    /// User name
     #[arg(short = 'u', long = "user", env = "TIDEMARK_USER", value_name = "USER", global = true)]
     #[arg(default_value = "root", hide_env_values = true)]
     pub user: String,
-    /// Password [default: the one that a new server has]
+    /// Password [default: root's initial password]
     #[arg(short = 'p', long = "password", env = "TIDEMARK_PASSWORD", value_name = "PASS", global = true)]
     #[arg(default_value = "taosdata", hide_env_values = true, hide_default_value = true)]
     pub password: String,
@@ -125,7 +125,9 @@ pub(super) struct Signals {
 impl Signals {
     /// From now on neither ends the process by itself.
     pub(super) fn new() -> Result<Self> {
-        let open = |kind| signal(kind).map_err(|e| Error::internal("cannot listen to signals").caused_by(e));
+        let open = |kind| {
+            signal(kind).map_err(|e| Error::internal("cannot install the signal handlers").caused_by(e))
+        };
         Ok(Self { interrupt: open(SignalKind::interrupt())?, terminate: open(SignalKind::terminate())? })
     }
 
@@ -150,7 +152,7 @@ impl Signals {
 
 /// Reads `10s`, `5m`, `500ms` or the dialect's other units of fixed length.
 pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("`{text}` is no duration: write 500ms, 10s, 5m or 1h");
+    let wrong = || format!("`{text}` is not a duration: use a value such as 500ms, 10s, 5m or 1h");
     if let Some(ms) = text.strip_suffix("ms") {
         return ms.parse().map(Duration::from_millis).map_err(|_| wrong());
     }
@@ -163,7 +165,7 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
 pub(super) fn parse_zone(text: &str) -> Result<String, String> {
     match Zone::parse(text) {
         Some(_) => Ok(text.to_owned()),
-        None => Err(format!("`{text}` is no zone: write UTC, +08:00 or Europe/Berlin")),
+        None => Err(format!("`{text}` is not a time zone: use a value such as UTC, +08:00 or Europe/Berlin")),
     }
 }
 

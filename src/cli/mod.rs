@@ -37,8 +37,9 @@ pub use wal::WalArgs;
 #[command(name = "tidemark", version, disable_help_flag = true, disable_help_subcommand = true)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
 #[command(
-    after_help = "New here? `tidemark demo` tells the whole story in a minute; `tidemark serve` starts a server,\n\
-                        `tidemark sql` talks to it. Exit status: 0 success, 1 a failed job, 2 wrong use."
+    after_help = "To get started, run `tidemark demo` for a short tour, or start a server with `tidemark serve`\n\
+                  and connect with `tidemark sql`. See docs/getting-started.md.\n\n\
+                  Exit status: 0 success, 1 failure, 2 usage error."
 )]
 struct Cli {
     #[command(subcommand)]
@@ -46,7 +47,7 @@ struct Cli {
     /// Print help
     #[arg(long, global = true, action = ArgAction::Help, display_order = 1000)]
     help: Option<bool>,
-    /// Tell the causes of an error too, and log more
+    /// Print the causes of errors and log in more detail
     #[arg(short, long, global = true, display_order = 1001)]
     verbose: bool,
 }
@@ -62,22 +63,22 @@ enum Command {
     /// Read a topic and print rows as they arrive
     #[command(disable_help_flag = true)]
     Subscribe(SubscribeArgs),
-    /// Build a database again on another server from a topic, and keep it equal
+    /// Replicate a database to another server through a topic
     #[command(disable_help_flag = true)]
     Replicate(ReplicateArgs),
     /// Load a CSV, JSON Lines or Parquet file
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
-    /// See the whole story: writes, queries, topics, consumer groups, a crash and a replay
+    /// Run a tour of writes, queries, topics, consumer groups, crash recovery and replay
     #[command(disable_help_flag = true)]
     Demo(DemoArgs),
-    /// Measure a server
+    /// Benchmark a server
     #[command(disable_help_flag = true)]
     Bench(BenchArgs),
-    /// Look into log segments
+    /// Verify, dump or repair write-ahead log (WAL) segments
     #[command(disable_help_flag = true)]
     Wal(WalArgs),
-    /// Check everything below a data directory against its checksums: logs and data files
+    /// Verify the checksums of the WAL and data files in a data directory
     #[command(disable_help_flag = true)]
     Verify(VerifyArgs),
 }

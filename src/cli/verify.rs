@@ -16,12 +16,11 @@ use super::wal::verify_segments;
 
 /// `tidemark verify`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "PATH is a data directory or the folder of one vgroup, also a bare copy of one.\nPrints a line a log \
-                  segment and data file, and one for anything else that is damaged.\nExit status 0: intact; 1: damage found."
-)]
+#[command(after_help = "PATH is a data directory, a vgroup directory, or a copy of either.\n\
+                  Prints one line per WAL segment and data file, and one for any other damaged file.\n\n\
+                  Exit status: 0 intact, 1 damage found.")]
 pub struct VerifyArgs {
-    /// Data directory or folder of a vgroup
+    /// Data directory or vgroup directory
     pub path: PathBuf,
 }
 
@@ -64,7 +63,7 @@ fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<boo
         }
     }
     if segments.is_none() {
-        return Err(Error::text(Code::Io, format!("no data directory: path={}", path.display())));
+        return Err(Error::text(Code::Io, format!("not a data directory: path={}", path.display())));
     }
     Ok(intact)
 }
@@ -76,7 +75,7 @@ fn shards(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<PathBuf>> {
         Ok(entries) => entries,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(vec![path.to_path_buf()]),
         Err(e) => {
-            return Err(Error::text(Code::Io, format!("listing {}: {e}", parent.display())).caused_by(e));
+            return Err(Error::text(Code::Io, format!("cannot list {}: {e}", parent.display())).caused_by(e));
         }
     };
     let mut found: Vec<_> =

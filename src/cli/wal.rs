@@ -17,10 +17,10 @@ use super::output::json_string;
 
 /// `tidemark wal`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "PATH is a segment, the folder of one log, or a whole data directory, also a bare copy of one.\n\
-                        Verify and dump may run beside a live server. Exit status 0: intact; 1: damage found."
-)]
+#[command(after_help = "PATH is a segment file, a WAL directory, a data directory, or a copy of one.\n\
+                  verify and dump are safe while the server is running; repair requires it to be stopped.\n\
+                  See docs/operations.md.\n\n\
+                  Exit status: 0 intact or repaired, 1 damage found.")]
 pub struct WalArgs {
     /// What to do
     #[command(subcommand)]
@@ -30,27 +30,27 @@ pub struct WalArgs {
 /// What to do with logs.
 #[derive(Debug, Subcommand)]
 pub enum WalCommand {
-    /// Check every record; a line a segment
+    /// Check every record and print one line per segment
     #[command(disable_help_flag = true)]
     Verify {
-        /// Segment, log folder or data directory
+        /// Segment file, WAL directory or data directory
         path: PathBuf,
     },
-    /// Print what each record is, as JSON lines
+    /// Print a summary of each record as JSON Lines
     #[command(disable_help_flag = true)]
     Dump {
-        /// Segment, log folder or data directory
+        /// Segment file, WAL directory or data directory
         path: PathBuf,
         /// Which records
         #[command(flatten)]
         which: Which,
     },
-    /// Make damaged logs usable: keep one stretch of intact records, put the rest aside as FILE.damaged
+    /// Repair a damaged WAL: keep one contiguous range of intact records and save the rest as FILE.damaged
     #[command(disable_help_flag = true)]
     Repair {
-        /// Segment, log folder or data directory; of a segment, its whole log
+        /// WAL directory or data directory; a segment file selects its whole WAL
         path: PathBuf,
-        /// Tell what would be given up, and change nothing
+        /// Report what would be discarded without changing anything
         #[arg(long)]
         dry_run: bool,
     },
@@ -59,22 +59,22 @@ pub enum WalCommand {
 /// Which records to print.
 #[derive(Debug, Default, Args)]
 pub struct Which {
-    /// First version
+    /// First version to print
     #[arg(long, value_name = "VERSION")]
     from: Option<u64>,
-    /// Last version
+    /// Last version to print (inclusive)
     #[arg(long, value_name = "VERSION")]
     to: Option<u64>,
-    /// Only records of this kind; may be given several times
+    /// Only records of this kind; repeatable
     #[arg(long, value_name = "KIND", value_parser = parse_kind)]
     kind: Vec<Kind>,
-    /// Only rows of the table with this uid (information_schema.ins_tables shows it)
+    /// Only records with rows of this table (uid from information_schema.ins_tables)
     #[arg(long, value_name = "UID")]
     table: Option<u64>,
-    /// Received at this time or later, UTC
+    /// Only records received at or after this time (UTC)
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     since: Option<i64>,
-    /// Received before this time, UTC
+    /// Only records received before this time (UTC)
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until: Option<i64>,
 }
@@ -82,12 +82,12 @@ pub struct Which {
 fn parse_kind(text: &str) -> Result<Kind, String> {
     let named = |kind: &Kind| kind.name() == text;
     let all = || Kind::ALL.map(Kind::name).join(", ");
-    Kind::ALL.into_iter().find(named).ok_or_else(|| format!("is none of {}", all()))
+    Kind::ALL.into_iter().find(named).ok_or_else(|| format!("expected one of {}", all()))
 }
 
 fn parse_time(text: &str) -> Result<i64, String> {
     parse_timestamp(text, Precision::Ns, Zone::UTC)
-        .ok_or_else(|| "is no time such as '2026-01-31 12:00:00'".to_owned())
+        .ok_or_else(|| "expected a time such as '2026-01-31 12:00:00'".to_owned())
 }
 
 impl Which {
@@ -124,7 +124,7 @@ fn failed(error: WalError) -> Error {
 /// Prints a line for each segment; whether all are intact.
 fn verify(disk: &Arc<dyn Disk>, path: &Path, out: &mut impl Write) -> Result<bool> {
     let intact = verify_segments(disk, path, out)?;
-    intact.ok_or_else(|| Error::text(Code::Io, format!("no log segments here: path={}", path.display())))
+    intact.ok_or_else(|| Error::text(Code::Io, format!("no WAL segments found: path={}", path.display())))
 }
 
 /// As [`verify`]; `None` if there is no segment.
@@ -155,9 +155,7 @@ fn line(report: &SegmentReport) -> String {
         SegmentState::Blank => "ok (empty; the next start removes it)".to_owned(),
         SegmentState::Superseded => "ok (no longer part of the log; the next start removes it)".to_owned(),
         SegmentState::TornTail { bytes } => {
-            format!(
-                "ok ({bytes} bytes behind the last record that a crash explains; the next start cuts them)"
-            )
+            format!("ok ({bytes} bytes of torn tail after the last record; the next start truncates them)")
         }
         SegmentState::Bad(error) => error.to_string(),
         other => format!("{other:?}"),
@@ -217,7 +215,7 @@ fn repair(disk: &Arc<dyn Disk>, path: &Path, dry_run: bool, out: &mut impl Write
     let mut damaged = false;
     let dirs = wal::log_dirs(disk, path).map_err(failed)?;
     if dirs.is_empty() {
-        return Err(Error::text(Code::Io, format!("no log segments here: path={}", path.display())));
+        return Err(Error::text(Code::Io, format!("no WAL segments found: path={}", path.display())));
     }
     for dir in dirs {
         // The folder of a group holds its log's folder and, beside it, how far its checkpoint reaches.
@@ -232,8 +230,9 @@ fn repair(disk: &Arc<dyn Disk>, path: &Path, dry_run: bool, out: &mut impl Write
         if plan.is_needed() && dir.parent().is_some_and(|group| group.ends_with("mnode")) {
             writeln!(
                 out,
-                "{} is the metadata: databases, users, topics and groups made in what is given up are gone with it; a \
-                 start refuses vgroups' folders that no database is left for",
+                "{} is the metadata WAL: databases, users, topics and groups created in the discarded \
+                 records are lost; the server will not start while a vgroup directory belongs to no \
+                 database",
                 dir.display()
             )
             .map_err(output_failed)?;
@@ -290,7 +289,7 @@ fn tell(plan: &Repair, held_below: Version, dry_run: bool, out: &mut impl Write)
     let kept = versions(plan.first, plan.next);
     writeln!(out, "{dir} keeps {kept} next={}", plan.next)?;
     if held_below > plan.next {
-        writeln!(out, "{dir} the checkpoint reaches further: the log will go on at {held_below}")?;
+        writeln!(out, "{dir} the checkpoint is ahead of the log: the log will resume at {held_below}")?;
     }
     if plan.first > held_below && plan.first < plan.next && held_below > Version::ZERO {
         let lost = versions(held_below, plan.first);

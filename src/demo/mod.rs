@@ -49,8 +49,9 @@ const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// Whatever went wrong, or a count that is not what it must be.
 pub async fn run(args: DemoArgs) -> Result<()> {
     let dir = tempfile::Builder::new().prefix("tidemark-demo-").tempdir();
-    let dir =
-        dir.map_err(|e| Error::text(Code::Io, format!("cannot make a temporary folder: {e}")).caused_by(e))?;
+    let dir = dir.map_err(|e| {
+        Error::text(Code::Io, format!("cannot create a temporary directory: {e}")).caused_by(e)
+    })?;
     let story = Story::begin(dir.path()).await;
     let told = match story {
         Ok(story) => story.tell().await,
@@ -75,8 +76,8 @@ struct Story<'a> {
 impl<'a> Story<'a> {
     async fn begin(dir: &'a Path) -> Result<Self> {
         let mut screen = Screen::new();
-        screen.print("Tidemark demo: one binary, one log, rows that are queried and consumed.");
-        screen.step("Start a server in a temporary folder");
+        screen.print("Tidemark demo: write rows once, then query them and consume them from the WAL.");
+        screen.step("Start a server in a temporary directory");
         let server = ServerProcess::start(&dir.join("data"), "127.0.0.1:0", &dir.join("server.log"))?;
         screen.say(format_args!(
             "tidemark serve --data-dir {}/data --grpc {}",
@@ -95,7 +96,7 @@ impl<'a> Story<'a> {
             "CREATE TOPIC high_voltage AS SELECT ts, tbname, voltage FROM demo.meters WHERE voltage > 220",
         )
         .await?;
-        self.screen.step("Subscribe to rows above 220 V; the meters go on writing");
+        self.screen.step("Subscribe to rows above 220 V while the meters keep writing");
         self.screen
             .say("CREATE TOPIC high_voltage AS SELECT ts, tbname, voltage FROM meters WHERE voltage > 220");
         let stop = Arc::new(AtomicBool::new(false));
@@ -123,7 +124,7 @@ impl<'a> Story<'a> {
     }
 
     async fn write_history(&mut self) -> Result<Meters> {
-        self.screen.step("Create a database of 4 vgroups and 100 meters, and write 5 minutes of each");
+        self.screen.step("Create a database with 4 vgroups and write 5 minutes of data for 100 meters");
         self.sql("CREATE DATABASE demo VGROUPS 4").await?;
         self.sql(
             "CREATE STABLE demo.meters (ts TIMESTAMP, current FLOAT, voltage INT, phase FLOAT) \
@@ -144,7 +145,7 @@ impl<'a> Story<'a> {
 
     async fn query(&mut self) -> Result<()> {
         let sql = "SELECT _wstart, COUNT(*), AVG(voltage), MAX(current) FROM demo.meters INTERVAL(1m)";
-        self.screen.step("Ask by the minute");
+        self.screen.step("Query one-minute averages");
         self.screen.say(sql);
         let rows = self.connection.sql(sql).await?.rows().await?;
         let mut counted = 0;
@@ -159,7 +160,7 @@ impl<'a> Story<'a> {
         if counted == written {
             Ok(())
         } else {
-            Err(wrong(format!("{counted} rows were queried, {written} written")))
+            Err(wrong(format!("the query counted {counted} rows, but {written} were written")))
         }
     }
 
@@ -189,7 +190,7 @@ impl<'a> Story<'a> {
             Ok(counts == sizes && owners.keys().all(|name| live.contains(&name.as_str())))
         });
         if !settled.await? {
-            return Err(wrong(format!("vgroups were not shared as {sizes:?}")));
+            return Err(wrong(format!("vgroups per consumer did not reach {sizes:?}")));
         }
         let owners = self.owners().await?;
         let shown = owners.iter().map(|(name, vgroups)| format!("{name} owns {vgroups:?}"));
@@ -208,14 +209,14 @@ impl<'a> Story<'a> {
     }
 
     async fn kill_consumer(&mut self) -> Result<()> {
-        self.screen.step("Kill consumer C without farewell (session timeout 6 s)");
+        self.screen.step("Kill consumer C (SIGKILL; session timeout 6 s)");
         if let Some(mut consumer) = self.consumers.pop() {
             consumer.kill()?;
         }
         let started = self.screen.seconds();
         self.settle(&[2, 2]).await?;
         let seconds = self.screen.seconds() - started;
-        self.screen.say(format_args!("taken over from the committed offsets after {seconds:.1} s"));
+        self.screen.say(format_args!("its vgroups resumed from the committed offsets after {seconds:.1} s"));
         self.caught_up().await
     }
 
@@ -238,7 +239,7 @@ impl<'a> Story<'a> {
             let missing = self.tally.totals().missing();
             return Err(wrong(format!("{missing} acknowledged rows have not arrived")));
         }
-        self.screen.say(format_args!("{expected} selected rows written so far, none missing"));
+        self.screen.say(format_args!("{expected} matching rows written so far, none missing"));
         Ok(())
     }
 
@@ -250,7 +251,7 @@ impl<'a> Story<'a> {
 
     /// Writes ten rows with pauses and replays them; answers whether the pauses came back.
     async fn replay(&mut self) -> Result<bool> {
-        self.screen.step("Write ten rows with pauses, then replay them at their pace");
+        self.screen.step("Write ten rows with pauses, then replay them at the original pace");
         self.sql("CREATE TABLE demo.tape (ts TIMESTAMP, v INT)").await?;
         self.sql("CREATE TOPIC tape AS SELECT ts, v FROM demo.tape").await?;
         let mut ticks = tokio::time::interval(TAPE_PAUSE);
@@ -266,7 +267,7 @@ impl<'a> Story<'a> {
         let mut written = Vec::new();
         while arrivals.len() < TAPE_ROWS {
             let Some(message) = consumer.poll(PATIENCE).await? else {
-                return Err(wrong(format!("the tape ended after {} rows", arrivals.len())));
+                return Err(wrong(format!("the replay ended after {} rows", arrivals.len())));
             };
             for _ in message.rows() {
                 arrivals.push(now());
@@ -303,8 +304,8 @@ impl<'a> Story<'a> {
         self.screen.print("\nSummary");
         self.screen.say(format_args!("rows written and acknowledged   {written:>8}"));
         self.screen.say(format_args!("rows stored                     {stored:>8}"));
-        self.screen.say(format_args!("rows that the topic selects     {:>8}", totals.expected));
-        self.screen.say(format_args!("of these delivered              {:>8}", totals.arrived));
+        self.screen.say(format_args!("rows matching the topic         {:>8}", totals.expected));
+        self.screen.say(format_args!("matching rows delivered         {:>8}", totals.arrived));
         self.screen.say(format_args!("lost                            {:>8}", totals.missing()));
         self.screen.say(format_args!("delivered more than once        {:>8}", totals.duplicates));
         self.screen.say(format_args!("delivered wrongly               {:>8}", totals.wrong));
@@ -318,7 +319,7 @@ impl<'a> Story<'a> {
         self.server.process.kill()?;
         let stored_ok = u64::try_from(stored) == Ok(written);
         if totals.missing() > 0 || totals.wrong > 0 || !stored_ok || !gaps_ok {
-            return Err(wrong("a count is not what it must be".to_owned()));
+            return Err(wrong("the demo's final check failed; see the summary".to_owned()));
         }
         Ok(())
     }

@@ -51,7 +51,7 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     // Scripts wait for this line: from here on statements are answered.
     let ready = writeln!(stdout, "ready grpc={} http=-", server.grpc()).and_then(|()| stdout.flush());
     if let Err(error) = ready {
-        tracing::warn!(%error, "nobody reads the ready line");
+        tracing::warn!(%error, "cannot print the ready line");
     }
     let open_files_max = super::descriptors::limit();
     tracing::info!(grpc = %server.grpc(), data_dir = %config.data_dir.value.display(), open_files_max, "ready");

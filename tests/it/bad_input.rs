@@ -328,7 +328,7 @@ fn a_wrong_cell_names_file_line_and_column() {
     let stderr = String::from_utf8_lossy(&skipped.stderr);
     assert!(stderr.contains("rows=52 written=51 skipped=1"), "{stderr}");
     let listed = format!(
-        "skipped: cell does not fit its column: file={path} line=52 column=v value=many is no BIGINT\n"
+        "skipped: cell does not fit its column: file={path} line=52 column=v value=many is not a valid BIGINT\n"
     );
     assert!(stderr.contains(&listed), "what, where, and not the cure that was taken: {stderr}");
     for (option, column) in [("--ts", "time"), ("--tags", "host")] {

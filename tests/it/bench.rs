@@ -76,7 +76,7 @@ fn every_benchmark_tells_what_was_asked_measured_and_compared() {
             assert!(json.get(name).is_some(), "{args:?}: no {name} in {json}");
         }
         let at = |text: &str| table.find(text).unwrap_or_else(|| panic!("no {text} in {table}"));
-        assert!(at("asked") < at("measured") && at("measured") < at("reference, same run"), "{table}");
+        assert!(at("parameters") < at("measured") && at("measured") < at("reference, same run"), "{table}");
         assert!(at("rows/s") < at("MB/s"), "{table}");
         if args[0] == "write" {
             // No encoding can do with less than what the random steps hold; more than plain values would be odd.

@@ -317,7 +317,7 @@ fn c073_damage_in_one_vgroup_starves_no_other() {
     assert!(of(&before, 2) > 0 && of(&before, 3) > 0, "{before:?}");
     assert_eq!((said.lines().count(), status), (1, Some(1)), "told once: {said}");
     for part in [
-        "vgroup 2 is off-line",
+        "vgroup 2 is offline",
         "error[0x6f01]",
         &name(&second),
         "version=",
@@ -486,11 +486,11 @@ async fn a_consumer_is_told_of_an_off_line_vgroup_and_goes_on_with_the_others() 
     let here = stdout.lines().count();
     assert!((1..10).contains(&here) && stdout.lines().all(|line| line.contains("\"vgroup\":2")), "{stdout}");
     assert_eq!(stderr.lines().count(), 1, "one note: {stderr}");
-    assert!(stderr.starts_with("vgroup 3 is off-line") && stderr.contains("vnode/3"), "{stderr}");
+    assert!(stderr.starts_with("vgroup 3 is offline") && stderr.contains("vnode/3"), "{stderr}");
     assert_eq!(output.status.code(), Some(1), "not all was there to be read");
     let said = server.run("sql", &["-s", "subscribe t -g other -o earliest -n 1"]);
     assert_eq!(said.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&said.stderr).contains("vgroup 3 is off-line"));
+    assert!(String::from_utf8_lossy(&said.stderr).contains("vgroup 3 is offline"));
 
     server.kill();
     std::fs::rename(&aside, &folder).expect("moved back");

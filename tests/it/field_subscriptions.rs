@@ -427,7 +427,7 @@ async fn c040_who_reads_a_dropped_table_is_told() {
     }
     let said = server.run("subscribe", &["child", "-g", "late", "--from", "earliest", "--timeout", "2s"]);
     let said = String::from_utf8(said.stderr).expect("UTF-8");
-    assert_eq!(said.matches("topic child: the table that it reads was dropped").count(), 1, "{said}");
+    assert_eq!(said.matches("topic child: its table was dropped").count(), 1, "{said}");
 }
 
 /// Whoever is removed by force is told by what, of which topic and group.

@@ -448,7 +448,7 @@ async fn wrong_calls_are_told() {
     assert!(refused(&a, &["--topic", "t"]).contains("into itself"));
     assert!(refused(&b, &["--topic", "t", "--into", "ms"]).contains("precision"));
     let told = refused(&b, &["--topic", "t"]);
-    assert!(told.contains("error[0x0603]") && told.contains("other columns"), "{told}");
+    assert!(told.contains("error[0x0603]") && told.contains("different columns"), "{told}");
     let told = refused(&b, &["--topic", "t", "--to-password", "wrong"]);
     assert!(told.contains("error[0x0357]") && told.contains(&format!("--to {}", b.address())), "{told}");
 }

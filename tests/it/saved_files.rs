@@ -112,7 +112,10 @@ async fn an_error_about_a_long_value_keeps_its_reason_and_place() {
     query(&connection, "USE d").await;
     let line = format!("m v={}", "x".repeat(100_000));
     let error = connection.write_lines(&line, client::TimeUnit::Second).await.unwrap_err().to_string();
-    assert!(error.len() < 400 && error.contains("is no value; at line 1, column 5"), "{error}");
+    assert!(
+        error.len() < 400 && error.contains("is not a valid field value; at line 1, column 5"),
+        "{error}"
+    );
 }
 
 #[test]

@@ -75,9 +75,13 @@ async fn a_new_group_learns_what_the_log_no_longer_has() {
     assert_eq!(from, 0, "from the log's very first record");
     assert!(lines[1]["version"].as_i64().expect("a version") > to, "both ends are gone: {lines:?}");
     let said = stderr(&output);
-    assert!(said.contains(&format!("records 0 to {to} are gone from the log: ")), "{said}");
+    assert!(said.contains(&format!("records 0 to {to} are no longer in the WAL ")), "{said}");
     let again = server.run("sql", &["-s", "subscribe t -g other -o earliest -n 1"]);
-    assert!(stderr(&again).contains(&format!("records 0 to {to} are gone")), "{}", stderr(&again));
+    assert!(
+        stderr(&again).contains(&format!("records 0 to {to} are no longer in the WAL")),
+        "{}",
+        stderr(&again)
+    );
 }
 
 #[test]
@@ -131,7 +135,7 @@ fn s15_75_the_statement_tells_a_fault_once_and_on_stderr() {
             "subscribe t --limit 1",
             "Error: the following required arguments were not provided: --group <GROUP>",
         ),
-        ("subscribe t -g g --host x:1", "Error: unknown option '--host': the statement takes "),
+        ("subscribe t -g g --host x:1", "Error: unknown option '--host': use `-g`, "),
         ("subscribe -x 5 -g g", "Error: unknown option '-x': "),
         ("subscribe t", "Error: group_id is required. Use -g <group_id>."),
         ("subscribe nix -g g", "Error: failed to subscribe: "),
@@ -189,7 +193,7 @@ fn a_message_that_was_cut_is_not_committed() {
         let first = server.run("subscribe", &[&limited[..], &["--set", "min.poll.rows=1"]].concat());
         assert_eq!((numbers(&first), first.status.code()), (vec![0, 1, 2, 3], Some(0)));
         let said = stderr(&first);
-        assert_eq!(said, "--limit shows 2 of the 5 rows of the last message: it is not committed\n");
+        assert_eq!(said, "--limit printed 2 of the 5 rows of the last message, so it is not committed\n");
         let rest = server.run("subscribe", &["t", "-g", group, "--timeout", "1s"]);
         assert_eq!(numbers(&rest), (2..9).collect::<Vec<_>>(), "{commit}");
         assert_eq!(stderr(&rest), "");
@@ -278,8 +282,11 @@ fn rebalances_and_broken_connections_are_told() {
     let other = server.run("subscribe", &["t", "-g", "g", "--timeout", "2s"]);
     assert!(other.status.success(), "{}", stderr(&other));
     let (lost, back) = (next(), next());
-    assert!(lost.starts_with("rebalanced: reads vgroups ") && lost.ends_with(" now, before 2, 3"), "{lost}");
-    assert!(back.starts_with("rebalanced: reads vgroups 2, 3 now, before "), "{back}");
+    assert!(
+        lost.starts_with("rebalanced: assigned vgroups ") && lost.ends_with(", previously 2, 3"),
+        "{lost}"
+    );
+    assert!(back.starts_with("rebalanced: assigned vgroups 2, 3, previously "), "{back}");
     server.kill_and_restart_on_the_same_port();
     // Whether it was away long enough to be seen is chance; that it is back is not.
     let line = next();
@@ -321,7 +328,7 @@ fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
             let notes = std::iter::from_fn(|| said.recv_timeout(PATIENCE).ok());
             notes.take(5).find(|note| note.starts_with(what)).unwrap_or_else(|| panic!("no {what}"))
         };
-        let note = told("joins its group again: ");
+        let note = told("rejoining the group: ");
         assert!(note.contains("session.timeout.ms=6000"), "{note}");
         assert_eq!(next(), Some(first), "what came meanwhile, and nothing twice");
         // Who is put out on purpose stays out.

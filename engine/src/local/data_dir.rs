@@ -38,7 +38,7 @@ impl DataDir {
     /// [`Code::DataDirLocked`] where another server has it, [`Code::NewerFormat`] where a later version wrote it, and
     /// [`Code::Io`].
     pub fn open(path: &Path) -> Result<Self> {
-        StdDisk.create_dir_all(path).map_err(|e| io("cannot make the data directory", path, e))?;
+        StdDisk.create_dir_all(path).map_err(|e| io("cannot create the data directory", path, e))?;
         let lock = take_lock(&path.join("LOCK"), path)?;
         raise_format(&StdDisk, path)?;
         // The subfolders too, because the mode of `path` cannot always be changed.
@@ -97,7 +97,7 @@ impl DataDir {
 /// The vgroups that have a folder in the data directory `path`, in ascending order.
 pub fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
     let parent = path.join("vnode");
-    let failed = |e| io("cannot list the vgroups' folders", &parent, e);
+    let failed = |e| io("cannot list the vgroup directories", &parent, e);
     let entries = match std::fs::read_dir(&parent) {
         Ok(entries) => entries,
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -118,7 +118,7 @@ fn check_log(path: &Path, vgroup: VgroupId) -> Result<()> {
     let mut entries = match std::fs::read_dir(&wal) {
         Ok(entries) => entries,
         Err(e) if e.kind() == ErrorKind::NotFound => return Err(gone(&wal)),
-        Err(e) => return Err(io("cannot list the log of a vgroup", &wal, e)),
+        Err(e) => return Err(io("cannot list the vgroup's WAL directory", &wal, e)),
     };
     if entries.next().is_some() { Ok(()) } else { Err(gone(&wal)) }
 }
@@ -157,10 +157,10 @@ fn mismatches(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<Error>> {
 
 /// The error for a vgroup folder that the metadata does not know.
 pub(crate) fn unknown_vgroup(folder: &Path) -> Error {
-    let text = "the metadata knows no database that this vgroup's data belongs to";
+    let text = "the vgroup belongs to no database in the metadata";
     Error::text(Code::Damaged, format!("{text}: path={}", folder.display())).hint(
-        "the metadata folder `mnode` was lost, replaced or repaired: put a copy of it back; or, to go on without \
-         that data, move the vgroup's folder elsewhere",
+        "the metadata directory `mnode` was lost, replaced or repaired: restore it from a backup, or move \
+         the vgroup's directory elsewhere to continue without its data",
     )
 }
 
@@ -169,13 +169,13 @@ fn is_data_dir(path: &Path) -> bool {
 }
 
 fn no_metadata(mnode: &Path) -> Error {
-    Error::text(Code::Damaged, format!("the metadata is gone, vgroups are there: path={}", mnode.display()))
-        .hint("put a copy of the folder `mnode` back; or, to start anew, move the folder `vnode` elsewhere")
+    Error::text(Code::Damaged, format!("the metadata is missing but vgroups exist: path={}", mnode.display()))
+        .hint("restore the `mnode` directory from a backup, or move `vnode` elsewhere to start empty")
 }
 
 fn gone(wal: &Path) -> Error {
-    Error::text(Code::Damaged, format!("the vgroup's log is gone: path={}", wal.display()))
-        .hint("put a copy of the vgroup's folder back and start again, or DROP DATABASE")
+    Error::text(Code::Damaged, format!("the vgroup's WAL is missing: path={}", wal.display()))
+        .hint("restore the vgroup's directory from a backup and restart, or DROP DATABASE")
 }
 
 fn io(what: &str, path: &Path, source: std::io::Error) -> Error {
@@ -188,7 +188,7 @@ fn io(what: &str, path: &Path, source: std::io::Error) -> Error {
 /// # Errors
 /// [`Code::DataDirLocked`] where a server has it, and [`Code::Io`].
 pub fn lock_around(path: &Path) -> Result<Option<Lock>> {
-    let path = path.canonicalize().map_err(|e| io("cannot find", path, e))?;
+    let path = path.canonicalize().map_err(|e| io("cannot resolve the path", path, e))?;
     match path.ancestors().find(|dir| dir.join("LOCK").is_file() || is_data_dir(dir)) {
         Some(dir) => take_lock(&dir.join("LOCK"), dir).map(Some),
         None => Ok(None),
@@ -255,7 +255,7 @@ fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
     let Some(bytes) = bytes else {
         if dir.join("mnode").exists() || dir.join("vnode").exists() {
             return Err(Error::with(Code::Damaged, format!("path={} is missing", file.display()))
-                .hint("restore it from a copy of the directory"));
+                .hint("restore it from a backup"));
         }
         return Ok(None);
     };
@@ -265,10 +265,11 @@ fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
         Some(1..=FORMAT) => Ok(found),
         Some(newer) if newer > FORMAT => Err(Error::with(
             Code::NewerFormat,
-            format!("path={} format={newer} this version reads up to={FORMAT}", dir.display()),
+            format!("path={} format={newer} (this version reads formats up to {FORMAT})", dir.display()),
         )),
-        _ => Err(Error::with(Code::Damaged, format!("path={} is not a format file", file.display()))
-            .hint(format!("a directory of this version holds the line `{FORMAT_PREFIX}{FORMAT}` there"))),
+        _ => Err(Error::with(Code::Damaged, format!("path={} is not a format file", file.display())).hint(
+            format!("restore it from a backup; this version writes the line `{FORMAT_PREFIX}{FORMAT}`"),
+        )),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Who was heard of, counted in ticks since (tmq.md 7.1).
+//! Consumer liveness, counted in ticks since the last heartbeat and poll.
 
 use std::collections::BTreeMap;
 
@@ -63,9 +63,9 @@ impl Liveness {
             counters.since_poll = counters.since_poll.saturating_add(1);
             let p = &consumer.parameters;
             let why = if overdue(counters.since_heartbeat, p.session_timeout_ms) {
-                format!("no heartbeat came for session.timeout.ms={}", p.session_timeout_ms)
+                format!("no heartbeat within session.timeout.ms={}", p.session_timeout_ms)
             } else if overdue(counters.since_poll, p.max_poll_interval_ms) {
-                format!("it did not poll for max.poll.interval.ms={}", p.max_poll_interval_ms)
+                format!("no poll within max.poll.interval.ms={}", p.max_poll_interval_ms)
             } else {
                 continue;
             };

@@ -1,5 +1,4 @@
-//! One test for each of the rules of tmq.md section 16 that the coordinator has to keep, by their numbers, and for the
-//! timers of 7.1 and the field cases of rebalancing. Virtual time: a tick is a call.
+//! Tests of the coordinator's invariants, timeouts and rebalancing. Time is virtual: each tick is a call.
 
 use model::{Code, ConsumerId, Epoch, Version, VgroupId};
 
@@ -413,7 +412,7 @@ fn who_is_removed_is_told_why_until_it_subscribes_again() {
     }
     assert!(
         told(&world)
-            .is_some_and(|text| text.contains("group=g: no heartbeat came for session.timeout.ms=12000"))
+            .is_some_and(|text| text.contains("group=g: no heartbeat within session.timeout.ms=12000"))
     );
     world.subscribe(1, &["t"]).unwrap();
     world.drive();
@@ -460,7 +459,7 @@ fn expires_without_polls_though_heartbeats_go_on() {
     world.tick_with(&[2]);
     assert_eq!(counts(&world, &[2]), [4]);
     assert_eq!(code(world.heartbeat(1, true)), Some(Code::ConsumerNotExist), "told at its next poll");
-    // C012: what the healthy one had is not disturbed.
+    // What the healthy one had is not disturbed.
     let now: Vec<_> = world.group("t").owned_by(ConsumerId(2)).collect();
     assert!(kept.iter().all(|k| now.contains(k)));
 }
@@ -475,7 +474,7 @@ fn the_interval_counts_not_the_number_of_ticks() {
     assert!(world.state.consumer(ConsumerId(1)).is_err(), "2 x 6 s");
 }
 
-/// C002: a steady consumer, and others that come and are killed; after two session timeouts nothing happens any more.
+/// A steady consumer, and others that come and are killed; after two session timeouts nothing happens any more.
 #[test]
 fn c002_nothing_is_rebalanced_while_membership_is_unchanged() {
     let mut world = joined(4, &[1]);
@@ -499,7 +498,7 @@ fn c002_nothing_is_rebalanced_while_membership_is_unchanged() {
     assert_eq!(world.state.consumers().count(), 1);
 }
 
-/// C010: the server dies at any point of a join; both members end with vgroups, neither stays rebalancing.
+/// The server dies at any point of a join; both members end with vgroups, neither stays rebalancing.
 #[test]
 fn c010_a_join_interrupted_anywhere_ends_well() {
     for stop_after in 0..6 {
@@ -521,7 +520,7 @@ fn c010_a_join_interrupted_anywhere_ends_well() {
     }
 }
 
-/// C039: dead members vanish by themselves; the first drop removes the group, the second is an error.
+/// Dead members vanish by themselves; the first drop removes the group, the second is an error.
 #[test]
 fn c039_a_group_is_dropped_once() {
     let mut world = joined(4, &[1, 2, 3]);

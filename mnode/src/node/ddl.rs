@@ -234,9 +234,12 @@ impl Inner {
                         Some(intent) => intent,
                     };
                 if !undoing && let Some(error) = self.notices.take_error(id) {
-                    return Err(
-                        error.hint(if can_undo { "the statement is being rolled back: remove the cause and repeat it with IF NOT EXISTS" } else { "the statement goes on in the background until every shard has it" })
-                    );
+                    return Err(error.hint(if can_undo {
+                        "the statement is being rolled back: fix the cause and retry it with IF NOT \
+                             EXISTS"
+                    } else {
+                        "the statement continues in the background until every vnode has applied it"
+                    }));
                 }
                 self.is_stopping()?;
                 tokio::select! {
@@ -245,7 +248,7 @@ impl Inner {
                 }
             }
         });
-        let late = || Error::text(Code::Conflict, "the statement is still under way on some shards");
+        let late = || Error::text(Code::Conflict, "the statement is still running on some vnodes");
         done.await.unwrap_or_else(|_| Err(late()))
     }
 }

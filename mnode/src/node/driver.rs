@@ -69,7 +69,7 @@ pub(super) async fn run(inner: Arc<Inner>, mut stop: watch::Receiver<bool>) {
                 }
                 Err(e) => {
                     // Which one is unknown: forget all that are not running, they are found again.
-                    warn!(error = %e, "metadata job ended badly");
+                    warn!(error = %e, "metadata job panicked or was cancelled");
                     busy.clear();
                     jobs.shutdown().await;
                 }
@@ -81,7 +81,7 @@ pub(super) async fn run(inner: Arc<Inner>, mut stop: watch::Receiver<bool>) {
             () = sleep_until(next_tick), if inner.options.ticking => {
                 last_tick = Instant::now();
                 if let Err(error) = inner.tick().await {
-                    warn!(%error, "check of consumers failed");
+                    warn!(%error, "consumer liveness check failed");
                 }
             }
         }
@@ -96,7 +96,7 @@ async fn do_work(inner: Arc<Inner>, work: Work) -> Done {
         Work::Switch(key) => inner.drive_switch(key).await,
     };
     if let Err(error) = &result {
-        warn!(?work, %error, "metadata job failed, to be tried again");
+        warn!(?work, %error, "metadata job failed; will retry");
     }
     Done { work, failed: result.is_err(), refusals: result.unwrap_or_default() }
 }
@@ -118,14 +118,14 @@ impl Inner {
             let enqueued = self.group.enqueue(self.proposal(&command)).await;
             match enqueued {
                 Ok(pending) => proposed.push(pending),
-                Err(error) => warn!(%error, "rebalance could not be proposed, next tick tries again"),
+                Err(error) => warn!(%error, "cannot propose the rebalance; will retry"),
             }
         }
         for pending in proposed {
             match pending.await {
                 // Refused means that somebody was faster; the change that overtook it is looked at next.
                 Ok(version) => drop(self.machine.write().take_outcome(version)),
-                Err(error) => warn!(%error, "rebalance could not be logged, next tick tries again"),
+                Err(error) => warn!(%error, "cannot write the rebalance to the WAL; will retry"),
             }
         }
     }

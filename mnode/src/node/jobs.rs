@@ -35,7 +35,7 @@ impl Inner {
         let Some((vgroup, error)) = failures.into_iter().next() else {
             return self.submit(&Command::FinishIntent { id }).await.map(|_| ());
         };
-        warn!(intent = id, %vgroup, %error, undo = intent.undo, "shard did not take a statement");
+        warn!(intent = id, %vgroup, %error, undo = intent.undo, "vnode failed to apply a DDL statement");
         if intent.undo {
             return Err(error);
         }
@@ -70,7 +70,7 @@ impl Inner {
             marks.retain(|(vgroup, _)| failures.iter().any(|(failed, _)| failed == vgroup));
             for (vgroup, error) in failures {
                 let topic = self.read(|state| state.topic_name(key.topic));
-                warn!(group = key.group, topic, %vgroup, %error, "shard did not take its owner");
+                warn!(group = key.group, topic, %vgroup, %error, "vnode failed to record its assigned consumer");
                 self.notices.shard_answered(|coordinator| coordinator.switch_failed(key, vgroup, error));
             }
             // The guard is released: the next plan replaces this switch by one without these shards.
@@ -147,7 +147,7 @@ where
         {
             let call = timeout(CALL_MAX, call(vgroup));
             running.spawn(async move {
-                let late = || Error::text(Code::InvalidVgroup, "shard did not answer in time");
+                let late = || Error::text(Code::InvalidVgroup, "vnode request timed out");
                 (vgroup, call.await.unwrap_or_else(|_| Err(late())))
             });
         }
@@ -156,7 +156,7 @@ where
             Some(Ok((_, Ok(())))) => {}
             Some(Ok((vgroup, Err(error)))) => failures.push((vgroup, error)),
             // A call that panicked: its shard is unknown, so nothing may rest on this pass.
-            Some(Err(e)) => failures.push((VgroupId(0), Error::internal(format_args!("shard call: {e}")))),
+            Some(Err(e)) => failures.push((VgroupId(0), Error::internal(format_args!("vnode request: {e}")))),
         }
     }
 }

@@ -54,7 +54,7 @@ impl Machine {
     pub(super) fn take_outcome(&mut self, version: Version) -> Result<Outcome> {
         self.outcomes
             .remove(&version.get())
-            .ok_or_else(|| Error::internal(format_args!("outcome is no longer known version={version}")))
+            .ok_or_else(|| Error::internal(format_args!("command result has expired: version={version}")))
     }
 }
 
@@ -66,7 +66,7 @@ impl raft::StateMachine for Machine {
         let command = match Command::decode(&record.body) {
             Ok(command) => command,
             Err(e) => {
-                error!(version = %record.version, "metadata record does not decode");
+                error!(version = %record.version, "cannot decode a metadata record");
                 self.failed = Some(e);
                 return;
             }

@@ -60,6 +60,6 @@ impl Inner {
 fn stale(database: &str) -> Error {
     let text = format!("the metadata has lost definitions that the vgroups still hold: database={database}");
     Error::text(Code::Damaged, text).hint(
-        "restore the data directory from a copy, or export the rows and import them into a new database",
+        "restore the data directory from a backup, or export the rows and import them into a new database",
     )
 }

@@ -34,7 +34,7 @@ pub fn stored_state(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<MnodeStat
     let log = dir.join(LOG);
     let of_log = |e: wal::WalError| {
         let code = if e.is_damage() { Code::Damaged } else { Code::Io };
-        Error::text(code, format!("the metadata's log does not read: {e}")).caused_by(e)
+        Error::text(code, format!("cannot read the metadata WAL: {e}")).caused_by(e)
     };
     for found in wal::dump(disk, &log, filter).map_err(of_log)? {
         let record = found.map_err(of_log)?.record;

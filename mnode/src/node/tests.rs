@@ -417,7 +417,7 @@ async fn a_statement_cut_off_by_a_crash_is_finished_at_the_start() {
     }
     let error = node.mnode.drop_stable("root", "d", "m", false, Origin::Client).await.unwrap_err();
     assert_eq!(error.code(), Code::InvalidVgroup);
-    assert!(error.help().contains("goes on"), "{error}");
+    assert!(error.help().contains("continues in the background"), "{error}");
     assert_eq!(node.shards.0.lock().stables.len(), 1, "one shard of two has it still");
     node.shards.0.lock().broken.clear();
     let node = node.crash_and_restart(dir.path()).await;
@@ -435,7 +435,7 @@ async fn a_database_with_a_damaged_shard_can_be_dropped() {
     node.topic("t", QUERY).await.unwrap();
     node.shards.0.lock().broken.insert(VgroupId(2));
     let drop = DropTopicSpec { name: "t".into(), if_exists: false, force: false };
-    assert!(node.mnode.drop_topic("root", drop).await.is_err(), "goes on in the background");
+    assert!(node.mnode.drop_topic("root", drop).await.is_err(), "continues in the background");
     node.mnode.drop_database("root", "d", false).await.unwrap();
     assert!(node.shards.0.lock().vnodes.is_empty());
     node.mnode.settled().await.unwrap();
@@ -571,7 +571,7 @@ async fn members_are_woken_when_a_shard_goes_and_comes_back() {
     node.mnode.tick().await.unwrap();
     let Poll::Ready(Ok(gone)) = look(&mut gone) else { panic!("not woken when the shard went") };
     assert_eq!((kept(&gone), gone.topics[0].offline[0].vgroup), (None, down));
-    assert_eq!(gone.topics[0].hand_over, known.topics[0].hand_over, "still under way");
+    assert_eq!(gone.topics[0].hand_over, known.topics[0].hand_over, "still running");
 
     node.shards.0.lock().broken.clear();
     let mut back = Box::pin(node.mnode.wait_assignment(ConsumerId(1), &gone));

@@ -159,9 +159,9 @@ fn check_new_name(schema: &TableSchema, name: &str) -> Result<()> {
 
 fn take_id(schema: &mut TableSchema) -> Result<ColumnId> {
     let id = schema.next_column_id;
-    let next = id.0.checked_add(1).ok_or_else(|| {
-        Error::with(Code::TooManyColumns, "every column number of this super table has been used once")
-    })?;
+    let next =
+        id.0.checked_add(1)
+            .ok_or_else(|| Error::with(Code::TooManyColumns, "this super table has run out of column ids"))?;
     schema.next_column_id = ColumnId(next);
     Ok(id)
 }

@@ -30,7 +30,7 @@ impl MnodeState {
         }
         check_options(&spec.options)?;
         if self.counters.vgroup > VGROUP_ID_MAX - spec.options.vgroups {
-            return Err(Error::with(Code::InvalidDatabaseOptions, "no vgroup numbers are left"));
+            return Err(Error::with(Code::InvalidDatabaseOptions, "no vgroup ids are left"));
         }
         Ok(())
     }
@@ -72,7 +72,7 @@ impl MnodeState {
             return Err(Error::of(Code::OptionsNotChanged));
         }
         if options.wal.retention_period_s == 0 {
-            let refusal = Error::with(Code::WalRetentionZero, "the WAL is read by the topics")
+            let refusal = Error::with(Code::WalRetentionZero, "the WAL is needed by these topics:")
                 .hint("keep WAL_RETENTION_PERIOD above 0, or drop these topics first");
             self.refuse_for_topics(by, self.catalog.topics_of(database.info.id), refusal)?;
         }
@@ -153,7 +153,7 @@ fn check_options(options: &DatabaseOptions) -> Result<()> {
     }
     options.check_keep()?;
     if options.replica != 1 {
-        return Err(Error::not_supported("REPLICA above 1").hint("one node holds one replica"));
+        return Err(Error::not_supported("REPLICA above 1").hint("use REPLICA 1"));
     }
     Ok(())
 }

@@ -129,7 +129,7 @@ impl MnodeState {
     pub(super) fn check_intent(&self, id: u64, undo: bool) -> Result<()> {
         let intent = self.intents.get(&id).ok_or_else(|| stale("intent"))?;
         if undo && !intent.can_undo() {
-            return Err(Error::internal("this statement cannot be taken back"));
+            return Err(Error::internal("this statement cannot be rolled back"));
         }
         Ok(())
     }

@@ -171,5 +171,5 @@ impl MnodeState {
 /// One and the same for a topic that is not there, is not seen, or may not be read.
 fn no_topic(name: &str) -> Error {
     Error::with(Code::NoPrivilege, format_args!("topic={name}"))
-        .hint("ask its owner or root for SUBSCRIBE on it; SHOW TOPICS lists those that you may read")
+        .hint("ask the topic's owner or root to grant SUBSCRIBE; SHOW TOPICS lists the topics you can read")
 }

@@ -61,8 +61,8 @@ pub const SETTINGS: &[SettingDef] = &[
 /// 0x6F09
 pub fn setting(name: &str) -> Result<&'static SettingDef> {
     SETTINGS.iter().find(|s| s.name.eq_ignore_ascii_case(name)).ok_or_else(|| {
-        Error::with(Code::InvalidConfig, format_args!("no such setting name={name}"))
-            .hint("SHOW VARIABLES lists the settings that change at run time")
+        Error::with(Code::InvalidConfig, format_args!("unknown setting name={name}"))
+            .hint("SHOW VARIABLES lists the settings that can be changed at run time")
     })
 }
 

@@ -36,7 +36,7 @@ impl MnodeState {
         self.check_free(database.info.id)?;
         TableUid::issued(ISSUER, self.counters.stable)
             .map(|_| ())
-            .ok_or_else(|| Error::internal("no numbers for super tables are left"))
+            .ok_or_else(|| Error::internal("no super table ids are left"))
     }
 
     pub(super) fn apply_create_stable(

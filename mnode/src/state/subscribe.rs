@@ -80,7 +80,7 @@ impl MnodeState {
         if let Some(name) = names.iter().find(|n| n.len() > NAME_BYTES_MAX) {
             return Err(Error::with(
                 Code::InvalidParameters,
-                format_args!("topic name of {} bytes", name.len()),
+                format_args!("topic name is too long: {} bytes", name.len()),
             ));
         }
         let topics = names.iter().map(|name| self.topic_to_subscribe(&spec.user, name).cloned());

@@ -13,7 +13,7 @@ use crate::spec::{Access, DropGroupSpec, DropTopicSpec, ReloadSpec, TopicKind, T
 pub(super) const NAME_BYTES_MAX: usize = 192;
 
 impl MnodeState {
-    /// In the order of tmq.md 1.6.
+    /// The order of the checks decides which error a client sees, and follows TDengine.
     pub(super) fn check_create_topic(&self, by: &str, spec: &TopicSpec) -> Result<()> {
         if spec.name.is_empty() || spec.name.len() > NAME_BYTES_MAX {
             return Err(Error::with(Code::InvalidIdentifier, &spec.name));
@@ -87,8 +87,9 @@ impl MnodeState {
         };
         self.require_owner(by, &topic.creator)?;
         if !matches!(topic.kind, TopicKind::Query { .. }) {
-            return Err(Error::of(Code::TopicOptionInvalid)
-                .hint("only topics AS SELECT are reloaded: others always show tables as they are"));
+            return Err(Error::of(Code::TopicOptionInvalid).hint(
+                "only AS SELECT topics can be reloaded; other topics always follow the current schema",
+            ));
         }
         if topic.database_name != spec.database {
             return Err(Error::with(
@@ -148,13 +149,12 @@ impl MnodeState {
         // Of a topic that is not there no group is.
         let DropGroupSpec { group: name, topic, .. } = spec;
         let missing = || {
-            Error::with(Code::GroupNotExist, name).hint(format!(
-                "topic {topic} has no such group: SHOW SUBSCRIPTIONS lists those that there are"
-            ))
+            Error::with(Code::GroupNotExist, name)
+                .hint(format!("topic {topic} has no such group: SHOW SUBSCRIPTIONS lists the groups"))
         };
         let no_topic = || {
             Error::with(Code::GroupNotExist, name)
-                .hint(format!("there is no topic {topic}: SHOW TOPICS lists those that there are"))
+                .hint(format!("there is no topic {topic}: SHOW TOPICS lists the topics"))
         };
         let topic = match self.topic_seen(by, &spec.topic) {
             Err(_) if spec.if_exists => return Ok(()),
@@ -182,7 +182,7 @@ impl MnodeState {
         if self.groups.remove(&key).is_none() {
             return vec![Event::Unchanged];
         }
-        let hint = "subscribe again: the group begins anew, by auto.offset.reset";
+        let hint = "subscribe again; the new group starts at auto.offset.reset";
         let cause = format!("DROP CONSUMER GROUP FORCE topic={}", topic.name);
         let is_user = |c: &Consumer| c.group == spec.group && c.concerns(topic.id);
         let mut events = self.drop_consumers(&cause, hint, is_user);

@@ -123,9 +123,9 @@ impl<'a> BlockReader<'a> {
         } else {
             return Err(self.scan.error("keyword VALUES or FILE is expected"));
         };
-        Err(Error::not_supported(unsupported).at(self.scan.place(at)).hint(
-            "write the rows with `tidemark sql -o csv` into a file, and load that with `tidemark import`",
-        ))
+        Err(Error::not_supported(unsupported)
+            .at(self.scan.place(at))
+            .hint("export the rows with `tidemark sql -o csv` and load the file with `tidemark import`"))
     }
 
     /// `(a, b, c)`, if that comes next and is no query.

@@ -201,6 +201,6 @@ fn gather_column(place: usize, keys: &[&[Row]], batches: &[Finished]) -> Result<
         Some((source_of.get(row.batch).copied().flatten()?, row.row))
     };
     let picks: Option<Vec<(usize, usize)>> = keys.iter().map(choose).collect();
-    let picks = picks.ok_or_else(|| Error::internal("a key without a row for its column"))?;
+    let picks = picks.ok_or_else(|| Error::internal("no source row for a merged column"))?;
     interleave(&sources, &picks).map_err(Error::internal)
 }

@@ -90,9 +90,10 @@ impl BlockReader<'_> {
             (found, child.map(|child| child.name), Some(tags))
         } else {
             let name = name.ok_or_else(|| {
-                Error::not_supported("? for a table's name without USING")
-                    .at(self.scan.place(named_at))
-                    .hint("say what its columns are: INSERT INTO ? USING s TAGS (..) VALUES (..), or INSERT INTO s (tbname, ..) VALUES (..)")
+                Error::not_supported("? as a table name without USING").at(self.scan.place(named_at)).hint(
+                    "name the super table: INSERT INTO ? USING s TAGS (..) VALUES (..), or INSERT \
+                         INTO s (tbname, ..) VALUES (..)",
+                )
             })?;
             let name = qualify(name, self.context)?;
             let found = self.catalog.target(&name, None);
@@ -125,7 +126,7 @@ impl BlockReader<'_> {
     ) -> Result<Vec<Parameter>> {
         let no_tbname = || {
             Error::text(Code::InvalidOperation, "tbname column should not be null")
-                .hint("list tbname among the columns, or insert into a child")
+                .hint("add tbname to the column list, or insert into a child table")
         };
         let Some(names) = names else {
             if names_itself {
@@ -163,9 +164,9 @@ impl BlockReader<'_> {
             }
             if !self.scan.take(b'?') {
                 let place = self.scan.place(self.scan.position());
-                return Err(Error::not_supported("a value that is written out beside ?")
+                return Err(Error::not_supported("a literal value in a prepared INSERT")
                     .at(place)
-                    .hint("write ? for each value, and leave columns out that get none"));
+                    .hint("use ? for every value, and omit the columns that you do not set"));
             }
         }
         if self.scan.next_byte() == Some(b',') {
@@ -176,7 +177,7 @@ impl BlockReader<'_> {
         while self.scan.take(b';') {}
         match self.scan.next_byte() {
             None => Ok(()),
-            Some(_) => Err(self.scan.error("a prepared INSERT has one row")),
+            Some(_) => Err(self.scan.error("a prepared INSERT must have exactly one row")),
         }
     }
 }

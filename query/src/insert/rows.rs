@@ -113,7 +113,7 @@ impl RowReader<'_, '_> {
     pub(super) fn stable_rows(&mut self, names: Option<Names>) -> Result<()> {
         let no_tbname = || {
             Error::text(Code::InvalidOperation, "tbname column should not be null")
-                .hint("list tbname among the columns, or insert into a child")
+                .hint("add tbname to the column list, or insert into a child table")
         };
         let names = names.ok_or_else(no_tbname)?;
         let schema = Arc::clone(&self.relation.schema);
@@ -347,7 +347,7 @@ fn child_of(scan: &mut Scan<'_>, known: &HashMap<String, usize>) -> Result<Child
     let name = match raw {
         Raw::Quoted(name) | Raw::Hex(name) => name,
         _ if raw.is_null() => return Err(refused("tbname column should not be null")),
-        _ => return Err(scan.error_at(span.start, "tbname is a string")),
+        _ => return Err(scan.error_at(span.start, "tbname must be a string")),
     };
     if let Some(&table) = known.get(name) {
         return Ok(Child::Known(table));

@@ -104,7 +104,7 @@ impl<'a> Reader<'a> {
                     .at(Place::of(self.text, self.at)));
             }
             let key = self.key(&tags)?;
-            let value = self.name("the value of a tag")?;
+            let value = self.name("a tag value")?;
             tags.push((key, value));
         }
         let mut fields: Vec<(String, Field)> = Vec::new();
@@ -170,7 +170,8 @@ impl<'a> Reader<'a> {
                     self.at += 1;
                 }
                 let text = self.text.get(start..self.at).unwrap_or_default();
-                return bare(text).ok_or_else(|| self.error_at(&format!("{text:?} is no value"), start));
+                return bare(text)
+                    .ok_or_else(|| self.error_at(&format!("{text:?} is not a valid field value"), start));
             }
         };
         let text = self.quoted()?;
@@ -200,7 +201,7 @@ impl<'a> Reader<'a> {
         let mut from = self.at;
         loop {
             match self.peek() {
-                None => return Err(self.error_at("text without its second quote", start)),
+                None => return Err(self.error_at("closing quote is missing", start)),
                 Some(b'"') => break,
                 Some(b'\\') if matches!(self.text.as_bytes().get(self.at + 1), Some(b'"' | b'\\')) => {
                     text.push_str(self.text.get(from..self.at).unwrap_or_default());
@@ -224,12 +225,13 @@ impl<'a> Reader<'a> {
         let text = self.text.get(start..self.at).unwrap_or_default();
         self.blanks();
         if !self.at_end() {
-            return Err(self.error("nothing is expected behind the time"));
+            return Err(self.error("unexpected text after the timestamp"));
         }
         if text.is_empty() {
             return Ok(None);
         }
-        let count: u64 = text.parse().map_err(|_| self.error_at(&format!("{text:?} is no time"), start))?;
+        let count: u64 =
+            text.parse().map_err(|_| self.error_at(&format!("{text:?} is not a valid timestamp"), start))?;
         Ok((count > 0).then(|| i128::from(count) * i128::from(unit_ns)))
     }
 }

@@ -58,7 +58,7 @@ pub fn wanted(lines: &[Line]) -> Result<Vec<Wanted>> {
             let chars = u16::try_from(value.chars().count()).unwrap_or(u16::MAX);
             if chars > NCHAR_TAG_CHARS_MAX {
                 return Err(Error::with(Code::ValueTooLong, name)
-                    .hint(format!("a tag has room for {NCHAR_TAG_CHARS_MAX} characters")));
+                    .hint(format!("a tag value can have at most {NCHAR_TAG_CHARS_MAX} characters")));
             }
             want(&mut wanted.tags, name, DataType::NChar(chars))?;
         }
@@ -157,7 +157,7 @@ fn spec(name: &str, data_type: DataType) -> ColumnSpec {
 /// Whether values do not fit a column of their type.
 fn lacks_room(name: &str, there: DataType, wanted: DataType) -> Result<bool> {
     if discriminant(&there) != discriminant(&wanted) {
-        let types = format!("{name} is {}, the value {}", there.name(), wanted.name());
+        let types = format!("{name} is {}, but the value is {}", there.name(), wanted.name());
         return Err(Error::with(Code::LineFormat, types).hint("point type and db type mismatch"));
     }
     Ok(wanted.length() > there.length())

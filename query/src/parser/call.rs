@@ -74,7 +74,8 @@ impl Parser<'_> {
         if self.at_word("DISTINCT") && words::is_aggregate(name) {
             let call = name.to_uppercase();
             let hint = format!(
-                "aggregates take no DISTINCT: write SELECT {call}(c) FROM (SELECT DISTINCT c FROM ..), with c for the column"
+                "DISTINCT is not supported in aggregates: for a column c, write SELECT {call}(c) FROM \
+                 (SELECT DISTINCT c FROM ..)"
             );
             return Err(self.unexpected().hint(hint));
         }

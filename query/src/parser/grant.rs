@@ -76,7 +76,7 @@ impl Parser<'_> {
             }
         }
         if !self.take_word("ON") {
-            return Err(self.unexpected().hint("say of what: ON db.*, or ON *.* for all databases"));
+            return Err(self.unexpected().hint("add ON db.*, or ON *.* for all databases"));
         }
         self.take_word("DATABASE");
         let name = if self.take(TokenKind::Star) { None } else { Some(self.name(NameKind::Database)?) };
@@ -84,10 +84,10 @@ impl Parser<'_> {
         if !self.take(TokenKind::Dot) {
             return Err(self
                 .unexpected()
-                .hint(format!("rights are on all tables of a database: write {whole}")));
+                .hint(format!("privileges apply to a whole database: write {whole}")));
         }
         if name.is_some() && self.at_name() {
-            let hint = format!("rights are on all tables of a database: write {whole}");
+            let hint = format!("privileges apply to a whole database: write {whole}");
             return Err(self.unsupported("GRANT on a single table").hint(hint));
         }
         self.expect(TokenKind::Star)?;

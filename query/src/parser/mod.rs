@@ -406,7 +406,7 @@ impl<'a> Parser<'a> {
             || (token.kind == TokenKind::Semicolon && self.peek_at(1).kind == TokenKind::End);
         let place = Place::of(self.sql, token.start);
         if at_end {
-            return Error::of(Code::IncompleteSql).at(place).hint("more is expected there");
+            return Error::of(Code::IncompleteSql).at(place).hint("the statement ends too early");
         }
         if token.kind == TokenKind::Illegal {
             let text = clip(self.text_of(token), NEAR_BYTES_MAX);

@@ -170,15 +170,15 @@ impl Parser<'_> {
         let word = self.text_of(token).to_ascii_uppercase();
         match place {
             OptionPlace::Create => error.hint(format!(
-                "options of a database: {}, {}",
+                "valid database options: {}, {}",
                 ONLY_AT_CREATION.join(", "),
                 ALTERABLE.join(", ")
             )),
             OptionPlace::Alter if ONLY_AT_CREATION.contains(&word.as_str()) => error.hint(format!(
-                "{word} is fixed when the database is created; ALTER DATABASE changes {}",
+                "{word} is fixed when the database is created; ALTER DATABASE can change {}",
                 ALTERABLE.join(", ")
             )),
-            OptionPlace::Alter => error.hint(format!("ALTER DATABASE changes {}", ALTERABLE.join(", "))),
+            OptionPlace::Alter => error.hint(format!("ALTER DATABASE can change {}", ALTERABLE.join(", "))),
         }
     }
 
@@ -197,7 +197,7 @@ impl Parser<'_> {
             "DURATION" => {
                 let minutes = i64::try_from(self.option_minutes()?).unwrap_or(i64::MAX);
                 Option_::DurationMinutes(in_range("daysPerFile", minutes, 60, 5_256_000).map_err(
-                    |error| error.hint("DURATION is 1h to 3650d; a number without a unit counts days"),
+                    |error| error.hint("DURATION must be 1h to 3650d; a number without a unit means days"),
                 )?)
             }
             "MAXROWS" => Option_::Maxrows(self.ranged("maxRowsPerBlock", 200, 10_000_000)?),

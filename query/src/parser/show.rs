@@ -107,7 +107,8 @@ impl Parser<'_> {
         };
         let database = if self.at_name() {
             let name = self.name(NameKind::Database)?;
-            let hint = "SHOW takes DATABASES, TABLES, STABLES, VGROUPS, TOPICS and others, with a database as db.TABLES";
+            let hint = "use SHOW DATABASES, TABLES, STABLES, VGROUPS, TOPICS and so on; name a database as in \
+                 SHOW db.TABLES";
             self.expect(TokenKind::Dot).map_err(|error| error.hint(hint))?;
             Some(name)
         } else {

@@ -31,7 +31,7 @@ impl Parser<'_> {
         let if_not_exists = self.if_not_exists()?;
         let name = self.new_table_name()?;
         let columns = self.column_list()?;
-        let needed = "a super table has tags, which tell its children apart: TAGS (site INT)";
+        let needed = "a super table needs at least one tag, as in TAGS (site INT)";
         self.expect_word("TAGS").map_err(|e| e.hint(needed))?;
         self.stable_tail(if_not_exists, name, columns)
     }
@@ -148,7 +148,7 @@ impl Parser<'_> {
             return Err(Error::of(Code::OnlyTagJson));
         }
         if columns.len() < 2 {
-            return Err(Error::of(Code::ColumnCount).hint("a table has at least two columns"));
+            return Err(Error::of(Code::ColumnCount).hint("a table needs at least two columns"));
         }
         if columns.iter().enumerate().any(|(at, column)| column.is_key && at != 1) {
             return Err(Error::of(Code::KeyPosition));
@@ -351,7 +351,7 @@ impl Parser<'_> {
             true => "ADD, DROP, MODIFY or RENAME, then COLUMN or TAG; COMMENT",
             false => "ADD, DROP, MODIFY or RENAME, then COLUMN; SET TAG; COMMENT; TTL",
         };
-        Err(self.unexpected().hint(format!("changes are {changes}")))
+        Err(self.unexpected().hint(format!("expected one of: {changes}")))
     }
 
     fn added(&mut self, place: TypePlace) -> Result<ColumnSpec> {

@@ -59,7 +59,7 @@ impl Parser<'_> {
         if meta != TopicMeta::Without {
             return Err(self
                 .unexpected()
-                .hint("META goes with AS STABLE and AS DATABASE: a query has no events"));
+                .hint("META requires AS STABLE or AS DATABASE; query topics have no metadata events"));
         }
         self.topic_query().map(|query| TopicSource::Query(Box::new(query)))
     }

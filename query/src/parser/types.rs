@@ -105,7 +105,7 @@ impl Parser<'_> {
                 return Error::text(Code::FunctionFailed, text);
             }
             Error::text(Code::ColumnLength, "Invalid column length for var length type")
-                .hint(format!("{length} is not within 1..{max}"))
+                .hint(format!("length {length} is not within 1..{max}"))
         })
     }
 }

@@ -66,12 +66,12 @@ const CLAUSES: &[&str] = &[
 ];
 
 /// How the clauses of SELECT follow each other.
-pub(crate) const CLAUSE_ORDER: &str = "clauses stand in this order: FROM, WHERE, PARTITION BY, INTERVAL with SLIDING and \
-    FILL, GROUP BY, HAVING, UNION, ORDER BY, SLIMIT with SOFFSET, LIMIT with OFFSET";
+pub(crate) const CLAUSE_ORDER: &str = "clauses must be in this order: FROM, WHERE, PARTITION BY, INTERVAL with SLIDING and FILL, GROUP BY, \
+     HAVING, UNION, ORDER BY, SLIMIT with SOFFSET, LIMIT with OFFSET";
 
 /// What HAVING without groups is told.
 pub(crate) const HAVING_HINT: &str =
-    "HAVING tests groups: add GROUP BY or PARTITION BY, or write the condition into WHERE";
+    "HAVING filters groups: add GROUP BY or PARTITION BY, or move the condition to WHERE";
 
 /// Pseudo columns: readable as columns, not usable as names.
 #[rustfmt::skip]

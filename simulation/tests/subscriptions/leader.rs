@@ -330,5 +330,5 @@ pub fn to_shard(ddl: &TopicDdl) -> vnode::TopicDdl {
 
 /// A call that nobody answers.
 pub fn unreachable() -> Error {
-    Error::text(Code::InvalidVgroup, "shard did not answer in time")
+    Error::text(Code::InvalidVgroup, "vnode request timed out")
 }

@@ -11,12 +11,12 @@ use super::parse::number::DecimalMark;
 use super::parse::time_format::TimeFormat;
 use crate::cli::common::{ConnectArgs, parse_zone};
 
-/// What a bad line does.
+/// How to handle an invalid line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum OnError {
-    /// End there; the lines before it stay written
+    /// Stop at that line; earlier lines stay written
     Stop,
-    /// List it and go on
+    /// Report the line and continue
     Skip,
 }
 
@@ -31,18 +31,19 @@ pub enum Occurrence {
 
 const AFTER_HELP: &str = "\
 Reads the whole input first to detect its format, encoding, delimiter, header, time column, time format,
-decimal mark and NULL words, reports them on stderr, then loads the rows. If the data has two readings
-(01/02/2026, \"1,200\"), nothing is written and the error names the flag that decides.
+decimal mark and NULL words, reports them on stderr, then loads the rows. If a value is ambiguous
+(01/02/2026, \"1,200\"), nothing is written and the error names the flag that resolves it.
 
 Creates the database, the table and child tables if they are missing. Whole numbers become BIGINT, other
 numbers DOUBLE, the rest VARCHAR, as do identifiers such as 0017. Create the table first to choose other
 types. Column names keep their case, so SQL may need `Name` in backticks.
 
 If a timestamp repeats within a table, the later line wins and `repeats=N` counts the overwritten lines.
-A time with more digits than the database's precision is a bad line; it is never truncated.
+A time with more digits than the database's precision makes its line invalid; it is never truncated.
 
-Limits: 1 MiB per line and 4225 columns. The manual is docs/import.md.
+Limits: 1 MiB per line and 4225 columns. See docs/import.md.
 
+Examples:
 tidemark import sensor.csv --into plant.sensor --dry-run
 tidemark import air.csv.gz --into city.air --tags station --name 'air_{station}' --tz +08:00
 tidemark import excel.csv --into plant.m --ts Date,Time --time-format '%d/%m/%Y %H:%M'
@@ -55,13 +56,13 @@ pub struct ImportArgs {
     /// CSV, JSON Lines or Parquet, plain or gzip; `-` is stdin
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Where rows go: a table, or with --tags a super table
+    /// Destination table, or super table with --tags
     #[arg(long, value_name = "DB.TABLE", value_parser = parse_into)]
     pub into: Into,
     /// Column with the time, or DATE,TIME [default: detected]
     #[arg(long, value_name = "COL", value_delimiter = ',')]
     pub ts: Vec<String>,
-    /// Columns that tell the devices apart and become tags
+    /// Columns that identify a device; they become tags
     #[arg(long, value_name = "COL,..", value_delimiter = ',')]
     pub tags: Vec<String>,
     /// Name of a device's child table, such as 'h_{host}' [default: column tbname, else table and tags joined by _]
@@ -82,16 +83,16 @@ pub struct ImportArgs {
     /// A pattern such as '%d/%m/%Y %H:%M', or unix, unix_ms, unix_us, unix_ns, excel [default: detected]
     #[arg(long, value_name = "FORMAT")]
     pub time_format: Option<TimeFormat>,
-    /// Precision of a database that is created: ms, us or ns [default: what holds all digits]
+    /// Precision of a new database: ms, us or ns [default: the coarsest that loses no digits]
     #[arg(long, value_name = "PRECISION", value_parser = parse_precision)]
     pub precision: Option<Precision>,
     /// Text that means NULL in every column, besides the empty cell; may be given more than once
     #[arg(long, value_name = "TEXT")]
     pub null: Vec<String>,
-    /// Zone of times without an offset [default: an offset in the column's name, else UTC]
+    /// Time zone of timestamps without an offset [default: an offset in the column's name, else UTC]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
     pub zone: Option<String>,
-    /// For local times that occur twice, when the order of the lines does not decide [default: refuse]
+    /// Which occurrence to use when daylight saving repeats a local time and line order is ambiguous [default: fail]
     #[arg(long, value_enum, value_name = "WHICH")]
     pub repeated_hour: Option<Occurrence>,
     /// Keep the apostrophe in CSV text such as '=1+1, which `-o csv` adds for spreadsheets
@@ -100,7 +101,7 @@ pub struct ImportArgs {
     /// Check every line and report, but create and write nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// What a bad line does
+    /// How to handle an invalid line
     #[arg(long, value_enum, default_value_t = OnError::Stop)]
     pub on_error: OnError,
     /// Server and user
@@ -150,25 +151,26 @@ fn parse_delimiter(text: &str) -> Result<u8, String> {
     match text.as_bytes() {
         b"tab" | b"\\t" => Ok(b'\t'),
         [byte] if byte.is_ascii() && !matches!(byte, b'"' | b'\r' | b'\n') => Ok(*byte),
-        _ => Err(format!("`{text}` is no delimiter: write one character, or tab")),
+        _ => Err(format!("`{text}` is not a delimiter: use one ASCII character, or tab")),
     }
 }
 
 fn parse_encoding(text: &str) -> Result<&'static Encoding, String> {
-    Encoding::for_label(text.as_bytes())
-        .ok_or_else(|| format!("`{text}` is no encoding: write one such as windows-1252, utf-16le or gbk"))
+    Encoding::for_label(text.as_bytes()).ok_or_else(|| {
+        format!("`{text}` is not a known encoding: use one such as windows-1252, utf-16le or gbk")
+    })
 }
 
 fn parse_decimal(text: &str) -> Result<DecimalMark, String> {
     match text {
         "." => Ok(DecimalMark::Point),
         "," => Ok(DecimalMark::Comma),
-        _ => Err(format!("`{text}` is no decimal point: write . or ,")),
+        _ => Err(format!("`{text}` is not a decimal mark: use . or ,")),
     }
 }
 
 fn parse_precision(text: &str) -> Result<Precision, String> {
-    Precision::parse(text).ok_or_else(|| format!("`{text}` is no precision: write ms, us or ns"))
+    Precision::parse(text).ok_or_else(|| format!("`{text}` is not a precision: use ms, us or ns"))
 }
 
 #[cfg(test)]

@@ -59,7 +59,9 @@ fn notation(reading: &TimeReading) -> String {
         TimeReading::Calendar(DateOrder::Mdy) => "calendar dates, month first".into(),
         TimeReading::Compact => "YYYYMMDD[HHMMSS]".into(),
         TimeReading::Epoch(unit) => format!("{} since 1970", unit.as_str()),
-        TimeReading::Ticks => "ticks of the database since 1970 (--time-format names another unit)".into(),
+        TimeReading::Ticks => {
+            "epoch time in the database's precision (--time-format selects another unit)".into()
+        }
     }
 }
 
@@ -104,8 +106,8 @@ pub(super) fn summary(args: &ImportArgs, outcome: &Outcome, is_new_table: bool) 
     }
     if repeats.count > 0 {
         note(&format!(
-            "repeats={}: lines overwritten by a later line with the same table and time; \
-             if they are of other devices or times, give --tags or --ts",
+            "repeats={}: lines overwritten by a later line with the same table and time; if they belong \
+             to different devices or times, pass --tags or --ts",
             repeats.count
         ));
     }
@@ -117,7 +119,7 @@ pub(super) fn summary(args: &ImportArgs, outcome: &Outcome, is_new_table: bool) 
     } else if outcome.may_have_written {
         note("a write failed and some rows may be stored; importing the file again is safe");
     } else if is_new_table && *written == 0 {
-        note(&format!("{} was created and stays, without rows", args.into));
+        note(&format!("{} was created and is empty", args.into));
     }
     note(&format!("rows={rows} written={written} skipped={skipped}"));
 }

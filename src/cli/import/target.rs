@@ -98,8 +98,7 @@ impl<'a> Target<'a> {
         let Some(wanted) = self.precision_flag.filter(|wanted| *wanted != has) else { return Ok(()) };
         let text =
             format!("--precision {wanted}: database {} exists and has precision={has}", self.into.database);
-        Err(Error::text(Code::InvalidParameters, text)
-            .hint("leave --precision out, or choose another --into"))
+        Err(Error::text(Code::InvalidParameters, text).hint("remove --precision, or choose another --into"))
     }
 
     fn name(&self) -> String {

@@ -18,14 +18,14 @@ pub use text::{Style, cell};
 /// How rows are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// Aligned, for people
+    /// Aligned columns
     #[default]
     Table,
     /// RFC 4180 with a header, NULL is empty, empty text is ""
     Csv,
-    /// One object a line and row
+    /// JSON Lines: one object per row
     Json,
-    /// One value a line
+    /// One value per line
     Vertical,
 }
 

@@ -47,11 +47,12 @@ impl Barrier {
         if let Some((other, earlier)) = self.waiting.iter().find(|(_, earlier)| earlier.json != arrival.json)
         {
             let text = format!(
-                "vgroups tell different changes: vgroup={other} version={} and vgroup={vgroup} version={}",
+                "vgroups delivered conflicting metadata events: vgroup={other} version={} and \
+                 vgroup={vgroup} version={}",
                 earlier.version, arrival.version
             );
             return Err(Error::text(Code::Internal, text)
-                .hint("rebuild the copy from the beginning with another --group"));
+                .hint("rebuild the target database from the beginning with a new --group"));
         }
         self.waiting.insert(vgroup, arrival);
         Ok((self.waiting.len() == self.vgroups).then(|| std::mem::take(&mut self.waiting)))

@@ -99,8 +99,10 @@ impl Copy {
         match self.owners.get(table) {
             Some(Some(stable)) => Ok(stable.to_string()),
             Some(None) => Ok(table.to_owned()),
-            None => Err(Error::with(Code::TableNotExist, statement::full_name(&self.database, table))
-                .hint("the copy lacks a table that the topic has rows of: was it changed by others?")),
+            None => Err(Error::with(Code::TableNotExist, statement::full_name(&self.database, table)).hint(
+                "the topic has rows for a table that is missing on the target: check whether another \
+                     client dropped it",
+            )),
         }
     }
 
@@ -127,7 +129,7 @@ impl Copy {
             };
             self.writers.insert(owner.to_owned(), writer);
         }
-        self.writers.get(owner).ok_or_else(|| Error::internal("a writer that was just made"))
+        self.writers.get(owner).ok_or_else(|| Error::internal("writer is missing from the cache"))
     }
 
     /// Gives rows on; [`Self::flush`] tells whether they are written. `creates`: tables that the write made.
@@ -262,7 +264,7 @@ impl Copy {
             return Ok(());
         }
         Err(error.hint(
-            "the copy has a table of this name with other columns: drop it there, or choose another --into",
+            "the target has a table of this name with different columns: drop it, or choose another --into",
         ))
     }
 
@@ -378,7 +380,7 @@ fn of_table(error: Error, table: &str) -> Error {
     let text = format!("{}: table={table}", error.message());
     Error::text(error.code(), text)
         .caused_by(error)
-        .hint("the copy's table is not what the topic tells: was it changed by others?")
+        .hint("the target table does not match the topic's schema: check whether another client altered it")
 }
 
 /// A column as DESCRIBE tells it.

@@ -22,63 +22,64 @@ use run::{Replication, Source};
 /// Where a group without a committed offset starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Start {
-    /// At the oldest record that the log still has: the copy is built from nothing
+    /// From the oldest retained record, to build the target from scratch
     Earliest,
-    /// With what is written from now on: the copy is there already
+    /// From new writes only, for a target that already has the data
     Latest,
 }
 
 /// `tidemark replicate`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The topic is one of a whole database with its events: CREATE TOPIC t WITH META AS DATABASE d. The\n\
-                        database is made on the other server if it is missing there, with the same options. Super tables,\n\
-                        tables, tags, changes of them, deletes and rows follow; COMMENT and TTL do not.\n\n\
-                        Progress is the group's committed offsets on the source. After a crash start the command again: it\n\
-                        waits until the group has noticed (6 s) and goes on; what is applied twice changes nothing. One at\n\
-                        a time per group.\n\n\
-                        What it writes is marked in the other server's log and left out by replications from there: two\n\
-                        servers may replicate to each other. Where both change the same row or table, the later wins on\n\
-                        each side by itself.\n\n\
-                        tidemark replicate --from a:6030 --to b:6030 --topic t --until-end"
+    after_help = "Requires a database topic with metadata events: CREATE TOPIC t WITH META AS DATABASE d.\n\
+                  Creates the target database with the source's options if it is missing. Replicates rows, deletes,\n\
+                  super tables, tables, tags and schema changes, but not COMMENT or TTL.\n\n\
+                  Progress is stored as the group's committed offsets on the source. Run one process per group.\n\
+                  After a crash, run the command again: it resumes once the old session times out (6 s).\n\
+                  Applying a record twice is harmless.\n\n\
+                  Replicated writes are marked in the target's WAL and are not replicated further, so two servers can\n\
+                  replicate to each other. If both change the same row or table, each keeps the change it applied last,\n\
+                  and they may diverge. See docs/replication.md.\n\n\
+                  Example:\n\
+                  tidemark replicate --from a:6030 --to b:6030 --topic t --until-end"
 )]
 pub struct ReplicateArgs {
-    /// Server that has the topic
+    /// Source server
     #[arg(long, value_name = "HOST:PORT")]
     pub from: String,
-    /// Server that gets the copy
+    /// Target server
     #[arg(long, value_name = "HOST:PORT")]
     pub to: String,
-    /// Topic WITH META of a database
+    /// Topic on the source, created WITH META AS DATABASE
     #[arg(long, value_name = "TOPIC")]
     pub topic: String,
-    /// Consumer group, whose offsets are the progress
+    /// Consumer group whose offsets track progress
     #[arg(long, value_name = "GROUP", default_value = "replicate")]
     pub group: String,
-    /// Name of the copy [default: that of the database]
+    /// Target database [default: the source database's name]
     #[arg(long, value_name = "DB")]
     pub into: Option<String>,
     /// Where the group starts if it has no offsets yet
     #[arg(long, value_enum, default_value_t = Start::Earliest)]
     pub start: Start,
-    /// End when everything that was in the log at the start is applied, rather than follow
+    /// Exit after applying everything that was in the WAL at startup
     #[arg(long)]
     pub until_end: bool,
-    /// Go on where the log no longer has what comes next: the copy lacks those rows
+    /// Continue if records are missing from the source's WAL; the target may then differ from the source
     #[arg(long)]
     pub accept_loss: bool,
-    /// User, on both servers
+    /// User name for both servers
     #[arg(short = 'u', long, env = "TIDEMARK_USER", value_name = "USER", default_value = "root")]
     #[arg(hide_env_values = true)]
     pub user: String,
-    /// Password, on both servers [default: the one that a new server has]
+    /// Password for both servers [default: root's initial password]
     #[arg(short = 'p', long, env = "TIDEMARK_PASSWORD", value_name = "PASS", default_value = "taosdata")]
     #[arg(hide_env_values = true, hide_default_value = true)]
     pub password: String,
-    /// User on the server that gets the copy, where it is another
+    /// User name for the target [default: --user]
     #[arg(long, value_name = "USER")]
     pub to_user: Option<String>,
-    /// Password there
+    /// Password for the target [default: --password]
     #[arg(long, value_name = "PASS", hide_env_values = true)]
     pub to_password: Option<String>,
 }
@@ -127,14 +128,14 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
         let is_refused = error.code() == Code::AuthFailure;
         let error = error.located(format!("--to {}", args.to));
         match is_refused {
-            true => error.hint("give --to-user and --to-password where they differ from those of --from"),
+            true => error.hint("pass --to-user and --to-password if the target uses different credentials"),
             false => error,
         }
     })?;
     let database = database_of(&from, &args.topic).await?;
     let into = args.into.as_ref().unwrap_or(&database);
     if args.from == args.to && *into == database {
-        return Err(Error::text(Code::InvalidParameters, format!("a copy of {database} into itself"))
+        return Err(Error::text(Code::InvalidParameters, format!("cannot replicate {database} into itself"))
             .hint("name another server with --to, or another database with --into"));
     }
     make_database(&from, &database, &to, into).await?;
@@ -170,8 +171,11 @@ async fn database_of(from: &Connection, topic: &str) -> Result<String> {
     if has(["WITH", "META"]) && has(["AS", "DATABASE"]) {
         return Ok(database);
     }
-    Err(Error::text(Code::InvalidParameters, format!("topic={topic} does not tell a whole database: {sql}"))
-        .hint(format!("CREATE TOPIC name WITH META AS DATABASE {database}")))
+    Err(Error::text(
+        Code::InvalidParameters,
+        format!("topic={topic} is not a database topic with metadata events: {sql}"),
+    )
+    .hint(format!("CREATE TOPIC name WITH META AS DATABASE {database}")))
 }
 
 async fn create_text(connection: &Connection, database: &str) -> Result<String> {

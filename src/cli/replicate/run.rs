@@ -144,7 +144,7 @@ impl Replication {
                 return Err(self.not_all(&text));
             }
             if !is_told {
-                note(&format!("waiting for the group's other member to leave: has {text}"));
+                note(&format!("waiting for the group's other member to leave: assigned {text}"));
                 is_told = true;
             }
             if let Some(message) = self.consumer.poll(LOOK).await? {
@@ -161,14 +161,17 @@ impl Replication {
 
     fn not_all(&self, text: &str) -> Error {
         let offline = self.consumer.offline();
-        let error = Error::text(Code::ConsumerNotReady, format!("the group has another member: has {text}"));
+        let error =
+            Error::text(Code::ConsumerNotReady, format!("the group has another member: assigned {text}"));
         match offline.first() {
             Some(offline) => Error::text(
                 Code::ConsumerNotReady,
-                format!("vgroup {} is off-line: {}", offline.vgroup, offline.error),
+                format!("vgroup {} is offline: {}", offline.vgroup, offline.error),
             )
-            .hint("a copy needs all vgroups: mend it first"),
-            None => error.hint("one replicate a group: end the other, or name another --group"),
+            .hint("replication needs every vgroup: bring it back online first (see docs/operations.md)"),
+            None => {
+                error.hint("run one replicate process per group: stop the other, or choose another --group")
+            }
         }
     }
 
@@ -280,20 +283,22 @@ impl Replication {
             return Ok(());
         }
         Err(Error::text(Code::OffsetOutOfRange, text)
-            .hint("rows, tables and tags may differ now: make a new copy, or continue with --accept-loss"))
+            .hint("rows, tables and tags may differ now: rebuild the target, or continue with --accept-loss"))
     }
 
     fn lost(&self, vgroup: u32, lost: client::Skipped) -> Result<()> {
         let text = format!(
-            "the log no longer has what comes next: vgroup={vgroup} versions={}..{}",
+            "the next records are no longer in the source's WAL: vgroup={vgroup} versions={}..{}",
             lost.from, lost.to
         );
         if self.source.accept_loss {
-            note(&format!("{text}; the copy lacks it"));
+            note(&format!("{text}; the target will not have them"));
             return Ok(());
         }
-        Err(Error::text(Code::OffsetOutOfRange, text)
-            .hint("WAL_RETENTION_PERIOD says how long it is kept; --accept-loss goes on without"))
+        Err(Error::text(Code::OffsetOutOfRange, text).hint(
+            "pass --accept-loss to continue without them; raise WAL_RETENTION_PERIOD to keep records \
+                 longer",
+        ))
     }
 
     async fn events(&mut self, message: &Message) -> Result<()> {

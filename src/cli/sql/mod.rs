@@ -22,15 +22,17 @@ use script::Script;
 /// `tidemark sql`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Without -s and -f statements are read from the terminal, or from what is piped in: each runs as\n\
-                        soon as it is complete. End them with `;`, or with `\\G` for one value a line.\n\n\
-                        Rows go to stdout, errors and notes to stderr. A script stops at its first error, exit\n\
-                        status 1. Beside SQL there is `subscribe TOPIC -g GROUP;`, whose -h tells more.\n\n\
-                        tidemark sql -d power -s 'SELECT count(*) FROM meters'\n\
-                        tidemark sql -f schema.sql && tidemark sql -s 'SHOW DATABASES' -o json"
+    after_help = "Without -s or -f, reads statements from the terminal or stdin and runs each as soon as it is\n\
+                  complete. End a statement with `;`, or with `\\G` to print one value per line.\n\n\
+                  Rows go to stdout; errors and notes go to stderr. A script stops at its first error with exit\n\
+                  status 1. The shell also accepts `subscribe TOPIC -g GROUP;` (see `subscribe -h;`).\n\
+                  See docs/sql.md for the SQL dialect.\n\n\
+                  Examples:\n\
+                  tidemark sql -d power -s 'SELECT count(*) FROM meters'\n\
+                  tidemark sql -f schema.sql && tidemark sql -s 'SHOW DATABASES' -o json"
 )]
 pub struct SqlArgs {
-    /// Current database, which has to be there
+    /// Database to use; it must exist
     #[arg(short = 'd', long = "database", value_name = "DB", default_value = "", hide_default_value = true)]
     pub database: String,
     /// Run these statements, separated by `;`
@@ -42,16 +44,16 @@ pub struct SqlArgs {
     /// Encoding of the file or stdin, such as windows-1252 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding, conflicts_with = "statements")]
     pub encoding: Option<&'static Encoding>,
-    /// How rows are printed
+    /// Output format
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
     pub output: Format,
     /// With -o csv, do not put an apostrophe before text that a spreadsheet would run as a formula
     #[arg(long)]
     pub raw_text: bool,
-    /// Go on after an error; the exit status is 1 all the same
+    /// Continue after an error; the exit status is still 1
     #[arg(long = "continue")]
     pub go_on: bool,
-    /// Zone of times without an offset and of times shown [default: UTC in scripts, else the machine's]
+    /// Time zone for output and for timestamps without an offset [default: UTC in scripts, else local]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone)]
     pub zone: Option<String>,
     /// Server and user

@@ -24,13 +24,13 @@ const HISTORY_ENTRIES_MAX: usize = 10_000;
 const NAMES_MAX: usize = 10_000;
 
 const HELP: &str = "\
-Statements end with `;`, or with `\\G` to see one value a line. They may take several lines.
+Statements end with `;`, or with `\\G` to print one value per line. They can span several lines.
   SHOW DATABASES;   USE db;   SHOW STABLES;   DESCRIBE t;   SELECT ... ;
-  subscribe TOPIC -g GROUP;    rows of a topic as they arrive (subscribe -h; tells more)
-Tab completes names and keywords, behind `db.` its tables. Ctrl-R searches the history. Ctrl-C cancels a running
-statement, or what was typed of one.
-  help   this page (also `?`)
-  exit   leave (also Ctrl-D)";
+  subscribe TOPIC -g GROUP;    print a topic's rows as they arrive (options: subscribe -h;)
+Tab completes keywords and names (tables after `db.`). Ctrl-R searches the history. Ctrl-C cancels a running
+statement or discards the current input.
+  help   show this help (also `?`)
+  exit   quit (also Ctrl-D)";
 
 /// Reads statements from the terminal until its user has had enough.
 pub(super) async fn run(mut runner: Runner) -> Result<()> {
@@ -53,7 +53,7 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
     }
     let version = runner.connection.server_version();
     note(&format!(
-        "Tidemark {} on {}, server {version}. `help` helps, `exit` leaves.",
+        "Tidemark {} on {}, server {version}. Type `help` for help, `exit` to quit.",
         env!("CARGO_PKG_VERSION"),
         runner.connection.options().host
     ));

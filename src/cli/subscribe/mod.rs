@@ -25,47 +25,48 @@ use standing::Standing;
 /// Where a group without a committed offset starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum From {
-    /// At the oldest row that the log still has
+    /// From the oldest record in the WAL
     Earliest,
-    /// With what is written from now on
+    /// From new writes only
     Latest,
-    /// Nowhere: fail if the group has no committed offset
+    /// Fail if the group has no committed offset
     None,
 }
 
 /// When offsets are committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Commit {
-    /// Every few seconds, and at the end
+    /// Every auto.commit.interval.ms and on exit
     Auto,
-    /// Once, at the end
+    /// Only on exit
     End,
-    /// Not at all
+    /// Never commit
     Never,
 }
 
 /// `tidemark subscribe`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Ends at --limit, at --timeout, with Ctrl-C or SIGTERM, or once nobody reads its output; then commits,\n\
-                        unless --commit never or --replay says otherwise, and leaves the group. Only messages that were\n\
-                        printed whole are committed: where --limit cuts one, the group gets all of it again, so take a\n\
-                        limit no smaller than the rows of a write. Of a vgroup that is off-line or whose log is damaged\n\
-                        nothing comes while the others go on: a note says so, and the exit status is 1 if it has not\n\
-                        come back. Notes on stderr tell of rebalances and broken connections, too.\n\
-                        A process that stands still for longer than session.timeout.ms is put out of its group: it joins\n\
-                        again and goes on behind what it has printed, unless --no-reconnect says otherwise.\n\n\
-                        JSON: {\"topic\":..,\"vgroup\":..,\"version\":..,\"row\":{..}}. The version is the position of the\n\
-                        log record that holds the row: rows of one write to one vgroup share it, and it grows within a\n\
-                        vgroup. Where the log no longer holds what comes next, a line\n\
-                        {..,\"skipped\":{\"from\":6,\"to\":10}} tells which records are gone, both ends included.\n\n\
-                        tidemark subscribe alarms -g mail --from earliest --limit 10\n\
-                        tidemark subscribe alarms -g look --commit never -o table\n\
-                        tidemark subscribe alarms -g mail --seek 2:106\n\
-                        tidemark subscribe alarms -g film --replay --from earliest --timeout 5s"
+    after_help = "Stops at --limit or --timeout, on Ctrl-C or SIGTERM, or when stdout is closed. It then commits\n\
+                  (except with --commit never or --replay) and leaves the group. Only fully printed messages are\n\
+                  committed. If --limit stops inside a message, the group receives that whole message again, so use a\n\
+                  limit at least as large as one write.\n\n\
+                  Rebalances, lost connections and offline or damaged vgroups are reported on stderr. The other vgroups\n\
+                  keep delivering; the exit status is 1 if a vgroup is still offline at the end. A process that stalls\n\
+                  for longer than session.timeout.ms is removed from its group. It rejoins and resumes after the last\n\
+                  printed row, unless --no-reconnect is set.\n\n\
+                  JSON output is {\"topic\":..,\"vgroup\":..,\"version\":..,\"row\":{..}}. A vgroup is a partition, and the\n\
+                  version is the offset of the row's WAL record in it. Rows of one write to a vgroup share a version.\n\
+                  Records no longer in the WAL are reported as {..,\"skipped\":{\"from\":6,\"to\":10}}, both ends inclusive.\n\
+                  See docs/subscriptions.md.\n\n\
+                  Examples:\n\
+                  tidemark subscribe alarms -g mail --from earliest --limit 10\n\
+                  tidemark subscribe alarms -g debug --commit never -o table\n\
+                  tidemark subscribe alarms -g mail --seek 2:106\n\
+                  tidemark subscribe alarms -g review --replay --from earliest --timeout 5s"
 )]
 pub struct SubscribeArgs {
-    /// Topic, as CREATE TOPIC named it
+    /// Topic name
     #[arg(value_name = "TOPIC")]
     pub topic: String,
     /// Consumer group: its members share the topic's vgroups and the committed offsets
@@ -74,19 +75,19 @@ pub struct SubscribeArgs {
     /// Where a group without a committed offset starts [default: latest]
     #[arg(long, value_enum)]
     pub from: Option<From>,
-    /// Begin a vgroup at this version, whatever is committed; may be given several times
+    /// Start a vgroup at this version instead of its committed offset; repeatable
     #[arg(long = "seek", value_name = "VGROUP:VERSION", value_parser = parse_seek)]
     pub seeks: Vec<Seek>,
-    /// Show rows with the pauses of the original writes (query topics); never commits
+    /// Deliver rows at the pace they were written (query topics only); never commits
     #[arg(long)]
     pub replay: bool,
-    /// End after this many rows
+    /// Stop after this many rows
     #[arg(long, value_name = "ROWS", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
-    /// End when nothing came for this long, such as 10s; pauses of --replay do not count
+    /// Stop after this long without a message, such as 10s; --replay pauses do not count
     #[arg(long, value_name = "DUR", value_parser = parse_duration)]
     pub timeout: Option<Duration>,
-    /// How rows are printed
+    /// Output format
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
     pub output: RowFormat,
     /// With -o csv, do not put an apostrophe before text that a spreadsheet would run as a formula
@@ -95,16 +96,16 @@ pub struct SubscribeArgs {
     /// When the group's offsets are committed [default: auto; with --replay: never]
     #[arg(long, value_enum)]
     pub commit: Option<Commit>,
-    /// Show events of tables too (topics WITH META or ONLY META)
+    /// Also print metadata events (topics WITH META or ONLY META)
     #[arg(long)]
     pub with_meta: bool,
-    /// A consumer parameter, such as session.timeout.ms=6000 (docs/sql.md lists them); may be given several times
+    /// Set a consumer parameter, such as session.timeout.ms=6000; repeatable (see docs/subscriptions.md)
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_parameter)]
     pub parameters: Vec<(String, String)>,
-    /// End with the error when the connection breaks, or the group has put this process out
+    /// Exit with an error if the connection is lost or the consumer is removed from its group
     #[arg(long)]
     pub no_reconnect: bool,
-    /// Zone of the times shown
+    /// Time zone for output
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, default_value = "UTC")]
     pub zone: String,
     /// Server and user
@@ -173,12 +174,13 @@ impl SubscribeArgs {
             ("--replay", "enable.replay", self.replay != config.enable_replay && self.replay),
         ];
         if let Some((option, key, _)) = conflicts.iter().find(|(_, _, conflict)| *conflict) {
-            let text = format!("{option} and --set {key} say different things");
-            return Err(Error::text(Code::InvalidParameters, text).hint(format!("leave {key} to {option}")));
+            let text = format!("{option} conflicts with --set {key}");
+            return Err(Error::text(Code::InvalidParameters, text)
+                .hint(format!("remove --set {key} and use only {option}")));
         }
         if config.enable_replay && self.commit.is_some_and(|commit| commit != Commit::Never) {
-            let text = "a replay never commits, --commit asks for it";
-            return Err(Error::text(Code::InvalidParameters, text).hint("leave --commit out"));
+            let text = "--commit conflicts with replay, which never commits";
+            return Err(Error::text(Code::InvalidParameters, text).hint("remove --commit"));
         }
         Ok(())
     }
@@ -268,10 +270,10 @@ async fn hidden_events(args: &SubscribeArgs) -> Result<()> {
     let rows = connection.sql(&sql).await?.rows().await?;
     let meta: Option<String> = rows.iter().next().map(|row| row.get(0)).transpose()?;
     if meta.as_deref() == Some("only") {
-        let text = format!("topic {} tells events of tables and nothing else", args.topic);
-        return Err(Error::text(Code::InvalidParameters, text).hint("--with-meta shows them"));
+        let text = format!("topic {} has only metadata events", args.topic);
+        return Err(Error::text(Code::InvalidParameters, text).hint("pass --with-meta to print them"));
     }
-    note("events of tables are left out: --with-meta shows them");
+    note("metadata events are hidden: pass --with-meta to print them");
     Ok(())
 }
 
@@ -284,7 +286,7 @@ async fn seek(args: &SubscribeArgs, consumer: &Consumer) -> Result<()> {
     args.seeks.iter().try_for_each(|seek| {
         let done = consumer.seek(&args.topic, seek.vgroup, seek.version);
         done.map_err(|error| {
-            error.hint("--seek takes a vgroup that this consumer has, and a version that its log holds")
+            error.hint("--seek needs a vgroup assigned to this consumer and a version within its WAL")
         })
     })
 }
@@ -332,7 +334,7 @@ async fn show(
         }
         if let Some(shown) = cut {
             note(&format!(
-                "--limit shows {shown} of the {rows} rows of the last message: it is not committed"
+                "--limit printed {shown} of the {rows} rows of the last message, so it is not committed"
             ));
         }
         if left == Some(0) {

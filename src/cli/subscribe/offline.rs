@@ -18,8 +18,8 @@ impl Offline {
             let why = error.to_string();
             if self.0.get(vgroup) != Some(&why) {
                 note(&format!(
-                    "vgroup {vgroup} is off-line: of topic {topic} nothing of it is delivered before it is back, the others \
-                     go on: {why}"
+                    "vgroup {vgroup} is offline and delivers nothing for topic {topic} until it recovers; \
+                     other vgroups continue: {why}"
                 ));
                 self.0.insert(*vgroup, why);
             }
@@ -27,7 +27,7 @@ impl Offline {
         self.0.retain(|vgroup, _| {
             let is_offline = now.iter().any(|offline| offline.vgroup == *vgroup);
             if !is_offline {
-                note(&format!("vgroup {vgroup} is back"));
+                note(&format!("vgroup {vgroup} is back online"));
             }
             is_offline
         });

@@ -13,12 +13,12 @@ use crate::cli::output::{Format, Printer, json_row, json_string, unique_names};
 /// How rows are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum RowFormat {
-    /// One object a line and row, see below
+    /// JSON Lines: one object per row
     #[default]
     Json,
-    /// Values only; a header whenever the columns are others
+    /// CSV, with a new header whenever the columns change
     Csv,
-    /// Aligned, for people
+    /// Aligned columns
     Table,
 }
 
@@ -63,8 +63,8 @@ impl fmt::Display for Gap {
             if from == to { format!("record {from} is") } else { format!("records {from} to {to} are") };
         write!(
             f,
-            "vgroup {vgroup}: {records} gone from the log: WAL_RETENTION_PERIOD and WAL_RETENTION_SIZE say how long it keeps \
-             them, and `tidemark wal repair` may have given damaged ones up; reading goes on at {}",
+            "vgroup {vgroup}: {records} no longer in the WAL because of retention (WAL_RETENTION_PERIOD, \
+             WAL_RETENTION_SIZE) or `tidemark wal repair`; resuming at {}",
             to + 1
         )
     }
@@ -196,9 +196,13 @@ mod tests {
         let gap = Gap { from: 6, to: 10, vgroup: 2, truncated: false };
         assert_eq!(gap.json(), r#""skipped":{"from":6,"to":10}"#);
         let text = gap.to_string();
-        assert!(text.starts_with("vgroup 2: records 6 to 10 are gone from the log: "), "{text}");
+        assert!(text.starts_with("vgroup 2: records 6 to 10 are no longer in the WAL "), "{text}");
         assert!(text.contains("WAL_RETENTION_PERIOD") && text.contains("wal repair"), "{text}");
-        assert!(text.ends_with("reading goes on at 11"), "{text}");
-        assert!(Gap { from: 0, to: 0, vgroup: 2, truncated: false }.to_string().contains("record 0 is gone"));
+        assert!(text.ends_with("resuming at 11"), "{text}");
+        assert!(
+            Gap { from: 0, to: 0, vgroup: 2, truncated: false }
+                .to_string()
+                .contains("record 0 is no longer in the WAL")
+        );
     }
 }

@@ -57,7 +57,7 @@ impl Printed {
         if !has_group(topic, consumer).await? {
             return Err(error);
         }
-        note(&format!("joins its group again: {}", error.message()));
+        note(&format!("rejoining the group: {}", error.message()));
         consumer.subscribe([topic]).await?;
         for part in consumer.assignment(topic).await? {
             let Some(printed) = self.0.get(&part.vgroup) else { continue };

@@ -27,8 +27,8 @@ impl Standing {
         let now = consumer.membership();
         for topic in now.topics_without_table.difference(&self.tableless) {
             note(&format!(
-                "topic {topic}: the table that it reads was dropped, nothing more comes of it; a table made again under the \
-                 name is another one: RELOAD TOPIC reads it once it is there"
+                "topic {topic}: its table was dropped, so no more rows will arrive; if you recreate the \
+                 table, run RELOAD TOPIC to read it"
             ));
         }
         self.tableless.clone_from(&now.topics_without_table);
@@ -46,7 +46,7 @@ impl Standing {
     fn changes(&self, known: &Membership, now: &Membership) -> Vec<String> {
         let mut told = Vec::new();
         if let (None, Some(error)) = (&known.lost, &now.lost) {
-            told.push(format!("lost the connection, trying again until it is back: {error}"));
+            told.push(format!("lost the connection, reconnecting: {error}"));
         }
         if now.connections > known.connections {
             told.push("connected again".to_owned());
@@ -56,7 +56,7 @@ impl Standing {
         let vgroups = |of: &Membership| of.vgroups.iter().filter(is_here).cloned().collect::<BTreeSet<_>>();
         let (before, after) = (vgroups(known), vgroups(now));
         if before != after && now.lost.is_none() {
-            told.push(format!("rebalanced: reads vgroups {} now, before {}", list(&after), list(&before)));
+            told.push(format!("rebalanced: assigned vgroups {}, previously {}", list(&after), list(&before)));
         }
         told
     }
@@ -94,7 +94,7 @@ mod tests {
         assert!(told(membership(&[2], 1, true), membership(&[2], 1, true)).is_empty(), "said already");
         assert_eq!(told(membership(&[2], 1, true), membership(&[2], 2, false)), ["connected again"]);
         let moved = told(steady(), membership(&[3], 1, false));
-        assert_eq!(moved, ["rebalanced: reads vgroups 3 now, before 2, 3"]);
+        assert_eq!(moved, ["rebalanced: assigned vgroups 3, previously 2, 3"]);
         assert_eq!(told(membership(&[3], 1, false), membership(&[], 1, false)).len(), 1);
     }
 }

@@ -18,14 +18,14 @@ Usage: subscribe <topic> -g <group_id> [options];
 
   -g <group_id>   consumer group (required)
   -c <client_id>  client id, shown by SHOW CONSUMERS
-  -o <offset>     earliest or latest, for a group without committed offset (default: latest)
-  -n <rows>       stop after that many rows (default: 0, unlimited); what the last message
-                  holds beyond them is committed with it and not shown to the group again
-  -t <ms>         how long one poll waits (default: 1000)
-  -h              this page
+  -o <offset>     earliest or latest, for a group without a committed offset (default: latest)
+  -n <rows>       stop after this many rows (default: 0, unlimited); the rest of the last
+                  message is committed without being printed
+  -t <ms>         poll timeout (default: 1000)
+  -h              show this help
 
-The long options of the command `tidemark subscribe` are taken too (--from, --limit, --timeout, --commit, --set, ...),
-and -o json, -o csv or -o table; then rows are printed as that command prints them.
+Also accepts the long options of `tidemark subscribe` (--from, --limit, --timeout, --commit, --set, ...)
+and -o json, -o csv or -o table. With any of these, the output is the same as that command's.
 
 Press Ctrl+C to stop subscribing.";
 
@@ -166,8 +166,8 @@ fn parse(words: &[String]) -> Parsed {
 
 fn unknown(option: &str) -> String {
     format!(
-        "Error: unknown option '{option}': the statement takes {OPTIONS}, and the long ones of `tidemark subscribe` that \
-         do not say where the server is."
+        "Error: unknown option '{option}': use {OPTIONS}, or any long option of `tidemark subscribe` \
+         except the connection options."
     )
 }
 
@@ -319,8 +319,8 @@ fn not_shown(message: &Message, shown: u64) -> Option<String> {
     let rows = u64::try_from(message.rows_len()).unwrap_or(u64::MAX);
     let rest = rows.checked_sub(shown).filter(|rest| *rest > 0)?;
     Some(format!(
-        "Warning: -n ends within a message: {rest} more rows of it are committed and not shown to this group again; \
-         --limit leaves them to it."
+        "Warning: -n stopped inside a message: {rest} more rows were committed without being printed; use \
+         --limit to have them redelivered."
     ))
 }
 

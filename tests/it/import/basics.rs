@@ -78,7 +78,7 @@ fn a_first_line_that_does_not_read_leaves_nothing_behind() {
     let bad = "ts,v\nsoon,1\n";
     let args = ["--into", "d.none", "--ts", "ts", "--on-error", "skip"];
     let (_, said) = import(&server, "bad.csv", bad, &args);
-    assert!(said.contains("d.none was created and stays, without rows"), "{said}");
+    assert!(said.contains("d.none was created and is empty"), "{said}");
 }
 
 #[test]
@@ -185,10 +185,14 @@ fn what_loggers_write_loses_nothing_in_silence() {
         let (status, said) = import(&server, "g.csv", text, args);
         assert!(status == 1 && said.contains(how), "{said}");
     };
-    refused("7,1\n8,2\n", &["--into", "d.n"], "no name of a column");
+    refused("7,1\n8,2\n", &["--into", "d.n"], "not a column name");
     refused("ts,ip,w,v\n2026-01-01,a,b,1\n", &["--into", "d.s", "--tags", "ip"], "ADD COLUMN");
     server.sql("CREATE STABLE d.k (ts TIMESTAMP, v INT) TAGS (sn INT, site VARCHAR(9))");
-    refused("ts,sn,site,v\n2026-01-01,017,a,1\n", &["--into", "d.k", "--tags", "sn,site"], "lose its zeros");
+    refused(
+        "ts,sn,site,v\n2026-01-01,017,a,1\n",
+        &["--into", "d.k", "--tags", "sn,site"],
+        "lose its leading zeros",
+    );
     refused(
         "ts,sn,site,v\n2026-01-01,17,a,1\n",
         &["--into", "d.k", "--tags", "sn"],
@@ -201,5 +205,5 @@ fn what_loggers_write_loses_nothing_in_silence() {
     );
     // Which of two times it is, is said.
     let (status, said) = import(&server, "h.csv", "ts,at,v\n2025-01-01,2026-01-01,1\n", &["--into", "d.h"]);
-    assert!(status == 0 && said.contains("time=ts") && said.contains("--ts takes another: at"), "{said}");
+    assert!(status == 0 && said.contains("time=ts") && said.contains("--ts selects another: at"), "{said}");
 }

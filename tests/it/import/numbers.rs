@@ -56,8 +56,9 @@ fn i12_numbers_with_one_reading_need_no_flag() {
     f.load("ts,a,b\n2026-01-25,\"1,2\",1.200\n", &[]).has("b", &["1.2"]);
     let table = f.create("(ts TIMESTAMP, v INT)");
     f.load_into(&table, values(',', &["2.0", "1e3"]), &[]).has("v", &["2", "1000"]);
-    f.load_into(&table, values(',', &["2.5"]), &[]).fails(&["value=2.5 is no INT"]);
-    f.load_into(&f.create("(ts TIMESTAMP, v FLOAT)"), values(',', &["1e39"]), &[]).fails(&["is no FLOAT"]);
+    f.load_into(&table, values(',', &["2.5"]), &[]).fails(&["value=2.5 is not a valid INT"]);
+    f.load_into(&f.create("(ts TIMESTAMP, v FLOAT)"), values(',', &["1e39"]), &[])
+        .fails(&["is not a valid FLOAT"]);
 }
 
 #[test]
@@ -67,7 +68,7 @@ fn i12_numbers_with_two_readings_name_both() {
     f.load(&file, &[]).is_refused(&["line=2 column=v", "--decimal . reads it as 1200", "--decimal , as 1.2"]);
     f.load(&file, &["--decimal", "."]).has("v", &["1200", "3400"]);
     f.load(&file, &["--decimal", ","]).has("v", &["1.2", "3.4"]);
-    f.load(values(';', &["950", "1.200"]), &[]).is_refused(&["line=3", "two readings"]);
+    f.load(values(';', &["950", "1.200"]), &[]).is_refused(&["line=3", "is ambiguous"]);
 }
 
 #[test]
@@ -80,7 +81,7 @@ fn i12_the_last_line_of_a_pipe_can_decide_the_decimal_mark() {
 fn i12_three_digits_after_a_point_are_ambiguous_in_decimal_comma_dialects() {
     let f = Fixture::new();
     for file in [&values(';', &["1.200"]), "ts\tv\n25.01.2026\t1.200\n"] {
-        f.load(file, &[]).is_refused(&["two readings", "--decimal"]);
+        f.load(file, &[]).is_refused(&["is ambiguous", "--decimal"]);
         f.load(file, &["--decimal", ","]).has("v", &["1200"]);
     }
     f.load(values(';', &["1.200", "0.125"]), &[]).has("v", &["1.2", "0.125"]);

@@ -57,7 +57,7 @@ fn unframe(bytes: &[u8]) -> Result<(u32, &[u8])> {
     let (checksum, body) = rest.split_first_chunk().ok_or_else(|| damaged("too short"))?;
     let format = u32::from_le_bytes(*format);
     if crc(format, body) != u32::from_le_bytes(*checksum) {
-        return Err(damaged("checksum fails"));
+        return Err(damaged("checksum mismatch"));
     }
     Ok((format, body))
 }

@@ -55,7 +55,7 @@ fn hints_tell_how_to_mend_it() {
         ("SELECT COUNT(*) FROM t INTERVAL 1m", "write INTERVAL(1m)"),
         ("CREATE STABLE s (ts TIMESTAMP, v INT)", "TAGS (site INT)"),
         ("CREATE TOPIC t SELECT v FROM s", "AS SELECT"),
-        ("CREATE TOPIC t WITH META AS SELECT v FROM s", "AS STABLE and AS DATABASE"),
+        ("CREATE TOPIC t WITH META AS SELECT v FROM s", "AS STABLE or AS DATABASE"),
         ("SELECT v AS first FROM t", "write `first`"),
         ("SELECT v first FROM t", "write AS `first`"),
         ("SELECT v value FROM t", "write AS `value`"),
@@ -79,11 +79,11 @@ fn hints_tell_how_to_mend_it() {
         // Options of databases.
         (
             "ALTER DATABASE d VGROUPS 3",
-            "VGROUPS is fixed when the database is created; ALTER DATABASE changes BUFFER",
+            "VGROUPS is fixed when the database is created; ALTER DATABASE can change BUFFER",
         ),
         ("ALTER DATABASE d KEEP 30 PRECISION 'us'", "PRECISION is fixed when the database is created"),
-        ("ALTER DATABASE d foo 3", "ALTER DATABASE changes BUFFER, CACHEMODEL"),
-        ("CREATE DATABASE d foo 3", "options of a database: COMP, DURATION"),
+        ("ALTER DATABASE d foo 3", "ALTER DATABASE can change BUFFER, CACHEMODEL"),
+        ("CREATE DATABASE d foo 3", "valid database options: COMP, DURATION"),
         ("CREATE DATABASE d KEEP 5 DURATION 10", "with DURATION 10d, KEEP must be at least 30d"),
         (
             "CREATE DATABASE d KEEP 36h DURATION 1d",
@@ -91,16 +91,16 @@ fn hints_tell_how_to_mend_it() {
         ),
         ("CREATE DATABASE d KEEP 30,20", "KEEP 30d,20d,20d falls"),
         ("CREATE DATABASE d KEEP 0", "KEEP must be 1d to 365000d"),
-        ("CREATE DATABASE d DURATION 5m", "DURATION is 1h to 3650d"),
+        ("CREATE DATABASE d DURATION 5m", "DURATION must be 1h to 3650d"),
         // Definitions.
         ("CREATE TABLE t (ts TIMESTAMP, v TEXT)", "types are TIMESTAMP"),
         ("CREATE TABLE t (ts TIMESTAMP, v VARCHAR)", "as in VARCHAR(32)"),
         ("ALTER TABLE t ADD z INT", "then COLUMN"),
         // Order.
-        ("SELECT COUNT(*) FROM t GROUP BY s INTERVAL(1m)", "clauses stand in this order: FROM, WHERE"),
-        ("SELECT v FROM t LIMIT 5 ORDER BY v", "clauses stand in this order"),
+        ("SELECT COUNT(*) FROM t GROUP BY s INTERVAL(1m)", "clauses must be in this order: FROM, WHERE"),
+        ("SELECT v FROM t LIMIT 5 ORDER BY v", "clauses must be in this order"),
         ("SELECT 1; SELECT 2", "one statement at a time"),
-        ("SELECT v FROM t HAVING v > 1 INTERVAL(1m)", "clauses stand in this order"),
+        ("SELECT v FROM t HAVING v > 1 INTERVAL(1m)", "clauses must be in this order"),
     ];
     for (sql, hint) in cases {
         let error = error(sql);

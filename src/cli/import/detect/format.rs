@@ -62,9 +62,10 @@ fn unsupported(head: &[u8], start: &str) -> Option<(&'static str, &'static str)>
         [0x1f, 0x8b, ..] => ("compressed with gzip twice", UNPACK),
         _ if head.get(256..262) == Some(b"\0ustar") => ("a tar archive", UNPACK),
         _ if start == "[{" => ("a JSON array, not JSON Lines", "convert it with `jq -c '.[]'`"),
-        _ if is_line_protocol(head) => {
-            ("InfluxDB line protocol", "see the line protocol section of docs/sql.md")
-        }
+        _ if is_line_protocol(head) => (
+            "InfluxDB line protocol",
+            "write it with the SDK's Connection::write_lines (see docs/line-protocol.md)",
+        ),
         _ => return None,
     })
 }

@@ -68,7 +68,7 @@ pub(super) fn columns(
         }
     }
     if let Some(tag) = tags.iter().find(|tag| input.time_parts.contains(tag)) {
-        let text = format!("--tags {}: it is the time", excerpt(input.name(*tag)));
+        let text = format!("--tags {}: the time column cannot be a tag", excerpt(input.name(*tag)));
         return Err(Error::text(Code::InvalidParameters, text));
     }
     let time = input.time_parts.first().copied().unwrap_or_default();

@@ -130,7 +130,7 @@ pub fn check_unique(input: &Input) -> Result<()> {
         return Ok(());
     };
     let line = input.csv().map_or(1, |layout| layout.first.line);
-    Err(bad_line(input.file(), line, &format!("column {} is there twice", excerpt(twice)))
+    Err(bad_line(input.file(), line, &format!("column {} appears twice", excerpt(twice)))
         .hint("rename one of them"))
 }
 
@@ -139,7 +139,7 @@ pub fn by_position(file: &str, layout: &CsvLayout, table: Option<&Table>) -> Res
     let error = |what: &str| bad_line(file, layout.first.line, &format!("is not a header: {what}"));
     let Some(table) = table else {
         let value = excerpt(layout.first.cell(layout.time_column.unwrap_or(0)).text);
-        return Err(error(&format!("{value} is data and no name of a column"))
+        return Err(error(&format!("{value} is data, not a column name"))
             .hint("add a header line, or create the table first to load the cells by position"));
     };
     let mut names: Vec<_> =

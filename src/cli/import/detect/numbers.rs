@@ -182,5 +182,5 @@ fn ambiguity(example: &Example) -> Ambiguity {
         value(Point),
         value(Comma)
     );
-    Ambiguity { example: example.clone(), what: "has two readings".into(), hint }
+    Ambiguity { example: example.clone(), what: "is ambiguous".into(), hint }
 }

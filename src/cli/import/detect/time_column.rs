@@ -88,8 +88,9 @@ impl<'a> Chooser<'a> {
         }
         if !others.is_empty() {
             let (first, others) = (self.list(&[first]), self.list(others));
-            notes
-                .push(format!("time={first}, the first of columns with times; --ts takes another: {others}"));
+            notes.push(format!(
+                "time={first}, the first of several time columns; --ts selects another: {others}"
+            ));
         }
         Ok(Some(first))
     }
@@ -264,7 +265,7 @@ impl<'a> Chooser<'a> {
 
     fn not_found(&self) -> Error {
         let mut text = format!(
-            "no column reads as a time: file={} columns={}",
+            "no time column found: file={} columns={}",
             self.input.file(),
             list(&self.input.names, ",")
         );
@@ -276,7 +277,7 @@ impl<'a> Chooser<'a> {
         } else if self.columns.iter().all(|column| column.bytes_max == 0) {
             "the file needs lines below the header".to_owned()
         } else if self.named(&["year"]).is_some() {
-            "name the columns of the time in order, as in --ts year,month --time-format '%Y %m'".to_owned()
+            "list the time columns in order, as in --ts year,month --time-format '%Y %m'".to_owned()
         } else if let Some((column, first)) = likely.and_then(|column| Some((column, column.first.as_ref()?)))
         {
             let name = excerpt(self.input.name(column.index));
@@ -289,7 +290,7 @@ impl<'a> Chooser<'a> {
                     .to_owned(),
             }
         } else {
-            "name the one with the time by --ts COL".to_owned()
+            "select the time column with --ts COL".to_owned()
         };
         Error::text(Code::CsvCell, text).hint(hint)
     }

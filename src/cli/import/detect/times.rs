@@ -246,7 +246,7 @@ impl TimeStats {
             {
                 return Err(Ambiguity {
                     example: first.cloned().unwrap_or_default(),
-                    what: "has two readings".into(),
+                    what: "is ambiguous".into(),
                     hint: "give --time-format excel for a spreadsheet's days, or unix_ms for a time in 1970"
                         .into(),
                 });
@@ -258,7 +258,7 @@ impl TimeStats {
         };
         Err(Ambiguity {
             example: first.cloned().unwrap_or_default(),
-            what: "has two readings".into(),
+            what: "is ambiguous".into(),
             hint: format!(
                 "give --time-format '{pattern}' for a date and hour, or '%s' for seconds since 1970"
             ),
@@ -276,10 +276,12 @@ impl TimeStats {
         let complete = reading(self.unordered);
         let (orders, example, what) = match (&complete[..], &self.first_ambiguous) {
             ([order], _) | ([order, ..], None) => return Ok(*order),
-            ([], _) => {
-                (reading(1), &self.first_unordered, "is in a column that mixes orders of day and month")
-            }
-            _ => (complete, &self.first_ambiguous, "has more than one reading, and no other line decides"),
+            ([], _) => (
+                reading(1),
+                &self.first_unordered,
+                "is in a column that mixes day-first and month-first dates",
+            ),
+            _ => (complete, &self.first_ambiguous, "is ambiguous, and no other line shows the date order"),
         };
         let example = example.clone().unwrap_or_default();
         let patterns: Vec<_> = orders.iter().map(|order| calendar::pattern(&example.text, *order)).collect();

@@ -54,7 +54,7 @@ pub fn of_header(
         is_zone && !is_one_of(text, &["utc", "etc/utc", "gmt", "z", "0", "+00:00", "+0000"])
     };
     if let Some(example) = zones.first.clone().filter(|first| is_other_zone(&first.text)) {
-        let why = Ambiguity { example, what: "may be the zone of the times".into(), hint };
+        let why = Ambiguity { example, what: "may be the time zone of the timestamps".into(), hint };
         return Err(why.into_error(input.file(), name));
     }
     notes.push(format!("times are read as UTC and column {name} is not applied; {hint}"));

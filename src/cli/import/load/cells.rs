@@ -29,7 +29,7 @@ impl Misfit {
     }
 
     fn wrong_type(field: &Field) -> Self {
-        Self { what: format!("is no {}", field.column.data_type), hint: None }
+        Self { what: format!("is not a valid {}", field.column.data_type), hint: None }
     }
 
     fn too_long(field: &Field) -> Self {
@@ -109,7 +109,7 @@ impl<'a> Cells<'a> {
         let date = |order| Calendar::parse(text)?.read(order);
         let time = match &field.times {
             TimeReading::Format(format) => {
-                let misfit = || Misfit { what: "is not written as --time-format says".into(), hint: None };
+                let misfit = || Misfit { what: "does not match --time-format".into(), hint: None };
                 Some(format.parse(text).ok_or_else(misfit)?)
             }
             TimeReading::Calendar(order) => date(*order),
@@ -121,13 +121,16 @@ impl<'a> Cells<'a> {
         };
         match time {
             Some(time) if time.digits > 9 => {
-                Err(Misfit::new("has more than nine digits of a second", "round it to nanoseconds"))
+                Err(Misfit::new("has more than nine fractional digits", "round it to nanoseconds"))
             }
             Some(time) => {
                 Ok(self.resolver.resolve(WallTime { offset: time.offset.or(field.offset), ..time }))
             }
             None => epoch_ns(text, field).map(Instant::Unique).ok_or_else(|| {
-                Misfit::new("is no TIMESTAMP", "correct the cell, or describe the column with --time-format")
+                Misfit::new(
+                    "is not a valid TIMESTAMP",
+                    "correct the cell, or describe the column with --time-format",
+                )
             }),
         }
     }
@@ -156,7 +159,7 @@ pub fn ticks(ns: i128, field: &Field) -> Result<i64, Misfit> {
             _ => "more digits",
         };
         let what = format!("has {finer}, the database's precision is {precision}: digits would be lost");
-        return Err(Misfit::new(what, "a database with a finer PRECISION holds it: choose another --into"));
+        return Err(Misfit::new(what, "use --into with a database that has a finer PRECISION"));
     }
     ticks.try_into().map_err(|_| Misfit::wrong_type(field))
 }

@@ -82,8 +82,11 @@ impl<'a> Converter<'a> {
         let show = |ticks: &i64| format_timestamp(*ticks, field.column.precision, Zone::UTC);
         let (first, last) = (show(job.plan.times.start()), show(job.plan.times.end()));
         Err(self
-            .error(record, field, &format!("value={} is not kept by the database", show(&ticks)))
-            .hint(format!("it takes {first} to {last}; CREATE or ALTER DATABASE .. KEEP moves that")))
+            .error(record, field, &format!("value={} is outside the database's time range", show(&ticks)))
+            .hint(format!(
+                "the accepted range is {first} to {last}; extend it with ALTER DATABASE .. KEEP for older \
+                 rows"
+            )))
     }
 
     fn value(&mut self, record: &Record, field: &Field) -> Result<Value> {
@@ -96,7 +99,7 @@ impl<'a> Converter<'a> {
         match self.value(record, field)? {
             Value::Int(_) | Value::UInt(_) if has_leading_zeros(record.cell(field.source).trimmed()) => {
                 let misfit = Misfit::new(
-                    "would lose its zeros as a number",
+                    "would lose its leading zeros as a number",
                     "import into a super table whose tag is text",
                 );
                 Err(self.job.misfit(record, field, misfit))
@@ -145,11 +148,13 @@ impl<'a> Converter<'a> {
                 show(tags),
                 show(&row.tags)
             );
-            return Err(self.error(record, first_tag, &what).hint("give a --name that tells the devices apart, or ALTER TABLE .. SET TAG if it is the same device"));
+            return Err(self.error(record, first_tag, &what).hint(
+                "use a --name that is unique per device, or ALTER TABLE .. SET TAG if it is the same device",
+            ));
         }
         if row.table.is_empty() || row.table.len() > TABLE_NAME_BYTES_MAX {
-            let what = format!("makes no table name: \"{}\"", excerpt(&row.table));
-            return Err(self.error(record, first_tag, &what).hint("--name has to make 1 to 192 bytes"));
+            let what = format!("produces an invalid table name: \"{}\"", excerpt(&row.table));
+            return Err(self.error(record, first_tag, &what).hint("--name must produce 1 to 192 bytes"));
         }
         let number = self.children.len();
         self.children.insert(row.table.clone(), (number, row.tags.clone()));

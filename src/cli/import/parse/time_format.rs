@@ -35,7 +35,7 @@ impl FromStr for TimeFormat {
                 let items = StrftimeItems::new(&text.replace(".%f", "%.f")).parse_to_owned();
                 let is_field = |item: &Item<'_>| matches!(item, Item::Numeric(..) | Item::Fixed(_));
                 let items = items.ok().filter(|items| items.iter().any(is_field));
-                let wrong = || format!("`{text}` is no format: write one such as %d.%m.%Y %H:%M:%S");
+                let wrong = || format!("`{text}` is not a time format: use one such as %d.%m.%Y %H:%M:%S");
                 Self::Pattern(items.ok_or_else(wrong)?)
             }
         })

@@ -106,8 +106,8 @@ fn tags(readings: &Readings<'_>, table: &Table) -> Result<Vec<Field>> {
 
 fn check_kind(table: &Table, args: &ImportArgs) -> Result<()> {
     let (kind, hint) = match (table.tags.is_empty(), args.tags.is_empty()) {
-        (false, true) => ("a super table", "say with --tags which columns tell its children apart"),
-        (true, false) => ("a normal table", "leave --tags out, or choose another --into"),
+        (false, true) => ("a super table", "select its tag columns with --tags"),
+        (true, false) => ("a normal table", "remove --tags, or choose another --into"),
         _ => return Ok(()),
     };
     Err(Error::text(Code::InvalidParameters, format!("{} is {kind}", args.into)).hint(hint))

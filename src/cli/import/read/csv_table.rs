@@ -128,7 +128,7 @@ impl Records for CsvTable {
             if self.layout.time_column == Some(record.len() - 1) {
                 let time = record.cell(record.len() - 1).trimmed();
                 if self.reader.lines.line_end().is_empty() && is_cut_off(time, &self.previous_time) {
-                    let error = bad_line(file, record.line, "is cut off in the middle of its time");
+                    let error = bad_line(file, record.line, "is cut off in the middle of its timestamp");
                     return Ok(Next::Bad(
                         error.hint("copy the file again, or add a line end if it is complete"),
                     ));
