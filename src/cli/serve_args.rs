@@ -97,7 +97,7 @@ pub struct BenchArgs {
     /// Start a temporary server and measure that
     #[arg(long, global = true)]
     pub embedded: bool,
-    /// Output format; the table always goes to stderr, and `json` adds an object on stdout
+    /// `json` also prints an object on stdout
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
     #[arg(global = true)]
     pub output: String,

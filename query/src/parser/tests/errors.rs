@@ -89,7 +89,7 @@ fn hints_tell_how_to_mend_it() {
             "CREATE DATABASE d KEEP 36h DURATION 1d",
             "with KEEP 36h, DURATION (set only by CREATE DATABASE) must be at most 12h",
         ),
-        ("CREATE DATABASE d KEEP 30,20", "KEEP 30d,20d,20d falls"),
+        ("CREATE DATABASE d KEEP 30,20", "KEEP 30d,20d,20d is not in ascending order"),
         ("CREATE DATABASE d KEEP 0", "KEEP must be 1d to 365000d"),
         ("CREATE DATABASE d DURATION 5m", "DURATION must be 1h to 3650d"),
         // Definitions.
