@@ -1,7 +1,45 @@
 //! Conversion between instants and local time.
 
+pub(crate) mod grid;
+
 use chrono::{Datelike, NaiveDate, TimeDelta};
 use model::{NamedZone, Precision, Zone};
+use serde::{Deserialize, Serialize};
+
+/// What is needed to read ticks as local time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Calendar {
+    pub(crate) precision: Precision,
+    #[serde(with = "zone_serde")]
+    pub(crate) zone: Zone,
+}
+
+/// Serializes a zone as its offset or IANA name.
+pub(crate) mod zone_serde {
+    use model::Zone;
+    use serde::{Deserialize, Deserializer, Serializer, de};
+
+    pub(crate) fn serialize<S: Serializer>(zone: &Zone, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&super::zone_text(*zone))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Zone, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        Zone::parse(&text).ok_or_else(|| de::Error::custom(format_args!("unknown time zone: zone={text}")))
+    }
+}
+
+/// A zone in a form that `Zone::parse` reads.
+pub(crate) fn zone_text(zone: Zone) -> String {
+    match zone {
+        Zone::Named(tz) => tz.name().to_owned(),
+        Zone::Fixed(seconds) => {
+            let sign = if seconds < 0 { '-' } else { '+' };
+            let minutes = seconds.abs() / 60;
+            format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60)
+        }
+    }
+}
 
 /// A zone's wall clock, in ticks since 1970-01-01 00:00 local time. Every day has 24 hours on this scale.
 ///

@@ -1,6 +1,6 @@
 //! Runs plans: DataFusion, set up once.
 
-mod plans;
+mod plan_cache;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{Field, Schema, SchemaRef};
 use async_trait::async_trait;
-use datafusion::catalog::Session;
+use datafusion::catalog::Session as DfSession;
 use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::datasource::source_as_provider;
@@ -47,19 +47,16 @@ use datafusion::prelude::SessionConfig;
 use futures::StreamExt as _;
 use model::{Error, Result};
 
+use crate::ast::Query;
+use crate::error::from_datafusion;
 use crate::memory::{Budget, QueryMemory};
-use crate::operator::fair::{TakeTurns, without_turns};
+use crate::operator::aggregate;
+use crate::operator::cooperative::{InsertYields, hide_yields};
 use crate::operator::node::OperatorPlanner;
-use crate::operator::runs::GroupRuns;
 use crate::operator::scan::VnodeTable;
-use crate::operator::sides::AggregateSides;
-use crate::operator::sums::SumBlocks;
-use crate::operator::tables::GroupTables;
-use crate::plan::error::from_datafusion;
-use crate::plan::{OutputColumn, Plan, plan};
+use crate::plan::{OutputColumn, Plan, Relations, Session, plan};
 
-use plans::Plans;
-pub use plans::QueryRequest;
+use plan_cache::{PlanCache, PlanCacheKey, Prepared};
 
 /// A batch of an operator (joins, sorts and aggregates make batches of their own) is made of so many rows that it takes
 /// no more than this if all values are as long as their columns allow. Values that long are rare, batches of few rows
@@ -94,15 +91,18 @@ pub struct Engine {
     /// For plans over several.
     wide: Arc<SessionState>,
     budget: Arc<Budget>,
-    plans: Arc<Plans>,
+    plans: Arc<PlanCache>,
 }
 
-/// A plan that only has to be run.
-#[derive(Clone)]
-struct Prepared {
-    physical: Arc<dyn ExecutionPlan>,
-    columns: Vec<OutputColumn>,
-    config: Arc<SessionConfig>,
+/// A query with everything needed to plan it.
+#[derive(Clone, Debug)]
+pub struct QueryRequest {
+    /// The parsed query.
+    pub query: Query,
+    /// Its resolved table names.
+    pub relations: Relations,
+    /// The session that it runs in.
+    pub session: Session,
 }
 
 impl fmt::Debug for Engine {
@@ -237,32 +237,32 @@ impl Engine {
         Arc::new(TaskContext::new(None, session, config, scalar, higher, aggregate, window, runtime))
     }
 
-    /// Plans and starts a query. What is asked again, be it of another child or time, has its plan.
-    pub async fn answer(&self, question: QueryRequest) -> Result<QueryStream> {
-        let QueryRequest { query, relations, session } = &question;
-        let Some((common, about)) = question.parted() else {
+    /// Plans and starts a query. Queries that differ only in child table or time range share a cached plan.
+    pub async fn answer(&self, request: QueryRequest) -> Result<QueryStream> {
+        let QueryRequest { query, relations, session } = &request;
+        let Some((key, parameters)) = PlanCacheKey::split(query, relations, session) else {
             let plan = plan(query, relations, session)?;
             tokio::task::yield_now().await;
             return self.execute(&plan).await;
         };
-        let prepared = match self.plans.get(&common) {
+        let prepared = match self.plans.get(&key) {
             Some(prepared) => prepared,
             None => {
-                let (plan, is_common) = match plan(&common.query, &common.relations, session) {
+                let (plan, is_parameterized) = match plan(&key.query, &key.relations, session) {
                     Ok(plan) => (plan, true),
-                    // What is wrong is told of the query as it was written.
+                    // Report errors against the query as it was written.
                     Err(_) => (plan(query, relations, session)?, false),
                 };
                 tokio::task::yield_now().await;
                 let prepared = self.prepare(&plan).await.map_err(from_datafusion)?;
-                if is_common && !plan.single_use {
-                    self.plans.keep(common, &prepared);
+                if is_parameterized && !plan.single_use {
+                    self.plans.insert(key, &prepared);
                 }
                 tokio::task::yield_now().await;
                 prepared
             }
         };
-        self.start(&prepared.about(&about, relations).map_err(from_datafusion)?)
+        self.start(&prepared.bind(&parameters, relations).map_err(from_datafusion)?)
     }
 
     /// Starts a query.
@@ -285,7 +285,7 @@ impl Engine {
     pub async fn explain(&self, plan: &Plan) -> Result<Vec<String>> {
         let prepared = self.prepare(plan).await.map_err(from_datafusion)?;
         let text = displayable(prepared.physical.as_ref()).indent(false).to_string();
-        Ok(without_turns(&text))
+        Ok(hide_yields(&text))
     }
 
     /// Runs the query to its end and gives its plan with what each operator did, a line an operator.
@@ -298,7 +298,7 @@ impl Engine {
         }
         let text =
             DisplayableExecutionPlan::with_metrics(prepared.physical.as_ref()).indent(false).to_string();
-        Ok(without_turns(&text))
+        Ok(hide_yields(&text))
     }
 }
 
@@ -371,18 +371,18 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     vec![
         Arc::new(OutputRequirements::new_add_mode()),
         Arc::new(JoinSelection::new()),
-        Arc::new(GroupTables),
+        Arc::new(aggregate::FINALIZE_PER_VNODE),
         Arc::new(EnsureRequirements::new()),
         Arc::new(CombinePartialFinalAggregate::new()),
         Arc::new(OptimizeAggregateOrder::new()),
         Arc::new(OutputRequirements::new_remove_mode()),
         Arc::new(LimitPushdown::new()),
         Arc::new(ProjectionPushdown::new()),
-        Arc::new(AggregateSides),
-        Arc::new(SumBlocks),
-        Arc::new(GroupRuns),
+        Arc::new(aggregate::PUSH_BELOW_UNION),
+        Arc::new(aggregate::PUSH_INTO_SCAN),
+        Arc::new(aggregate::RUN_LENGTH),
         // Also what lets a query be cancelled.
-        Arc::new(TakeTurns),
+        Arc::new(InsertYields),
     ]
 }
 
@@ -394,7 +394,7 @@ impl QueryPlanner for Planner {
     async fn create_physical_plan(
         &self,
         logical_plan: &LogicalPlan,
-        session: &dyn Session,
+        session: &dyn DfSession,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(OperatorPlanner)]);
         planner.create_physical_plan(logical_plan, session).await
@@ -505,7 +505,7 @@ mod tests {
     fn comparisons(plan: &dyn ExecutionPlan) -> usize {
         let own: usize = match plan.name() {
             // These two carry nothing on, or all as it is.
-            "OperatorExec" | "Turn" => 0,
+            "OperatorExec" | "YieldExec" => 0,
             _ => {
                 let inputs = plan.children().into_iter();
                 let constants = inputs.map(|input| input.properties().eq_properties.constants().len());

@@ -1,10 +1,9 @@
-//! Errors across the border to DataFusion.
+//! Conversion between our errors and those of DataFusion.
 
 use datafusion::common::DataFusionError;
 use model::{Code, Error};
 
-/// What the user is told of a DataFusion error. An error of our own that travelled through DataFusion comes out as it
-/// went in.
+/// Converts a DataFusion error. An error wrapped by [`to_datafusion`] comes back unchanged.
 pub(crate) fn from_datafusion(error: DataFusionError) -> Error {
     match error.find_root() {
         DataFusionError::External(inner) => match inner.downcast_ref::<Error>() {
@@ -19,7 +18,7 @@ pub(crate) fn from_datafusion(error: DataFusionError) -> Error {
     }
 }
 
-/// Sends an error of ours through DataFusion.
+/// Wraps an error so that it passes through DataFusion.
 pub(crate) fn to_datafusion(error: Error) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }

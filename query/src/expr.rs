@@ -1,4 +1,4 @@
-//! Types of expressions: the dialect's type beside Arrow's, which cannot tell VARCHAR from NCHAR.
+//! Typed expressions. They carry the SQL type because Arrow cannot tell VARCHAR from NCHAR.
 
 use std::sync::Arc;
 
@@ -6,14 +6,15 @@ use arrow_schema::DataType as Arrow;
 use datafusion::common::{Column, DFSchema, Result as DfResult, ScalarValue};
 use datafusion::execution::context::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
-use datafusion::logical_expr::{Expr, lit};
+use datafusion::logical_expr::{BinaryExpr, Expr, Operator, lit};
 use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
 use model::{DataType, Error, Precision, Result};
+use serde::{Deserialize, Serialize};
 
-use crate::plan::error::from_datafusion;
+use crate::error::from_datafusion;
 
 /// Type of an expression.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ty {
     /// `None`: the literal NULL, of no type yet.
     pub(crate) data: Option<DataType>,
@@ -28,7 +29,7 @@ impl Ty {
         Self { data: Some(data), precision, json_member: false }
     }
 
-    /// A type that is no TIMESTAMP.
+    /// Any type but TIMESTAMP, which needs a precision.
     pub(crate) const fn plain(data: DataType) -> Self {
         Self::of(data, Precision::Ms)
     }
@@ -95,7 +96,7 @@ impl Ty {
 pub(crate) struct Typed {
     pub(crate) expr: Expr,
     pub(crate) ty: Ty,
-    /// It is the timeline of its relation, untouched.
+    /// The expression is the unmodified primary timestamp of its relation.
     pub(crate) timeline: bool,
     /// It is a text constant written as `'\x..'`.
     pub(crate) hex: bool,
@@ -215,5 +216,37 @@ pub(crate) fn scalar_ticks(value: &ScalarValue) -> Option<i64> {
         | ScalarValue::TimestampMicrosecond(v, _)
         | ScalarValue::TimestampNanosecond(v, _) => *v,
         _ => None,
+    }
+}
+
+/// Builds `left op right`.
+pub(crate) fn binary(left: Expr, op: Operator, right: Expr) -> Expr {
+    Expr::BinaryExpr(BinaryExpr::new(Box::new(left), op, Box::new(right)))
+}
+
+/// Joins `parts` with AND into a balanced tree. `None` if there are no parts.
+pub(crate) fn all_of(mut parts: Vec<Expr>) -> Option<Expr> {
+    while parts.len() > 1 {
+        let mut joined = Vec::with_capacity(parts.len().div_ceil(2));
+        let mut rest = parts.into_iter();
+        while let Some(left) = rest.next() {
+            joined.push(match rest.next() {
+                Some(right) => left.and(right),
+                None => left,
+            });
+        }
+        parts = joined;
+    }
+    parts.pop()
+}
+
+/// The parts of a condition that must all hold.
+pub(crate) fn conjuncts<'e>(expr: &'e Expr, into: &mut Vec<&'e Expr>) {
+    match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
+            conjuncts(left, into);
+            conjuncts(right, into);
+        }
+        other => into.push(other),
     }
 }

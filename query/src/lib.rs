@@ -1,12 +1,25 @@
-//! The SQL dialect: text to statements, statements to DataFusion plans, and the operators that DataFusion lacks (time
-//! windows, fill, selection functions). Also the compiled filters of topics, and lines of the line protocol.
+//! The SQL dialect: parses statements, plans queries for DataFusion and executes them. Also compiles topic filters and
+//! parses line protocol.
 //!
-//! Not for: knowing where rows lie (that is a [`source::VnodeSource`]'s business), executing DDL, or any wire format.
+//! This crate does not store rows (see [`source::VnodeSource`]), execute DDL or define a wire format.
+//!
+//! A module imports only from its own layer and the layers below. A test checks this against the following list, in
+//! which each module may use only those named after it.
+//!
+//! 1. Execution: [`engine`], [`topic`]
+//! 2. Planning: [`plan`], `binder`
+//! 3. Physical operators: [`operator`]
+//! 4. Functions: [`function`]
+//! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `error`
+//! 6. Parsing: [`insert`], [`lines`], [`parser`], [`literal`], [`lexer`], [`ast`]
 
 pub mod ast;
+mod binder;
 mod calendar;
 pub mod engine;
-mod function;
+mod error;
+mod expr;
+pub mod function;
 pub mod insert;
 pub mod lexer;
 pub mod lines;
@@ -15,5 +28,8 @@ pub mod memory;
 pub mod operator;
 pub mod parser;
 pub mod plan;
+mod session;
 pub mod source;
+#[cfg(test)]
+mod tests;
 pub mod topic;

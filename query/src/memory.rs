@@ -13,7 +13,7 @@ use datafusion::execution::memory_pool::{
 };
 use model::Result;
 
-use crate::plan::error::from_datafusion;
+use crate::error::from_datafusion;
 
 #[cfg(test)]
 pub(crate) use pool::GROUPS;

@@ -10,11 +10,12 @@ use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType, SchemaRef};
 use datafusion::physical_plan::{PhysicalExpr, SendableRecordBatchStream};
 use model::{
-    ColumnId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind, TableSchema, TableUid, Value,
-    Version,
+    Code, ColumnId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind, TableSchema, TableUid,
+    Value, Version,
 };
 use parking_lot::Mutex;
 
+use crate::ast::ObjectName;
 use crate::memory::{QueryMemory, Reservation};
 
 /// A table that a query names, with everything the planner needs to know of it.
@@ -102,7 +103,75 @@ impl RelationKind {
     }
 }
 
-/// One vnode's side of a scan.
+/// The resolved table names of a query.
+#[derive(Clone, Debug, Default)]
+pub struct Relations {
+    pub(crate) known: Vec<(ObjectName, Relation)>,
+}
+
+impl Relations {
+    /// An empty set.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Adds or replaces the relation for `name`, spelled as in the query.
+    pub fn insert(&mut self, name: ObjectName, relation: Relation) {
+        self.known.retain(|(n, _)| *n != name);
+        self.known.push((name, relation));
+    }
+
+    /// Looks up a name.
+    pub fn get(&self, name: &ObjectName) -> Result<&Relation> {
+        let found = self.known.iter().find(|(n, _)| n == name).map(|(_, r)| r);
+        found.ok_or_else(|| no_table(Code::TableNotExist, name))
+    }
+
+    /// Total number of columns and tags. `None` if one relation is a system table.
+    pub(crate) fn width(&self) -> Option<usize> {
+        let widths = self.known.iter().map(|(_, relation)| {
+            let schema = relation.schema()?;
+            Some(schema.columns.len() + schema.tags.len())
+        });
+        widths.sum()
+    }
+
+    /// A copy with placeholder vnodes, so that a cached plan does not keep vnodes alive.
+    pub(crate) fn without_vnodes(&self) -> Self {
+        let bare = |relation: &Relation| {
+            let vnodes = relation.vnodes.iter().map(|_| Arc::new(UnboundVnode) as Arc<dyn VnodeSource>);
+            Relation { vnodes: vnodes.collect(), ..relation.clone() }
+        };
+        Self { known: self.known.iter().map(|(name, relation)| (name.clone(), bare(relation))).collect() }
+    }
+
+    /// The vnodes of a relation, or of one child of it.
+    pub(crate) fn vnodes(&self, relation: TableUid, child: Option<TableUid>) -> Vec<Arc<dyn VnodeSource>> {
+        let found = self.known.iter().find(|(_, known)| known.uids() == Some((relation, child)));
+        found.map(|(_, known)| known.vnodes.clone()).unwrap_or_default()
+    }
+
+    /// Whether a plan for `self` is valid for `other`.
+    pub(crate) fn is_plan_compatible(&self, other: &Self) -> bool {
+        let pairs = self.known.iter().zip(&other.known);
+        self.known.len() == other.known.len()
+            && pairs.into_iter().all(|((name, relation), (other_name, other))| {
+                name == other_name
+                    && relation.vnodes.len() == other.vnodes.len()
+                    && relation.database == other.database
+                    && relation.kind.is_same(&other.kind)
+            })
+    }
+}
+
+/// The error for a missing table or database, in the wording that TDengine clients expect.
+#[must_use]
+pub fn no_table(code: Code, name: &ObjectName) -> Error {
+    Error::text(code, format!("Fail to get table info, error: {}: {name}", code.message()))
+}
+
+/// The read interface of one vnode.
 pub trait VnodeSource: Send + Sync + fmt::Debug {
     /// Starts a scan. The stream shows the vnode at one log version: the applied one of this moment, or
     /// [`ScanRequest::as_of`] where given and still held.
@@ -145,17 +214,17 @@ impl From<&TableInfo> for SelectedTable {
     }
 }
 
-/// The vnode of a plan that is kept for later: it has to be put in the place of one that has rows.
+/// The placeholder for a vnode in a cached plan. It is replaced before execution.
 #[derive(Debug)]
-pub(crate) struct Nowhere;
+pub(crate) struct UnboundVnode;
 
-impl VnodeSource for Nowhere {
+impl VnodeSource for UnboundVnode {
     fn scan(&self, _request: ScanRequest) -> Result<SendableRecordBatchStream> {
-        Err(Error::internal("a plan that is kept was run"))
+        Err(Error::internal("cached plan executed with unbound scans"))
     }
 
     fn tables(&self, _request: TableListRequest) -> Result<TableChunks> {
-        Err(Error::internal("a plan that is kept was run"))
+        Err(Error::internal("cached plan executed with unbound scans"))
     }
 }
 

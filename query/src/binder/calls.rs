@@ -1,21 +1,20 @@
-//! Which functions a SELECT calls: those that nobody knows or that are not built are named before anything else is said
-//! of the statement, wherever they stand.
+//! Checks the function names of a SELECT, so that unknown and unsupported functions are reported before other errors.
 
 use model::{Code, Error, Result};
 
 use crate::ast::{At, Expr, Fill, OrderBy, Select};
-use crate::function;
-use crate::plan::expr::walk;
-use crate::plan::items::Item;
+use crate::binder::items::Item;
+use crate::binder::visit::walk;
+use crate::function::{self, Category};
 
-/// Refuses unknown functions, functions that are not built, and functions that cannot stand where they do.
+/// Rejects unknown, unsupported and misplaced functions.
 pub(crate) fn check_calls(select: &Select, items: &[Item], order_by: &[OrderBy]) -> Result<()> {
     for expr in select.filter.iter().chain(&select.having) {
         check_scalars(expr)?;
-        if let Some((name, at)) = first_call(expr, function::is_multi_row) {
-            let error = match function::is_mixable(&name) {
-                true => not_built(&name),
-                false => misplaced(&name),
+        if let Some((name, at)) = first_call(expr, is_unsupported_non_scalar) {
+            let error = match function::category(&name) {
+                Some(Category::Aggregate) => unsupported(&name),
+                _ => misplaced(&name),
             };
             return Err(error.or_at(at.0));
         }
@@ -28,8 +27,8 @@ pub(crate) fn check_calls(select: &Select, items: &[Item], order_by: &[OrderBy])
     let keys = select.partition_by.iter().map(|p| &p.expr).chain(&select.group_by);
     for expr in keys.chain(fill).chain(order_by.iter().map(|o| &o.expr)) {
         check_scalars(expr)?;
-        if let Some((name, at)) = first_call(expr, function::is_multi_row) {
-            return Err(not_built(&name).or_at(at.0));
+        if let Some((name, at)) = first_call(expr, is_unsupported_non_scalar) {
+            return Err(unsupported(&name).or_at(at.0));
         }
     }
     Ok(())
@@ -42,7 +41,7 @@ fn check_select_list(select: &Select, items: &[Item]) -> Result<()> {
         check_scalars(expr)?;
         walk(expr, &mut |e| {
             if let Expr::Function { name, at, .. } = e {
-                if function::is_multi_row(name) {
+                if is_unsupported_non_scalar(name) {
                     multi.push((name.clone(), *at));
                 } else {
                     aggregates |= function::is_aggregate(name);
@@ -51,27 +50,22 @@ fn check_select_list(select: &Select, items: &[Item]) -> Result<()> {
             true
         });
     }
-    // An aggregate that is not built goes with others; rows of rows and several rows go with nothing.
-    let mut alone = multi.iter().filter(|(name, _)| !function::is_mixable(name));
+    // Functions that return several rows cannot be combined with others.
+    let mut alone = multi.iter().filter(|(name, _)| function::category(name) != Some(Category::Aggregate));
     if let Some((name, at)) = alone.next() {
         let several = multi.len() > 1 && multi.iter().any(|(m, _)| m != "diff");
         let grouped = select.window.is_some() || !select.group_by.is_empty();
-        if aggregates || several || (grouped && function::is_single_table_sequence(name)) {
+        if aggregates || several || (grouped && function::category(name) == Some(Category::Sequence)) {
             return Err(misplaced(name).or_at(at.0));
         }
     }
-    multi.first().map_or(Ok(()), |(name, at)| Err(not_built(name).or_at(at.0)))
+    multi.first().map_or(Ok(()), |(name, at)| Err(unsupported(name).or_at(at.0)))
 }
 
-/// Refuses the first scalar function of `expr` that there is not.
+/// Rejects the first unknown or unsupported scalar function in `expr`.
 fn check_scalars(expr: &Expr) -> Result<()> {
-    let unknown = |name: &str| {
-        !function::is_aggregate(name)
-            && !function::is_multi_row(name)
-            && function::check_scalar(name).is_err()
-    };
-    match first_call(expr, unknown) {
-        Some((name, at)) => function::check_scalar(&name).map_err(|error| error.or_at(at.0)),
+    match first_call(expr, |name| !function::is_non_scalar(name) && function::lookup(name).is_err()) {
+        Some((name, at)) => function::lookup(&name).map(drop).map_err(|error| error.or_at(at.0)),
         None => Ok(()),
     }
 }
@@ -91,11 +85,15 @@ fn first_call(expr: &Expr, wanted: impl Fn(&str) -> bool) -> Option<(String, At)
     found
 }
 
-fn not_built(name: &str) -> Error {
+fn unsupported(name: &str) -> Error {
     Error::not_supported(format_args!("function {name}"))
 }
 
-/// The code that clients know for it, with the function's name; it is not built either.
+/// The error that TDengine gives for a function in the wrong clause.
 fn misplaced(name: &str) -> Error {
     Error::with(Code::SelectListOnly, name).hint(format!("function {name} is not supported either way"))
+}
+
+fn is_unsupported_non_scalar(name: &str) -> bool {
+    function::is_non_scalar(name) && function::lookup(name).is_err()
 }

@@ -1,19 +1,21 @@
-//! Expressions: from the tree to DataFusion, by the dialect's rules for types and NULL.
+//! Binds scalar expressions, following the dialect's rules for types and NULL.
 
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::{Case, Expr as DfExpr, Operator, lit};
+use datafusion::logical_expr::{Expr as DfExpr, Operator, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, Value};
 
 use crate::ast::{BinaryOp, Expr};
-use crate::function::{self, cast, pattern, time};
-use crate::plan::Context;
-use crate::plan::aggregate::Groups;
-use crate::plan::coerce::{self, binary, compare, exact, to_condition, to_double};
-use crate::plan::scope::Scope;
-use crate::plan::types::{Ty, Typed};
+use crate::binder::groups::Groups;
+use crate::binder::scope::Scope;
+use crate::expr::{Ty, Typed, binary};
+use crate::function::coerce::{self, to_double};
+use crate::function::compare::{compare, null_as_false, to_condition, unify};
+use crate::function::{
+    self, BindContext, Call, Function, Kind, cast, conditional, long_integers, math, pattern, time,
+};
 use crate::source::TimeRange;
 
-/// Where an expression stands: what may appear in it differs.
+/// The clause being bound, which determines the allowed expressions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clause {
     Select,
@@ -27,27 +29,27 @@ pub(crate) enum Clause {
 
 /// Binds expressions.
 pub(crate) struct Binder<'a, 'g> {
-    pub(crate) cx: &'a Context<'a>,
+    pub(crate) cx: &'a BindContext<'a>,
     pub(crate) scope: &'a Scope,
     pub(crate) clause: Clause,
-    /// Bounds that WHERE sets on the timeline, for `_qstart` and its kin.
+    /// Bounds that WHERE sets on the timeline, for `_qstart` and `_qend`.
     pub(crate) range: TimeRange,
-    /// Set where rows are gone and only groups are left.
+    /// Set for expressions above an aggregation.
     pub(crate) groups: Option<&'g mut Groups>,
 }
 
 impl<'a> Binder<'a, '_> {
     /// A binder for expressions over rows.
-    pub(crate) fn rows(cx: &'a Context<'a>, scope: &'a Scope, clause: Clause) -> Self {
+    pub(crate) fn rows(cx: &'a BindContext<'a>, scope: &'a Scope, clause: Clause) -> Self {
         Self { cx, scope, clause, range: TimeRange::ALL, groups: None }
     }
 
-    /// The same place, but over rows.
+    /// A binder with the same scope for expressions below the aggregation.
     pub(crate) fn over_rows(&self, clause: Clause) -> Binder<'a, 'static> {
         Binder { cx: self.cx, scope: self.scope, clause, range: self.range, groups: None }
     }
 
-    /// Precision of times that no column gives one to.
+    /// The precision of timestamp constants.
     pub(crate) fn precision(&self) -> Precision {
         self.scope.precision()
     }
@@ -153,9 +155,7 @@ impl<'a> Binder<'a, '_> {
             Operator::Plus | Operator::Minus if l.ty.is_timestamp() || r.ty.is_timestamp() => {
                 time::shift_by_value(l, op, r)?.folded()
             }
-            Operator::Divide | Operator::Modulo => {
-                coerce::divide(to_double(l)?, to_double(r)?, op == Operator::Modulo).folded()
-            }
+            Operator::Divide | Operator::Modulo => math::divide(l, r, op == Operator::Modulo)?.folded(),
             _ => Typed::double(binary(to_double(l)?.expr, op, to_double(r)?.expr)).folded(),
         }
     }
@@ -195,35 +195,47 @@ impl<'a> Binder<'a, '_> {
             bound.push((condition, self.value(then)?));
         }
         let otherwise = otherwise.map(|e| self.value(e)).transpose()?;
-        let ty = coerce::common(bound.iter().map(|(_, then)| then).chain(&otherwise));
-        let mut when_then = Vec::with_capacity(bound.len());
-        for (condition, then) in bound {
-            when_then.push((Box::new(condition), Box::new(coerce::to_common(then, ty, zone)?.expr)));
-        }
-        let else_expr = match otherwise {
-            Some(e) => Some(Box::new(coerce::to_common(e, ty, zone)?.expr)),
-            None => None,
-        };
-        Typed::new(DfExpr::Case(Case::new(None, when_then, else_expr)), ty).folded()
+        conditional::case(bound, otherwise, zone)?.folded()
     }
 
-    fn function(&mut self, name: &str, args: &[Expr]) -> Result<Typed> {
-        if function::is_aggregate(name) || function::is_multi_row(name) {
+    fn function(&mut self, name: &str, source: &[Expr]) -> Result<Typed> {
+        let function = function::lookup(name)?;
+        let Kind::Scalar(bind) = &function.kind else {
             return Err(match self.clause {
-                _ if function::is_multi_row(name) => Error::not_supported(format_args!("function {name}")),
                 Clause::Argument => Error::with(Code::NestedAggregates, name),
                 Clause::Where | Clause::GroupBy | Clause::On => Error::with(Code::NoAggregation, name),
                 _ => Error::of(Code::NotSingleGroup),
             });
-        }
-        function::bind(self, name, args)
+        };
+        let args = self.arguments(function, source)?;
+        function.check_arity(args.len())?;
+        bind(&self.call(function, source, args))?.folded()
     }
 
-    /// Binds a condition. `loose`: the caller takes NULL for false, so that comparisons can stay as the source likes
-    /// them; else the answer is never NULL.
+    pub(super) fn arguments(&mut self, function: &Function, source: &[Expr]) -> Result<Vec<Typed>> {
+        let mut args = Vec::with_capacity(source.len());
+        for (index, arg) in source.iter().enumerate() {
+            args.push(match arg {
+                // The function reads its unit from the source.
+                Expr::Duration(_) if function.unit_argument == Some(index) => Typed::null(),
+                _ => self.value(arg)?,
+            });
+        }
+        Ok(args)
+    }
+
+    pub(super) fn call<'c>(&self, function: &Function, source: &'c [Expr], args: Vec<Typed>) -> Call<'c>
+    where
+        'a: 'c,
+    {
+        Call { name: function.name, source, args, precision: self.precision(), cx: self.cx }
+    }
+
+    /// Binds a condition. With `loose` the caller treats NULL as false, so comparisons keep a form that can be
+    /// pushed down. Otherwise the result is never NULL.
     pub(crate) fn condition(&mut self, expr: &Expr, loose: bool) -> Result<DfExpr> {
         let zone = self.cx.session.zone;
-        let settle = |e: DfExpr| if loose { e } else { exact(e) };
+        let settle = |e: DfExpr| if loose { e } else { null_as_false(e) };
         if self.groups.is_some()
             && let Some(found) = self.grouped(expr)?
         {
@@ -294,8 +306,8 @@ impl<'a> Binder<'a, '_> {
                 }
                 continue;
             }
-            super::long_integers::check_equality(&value, &item)?;
-            if let Some(pair) = coerce::unify(value.clone(), item, zone)? {
+            long_integers::check_equality(&value, &item)?;
+            if let Some(pair) = unify(value.clone(), item, zone)? {
                 pairs.push(pair);
             }
         }
@@ -337,7 +349,7 @@ impl<'a> Binder<'a, '_> {
         match self.scope.column(qualifier, name) {
             Ok(column) => Ok(self.scope.typed(column)),
             Err(_) if !quoted && qualifier.is_none() && matches!(name, "now" | "today") => {
-                function::bind(self, name, &[])
+                self.function(name, &[])
             }
             Err(error) => Err(error),
         }
@@ -413,52 +425,4 @@ pub(crate) fn comparison(op: BinaryOp) -> Option<Operator> {
         BinaryOp::GtEq => Operator::GtEq,
         _ => return None,
     })
-}
-
-/// Calls `f` on `expr` and everything inside it, outermost first, until `f` says false for a branch.
-pub(crate) fn walk(expr: &Expr, f: &mut dyn FnMut(&Expr) -> bool) {
-    if !f(expr) {
-        return;
-    }
-    match expr {
-        Expr::Column { .. }
-        | Expr::Literal(_)
-        | Expr::Duration(_)
-        | Expr::HexText(_)
-        | Expr::TypedTimestamp(_)
-        | Expr::Star => {}
-        Expr::Negate(e) | Expr::Not(e) | Expr::IsNull { expr: e, .. } | Expr::Cast { expr: e, .. } => {
-            walk(e, f)
-        }
-        Expr::Binary { left, right, .. } => {
-            walk(left, f);
-            walk(right, f);
-        }
-        Expr::Between { expr, low, high, .. } => {
-            walk(expr, f);
-            walk(low, f);
-            walk(high, f);
-        }
-        Expr::InList { expr, list, .. } => {
-            walk(expr, f);
-            list.iter().for_each(|e| walk(e, f));
-        }
-        Expr::Like { expr, pattern, .. } | Expr::Match { expr, pattern, .. } => {
-            walk(expr, f);
-            walk(pattern, f);
-        }
-        Expr::Function { args, .. } => args.iter().for_each(|e| walk(e, f)),
-        Expr::Case { operand, branches, otherwise } => {
-            if let Some(e) = operand {
-                walk(e, f);
-            }
-            for (when, then) in branches {
-                walk(when, f);
-                walk(then, f);
-            }
-            if let Some(e) = otherwise {
-                walk(e, f);
-            }
-        }
-    }
 }

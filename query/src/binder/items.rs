@@ -3,7 +3,7 @@
 use model::{Code, Error, Result};
 
 use crate::ast::{At, Expr, SelectItem};
-use crate::plan::scope::{Role, Scope, ScopeColumn, ScopeTable, SourceKind};
+use crate::binder::scope::{Role, Scope, ScopeColumn, ScopeTable, SourceKind};
 
 /// Longest column name of a result, in bytes.
 const NAME_BYTES_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! What names mean inside one SELECT.
+//! Name resolution within one SELECT.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -6,11 +6,14 @@ use std::sync::Arc;
 
 use datafusion::common::Column;
 use datafusion::logical_expr::Expr;
-use model::{Code, Error, Precision, Result};
+use model::{Code, DataType, Error, Precision, Result};
 
-use crate::plan::types::{Ty, Typed};
+use crate::expr::{Ty, Typed};
 
-/// What a column of a relation is.
+/// How `tbname` is declared: a name has at most 192 bytes, TDengine's clients are told 270.
+pub(crate) const TBNAME: DataType = DataType::Varchar(270);
+
+/// The role of a column in its relation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Data,
@@ -18,7 +21,7 @@ pub(crate) enum Role {
     Tbname,
 }
 
-/// What a relation is.
+/// The kind of a relation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SourceKind {
     Stable,
@@ -35,7 +38,7 @@ impl SourceKind {
     }
 }
 
-/// A column in reach of an expression.
+/// A column that expressions can refer to.
 #[derive(Clone, Debug)]
 pub(crate) struct ScopeColumn {
     pub(crate) name: Arc<str>,
@@ -46,7 +49,7 @@ pub(crate) struct ScopeColumn {
     pub(crate) nameless: bool,
 }
 
-/// A relation in reach of an expression.
+/// A relation that expressions can refer to.
 #[derive(Clone, Debug)]
 pub(crate) struct ScopeTable {
     /// Alias, or the table's name.
@@ -64,7 +67,7 @@ pub(crate) struct ScopeTable {
     pub(crate) names: ColumnNames,
 }
 
-/// Where in a table the columns of each name stand. A wide table is asked once for each of its columns.
+/// Column indices by name. Avoids a quadratic search in wide tables.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ColumnNames(OnceCell<HashMap<Arc<str>, Vec<usize>>>);
 
@@ -81,7 +84,7 @@ impl ScopeTable {
     }
 }
 
-/// Everything in reach.
+/// The relations of a FROM clause.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     pub(crate) tables: Vec<ScopeTable>,

@@ -2,13 +2,13 @@
 
 use chrono::{Datelike, NaiveDate, NaiveTime};
 use model::{Code, DurationLiteral, Error, Precision, Result, TimeUnit, Zone};
+use serde::{Deserialize, Serialize};
 
 use crate::ast::{Window, WindowDuration};
-use crate::calendar::{WallClock, checked_add_months, local, within_time};
-use crate::source::TimeRange;
+use crate::calendar::{Calendar, WallClock, checked_add_months, local, within_time};
 
 /// A length of time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Step {
     Ticks(i64),
     /// Calendar months.
@@ -24,7 +24,8 @@ const MONTHS_END: i64 = 12 * 262_143;
 /// The windows of one INTERVAL clause.
 ///
 /// Windows are laid out in wall-clock time, which private methods take and return. The others work on instants.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "GridSpec", try_from = "GridSpec")]
 pub(crate) struct Grid {
     interval: Step,
     /// Distance of neighbouring starts.
@@ -33,12 +34,48 @@ pub(crate) struct Grid {
     offset: Step,
     /// The session's clock for days, weeks, months and years; UTC for shorter units.
     clock: WallClock,
+    zone: Zone,
     precision: Precision,
 }
 
+/// The serialized form of a [`Grid`].
+#[derive(Serialize, Deserialize)]
+struct GridSpec {
+    interval: Step,
+    sliding: Step,
+    offset: Step,
+    calendar: Calendar,
+}
+
+impl From<Grid> for GridSpec {
+    fn from(Grid { interval, sliding, offset, zone, precision, .. }: Grid) -> Self {
+        Self { interval, sliding, offset, calendar: Calendar { precision, zone } }
+    }
+}
+
+impl TryFrom<GridSpec> for Grid {
+    type Error = Error;
+
+    fn try_from(GridSpec { interval, sliding, offset, calendar }: GridSpec) -> Result<Self> {
+        let at_least = |step, min| match step {
+            Step::Ticks(ticks) => ticks >= min,
+            Step::Months(months) => (min..=MONTHS_MAX).contains(&months),
+        };
+        if !at_least(interval, 1) || !at_least(offset, 0) {
+            return Err(Error::with(
+                Code::OutOfRange,
+                format_args!("interval={interval:?} offset={offset:?}"),
+            ));
+        }
+        let Calendar { precision, zone } = calendar;
+        let sliding = checked_sliding(sliding, interval, precision)?;
+        Ok(Self { interval, sliding, offset, clock: WallClock::new(zone, precision), zone, precision })
+    }
+}
+
 impl Grid {
-    /// Reads the clause. `range` are the bounds that WHERE sets, for an offset of AUTO.
-    pub(crate) fn new(window: &Window, precision: Precision, zone: Zone, range: TimeRange) -> Result<Self> {
+    /// Reads the clause. `first` is the lower bound that WHERE sets, for an offset of AUTO.
+    pub(crate) fn new(window: &Window, precision: Precision, zone: Zone, first: i64) -> Result<Self> {
         let (interval, offset, sliding) = match window {
             Window::Interval { interval, offset, sliding } => (interval, offset, sliding),
             Window::NotBuilt(name) => return Err(Error::not_supported(name)),
@@ -67,14 +104,16 @@ impl Grid {
         };
         let is_local =
             matches!(unit(interval), Some(TimeUnit::Day | TimeUnit::Week | TimeUnit::Month | TimeUnit::Year));
-        let clock = WallClock::new(if is_local { zone } else { Zone::UTC }, precision);
-        let mut grid = Self { interval: length, sliding: length, offset: Step::Ticks(0), clock, precision };
+        let zone = if is_local { zone } else { Zone::UTC };
+        let clock = WallClock::new(zone, precision);
+        let mut grid =
+            Self { interval: length, sliding: length, offset: Step::Ticks(0), clock, zone, precision };
         if let Some(sliding) = sliding {
             grid.sliding = checked_sliding(step(*sliding)?, length, precision)?;
         }
         match offset {
             None => {}
-            Some(WindowDuration::Auto) => grid.align_to(range.first),
+            Some(WindowDuration::Auto) => grid.align_to(first),
             Some(offset) => {
                 check_offset(unit(offset), step(*offset)?, length, precision)?;
                 grid.offset = step(*offset)?;
@@ -297,7 +336,7 @@ mod tests {
         let d = |t: &str| WindowDuration::Literal(DurationLiteral::parse(t).unwrap());
         let window =
             Window::Interval { interval: d(interval), offset: offset.map(d), sliding: sliding.map(d) };
-        Grid::new(&window, Precision::Ms, zone, TimeRange::ALL)
+        Grid::new(&window, Precision::Ms, zone, i64::MIN)
     }
 
     fn at(text: &str) -> i64 {
@@ -350,7 +389,7 @@ mod tests {
             for (unit, months) in [(TimeUnit::Month, 1), (TimeUnit::Year, 12)] {
                 let interval = WindowDuration::Literal(DurationLiteral { count, unit });
                 let window = Window::Interval { interval, offset: None, sliding: None };
-                let grid = Grid::new(&window, Precision::Ms, Zone::UTC, TimeRange::ALL);
+                let grid = Grid::new(&window, Precision::Ms, Zone::UTC, i64::MIN);
                 if count > MONTHS_MAX / months {
                     assert_eq!(grid.unwrap_err().code(), Code::OutOfRange, "{count} {unit:?}");
                     continue;
@@ -427,7 +466,7 @@ mod tests {
             };
             let window = Window::Interval { interval: d(interval), offset: offset.map(d), sliding };
             let zone = Zone::parse(zone).unwrap();
-            let Ok(grid) = Grid::new(&window, precision, zone, TimeRange::ALL) else { return Ok(()) };
+            let Ok(grid) = Grid::new(&window, precision, zone, i64::MIN) else { return Ok(()) };
             let is_in = |start: i64, end: i64| start <= tick && (tick < end || end == i64::MAX);
             let (start, end) = grid.holding(tick);
             proptest::prop_assert!(is_in(start, end), "[{start}, {end})");

@@ -1,5 +1,4 @@
-//! Plans of questions that were asked before. A plan is a pure function of the query, of what its names mean and of the
-//! session; of a small query, making it takes longer than the answer.
+//! An LRU cache of physical plans. Planning a small query takes longer than executing it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,61 +6,61 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::prelude::SessionConfig;
 use parking_lot::Mutex;
 
-use super::Prepared;
 use crate::ast::Query;
-use crate::operator::scan::VnodeScan;
-use crate::plan::about::About;
-use crate::plan::{Relations, Session};
+use crate::operator::scan::{ScanParameters, VnodeScan};
+use crate::plan::{OutputColumn, Relations, Session, parameterize};
 
-/// Plans that are kept: those asked for last.
 const PLANS_MAX: usize = 64;
-/// Columns of everything that a query names, with which its plan is still kept. One over thousands takes megabytes.
+/// Plans over more columns than this are not cached, because they can take megabytes.
 const COLUMNS_MAX: usize = 512;
 
-/// A query with all that its plan depends on.
-#[derive(Clone, Debug)]
-pub struct QueryRequest {
-    /// What is asked.
-    pub query: Query,
-    /// What the names in it mean.
-    pub relations: Relations,
-    /// Who asks.
-    pub session: Session,
+/// Everything that a plan depends on, with the scan parameters taken out.
+pub(super) struct PlanCacheKey {
+    pub(super) query: Query,
+    pub(super) relations: Relations,
+    session: Session,
 }
 
-impl QueryRequest {
-    /// What of it many questions have in common, and what it is about. `None` where its plan is not worth keeping, or holds
-    /// rows.
-    pub(super) fn parted(&self) -> Option<(Self, About)> {
-        self.relations.width().filter(|columns| *columns <= COLUMNS_MAX)?;
-        let (mut query, mut relations) = (self.query.clone(), self.relations.without_vnodes());
-        let about = About::taken_from(&mut query, &mut relations, &self.session);
-        Some((Self { query, relations, session: self.session.clone() }, about))
+impl PlanCacheKey {
+    /// Splits a query into key and parameters. `None` if it is too wide to cache, or reads a system table, whose rows
+    /// are part of the plan.
+    pub(super) fn split(
+        query: &Query,
+        relations: &Relations,
+        session: &Session,
+    ) -> Option<(Self, ScanParameters)> {
+        relations.width().filter(|columns| *columns <= COLUMNS_MAX)?;
+        let (mut query, mut relations) = (query.clone(), relations.without_vnodes());
+        let parameters = parameterize(&mut query, &mut relations, session);
+        Some((Self { query, relations, session: session.clone() }, parameters))
     }
 
-    fn plans_as(&self, other: &Self) -> bool {
+    fn matches(&self, other: &Self) -> bool {
         self.query == other.query
-            && self.session.plans_as(&other.session)
-            && self.relations.plan_as(&other.relations)
+            && self.session.is_plan_compatible(&other.session)
+            && self.relations.is_plan_compatible(&other.relations)
     }
 }
 
 #[derive(Default)]
-pub(super) struct Plans {
-    entries: Mutex<VecDeque<(QueryRequest, Prepared)>>,
+pub(super) struct PlanCache {
+    /// Most recently used first.
+    entries: Mutex<VecDeque<(PlanCacheKey, Prepared)>>,
     hits: AtomicU64,
 }
 
-impl Plans {
-    /// The plan of such a question. It reads nothing yet: see [`Prepared::about`].
-    pub(super) fn get(&self, common: &QueryRequest) -> Option<Prepared> {
-        let mut plans = self.entries.lock();
-        let at = plans.iter().position(|(kept, _)| kept.plans_as(common))?;
-        let found = plans.remove(at)?;
-        let prepared = found.1.clone();
-        plans.push_front(found);
+impl PlanCache {
+    /// The cached plan for `key`. Call [`Prepared::bind`] before executing it.
+    pub(super) fn get(&self, key: &PlanCacheKey) -> Option<Prepared> {
+        let mut entries = self.entries.lock();
+        let index = entries.iter().position(|(cached, _)| cached.matches(key))?;
+        let entry = entries.remove(index)?;
+        let prepared = entry.1.clone();
+        entries.push_front(entry);
         self.hits.fetch_add(1, Ordering::Relaxed);
         Some(prepared)
     }
@@ -70,21 +69,29 @@ impl Plans {
         self.hits.load(Ordering::Relaxed)
     }
 
-    pub(super) fn keep(&self, common: QueryRequest, prepared: &Prepared) {
-        let mut plans = self.entries.lock();
-        // Somebody may have asked the same meanwhile.
-        plans.retain(|(kept, _)| !kept.plans_as(&common));
-        plans.truncate(PLANS_MAX - 1);
-        plans.push_front((common, prepared.clone()));
+    pub(super) fn insert(&self, key: PlanCacheKey, prepared: &Prepared) {
+        let mut entries = self.entries.lock();
+        // A concurrent query may have inserted the same key.
+        entries.retain(|(cached, _)| !cached.matches(&key));
+        entries.truncate(PLANS_MAX - 1);
+        entries.push_front((key, prepared.clone()));
     }
 }
 
+/// An optimized physical plan.
+#[derive(Clone)]
+pub(super) struct Prepared {
+    pub(super) physical: Arc<dyn ExecutionPlan>,
+    pub(super) columns: Vec<OutputColumn>,
+    pub(super) config: Arc<SessionConfig>,
+}
+
 impl Prepared {
-    /// The same plan as if it had never run, over the vnodes that `relations` names.
-    pub(super) fn about(&self, about: &About, relations: &Relations) -> DfResult<Self> {
+    /// A copy with fresh execution state, whose scans use `parameters` and the vnodes of `relations`.
+    pub(super) fn bind(&self, parameters: &ScanParameters, relations: &Relations) -> DfResult<Self> {
         let fresh = Arc::clone(&self.physical).transform_up(|node| {
             Ok(Transformed::yes(match node.downcast_ref::<VnodeScan>() {
-                Some(scan) => Arc::new(scan.about(about, relations)),
+                Some(scan) => Arc::new(scan.bind(parameters, relations)),
                 None => node.reset_state()?,
             }))
         });

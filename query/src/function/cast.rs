@@ -14,11 +14,25 @@ use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue};
 use model::{Code, DataType, Error, Precision, Result, Zone};
 
-use crate::function::native::call;
-use crate::function::text::{general, prefix_double, prefix_integer, prefix_unsigned};
+use super::kernel::Kernel;
+use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
+use super::registry::Registry;
+use crate::calendar::Calendar;
+use crate::expr::{Ty, Typed, scalar_ticks, timestamp_scalar};
 use crate::literal::{Raw, parse_binary};
-use crate::plan::coerce;
-use crate::plan::types::{Ty, Typed};
+
+const CAST: Kernel<(DataType, Calendar)> =
+    Kernel::new("cast", |&(to, calendar), args| convert(args.array(0)?, to, calendar));
+
+const RESCALE: Kernel<(Precision, Precision)> = Kernel::new("rescale", |&(from, to), args| {
+    let ticks: Int64Array = args.integers(0)?.iter().map(|t| t.map(|t| from.convert(t, to))).collect();
+    args.cast_to_result(&ticks)
+});
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kernel(CAST);
+    registry.kernel(RESCALE);
+}
 
 /// `value` as `to`. A VARCHAR or NCHAR of length 0 takes the length of its source.
 pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
@@ -35,7 +49,7 @@ pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
         return Err(not_castable());
     }
     if from.is_timestamp() && to.is_timestamp() {
-        return coerce::rescaled(value, to.precision);
+        return rescaled(value, to.precision);
     }
     let target = match target {
         DataType::Varchar(0) => DataType::Varchar(text_length(from)),
@@ -46,12 +60,7 @@ pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
     if lossless(from, target) {
         return value.arrow_cast(target);
     }
-    let name = format!("cast_{from:?}_{to:?}_{zone:?}");
-    let expr = call(name, to.arrow(), vec![value.expr], move |args, _| match args {
-        [array] => convert(array, from, to, zone),
-        _ => datafusion::common::internal_err!("CAST takes one argument"),
-    });
-    Typed::new(expr, to).folded()
+    CAST.call((target, Calendar { precision: to.precision, zone }), to, vec![value.expr]).folded()
 }
 
 /// `value` as VARBINARY or GEOMETRY: a value of that type, or a text constant, which is read as INSERT reads it.
@@ -65,6 +74,26 @@ pub(crate) fn to_binary(value: Typed, to: Ty) -> Result<Typed> {
     let widest = if is_geometry(to) { DataType::Geometry(u16::MAX) } else { DataType::Varbinary(u16::MAX) };
     let bytes = parse_binary(widest, raw).map_err(|misfit| misfit.into_error(text, "a string constant"))?;
     Ok(Typed::literal(ScalarValue::Binary(Some(bytes)), to))
+}
+
+/// Ticks of a TIMESTAMP as BIGINT.
+pub(crate) fn ticks(value: Typed) -> Result<Typed> {
+    value.arrow_cast(DataType::BigInt)
+}
+
+/// The same instant in ticks of `to`.
+pub(crate) fn rescaled(value: Typed, to: Precision) -> Result<Typed> {
+    let from = value.ty.precision;
+    if from == to {
+        return Ok(value);
+    }
+    let ty = Ty::of(DataType::Timestamp, to);
+    if let Some(constant) = value.constant() {
+        let ticks = scalar_ticks(constant).map(|t| from.convert(t, to));
+        return Ok(Typed::literal(timestamp_scalar(ticks, to), ty));
+    }
+    let timeline = value.timeline;
+    Ok(Typed { timeline, ..RESCALE.call((from, to), ty, vec![ticks(value)?.expr]) })
 }
 
 fn not_castable() -> Error {
@@ -97,9 +126,9 @@ fn lossless(from: Ty, to: DataType) -> bool {
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "integers wrap by the dialect's rule")]
-fn convert(array: &ArrayRef, from: Ty, to: Ty, zone: Zone) -> DfResult<ArrayRef> {
-    Ok(match to.declared() {
-        DataType::Bool => Arc::new(to_bool(array, from)?),
+fn convert(array: &ArrayRef, to: DataType, calendar: Calendar) -> DfResult<ArrayRef> {
+    Ok(match to {
+        DataType::Bool => Arc::new(to_bool(array)?),
         DataType::TinyInt => wrapped::<Int8Type>(array, |v| v as i8)?,
         DataType::SmallInt => wrapped::<Int16Type>(array, |v| v as i16)?,
         DataType::Int => wrapped::<Int32Type>(array, |v| v as i32)?,
@@ -114,7 +143,7 @@ fn convert(array: &ArrayRef, from: Ty, to: Ty, zone: Zone) -> DfResult<ArrayRef>
             Arc::new(floats)
         }
         DataType::Double => Arc::new(to_double(array)?),
-        DataType::Timestamp => to_timestamp(array, to.precision, zone)?,
+        DataType::Timestamp => to_timestamp(array, calendar.precision, calendar.zone)?,
         target @ (DataType::Varchar(_) | DataType::NChar(_)) => Arc::new(to_text(array, target)?),
         other => return datafusion::common::not_impl_err!("CAST AS {other}"),
     })
@@ -162,8 +191,8 @@ fn to_double(array: &ArrayRef) -> DfResult<Float64Array> {
     })
 }
 
-fn to_bool(array: &ArrayRef, from: Ty) -> DfResult<BooleanArray> {
-    if from.is_string() {
+fn to_bool(array: &ArrayRef) -> DfResult<BooleanArray> {
+    if let Arrow::Utf8 = array.data_type() {
         let truth = |text: &str| {
             if text.eq_ignore_ascii_case("true") { true } else { prefix_double(text) != 0.0 }
         };

@@ -1,89 +1,84 @@
-//! IF, NVL2 and NULLIF, which are CASE; IFNULL and COALESCE.
+//! CASE and the functions that choose between values.
 
 use std::sync::Arc;
 
 use arrow::array::{Array, BooleanArray};
 use arrow::compute::interleave;
-use arrow_schema::DataType as Arrow;
-use datafusion::logical_expr::{Case, Expr as DfExpr, Operator, lit};
-use model::Result;
+use datafusion::logical_expr::{Case, Expr, Operator, lit};
+use model::{DataType, Result, Zone};
 
-use crate::ast::Expr;
-use crate::function::native::call;
-use crate::function::{cast, count_error};
-use crate::plan::coerce::{self, compare};
-use crate::plan::expr::Binder;
-use crate::plan::types::Typed;
+use super::call::Call;
+use super::compare::{compare, to_condition};
+use super::kernel::Kernel;
+use super::registry::Registry;
+use super::{cast, coerce};
+use crate::expr::{Ty, Typed};
 
-pub(super) fn knows(name: &str) -> bool {
-    matches!(name, "if" | "ifnull" | "nvl" | "nvl2" | "nullif" | "coalesce")
+/// A kernel rather than a CASE, which would contain each value twice and double with every level of nesting.
+const COALESCE: Kernel = Kernel::new("coalesce", |(), args| {
+    let first = |row| args.arrays.iter().position(|array| array.is_valid(row)).unwrap_or(0);
+    let indices: Vec<_> = (0..args.rows).map(|row| (first(row), row)).collect();
+    let arrays: Vec<&dyn Array> = args.arrays.iter().map(AsRef::as_ref).collect();
+    Ok(interleave(&arrays, &indices)?)
+});
+
+const ANY_NOT_NULL: Kernel = Kernel::new("any_not_null", |(), args| {
+    let any = |row| Some(args.arrays.iter().any(|array| array.is_valid(row)));
+    Ok(Arc::new((0..args.rows).map(any).collect::<BooleanArray>()))
+});
+
+const OPAQUE: Kernel = Kernel::new("opaque", |(), args| args.array(0).cloned());
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.rewrite("if", 3..=3, |call| if_else(call, to_condition(call.arg(0)?.clone())?));
+    registry.rewrite("nvl2", 3..=3, |call| if_else(call, is_not_null(call.arg(0)?)));
+    registry.rewrite("nullif", 2..=2, null_if);
+    registry.rewrite("ifnull", 2..=2, coalesce);
+    registry.rewrite("nvl", 2..=2, coalesce);
+    registry.rewrite("coalesce", 1..=usize::MAX, coalesce);
+    registry.kernel(COALESCE);
+    registry.kernel(ANY_NOT_NULL);
+    registry.kernel(OPAQUE);
 }
 
-pub(super) fn bind(binder: &mut Binder<'_, '_>, name: &str, args: &[Expr]) -> Result<Typed> {
-    let zone = binder.cx.session.zone;
-    match (name, args) {
-        ("if", [condition, yes, no]) => {
-            let condition = binder.condition(condition, true)?;
-            let (yes, no) = (binder.value(yes)?, binder.value(no)?);
-            choose(binder, vec![(condition, yes)], no)
-        }
-        ("nvl2", [value, yes, no]) => {
-            let known = is_known(&binder.value(value)?);
-            let (yes, no) = (binder.value(yes)?, binder.value(no)?);
-            choose(binder, vec![(known, yes)], no)
-        }
-        ("nullif", [a, b]) => {
-            let (a, b) = (binder.value(a)?, binder.value(b)?);
-            let null = Typed { ty: a.ty, ..cast::cast(Typed::null(), a.ty, zone)? };
-            let same = compare(binder.cx.copy(&a)?, Operator::Eq, b, zone)?;
-            choose(binder, vec![(same, null)], a)
-        }
-        ("ifnull" | "nvl", [_, _]) | ("coalesce", [_, ..]) => {
-            let values = args.iter().map(|a| binder.value(a)).collect::<Result<Vec<_>>>()?;
-            first_known(binder, values)
-        }
-        _ => Err(count_error(name)),
-    }
+/// A searched CASE whose results are converted to their common type.
+pub(crate) fn case(branches: Vec<(Expr, Typed)>, otherwise: Option<Typed>, zone: Zone) -> Result<Typed> {
+    let ty = coerce::common(branches.iter().map(|(_, value)| value).chain(&otherwise));
+    let convert = |value| coerce::to_common(value, ty, zone).map(|value| Box::new(value.expr));
+    let branches = branches.into_iter().map(|(condition, value)| Ok((Box::new(condition), convert(value)?)));
+    let case = Case::new(None, branches.collect::<Result<_>>()?, otherwise.map(convert).transpose()?);
+    Ok(Typed::new(Expr::Case(case), ty))
 }
 
-fn is_known(value: &Typed) -> DfExpr {
+fn if_else(call: &Call<'_>, condition: Expr) -> Result<Typed> {
+    case(vec![(condition, call.arg(1)?.clone())], Some(call.arg(2)?.clone()), call.zone())
+}
+
+fn null_if(call: &Call<'_>) -> Result<Typed> {
+    let (value, zone) = (call.arg(0)?, call.zone());
+    let null = Typed { ty: value.ty, ..cast::cast(Typed::null(), value.ty, zone)? };
+    let equal = compare(call.cx.copy(value)?, Operator::Eq, call.arg(1)?.clone(), zone)?;
+    case(vec![(equal, null)], Some(value.clone()), zone)
+}
+
+fn coalesce(call: &Call<'_>) -> Result<Typed> {
+    let (ty, args) = coerce::all_to_common(&call.args, call.zone())?;
+    Ok(COALESCE.call((), ty, args))
+}
+
+fn is_not_null(value: &Typed) -> Expr {
     match value.constant() {
         Some(constant) => lit(!constant.is_null()),
         None => value.expr.clone().is_not_null(),
     }
 }
 
-/// The first of `values` that is not NULL. No CASE: that would hold each value twice, and double with every level.
-fn first_known(binder: &Binder<'_, '_>, values: Vec<Typed>) -> Result<Typed> {
-    let ty = coerce::common(values.iter());
-    let values = values
-        .into_iter()
-        .map(|v| Ok(coerce::to_common(v, ty, binder.cx.session.zone)?.expr))
-        .collect::<Result<Vec<_>>>()?;
-    let expr = call("first_known", ty.arrow(), values, |arrays, rows| {
-        let first = |row| arrays.iter().position(|array| array.is_valid(row)).unwrap_or(0);
-        let picks: Vec<_> = (0..rows).map(|row| (first(row), row)).collect();
-        let arrays: Vec<&dyn Array> = arrays.iter().map(AsRef::as_ref).collect();
-        Ok(interleave(&arrays, &picks)?)
-    });
-    Typed::new(expr, ty).folded()
+/// Whether any of `values` is not NULL. Unlike a chain of ORs, this stays flat.
+pub(crate) fn any_not_null(values: Vec<Expr>) -> Expr {
+    ANY_NOT_NULL.call((), Ty::plain(DataType::Bool), values).expr
 }
 
-fn choose(binder: &Binder<'_, '_>, branches: Vec<(DfExpr, Typed)>, otherwise: Typed) -> Result<Typed> {
-    let zone = binder.cx.session.zone;
-    let ty = coerce::common(branches.iter().map(|(_, value)| value).chain([&otherwise]));
-    let mut when_then = Vec::with_capacity(branches.len());
-    for (condition, value) in branches {
-        when_then.push((Box::new(condition), Box::new(coerce::to_common(value, ty, zone)?.expr)));
-    }
-    let otherwise = Box::new(coerce::to_common(otherwise, ty, zone)?.expr);
-    Ok(Typed::new(DfExpr::Case(Case::new(None, when_then, Some(otherwise))), ty))
-}
-
-/// Whether one of `values` is not NULL: flat where a chain of OR would nest as deep as there are values.
-pub(crate) fn any_known(values: Vec<DfExpr>) -> DfExpr {
-    call("any_known", Arrow::Boolean, values, |args, rows| {
-        let known = |row: usize| args.iter().any(|array| array.is_valid(row));
-        Ok(Arc::new(BooleanArray::from_iter((0..rows).map(|row| Some(known(row))))))
-    })
+/// Wraps a condition so that the optimizer does not split it.
+pub(crate) fn opaque(condition: Expr) -> Expr {
+    OPAQUE.call((), Ty::plain(DataType::Bool), vec![condition]).expr
 }

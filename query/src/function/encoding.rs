@@ -1,122 +1,64 @@
-//! More string functions: lists in strings, character codes, base64.
+//! Encodings and checksums: CHAR, base64 and CRC-32.
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringArray};
-use arrow::datatypes::Int64Type;
-use arrow_schema::DataType as Arrow;
+use arrow::array::{Array, StringArray, UInt32Array};
+use datafusion::common::Result as DfResult;
 use model::{DataType, Result, Zone};
 
-use crate::function::native::call;
-use crate::function::string::{integers, text_type, texts};
-use crate::function::{Call, cast, count_error, type_error, value_error};
-use crate::plan::types::{Ty, Typed};
+use super::call::{Call, type_error};
+use super::cast::cast;
+use super::kernel::{Args, Kernel, Output};
+use super::registry::Registry;
+use super::string::{self, bind_text, texts};
+use crate::expr::{Ty, Typed};
 
-pub(super) fn knows(name: &str) -> bool {
-    matches!(name, "substring_index" | "find_in_set" | "char" | "to_base64" | "from_base64" | "crc32")
+pub(super) fn register(registry: &mut Registry) {
+    registry.scalar("char", 1..=usize::MAX, bind_char, |(), args| characters(args));
+    registry.scalar("to_base64", 1..=1, bind_to_base64, |(), args| {
+        texts(args, |s, _| Some(encode(s.first()?.as_bytes())))
+    });
+    registry.scalar("from_base64", 1..=1, bind_text::<1>, |(), args| {
+        texts(args, |s, _| String::from_utf8(decode(s.first()?)?).ok())
+    });
+    registry.scalar("crc32", 1..=1, bind_crc32, |(), args| {
+        args.map_strings::<UInt32Array, _>(|text| Some(crc32(text.as_bytes())))
+    });
 }
 
-pub(super) fn bind(call: &Call<'_>) -> Result<Typed> {
-    match call.name {
-        "substring_index" => {
-            call.count(3, 3)?;
-            call.integer(2)?;
-            let ty = text_type(call.string(0)?);
-            texts(call, 1, ty, |s, n| match (s, n) {
-                ([text, delimiter], [count]) => Some(substring_index(text, delimiter, *count).to_owned()),
-                _ => None,
-            })
-        }
-        "find_in_set" => {
-            call.count(2, 3)?;
-            if let Some(separator) = call.args.get(2)
-                && separator.text().is_none_or(str::is_empty)
-            {
-                return Err(value_error(call.name));
-            }
-            integers(call, |s| {
-                let (needle, list) = (s.first()?, s.get(1)?);
-                let separator = s.get(2).copied().unwrap_or(",");
-                let index = list.split(separator).position(|item| item == *needle);
-                Some(index.and_then(|i| i64::try_from(i).ok()).map_or(0, |i| i + 1))
-            })
-        }
-        "char" => characters(call),
-        "to_base64" => {
-            call.only()?;
-            texts(call, 0, Ty::plain(DataType::Varchar(u16::MAX)), |s, _| {
-                s.first().map(|s| encode(s.as_bytes()))
-            })
-        }
-        "from_base64" => {
-            call.only()?;
-            texts(call, 0, text_type(call.string(0)?), |s, _| {
-                s.first().and_then(|s| decode(s)).and_then(|bytes| String::from_utf8(bytes).ok())
-            })
-        }
-        _ => checksum(call),
-    }
+fn bind_to_base64(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    string::bind(call, kernel, 1, DataType::Varchar(u16::MAX))
 }
 
-/// The part before the `count`-th delimiter, from the right where `count` is negative.
-fn substring_index<'t>(text: &'t str, delimiter: &str, count: i64) -> &'t str {
-    if count == 0 || delimiter.is_empty() {
-        return "";
-    }
-    let nth = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX) - 1;
-    if count > 0 {
-        text.match_indices(delimiter).nth(nth).and_then(|(at, _)| text.get(..at)).unwrap_or(text)
-    } else {
-        let found = text.rmatch_indices(delimiter).nth(nth);
-        found.and_then(|(at, _)| text.get(at + delimiter.len()..)).unwrap_or(text)
-    }
+/// The checksum is taken over the text form of the value.
+fn bind_crc32(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    let text = cast(call.arg(0)?.clone(), Ty::plain(DataType::Varchar(0)), Zone::UTC)?;
+    Ok(kernel.call((), Ty::plain(DataType::UInt), vec![text.expr]))
 }
 
-/// CHAR: codes to characters, NULLs left out, large codes as several bytes.
-fn characters(source: &Call<'_>) -> Result<Typed> {
-    if source.args.is_empty() {
-        return Err(count_error("char"));
-    }
-    let mut args = Vec::with_capacity(source.args.len());
-    for arg in &source.args {
+fn bind_char(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    let codes = call.args.iter().map(|arg| {
         if arg.ty.is_timestamp() {
-            return Err(type_error("char"));
+            return Err(type_error(call.name));
         }
-        args.push(cast::cast(arg.clone(), Ty::plain(DataType::BigInt), Zone::UTC)?.expr);
-    }
-    let expr = call("char", Arrow::Utf8, args, |arrays, rows| {
-        let texts: StringArray = (0..rows)
-            .map(|row| {
-                let mut bytes = Vec::new();
-                for array in arrays {
-                    let codes = array.as_primitive::<Int64Type>();
-                    if codes.is_valid(row) {
-                        let code = codes.value(row).to_be_bytes();
-                        let skip = code.iter().take(7).take_while(|b| **b == 0).count();
-                        bytes.extend(code.iter().skip(skip));
-                    }
-                }
-                Some(String::from_utf8_lossy(&bytes).into_owned())
-            })
-            .collect();
-        Ok(Arc::new(texts) as ArrayRef)
+        Ok(cast(arg.clone(), Ty::plain(DataType::BigInt), Zone::UTC)?.expr)
     });
-    Ok(Typed::new(expr, Ty::plain(DataType::Varchar(64))))
+    Ok(kernel.call((), Ty::plain(DataType::Varchar(64)), codes.collect::<Result<_>>()?))
 }
 
-/// CRC-32 of the text form.
-fn checksum(source: &Call<'_>) -> Result<Typed> {
-    let value = source.only()?.clone();
-    let text = cast::cast(value, Ty::plain(DataType::Varchar(0)), Zone::UTC)?;
-    let expr = call("crc32", Arrow::UInt32, vec![text.expr], |args, _| {
-        let sums: arrow::array::UInt32Array = args
-            .iter()
-            .flat_map(|a| a.as_string::<i32>().iter())
-            .map(|t| t.map(|t| crc32(t.as_bytes())))
-            .collect();
-        Ok(Arc::new(sums) as ArrayRef)
+/// Joins character codes into text. NULLs are skipped, and a large code gives several bytes.
+fn characters(args: &Args<'_>) -> Output {
+    let columns = (0..args.arrays.len()).map(|index| args.integers(index)).collect::<DfResult<Vec<_>>>()?;
+    let texts = (0..args.rows).map(|row| {
+        let mut bytes = Vec::new();
+        for codes in columns.iter().filter(|codes| codes.is_valid(row)) {
+            let code = codes.value(row).to_be_bytes();
+            let zeros = code.iter().take(7).take_while(|byte| **byte == 0).count();
+            bytes.extend(code.iter().skip(zeros));
+        }
+        String::from_utf8_lossy(&bytes).into_owned()
     });
-    Ok(Typed::new(expr, Ty::plain(DataType::UInt)))
+    Ok(Arc::new(StringArray::from_iter_values(texts)))
 }
 
 /// CRC-32 as in zlib (reflected polynomial 0xEDB88320).
@@ -182,7 +124,5 @@ mod tests {
     #[test]
     fn known_checksums() {
         assert_eq!(crc32(b"123456789"), 0xCBF4_3926);
-        assert_eq!(substring_index("a.b.c", ".", -2), "b.c");
-        assert_eq!(substring_index("a.b.c", ".", 10), "a.b.c");
     }
 }

@@ -2,28 +2,35 @@
 
 use std::sync::Arc;
 
-use arrow::array::AsArray;
-use arrow::datatypes::{Float64Type, UInt64Type};
+use arrow::datatypes::UInt64Type;
 use arrow_schema::DataType as Arrow;
-use datafusion::common::internal_err;
-use datafusion::functions_aggregate::expr_fn::approx_distinct;
-use datafusion::logical_expr::Expr;
-use model::Result;
+use datafusion::functions_aggregate::approx_distinct::{approx_distinct, approx_distinct_udaf};
+use datafusion::logical_expr::cast;
+use model::{DataType, Result};
 
-use crate::function::native;
-use crate::plan::coerce::to_double;
-use crate::plan::types::Typed;
+use super::call::{Aggregation, Call};
+use super::coerce::to_double;
+use super::kernel::Kernel;
+use super::registry::Registry;
+use crate::expr::{Ty, Typed};
 
-/// The aggregate. DataFusion's does not take floats, so they are counted by their bits.
-pub(crate) fn call(value: Typed) -> Result<Expr> {
-    if !value.ty.is_float() {
-        return Ok(approx_distinct(value.expr));
+/// DataFusion's aggregate does not take floats, so they are counted by their bits.
+const FLOAT_BITS: Kernel = Kernel::new("float_bits", |(), args| {
+    // All NaNs count as one value. Adding zero turns -0.0 into 0.0.
+    let bits = |value: f64| if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits();
+    Ok(Arc::new(args.doubles(0)?.unary::<_, UInt64Type>(bits)))
+});
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.aggregate("hyperloglog", 1..=1, bind).counts();
+    registry.builtin_udaf(approx_distinct_udaf);
+    registry.kernel(FLOAT_BITS);
+}
+
+fn bind(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
+    let mut value = call.arg(0)?.clone();
+    if value.ty.is_float() {
+        value = FLOAT_BITS.call((), Ty::plain(DataType::UBigInt), vec![to_double(value)?.expr]);
     }
-    let bits = native::call("float_bits", Arrow::UInt64, vec![to_double(value)?.expr], |args, _| {
-        let [array] = args else { return internal_err!("one argument expected") };
-        // All NaNs count as one value. Adding zero turns -0.0 into 0.0.
-        let bits = |value: f64| if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits();
-        Ok(Arc::new(array.as_primitive::<Float64Type>().unary::<_, UInt64Type>(bits)))
-    });
-    Ok(approx_distinct(bits))
+    Ok(Typed::bigint(cast(aggregation.add(approx_distinct(value.expr)), Arrow::Int64)))
 }

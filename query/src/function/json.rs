@@ -4,45 +4,53 @@
 //! What an operator wants of it depends on the other operand: text takes strings, a number takes numbers, a boolean
 //! takes booleans, and a member of another type is NULL there, so that no comparison holds for it.
 
-use std::sync::Arc;
-
-use arrow::array::{ArrayRef, AsArray, BinaryArray, BooleanArray, Float64Array, StringArray};
-use arrow_schema::DataType as Arrow;
+use arrow::array::{BinaryArray, BooleanArray, Float64Array, StringArray};
 use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, JSON_BYTES_MAX, Result};
 use serde_json::{Map, Value};
 
+use super::call::Call;
+use super::kernel::{Args, Kernel, Output};
+use super::number_text::prefix_double;
+use super::registry::Registry;
 use crate::ast::JSON_MEMBER;
-use crate::function::native::call;
-use crate::function::{Call, text};
-use crate::plan::types::{Ty, Typed};
+use crate::expr::{Ty, Typed};
 
 /// As text: NCHAR, since what a document holds is counted in characters.
 const TEXT: DataType = DataType::NChar(JSON_BYTES_MAX);
 
-pub(super) fn knows(name: &str) -> bool {
-    name == JSON_MEMBER
+const MEMBER: Kernel<String> =
+    Kernel::new("json_member", |key, args| map_memoized(args, |document| member_of(document, key)));
+const SORT_KEY: Kernel =
+    Kernel::new("json_sort_key", |(), args| args.map_strings::<BinaryArray, _>(sort_bytes));
+const AS_TEXT: Kernel =
+    Kernel::new("json_text", |(), args| map_memoized(args, |json| serde_json::from_str(json).ok()));
+const AS_NUMBER: Kernel =
+    Kernel::new("json_number", |(), args| args.map_strings::<Float64Array, _>(|json| parsed(json)?.as_f64()));
+const AS_BOOL: Kernel =
+    Kernel::new("json_bool", |(), args| args.map_strings::<BooleanArray, _>(|json| parsed(json)?.as_bool()));
+const TO_DOUBLE: Kernel = Kernel::new("json_double", |(), args| args.map_strings::<Float64Array, _>(double));
+const PRINT: Kernel = Kernel::new("json_print", |(), args| map_memoized(args, print));
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.rewrite(JSON_MEMBER, 2..=2, bind);
+    registry.kernel(MEMBER);
+    for kernel in [SORT_KEY, AS_TEXT, AS_NUMBER, AS_BOOL, TO_DOUBLE, PRINT] {
+        registry.kernel(kernel);
+    }
 }
 
-pub(super) fn bind(member: &Call<'_>) -> Result<Typed> {
-    member.count(2, 2)?;
+fn bind(member: &Call<'_>) -> Result<Typed> {
     let document = member.arg(0)?;
     let (Some(DataType::Json), Some(key)) = (document.ty.data, member.arg(1)?.text()) else {
         return Err(Error::of(Code::InvalidOperation).hint("-> takes a member out of a JSON tag"));
     };
-    let key = key.to_owned();
-    let name = format!("json_member_{key}");
-    let expr = texts(name, document.expr.clone(), move |document| member_of(document, &key));
-    Ok(Typed::new(expr, Ty::JSON_MEMBER))
+    Ok(MEMBER.call(key.to_owned(), Ty::JSON_MEMBER, vec![document.expr.clone()]))
 }
 
 /// Bytes that sort like the members: booleans, then numbers by value, then strings by code point.
 pub(crate) fn sort_key(member: Expr) -> Expr {
-    call("json_sort_key", Arrow::Binary, vec![member], |args, _| {
-        let members = args.iter().flat_map(|array| array.as_string::<i32>().iter());
-        let keys: BinaryArray = members.map(|json| sort_bytes(json?)).collect();
-        Ok(Arc::new(keys) as ArrayRef)
-    })
+    SORT_KEY.call((), Ty::plain(DataType::Varbinary(u16::MAX)), vec![member]).expr
 }
 
 fn sort_bytes(json: &str) -> Option<Vec<u8>> {
@@ -97,45 +105,20 @@ pub(crate) fn as_text(value: Typed) -> Typed {
     if !value.ty.json_member {
         return value;
     }
-    let string = |json: &str| match serde_json::from_str(json) {
-        Ok(Value::String(string)) => Some(string),
-        _ => None,
-    };
-    Typed::new(texts("json_text".into(), value.expr, string), Ty::plain(TEXT))
+    AS_TEXT.call((), Ty::plain(TEXT), vec![value.expr])
 }
 
 fn as_number(member: &Typed) -> Typed {
-    let expr = call("json_number", Arrow::Float64, vec![member.expr.clone()], |args, _| {
-        let members = args.iter().flat_map(|array| array.as_string::<i32>().iter());
-        let numbers: Float64Array = members.map(|json| number(&parsed(json?)?)).collect();
-        Ok(Arc::new(numbers) as ArrayRef)
-    });
-    Typed::double(expr)
+    AS_NUMBER.call((), Ty::plain(DataType::Double), vec![member.expr.clone()])
 }
 
 fn as_bool(member: &Typed) -> Typed {
-    let expr = call("json_bool", Arrow::Boolean, vec![member.expr.clone()], |args, _| {
-        let members = args.iter().flat_map(|array| array.as_string::<i32>().iter());
-        let bools: BooleanArray = members.map(|json| parsed(json?)?.as_bool()).collect();
-        Ok(Arc::new(bools) as ArrayRef)
-    });
-    Typed::bool(expr)
+    AS_BOOL.call((), Ty::plain(DataType::Bool), vec![member.expr.clone()])
 }
 
 /// A member in arithmetic: its number, 0 or 1 for a boolean, of a string the number that it begins with.
 pub(crate) fn to_double(member: Typed) -> Typed {
-    let expr = call("json_double", Arrow::Float64, vec![member.expr], |args, _| {
-        let members = args.iter().flat_map(|array| array.as_string::<i32>().iter());
-        let doubles: Float64Array = members
-            .map(|json| match parsed(json?)? {
-                Value::String(string) => Some(text::prefix_double(&string)),
-                Value::Bool(yes) => Some(f64::from(u8::from(yes))),
-                other => number(&other),
-            })
-            .collect();
-        Ok(Arc::new(doubles) as ArrayRef)
-    });
-    Typed::double(expr)
+    TO_DOUBLE.call((), Ty::plain(DataType::Double), vec![member.expr])
 }
 
 /// A member as a result shows it: strings within quotes, nothing in them escaped, and numbers with nine decimals.
@@ -144,22 +127,26 @@ pub(crate) fn printed(member: Typed) -> Typed {
     if !member.ty.json_member {
         return member;
     }
-    let print = |json: &str| match parsed(json)? {
-        Value::String(string) => Some(format!("\"{string}\"")),
-        value @ Value::Number(_) => number(&value).map(|number| format!("{number:.9}")),
-        _ => Some(json.to_owned()),
-    };
-    Typed::new(texts("json_printed".into(), member.expr, print), Ty::plain(DataType::Json))
+    PRINT.call((), Ty::plain(DataType::Json), vec![member.expr])
 }
 
 fn parsed(json: &str) -> Option<Value> {
     serde_json::from_str(json).ok()
 }
 
-fn number(value: &Value) -> Option<f64> {
-    match value {
-        Value::Number(number) => number.as_f64(),
-        _ => None,
+fn double(json: &str) -> Option<f64> {
+    match parsed(json)? {
+        Value::String(string) => Some(prefix_double(&string)),
+        Value::Bool(value) => Some(f64::from(u8::from(value))),
+        other => other.as_f64(),
+    }
+}
+
+fn print(json: &str) -> Option<String> {
+    match parsed(json)? {
+        Value::String(string) => Some(format!("\"{string}\"")),
+        Value::Number(number) => number.as_f64().map(|number| format!("{number:.9}")),
+        _ => Some(json.to_owned()),
     }
 }
 
@@ -170,25 +157,12 @@ fn member_of(document: &str, key: &str) -> Option<String> {
     serde_json::to_string(value).ok()
 }
 
-/// A call that makes text of text. Rows of one table lie together and have one document: the last answer is kept.
-fn texts(
-    name: String,
-    argument: Expr,
-    body: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
-) -> Expr {
-    call(name, Arrow::Utf8, vec![argument], move |args, _| {
-        let mut last: Option<(&str, Option<String>)> = None;
-        let mut answer = |text| match &last {
-            Some((known, made)) if *known == text => made.clone(),
-            _ => {
-                let made = body(text);
-                last = Some((text, made.clone()));
-                made
-            }
-        };
-        let array = args.first().map(|array| array.as_string::<i32>());
-        let made: StringArray = array.into_iter().flatten().map(|text| answer(text?)).collect();
-        Ok(Arc::new(made) as ArrayRef)
+/// Maps text to text and reuses the previous result, because adjacent rows usually have the same tag.
+fn map_memoized(args: &Args<'_>, f: impl Fn(&str) -> Option<String>) -> Output {
+    let mut last: Option<(&str, Option<String>)> = None;
+    args.map_strings::<StringArray, _>(|text| match &last {
+        Some((input, output)) if *input == text => output.clone(),
+        _ => last.insert((text, f(text))).1.clone(),
     })
 }
 

@@ -1,58 +1,196 @@
-//! Scalar functions written as closures over Arrow arrays.
+//! Scalar UDFs that consist of a named kernel and serializable parameters.
 //!
-//! The dialect's functions differ from DataFusion's in their answers to NULL, to bad text and to numbers out of range,
-//! so nearly all of them are ours. One type carries them all.
+//! A kernel is a function pointer, so it cannot capture anything. All that a call depends on is in its parameters, which
+//! therefore determine its name, equality, hash and encoding.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::{
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, Float64Array, Int64Array, PrimitiveArray, StringArray,
+};
 use arrow_schema::DataType as Arrow;
-use datafusion::common::{Result as DfResult, ScalarValue};
+use datafusion::common::{
+    DataFusionError, Result as DfResult, ScalarValue, internal_datafusion_err, internal_err,
+};
 use datafusion::logical_expr::sort_properties::{ExprProperties, SortProperties};
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-/// What a function does: one array an argument, all of one length (the second argument), to one array of that length.
-pub(crate) type Body = dyn Fn(&[ArrayRef], usize) -> DfResult<ArrayRef> + Send + Sync;
+use crate::expr::{Ty, Typed};
 
-/// A scalar function.
-pub(crate) struct Native {
-    /// Names the function *and* every parameter that its closure captured: two of one name are taken for the same.
-    name: String,
-    result: Arrow,
-    signature: Signature,
-    body: Arc<Body>,
-    /// Never falls where its one argument never falls: sorted rows stay sorted by it.
+/// Constants of a call that are fixed at planning time, such as a time zone. Deserialization must reject values that
+/// the kernel cannot handle.
+pub(super) trait Params: Serialize + DeserializeOwned + Send + Sync + 'static {}
+
+impl<P: Serialize + DeserializeOwned + Send + Sync + 'static> Params for P {}
+
+/// One value per input row.
+pub(super) type Output = DfResult<ArrayRef>;
+
+pub(super) type Eval<P> = fn(&P, &Args<'_>) -> Output;
+
+/// The implementation of a scalar UDF with parameters `P`.
+pub(super) struct Kernel<P = ()> {
+    pub(super) name: &'static str,
+    eval: Eval<P>,
+    result: fn(Ty) -> Arrow,
+    volatility: Volatility,
     monotonic: bool,
 }
 
-impl fmt::Debug for Native {
+impl<P: Params> Kernel<P> {
+    pub(super) const fn new(name: &'static str, eval: Eval<P>) -> Self {
+        Self { name, eval, result: Ty::arrow, volatility: Volatility::Immutable, monotonic: false }
+    }
+
+    /// Declares that equal arguments can give different results.
+    pub(super) const fn volatile(self) -> Self {
+        Self { volatility: Volatility::Volatile, ..self }
+    }
+
+    /// Declares that the result never decreases as the only argument grows, which preserves sort order.
+    pub(super) const fn monotonic(self) -> Self {
+        Self { monotonic: true, ..self }
+    }
+
+    /// Declares a result type that has no SQL equivalent.
+    pub(super) const fn returning(self, result: fn(Ty) -> Arrow) -> Self {
+        Self { result, ..self }
+    }
+
+    /// A call with the result type `ty`. The arguments must already have the types that the kernel reads.
+    pub(super) fn call(&self, params: P, ty: Ty, args: Vec<Expr>) -> Typed {
+        Typed::new(self.udf(params, ty).call(args), ty)
+    }
+
+    /// The inverse of [`encode`].
+    pub(super) fn decode(&self, bytes: &[u8]) -> serde_json::Result<ScalarUDF> {
+        serde_json::from_slice(bytes).map(|(ty, params)| self.udf(params, ty))
+    }
+
+    fn udf(&self, params: P, ty: Ty) -> ScalarUDF {
+        let (json, eval) = (to_json(&params), self.eval);
+        ScalarUDF::new_from_impl(KernelUdf {
+            name: if size_of::<P>() == 0 { self.name.to_owned() } else { format!("{}[{json}]", self.name) },
+            params_json: json,
+            ty,
+            result: (self.result)(ty),
+            signature: Signature::user_defined(self.volatility),
+            monotonic: self.monotonic,
+            eval: Box::new(move |args| eval(&params, args)),
+        })
+    }
+}
+
+#[expect(clippy::expect_used, reason = "parameters are plain data without maps, which always serializes")]
+pub(super) fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("parameters serialize")
+}
+
+/// The registered name within the name of a UDF, which is followed by its parameters in brackets.
+pub(super) fn base_name(name: &str) -> &str {
+    name.split_once('[').map_or(name, |(base, _)| base)
+}
+
+/// The result type and parameters of `udf` as a JSON pair. `None` if it is not based on a kernel.
+pub(super) fn encode(udf: &ScalarUDF) -> Option<String> {
+    let udf = udf.inner().downcast_ref::<KernelUdf>()?;
+    Some(format!("[{},{}]", to_json(&udf.ty), udf.params_json))
+}
+
+/// See [`Kernel::monotonic`].
+pub(crate) fn is_monotonic(udf: &ScalarUDF) -> bool {
+    udf.inner().downcast_ref::<KernelUdf>().is_some_and(|udf| udf.monotonic)
+}
+
+/// One batch of arguments. The accessors return an error for a missing or mistyped argument.
+pub(super) struct Args<'a> {
+    pub(super) name: &'a str,
+    pub(super) arrays: &'a [ArrayRef],
+    pub(super) rows: usize,
+    pub(super) result: &'a Arrow,
+}
+
+impl<'a> Args<'a> {
+    pub(super) fn array(&self, index: usize) -> DfResult<&'a ArrayRef> {
+        self.arrays.get(index).ok_or_else(|| self.invalid(index))
+    }
+
+    pub(super) fn primitive<T: ArrowPrimitiveType>(&self, index: usize) -> DfResult<&'a PrimitiveArray<T>> {
+        self.array(index)?.as_primitive_opt().ok_or_else(|| self.invalid(index))
+    }
+
+    pub(super) fn integers(&self, index: usize) -> DfResult<&'a Int64Array> {
+        self.primitive(index)
+    }
+
+    pub(super) fn doubles(&self, index: usize) -> DfResult<&'a Float64Array> {
+        self.primitive(index)
+    }
+
+    pub(super) fn strings(&self, index: usize) -> DfResult<&'a StringArray> {
+        self.array(index)?.as_string_opt().ok_or_else(|| self.invalid(index))
+    }
+
+    /// Maps the first argument, a string, to an array of type `A`. NULL stays NULL.
+    pub(super) fn map_strings<A, T>(&self, mut f: impl FnMut(&'a str) -> Option<T>) -> Output
+    where
+        A: Array + FromIterator<Option<T>> + 'static,
+    {
+        Ok(Arc::new(self.strings(0)?.iter().map(|text| f(text?)).collect::<A>()))
+    }
+
+    pub(super) fn cast_to_result(&self, array: &dyn Array) -> Output {
+        Ok(arrow::compute::cast(array, self.result)?)
+    }
+
+    fn invalid(&self, index: usize) -> DataFusionError {
+        internal_datafusion_err!("missing or mistyped argument: function={} index={index}", self.name)
+    }
+}
+
+type BoundEval = dyn Fn(&Args<'_>) -> Output + Send + Sync;
+
+struct KernelUdf {
+    /// Includes the parameters, because DataFusion identifies some expressions by their display names.
+    name: String,
+    params_json: String,
+    ty: Ty,
+    result: Arrow,
+    signature: Signature,
+    monotonic: bool,
+    eval: Box<BoundEval>,
+}
+
+impl fmt::Debug for KernelUdf {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Native")
+        f.debug_struct("KernelUdf")
             .field("name", &self.name)
             .field("result", &self.result)
             .finish_non_exhaustive()
     }
 }
 
-impl PartialEq for Native {
+impl PartialEq for KernelUdf {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name && self.result == other.result
     }
 }
 
-impl Eq for Native {}
+impl Eq for KernelUdf {}
 
-impl Hash for Native {
+impl Hash for KernelUdf {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.name.hash(state);
     }
 }
 
-impl ScalarUDFImpl for Native {
+impl ScalarUDFImpl for KernelUdf {
     fn name(&self) -> &str {
         &self.name
     }
@@ -81,62 +219,16 @@ impl ScalarUDFImpl for Native {
         let constant = !args.args.is_empty()
             && args.args.iter().all(|a| matches!(a, ColumnarValue::Scalar(_)))
             && self.signature.volatility == Volatility::Immutable;
-        if constant {
-            let arrays = args
-                .args
-                .iter()
-                .map(|a| match a {
-                    ColumnarValue::Scalar(value) => value.to_array_of_size(1),
-                    ColumnarValue::Array(array) => Ok(Arc::clone(array)),
-                })
-                .collect::<DfResult<Vec<_>>>()?;
-            let result = (self.body)(&arrays, 1)?;
-            return Ok(ColumnarValue::Scalar(ScalarValue::try_from_array(&result, 0)?));
+        let rows = if constant { 1 } else { args.number_rows };
+        let arrays = args.args.into_iter().map(|arg| arg.into_array(rows)).collect::<DfResult<Vec<_>>>()?;
+        let result = (self.eval)(&Args { name: &self.name, arrays: &arrays, rows, result: &self.result })?;
+        if result.len() != rows || *result.data_type() != self.result {
+            return internal_err!("result has the wrong type or length: function={}", self.name);
         }
-        let arrays =
-            args.args.iter().map(|a| a.clone().into_array(args.number_rows)).collect::<DfResult<Vec<_>>>()?;
-        let result = (self.body)(&arrays, args.number_rows)?;
-        debug_assert_eq!(result.len(), args.number_rows, "{}", self.name);
-        Ok(ColumnarValue::Array(result))
+        Ok(if constant {
+            ColumnarValue::Scalar(ScalarValue::try_from_array(&result, 0)?)
+        } else {
+            ColumnarValue::Array(result)
+        })
     }
-}
-
-/// A call of `body`. `name` must name every parameter that `body` captured.
-pub(crate) fn call(
-    name: impl Into<String>,
-    result: Arrow,
-    arguments: Vec<Expr>,
-    body: impl Fn(&[ArrayRef], usize) -> DfResult<ArrayRef> + Send + Sync + 'static,
-) -> Expr {
-    call_with(name, result, arguments, Volatility::Immutable, body)
-}
-
-/// As [`call`], for functions that answer anew on every row.
-pub(crate) fn call_with(
-    name: impl Into<String>,
-    result: Arrow,
-    arguments: Vec<Expr>,
-    volatility: Volatility,
-    body: impl Fn(&[ArrayRef], usize) -> DfResult<ArrayRef> + Send + Sync + 'static,
-) -> Expr {
-    let signature = Signature::user_defined(volatility);
-    let native = Native { name: name.into(), result, signature, body: Arc::new(body), monotonic: false };
-    ScalarUDF::new_from_impl(native).call(arguments)
-}
-
-/// As [`call`], for a function of one argument that never falls where the argument never falls.
-pub(crate) fn call_monotonic(
-    name: impl Into<String>,
-    result: Arrow,
-    argument: Expr,
-    body: impl Fn(&[ArrayRef], usize) -> DfResult<ArrayRef> + Send + Sync + 'static,
-) -> Expr {
-    let signature = Signature::user_defined(Volatility::Immutable);
-    let native = Native { name: name.into(), result, signature, body: Arc::new(body), monotonic: true };
-    ScalarUDF::new_from_impl(native).call(vec![argument])
-}
-
-/// Whether `function` never falls where its one argument never falls.
-pub(crate) fn is_monotonic(function: &ScalarUDF) -> bool {
-    function.inner().downcast_ref::<Native>().is_some_and(|native| native.monotonic)
 }

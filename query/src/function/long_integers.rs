@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, Decimal128Array};
+use arrow::array::Decimal128Array;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::cast;
 use model::{Code, DataType, Error, Result};
 
-use crate::function::native::call;
-use crate::function::text::prefix_double;
-use crate::plan::types::Typed;
+use super::kernel::Kernel;
+use super::number_text::prefix_double;
+use super::registry::Registry;
+use crate::expr::{Ty, Typed};
 
 /// Holds every 64-bit integer, and a point between any two of them.
 const TENTHS: Arrow = Arrow::Decimal128(38, 1);
@@ -18,6 +19,16 @@ const TENTHS: Arrow = Arrow::Decimal128(38, 1);
 const EXACT_BELOW: f64 = 9_007_199_254_740_992.0;
 /// Beyond every 64-bit integer.
 const OUT_OF_RANGE: f64 = 1e30;
+
+const TEXT_TO_TENTHS: Kernel = Kernel::new("text_to_tenths", |(), args| {
+    let values: Decimal128Array = args.strings(0)?.iter().map(|text| text.map(tenths)).collect();
+    Ok(Arc::new(values.with_data_type(TENTHS)))
+})
+.returning(|_| TENTHS);
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kernel(TEXT_TO_TENTHS);
+}
 
 /// Both operands in a type that keeps every digit. `None` if they are other types, or DOUBLE is exact enough.
 pub(super) fn unify(text: &Typed, integer: &Typed) -> Option<(Typed, Typed)> {
@@ -29,13 +40,8 @@ pub(super) fn unify(text: &Typed, integer: &Typed) -> Option<(Typed, Typed)> {
     {
         return None;
     }
-    let text = call("text_to_tenths", TENTHS, vec![text.expr.clone()], |args, _| {
-        let texts = args.iter().flat_map(|texts| texts.as_string::<i32>());
-        let values: Decimal128Array = texts.map(|text| text.map(tenths)).collect();
-        Ok(Arc::new(values.with_data_type(TENTHS)) as ArrayRef)
-    });
-    let untyped = |expr| Typed { expr, ..Typed::null() };
-    Some((untyped(text), untyped(cast(integer.expr.clone(), TENTHS))))
+    let text = TEXT_TO_TENTHS.call((), Ty::NULL, vec![text.expr.clone()]);
+    Some((text, Typed::new(cast(integer.expr.clone(), TENTHS), Ty::NULL)))
 }
 
 /// The number that `text` begins with. Any fraction counts as a half, which keeps its order among the integers.
@@ -49,7 +55,7 @@ fn tenths(text: &str) -> i128 {
 }
 
 /// Refuses to test text for equality with a number past 64 bits, which the parser has clipped.
-pub(super) fn check_equality(left: &Typed, right: &Typed) -> Result<()> {
+pub(crate) fn check_equality(left: &Typed, right: &Typed) -> Result<()> {
     for (text, number) in [(left, right), (right, left)] {
         if number.constant() == Some(&ScalarValue::UInt64(Some(u64::MAX)))
             && text.ty.is_string()

@@ -2,47 +2,99 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
-use arrow_schema::DataType as Arrow;
-use datafusion::common::{Result as DfResult, ScalarValue};
+use arrow::array::BooleanArray;
+use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, lit};
 use model::{Code, DataType, Error, Result};
 use regex::bytes::{Regex, RegexBuilder};
+use serde::{Deserialize, Serialize};
 
-use crate::function::json;
-use crate::function::native::call;
-use crate::plan::error::to_datafusion;
-use crate::plan::types::Typed;
+use super::json;
+use super::kernel::{Args, Kernel, Output};
+use super::registry::Registry;
+use crate::error::to_datafusion;
+use crate::expr::{Ty, Typed};
 
 /// Longest pattern of LIKE against a column, in bytes.
 const LIKE_BYTES_MAX: usize = 100;
 /// Longest regular expression, in bytes.
 const REGEX_BYTES_MAX: usize = 128;
 
-type Compile = fn(&str, bool) -> Result<Regex>;
+const MATCH_CONSTANT: Kernel<Compiled> = Kernel::new("match_constant", |compiled, args| {
+    let Compiled { matcher, regex, .. } = compiled;
+    args.map_strings::<BooleanArray, _>(|text| Some(regex.is_match(text.as_bytes()) != matcher.negated))
+});
+const MATCH_PER_ROW: Kernel<Matcher> = Kernel::new("match_per_row", match_per_row);
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kernel(MATCH_CONSTANT);
+    registry.kernel(MATCH_PER_ROW);
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Syntax {
+    /// LIKE on VARCHAR, where `_` matches a byte.
+    LikeBytes,
+    /// LIKE on NCHAR, where `_` matches a character.
+    LikeChars,
+    Posix,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Matcher {
+    syntax: Syntax,
+    negated: bool,
+}
+
+impl Matcher {
+    fn compile(self, pattern: &str) -> Result<Regex> {
+        match self.syntax {
+            Syntax::LikeBytes => like_regex(pattern, true),
+            Syntax::LikeChars => like_regex(pattern, false),
+            Syntax::Posix => match_regex(pattern),
+        }
+    }
+}
+
+/// A constant pattern. It is serialized as text and compiled again when it is deserialized.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(into = "(Matcher, String)", try_from = "(Matcher, String)")]
+struct Compiled {
+    matcher: Matcher,
+    pattern: String,
+    regex: Regex,
+}
+
+impl From<Compiled> for (Matcher, String) {
+    fn from(compiled: Compiled) -> Self {
+        (compiled.matcher, compiled.pattern)
+    }
+}
+
+impl TryFrom<(Matcher, String)> for Compiled {
+    type Error = Error;
+
+    fn try_from((matcher, pattern): (Matcher, String)) -> Result<Self> {
+        Ok(Self { regex: matcher.compile(&pattern)?, matcher, pattern })
+    }
+}
 
 /// `value [NOT] LIKE pattern`; NULL where either is.
 pub(crate) fn like(value: Typed, pattern: Typed, negated: bool) -> Result<Expr> {
-    let bytes = !matches!(value.ty.data, Some(DataType::NChar(_)));
+    let syntax =
+        if matches!(value.ty.data, Some(DataType::NChar(_))) { Syntax::LikeChars } else { Syntax::LikeBytes };
     if value.constant().is_none() && pattern.text().is_some_and(|p| p.len() > LIKE_BYTES_MAX) {
         return Err(Error::text(Code::InvalidOperation, "LIKE pattern is longer than 100 bytes"));
     }
-    search("like", value, pattern, negated, bytes, like_regex)
+    search(value, pattern, Matcher { syntax, negated })
 }
 
 /// `value [N]MATCH pattern`; NULL where either is.
 pub(crate) fn matches(value: Typed, pattern: Typed, negated: bool) -> Result<Expr> {
-    search("match", value, pattern, negated, false, match_regex)
+    search(value, pattern, Matcher { syntax: Syntax::Posix, negated })
 }
 
-fn search(
-    name: &str,
-    value: Typed,
-    pattern: Typed,
-    negated: bool,
-    bytes: bool,
-    compile: Compile,
-) -> Result<Expr> {
+fn search(value: Typed, pattern: Typed, matcher: Matcher) -> Result<Expr> {
     let value = json::as_text(value);
     for operand in [&value, &pattern] {
         if !operand.ty.is_string() && !operand.ty.is_null() {
@@ -52,41 +104,28 @@ fn search(
     if value.ty.is_null() || pattern.constant().is_some_and(ScalarValue::is_null) {
         return Ok(lit(false));
     }
-    let expr = if let Some(text) = pattern.text() {
-        let regex = compile(text, bytes)?;
-        let name = format!("{name}_{negated}_{bytes}_{text}");
-        call(name, Arrow::Boolean, vec![value.expr], move |args, _| {
-            let found: BooleanArray = args
-                .iter()
-                .flat_map(|a| a.as_string::<i32>().iter())
-                .map(|v| v.map(|v| regex.is_match(v.as_bytes()) != negated))
-                .collect();
-            Ok(Arc::new(found) as ArrayRef)
-        })
-    } else {
-        let name = format!("{name}_{negated}_{bytes}");
-        call(name, Arrow::Boolean, vec![value.expr, pattern.expr], move |args, _| {
-            rows(args, negated, bytes, compile)
-        })
+    let ty = Ty::plain(DataType::Bool);
+    let found = match pattern.text() {
+        Some(text) => MATCH_CONSTANT.call((matcher, text.to_owned()).try_into()?, ty, vec![value.expr]),
+        None => MATCH_PER_ROW.call(matcher, ty, vec![value.expr, pattern.expr]),
     };
-    Ok(Typed::bool(expr).folded()?.expr)
+    Ok(found.folded()?.expr)
 }
 
-/// A pattern of its own on each row; neighbours mostly share one, so the last is kept.
-fn rows(args: &[ArrayRef], negated: bool, bytes: bool, compile: Compile) -> DfResult<ArrayRef> {
-    let [values, patterns] = args else { return datafusion::common::internal_err!("two arguments expected") };
+/// Matches against a column of patterns. Adjacent rows usually share a pattern, so the last regex is reused.
+fn match_per_row(matcher: &Matcher, args: &Args<'_>) -> Output {
     let mut last: Option<(String, Regex)> = None;
-    let mut found = BooleanArray::builder(values.len());
-    for (value, pattern) in values.as_string::<i32>().iter().zip(patterns.as_string::<i32>()) {
+    let mut found = BooleanArray::builder(args.rows);
+    for (value, pattern) in args.strings(0)?.iter().zip(args.strings(1)?) {
         let (Some(value), Some(pattern)) = (value, pattern) else {
             found.append_null();
             continue;
         };
         let regex = match last.take() {
             Some((text, regex)) if text == pattern => regex,
-            _ => compile(pattern, bytes).map_err(to_datafusion)?,
+            _ => matcher.compile(pattern).map_err(to_datafusion)?,
         };
-        found.append_value(regex.is_match(value.as_bytes()) != negated);
+        found.append_value(regex.is_match(value.as_bytes()) != matcher.negated);
         last = Some((pattern.to_owned(), regex));
     }
     Ok(Arc::new(found.finish()))
@@ -128,7 +167,7 @@ fn push_literal(text: &mut String, c: char) {
     }
 }
 
-fn match_regex(pattern: &str, _bytes: bool) -> Result<Regex> {
+fn match_regex(pattern: &str) -> Result<Regex> {
     if pattern.len() > REGEX_BYTES_MAX {
         return Err(Error::text(
             Code::RegexSyntax,

@@ -9,24 +9,64 @@ use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
-use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Expr, Signature, Volatility};
+use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
+use model::{Code, Error, Result};
+use serde::{Deserialize, Serialize};
 
-/// The exact percentile of a DOUBLE expression, linear between neighbours. `percent` is from 0 to 100.
-pub(crate) fn call(value: Expr, percent: f64) -> Expr {
-    let signature = Signature::exact(vec![Arrow::Float64], Volatility::Immutable);
-    let function = PercentileFunction {
-        name: format!("percentile_{percent}"),
-        percent_bits: percent.to_bits(),
-        signature,
-    };
-    AggregateUDF::new_from_impl(function).call(vec![value])
+use super::call::{Aggregation, Call, range_error, type_error};
+use super::coerce::to_double;
+use super::registry::Registry;
+use crate::expr::Typed;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.aggregate("percentile", 2..=usize::MAX, bind);
+    registry.udaf::<PercentileFunction>("percentile");
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
+/// The exact percentile, interpolated linearly between neighbours.
+fn bind(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
+    let [value, percent] = call.args.as_slice() else {
+        return Err(Error::not_supported("PERCENTILE of several percentages"));
+    };
+    if !aggregation.single_table {
+        return Err(Error::text(Code::SingleTable, "percentile is only supported in single table query"));
+    }
+    if !value.ty.is_numeric() || !percent.ty.is_numeric() {
+        return Err(type_error(call.name));
+    }
+    let Some(&ScalarValue::Float64(Some(percent))) = to_double(percent.clone())?.folded()?.constant() else {
+        return Err(type_error(call.name));
+    };
+    let udaf = AggregateUDF::from(PercentileFunction::try_from(percent.to_bits())?);
+    Ok(Typed::double(aggregation.add(udaf.call(vec![to_double(value.clone())?.expr]))))
+}
+
+/// Serialized as the bits of its percentage, which decimal text might not preserve.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(into = "u64", try_from = "u64")]
 struct PercentileFunction {
     name: String,
     percent_bits: u64,
     signature: Signature,
+}
+
+impl From<PercentileFunction> for u64 {
+    fn from(function: PercentileFunction) -> Self {
+        function.percent_bits
+    }
+}
+
+impl TryFrom<u64> for PercentileFunction {
+    type Error = Error;
+
+    fn try_from(percent_bits: u64) -> Result<Self> {
+        let percent = f64::from_bits(percent_bits);
+        if !(0.0..=100.0).contains(&percent) {
+            return Err(range_error("percentile"));
+        }
+        let signature = Signature::exact(vec![Arrow::Float64], Volatility::Immutable);
+        Ok(Self { name: format!("percentile[{percent}]"), percent_bits, signature })
+    }
 }
 
 impl AggregateUDFImpl for PercentileFunction {

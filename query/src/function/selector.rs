@@ -1,14 +1,13 @@
-//! The choice of one row: what FIRST, LAST, LAST_ROW, MIN and MAX share.
+//! The UDAF behind FIRST, LAST, LAST_ROW, MIN and MAX.
 //!
-//! The function answers with values of the row whose key is the smallest or largest, so that a SELECT can show other
-//! columns of that very row.
+//! It returns a struct of values from the row with the best key, so that a query can show other columns of that row.
 
-mod groups;
+mod accumulator;
 mod rank;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use arrow_schema::{DataType as Arrow, Field, FieldRef, Fields};
+use arrow_schema::{DataType as Arrow, Field, FieldRef};
 use datafusion::common::Result as DfResult;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
@@ -16,71 +15,57 @@ use datafusion::logical_expr::utils::format_state_name;
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Expr, GroupsAccumulator, Signature, Volatility,
 };
+use serde::{Deserialize, Serialize};
 
-use groups::{PickGroups, PickOne};
+pub(crate) use accumulator::field;
+use accumulator::{SelectorAccumulator, SelectorGroups, value_fields};
+pub(crate) use rank::RowOrder;
 
-/// Which row.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Pick {
-    /// Largest key, else smallest. NULL is no key; where no row has one, time alone decides.
-    pub(crate) key_largest: bool,
-    /// Among equal keys the latest row, else the earliest; of rows of one instant that with the largest composite key,
-    /// else the smallest.
-    pub(crate) time_largest: bool,
-}
+static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
 
-/// Name of the `index`-th value in the answer.
-pub(crate) fn field(index: usize) -> String {
-    format!("c{index}")
-}
-
-/// A call: key, time in ticks, what decides among rows of one instant where there are several, then the values wanted of
-/// the row.
+/// A selector call. `time` is in ticks, `tie` is the composite key, and `values` are taken from the chosen row.
 pub(crate) fn call(
-    pick: Pick,
+    order: RowOrder,
     key: Expr,
     time: Expr,
     tie: Option<Expr>,
     values: impl Iterator<Item = Expr>,
 ) -> Expr {
-    let signature = Signature::user_defined(Volatility::Immutable);
-    let function = PickFunction { pick, has_tie: tie.is_some(), signature };
+    let function = SelectorUdaf { order, has_tie: tie.is_some() };
     let arguments = [key, time].into_iter().chain(tie).chain(values);
     AggregateUDF::new_from_impl(function).call(arguments.collect())
 }
 
-/// Whether `function` picks the row with the largest key and time, or with the smallest of both; `None` for others.
+/// For a selector without composite key: true if it prefers the largest key and time, false if the smallest.
 pub(crate) fn by_time(function: &AggregateUDF) -> Option<bool> {
-    let function = function.inner().downcast_ref::<PickFunction>().filter(|function| !function.has_tie)?;
-    let Pick { key_largest, time_largest } = function.pick;
+    let function = function.inner().downcast_ref::<SelectorUdaf>().filter(|function| !function.has_tie)?;
+    let RowOrder { key_largest, time_largest } = function.order;
     (key_largest == time_largest).then_some(time_largest)
 }
 
-/// Whether `function` picks the row with the largest key and time, be there one of an instant or several.
+/// Whether `function` is a selector that prefers the largest key and time.
 pub(crate) fn is_last(function: &AggregateUDF) -> bool {
-    let last = Pick { key_largest: true, time_largest: true };
-    function.inner().downcast_ref::<PickFunction>().is_some_and(|function| function.pick == last)
+    function.inner().downcast_ref::<SelectorUdaf>().is_some_and(|function| function.order == RowOrder::LAST)
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct PickFunction {
-    pick: Pick,
+#[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct SelectorUdaf {
+    order: RowOrder,
     has_tie: bool,
-    signature: Signature,
 }
 
-impl AggregateUDFImpl for PickFunction {
+impl AggregateUDFImpl for SelectorUdaf {
     fn name(&self) -> &str {
-        match (self.pick.key_largest, self.pick.time_largest) {
-            (true, true) => "pick_last",
-            (true, false) => "pick_largest",
-            (false, true) => "pick_smallest_last",
-            (false, false) => "pick_smallest",
+        match (self.order.key_largest, self.order.time_largest) {
+            (true, true) => "selector[last]",
+            (true, false) => "selector[largest]",
+            (false, true) => "selector[smallest_last]",
+            (false, false) => "selector[smallest]",
         }
     }
 
     fn signature(&self) -> &Signature {
-        &self.signature
+        &SIGNATURE
     }
 
     fn coerce_types(&self, arguments: &[Arrow]) -> DfResult<Vec<Arrow>> {
@@ -92,7 +77,7 @@ impl AggregateUDFImpl for PickFunction {
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> DfResult<Box<dyn Accumulator>> {
-        Ok(Box::new(PickOne::new(self.pick, self.has_tie, &types_of(&args))?))
+        Ok(Box::new(SelectorAccumulator::new(self.order, self.has_tie, &types_of(&args))?))
     }
 
     fn groups_accumulator_supported(&self, _args: AccumulatorArgs<'_>) -> bool {
@@ -100,7 +85,7 @@ impl AggregateUDFImpl for PickFunction {
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> DfResult<Box<dyn GroupsAccumulator>> {
-        Ok(Box::new(PickGroups::new(self.pick, self.has_tie, &types_of(&args))?))
+        Ok(Box::new(SelectorGroups::new(self.order, self.has_tie, &types_of(&args))?))
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> DfResult<Vec<FieldRef>> {
@@ -128,18 +113,4 @@ impl AggregateUDFImpl for PickFunction {
 
 fn types_of(args: &AccumulatorArgs<'_>) -> Vec<Arrow> {
     args.expr_fields.iter().map(|field| field.data_type().clone()).collect()
-}
-
-/// Arguments before the values.
-const fn heads(has_tie: bool) -> usize {
-    if has_tie { 3 } else { 2 }
-}
-
-fn value_fields(arguments: &[Arrow], has_tie: bool) -> Fields {
-    arguments
-        .iter()
-        .skip(heads(has_tie))
-        .enumerate()
-        .map(|(i, t)| Field::new(field(i), t.clone(), true))
-        .collect()
 }

@@ -1,138 +1,101 @@
 //! String functions. Positions and lengths count characters.
 
-use std::cell::Cell;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray, UInt8Array};
-use arrow::datatypes::Int64Type;
+use arrow::array::{Array, Int64Array, StringArray, UInt8Array};
+use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, resources_err};
-use datafusion::logical_expr::Expr as DfExpr;
 use model::{DataType, Result};
 
-use crate::function::native::call;
-use crate::function::{Call, type_error};
-use crate::plan::coerce::checked_bigint;
-use crate::plan::types::{Ty, Typed};
+use super::call::{Call, count_error, type_error, value_error};
+use super::coerce::checked_bigint;
+use super::kernel::{Args, Kernel, Output};
+use super::registry::Registry;
+use crate::expr::{Ty, Typed};
 
-/// Text that a function may make of one batch of rows, in bytes: no operator has reserved it yet.
+/// Bytes of text that a function may produce from one batch. This memory is not reserved, and nested calls multiply it.
 const TEXT_BYTES_MAX: usize = 256 << 20;
 
-pub(super) fn knows(name: &str) -> bool {
-    matches!(
-        name,
-        "length"
-            | "char_length"
-            | "concat"
-            | "concat_ws"
-            | "lower"
-            | "upper"
-            | "ltrim"
-            | "rtrim"
-            | "trim"
-            | "substr"
-            | "substring"
-            | "position"
-            | "replace"
-            | "repeat"
-            | "ascii"
-    )
+pub(super) fn register(registry: &mut Registry) {
+    registry.scalar("length", 1..=1, bind_length, |(), args| lengths(args, str::len));
+    registry.scalar("char_length", 1..=1, bind_length, |(), args| lengths(args, |s| s.chars().count()));
+    registry.scalar("ascii", 1..=1, bind_ascii, |(), args| {
+        args.map_strings::<UInt8Array, _>(|s| Some(s.bytes().next().unwrap_or(0)))
+    });
+    registry.scalar("lower", 1..=1, bind_unary, |(), args| unary(args, str::to_ascii_lowercase));
+    registry.scalar("upper", 1..=1, bind_unary, |(), args| unary(args, str::to_ascii_uppercase));
+    registry.scalar("ltrim", 1..=1, bind_unary, |(), args| unary(args, |s| s.trim_start_matches(' ').into()));
+    registry.scalar("rtrim", 1..=1, bind_unary, |(), args| unary(args, |s| s.trim_end_matches(' ').into()));
+    registry.scalar("trim", 1..=3, bind_trim, |(), args| texts(args, trim_row));
+    registry.scalar("concat", 2..=8, bind_concat, |(), args| texts(args, |s, _| Some(s.concat())));
+    registry.scalar("concat_ws", 3..=9, bind_concat, |(), args| texts(args, concat_ws_row));
+    registry.scalar("substr", 2..=3, bind_text::<1>, |(), args| texts(args, substr_row));
+    registry.scalar("substring", 2..=3, bind_text::<1>, |(), args| texts(args, substr_row));
+    registry.scalar("substring_index", 3..=3, bind_text::<2>, |(), args| {
+        texts(args, |s, n| Some(substring_index(s.first()?, s.get(1)?, *n.first()?).into()))
+    });
+    registry.scalar("replace", 3..=3, bind_text::<3>, |(), args| texts(args, replace_row));
+    registry.scalar("repeat", 2..=2, bind_text::<1>, |(), args| texts(args, repeat_row));
+    registry.scalar("position", 2..=2, bind_bigint, |(), args| {
+        integers(args, |s| Some(position(s.first()?, s.get(1)?)))
+    });
+    registry.scalar("find_in_set", 2..=3, bind_find_in_set, |(), args| integers(args, find_in_set_row));
 }
 
-pub(super) fn bind(call: &Call<'_>) -> Result<Typed> {
-    match call.name {
-        "length" => count(call, |s| s.len()),
-        "char_length" => count(call, |s| s.chars().count()),
-        "concat" => {
-            call.count(2, 8)?;
-            texts(call, 0, joined_type(call)?, |s, _| Some(s.concat()))
-        }
-        "concat_ws" => {
-            call.count(3, 9)?;
-            texts(call, 0, joined_type(call)?, |s, _| {
-                let (separator, parts) = s.split_first()?;
-                Some(parts.join(separator))
-            })
-        }
-        "lower" => same(call, |s| s.to_ascii_lowercase()),
-        "upper" => same(call, |s| s.to_ascii_uppercase()),
-        "ltrim" => same(call, |s| s.trim_start_matches(' ').to_owned()),
-        "rtrim" => same(call, |s| s.trim_end_matches(' ').to_owned()),
-        "trim" if call.args.len() == 1 => same(call, |s| s.trim_matches(' ').to_owned()),
-        "trim" => {
-            call.count(3, 3)?;
-            let ty = text_type(call.string(2)?);
-            texts(call, 0, ty, |s, _| match s {
-                [side, what, text] => Some(trim(side, what, text).to_owned()),
-                _ => None,
-            })
-        }
-        "substr" | "substring" => {
-            call.count(2, 3)?;
-            for index in 1..call.args.len() {
-                call.integer(index)?;
-            }
-            let ty = text_type(call.string(0)?);
-            texts(call, call.args.len() - 1, ty, |s, n| {
-                Some(substr(s.first()?, *n.first()?, n.get(1).copied()))
-            })
-        }
-        "position" => {
-            call.count(2, 2)?;
-            integers(call, |s| match s {
-                [needle, text] => Some(position(needle, text)),
-                _ => None,
-            })
-        }
-        "replace" => {
-            call.count(3, 3)?;
-            let ty = text_type(call.string(0)?);
-            texts(call, 0, ty, |s, _| match s {
-                [text, "", _] => Some((*text).to_owned()),
-                [text, from, to] => Some(text.replace(from, to)),
-                _ => None,
-            })
-        }
-        "repeat" => {
-            call.count(2, 2)?;
-            call.integer(1)?;
-            let ty = text_type(call.string(0)?);
-            texts(call, 1, ty, |s, n| {
-                let times = usize::try_from(*n.first()?).unwrap_or(0);
-                let text = s.first()?;
-                // What no column could hold is not built either.
-                let times = times.min(usize::from(u16::MAX) / text.len().max(1));
-                Some(text.repeat(times))
-            })
-        }
-        _ => {
-            call.only()?;
-            not_null(call)?;
-            let expr = row_call("ascii", DataType::UTinyInt, call, 0, |strings, _, rows| {
-                let first = strings.first();
-                let codes: UInt8Array = (0..rows)
-                    .map(|i| first.filter(|a| a.is_valid(i)).map(|a| a.value(i).bytes().next().unwrap_or(0)))
-                    .collect();
-                Ok(Arc::new(codes))
-            })?;
-            Ok(Typed::new(expr, Ty::plain(DataType::UTinyInt)))
-        }
+/// Binds a call whose first `strings` arguments are strings and whose other arguments are integers.
+pub(super) fn bind(call: &Call<'_>, kernel: &Kernel, strings: usize, result: DataType) -> Result<Typed> {
+    let args = (0..call.args.len()).map(|index| {
+        Ok(if index < strings {
+            call.string(index)?.expr.clone()
+        } else {
+            checked_bigint(call.integer(index)?.clone())?.expr
+        })
+    });
+    Ok(kernel.call((), Ty::plain(result), args.collect::<Result<_>>()?))
+}
+
+/// Like [`bind`], for a function that returns the type of its first argument.
+pub(super) fn bind_text<const STRINGS: usize>(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    bind(call, kernel, STRINGS, call.string(0)?.ty.declared())
+}
+
+fn bind_bigint(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    bind(call, kernel, call.args.len(), DataType::BigInt)
+}
+
+fn bind_unary(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    reject_null(call)?;
+    bind_text::<1>(call, kernel)
+}
+
+fn bind_length(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    reject_null(call)?;
+    bind_bigint(call, kernel)
+}
+
+fn bind_ascii(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    reject_null(call)?;
+    bind(call, kernel, 1, DataType::UTinyInt)
+}
+
+/// The parser turns `TRIM(side what FROM text)` into three arguments.
+fn bind_trim(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    match call.args.as_slice() {
+        [_] => bind_unary(call, kernel),
+        [_, _, text] => bind(call, kernel, 3, text.ty.declared()),
+        _ => Err(count_error(call.name)),
     }
 }
 
-/// The literal NULL is no string for functions of one argument.
-fn not_null(call: &Call<'_>) -> Result<()> {
-    if call.string(0)?.ty.is_null() { Err(type_error(call.name)) } else { Ok(()) }
-}
-
-pub(super) fn text_type(value: &Typed) -> Ty {
-    match value.ty.data {
-        Some(data) => Ty::plain(data),
-        None => Ty::plain(DataType::Varchar(1)),
+fn bind_find_in_set(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    if call.args.get(2).is_some_and(|separator| separator.text().is_none_or(str::is_empty)) {
+        return Err(value_error(call.name));
     }
+    bind_bigint(call, kernel)
 }
 
-/// NCHAR as soon as one argument is.
-fn joined_type(call: &Call<'_>) -> Result<Ty> {
+/// The result is NCHAR if any argument is.
+fn bind_concat(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     let mut nchar = false;
     let mut length: u16 = 0;
     for index in 0..call.args.len() {
@@ -145,111 +108,117 @@ fn joined_type(call: &Call<'_>) -> Result<Ty> {
             _ => {}
         }
     }
-    Ok(Ty::plain(if nchar { DataType::NChar(length) } else { DataType::Varchar(length) }))
+    bind(
+        call,
+        kernel,
+        call.args.len(),
+        if nchar { DataType::NChar(length) } else { DataType::Varchar(length) },
+    )
 }
 
-/// Binds a call whose last `integers` arguments are integers and the others strings.
-fn row_call(
-    name: &str,
-    to: DataType,
-    source: &Call<'_>,
-    integers: usize,
-    body: impl Fn(&[&StringArray], &[&Int64Array], usize) -> DfResult<ArrayRef> + Send + Sync + 'static,
-) -> Result<DfExpr> {
-    let strings = source.args.len() - integers.min(source.args.len());
-    let mut args = Vec::with_capacity(source.args.len());
-    for (index, arg) in source.args.iter().enumerate() {
-        if index < strings {
-            args.push(source.string(index)?.expr.clone());
-        } else {
-            args.push(checked_bigint(arg.clone())?.expr);
+/// Most functions of one string reject the literal NULL.
+fn reject_null(call: &Call<'_>) -> Result<()> {
+    if call.arg(0)?.ty.is_null() { Err(type_error(call.name)) } else { Ok(()) }
+}
+
+/// Calls `f` with the string and integer arguments of each row. Rows with a NULL give NULL.
+fn map_rows<R>(args: &Args<'_>, mut f: impl FnMut(&[&str], &[i64]) -> Option<R>) -> DfResult<Vec<Option<R>>> {
+    let split = args.arrays.iter().take_while(|array| *array.data_type() == Arrow::Utf8).count();
+    let strings = (0..split).map(|index| args.strings(index)).collect::<DfResult<Vec<_>>>()?;
+    let numbers =
+        (split..args.arrays.len()).map(|index| args.integers(index)).collect::<DfResult<Vec<_>>>()?;
+    let (mut row_strings, mut row_numbers) = (Vec::new(), Vec::new());
+    let results = (0..args.rows).map(|row| {
+        if strings.iter().any(|a| a.is_null(row)) || numbers.iter().any(|a| a.is_null(row)) {
+            return None;
         }
-    }
-    let arrow = to.arrow(model::Precision::Ms);
-    Ok(call(name, arrow, args, move |arrays, rows| {
-        let (text, numbers) = arrays.split_at(strings.min(arrays.len()));
-        let text: Vec<&StringArray> = text.iter().map(|a| a.as_string::<i32>()).collect();
-        let numbers: Vec<&Int64Array> = numbers.iter().map(|a| a.as_primitive::<Int64Type>()).collect();
-        body(&text, &numbers, rows)
-    }))
+        row_strings.clear();
+        row_strings.extend(strings.iter().map(|a| a.value(row)));
+        row_numbers.clear();
+        row_numbers.extend(numbers.iter().map(|a| a.value(row)));
+        f(&row_strings, &row_numbers)
+    });
+    Ok(results.collect())
 }
 
-/// Calls `f` with the values of each row that has no NULL.
-fn each_row<R>(
-    strings: &[&StringArray],
-    numbers: &[&Int64Array],
-    rows: usize,
-    f: impl Fn(&[&str], &[i64]) -> Option<R>,
-) -> Vec<Option<R>> {
-    let mut results = Vec::with_capacity(rows);
-    for row in 0..rows {
-        let null = strings.iter().any(|a| a.is_null(row)) || numbers.iter().any(|a| a.is_null(row));
-        results.push(if null {
-            None
-        } else {
-            let text: Vec<&str> = strings.iter().map(|a| a.value(row)).collect();
-            let integers: Vec<i64> = numbers.iter().map(|a| a.value(row)).collect();
-            f(&text, &integers)
-        });
-    }
-    results
-}
-
-/// A function to a string.
-pub(super) fn texts(
-    call: &Call<'_>,
-    integers: usize,
-    ty: Ty,
-    f: impl Fn(&[&str], &[i64]) -> Option<String> + Send + Sync + 'static,
-) -> Result<Typed> {
-    let name = call.name.to_owned();
-    let expr = row_call(call.name, ty.declared(), call, integers, move |strings, numbers, rows| {
-        // Functions in functions multiply: a batch of rows is bounded as it is read, not as it is made.
-        let bytes = Cell::new(0_usize);
-        let values = each_row(strings, numbers, rows, |s, n| {
-            if bytes.get() > TEXT_BYTES_MAX {
-                return None;
-            }
-            let text = f(s, n)?;
-            bytes.set(bytes.get().saturating_add(text.len()));
-            Some(text)
-        });
-        if bytes.get() > TEXT_BYTES_MAX {
-            return resources_err!(
-                "{name} makes more than {TEXT_BYTES_MAX} bytes of text out of {rows} rows"
-            );
+/// Evaluates a function that returns text, within [`TEXT_BYTES_MAX`].
+pub(super) fn texts(args: &Args<'_>, f: impl Fn(&[&str], &[i64]) -> Option<String>) -> Output {
+    let mut bytes = 0_usize;
+    let values = map_rows(args, |strings, numbers| {
+        if bytes > TEXT_BYTES_MAX {
+            return None;
         }
-        Ok(Arc::new(StringArray::from(values)) as ArrayRef)
+        f(strings, numbers).inspect(|text| bytes = bytes.saturating_add(text.len()))
     })?;
-    Ok(Typed::new(expr, ty))
+    if bytes > TEXT_BYTES_MAX {
+        let Args { name, rows, .. } = args;
+        return resources_err!("{name} makes more than {TEXT_BYTES_MAX} bytes of text out of {rows} rows");
+    }
+    Ok(Arc::new(StringArray::from(values)))
 }
 
-/// A function of strings to BIGINT.
-pub(super) fn integers(
-    call: &Call<'_>,
-    f: impl Fn(&[&str]) -> Option<i64> + Send + Sync + 'static,
-) -> Result<Typed> {
-    let expr = row_call(call.name, DataType::BigInt, call, 0, move |strings, numbers, rows| {
-        Ok(Arc::new(Int64Array::from(each_row(strings, numbers, rows, |s, _| f(s)))))
-    })?;
-    Ok(Typed::bigint(expr))
+fn integers(args: &Args<'_>, f: impl Fn(&[&str]) -> Option<i64>) -> Output {
+    Ok(Arc::new(Int64Array::from(map_rows(args, |strings, _| f(strings))?)))
 }
 
-fn count(call: &Call<'_>, f: fn(&str) -> usize) -> Result<Typed> {
-    call.only()?;
-    not_null(call)?;
-    integers(call, move |s| s.first().map(|s| i64::try_from(f(s)).unwrap_or(i64::MAX)))
+fn unary(args: &Args<'_>, f: fn(&str) -> String) -> Output {
+    texts(args, |strings, _| Some(f(strings.first()?)))
 }
 
-/// A function of one string to a string of its type.
-fn same(call: &Call<'_>, f: fn(&str) -> String) -> Result<Typed> {
-    call.only()?;
-    not_null(call)?;
-    let ty = text_type(call.arg(0)?);
-    texts(call, 0, ty, move |s, _| s.first().map(|s| f(s)))
+fn lengths(args: &Args<'_>, f: fn(&str) -> usize) -> Output {
+    args.map_strings::<Int64Array, _>(|text| i64::try_from(f(text)).ok())
 }
 
-/// Takes `what` off the ends, again and again.
+fn trim_row(strings: &[&str], _: &[i64]) -> Option<String> {
+    match strings {
+        [text] => Some(text.trim_matches(' ').to_owned()),
+        [side, what, text] => Some(trim(side, what, text).to_owned()),
+        _ => None,
+    }
+}
+
+fn concat_ws_row(strings: &[&str], _: &[i64]) -> Option<String> {
+    let (separator, parts) = strings.split_first()?;
+    Some(parts.join(separator))
+}
+
+fn substr_row(strings: &[&str], numbers: &[i64]) -> Option<String> {
+    Some(substr(strings.first()?, *numbers.first()?, numbers.get(1).copied()))
+}
+
+fn replace_row(strings: &[&str], _: &[i64]) -> Option<String> {
+    let [text, from, to] = strings else { return None };
+    Some(if from.is_empty() { (*text).to_owned() } else { text.replace(from, to) })
+}
+
+/// The result is limited to the size of the widest possible column.
+fn repeat_row(strings: &[&str], numbers: &[i64]) -> Option<String> {
+    let (text, times) = (strings.first()?, usize::try_from(*numbers.first()?).unwrap_or(0));
+    Some(text.repeat(times.min(usize::from(u16::MAX) / text.len().max(1))))
+}
+
+fn find_in_set_row(strings: &[&str]) -> Option<i64> {
+    let (needle, list) = (strings.first()?, strings.get(1)?);
+    let separator = strings.get(2).copied().unwrap_or(",");
+    let index = list.split(separator).position(|item| item == *needle);
+    i64::try_from(index.map_or(0, |index| index + 1)).ok()
+}
+
+/// The part before the `count`-th delimiter, from the right where `count` is negative.
+fn substring_index<'t>(text: &'t str, delimiter: &str, count: i64) -> &'t str {
+    if count == 0 || delimiter.is_empty() {
+        return "";
+    }
+    let nth = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX) - 1;
+    if count > 0 {
+        text.match_indices(delimiter).nth(nth).and_then(|(at, _)| text.get(..at)).unwrap_or(text)
+    } else {
+        let found = text.rmatch_indices(delimiter).nth(nth);
+        found.and_then(|(at, _)| text.get(at + delimiter.len()..)).unwrap_or(text)
+    }
+}
+
+/// Removes all repetitions of `what` from the given side.
 fn trim<'t>(side: &str, what: &str, mut text: &'t str) -> &'t str {
     if what.is_empty() {
         return text;
@@ -304,6 +273,8 @@ mod tests {
         assert_eq!(substr("windmill", 0, None), "");
         assert_eq!(substr("日本語", 2, None), "本語");
         assert_eq!(substr("abc", 2, Some(0)), "");
+        assert_eq!(substring_index("a.b.c", ".", -2), "b.c");
+        assert_eq!(substring_index("a.b.c", ".", 10), "a.b.c");
     }
 
     #[test]

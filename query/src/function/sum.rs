@@ -1,59 +1,83 @@
-//! Sums of 64-bit integers, which 64 bits may not hold.
+//! SUM and AVG.
 //!
-//! DataFusion's sum wraps: of three rows with the largest BIGINT it makes a little less than one of them, of two -2. So
-//! these are added up as decimals and come back as integers only where they are some. Narrower integers need none of
-//! it: it takes 2^32 rows of them to leave 64 bits.
+//! DataFusion's integer sum wraps on overflow, so 64-bit integers are summed as decimals and converted back with a
+//! range check. Narrower integers need 2^32 rows to overflow and are summed directly.
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, ArrowPrimitiveType, AsArray, PrimitiveArray};
+use arrow::array::{ArrowPrimitiveType, PrimitiveArray};
 use arrow::datatypes::{Decimal128Type, Int64Type, UInt64Type};
 use arrow_schema::DataType as Arrow;
-use datafusion::common::Result as DfResult;
-use datafusion::functions_aggregate::expr_fn as df;
-use datafusion::logical_expr::{Expr, cast};
+use datafusion::functions_aggregate::{average, expr_fn as df, sum};
+use datafusion::logical_expr::{Expr, Operator, cast};
 use model::{Code, DataType, Error, Result};
 
-use crate::function::native::call;
-use crate::plan::error::to_datafusion;
-use crate::plan::types::{Ty, Typed};
+use super::call::{Aggregation, Call};
+use super::coerce::to_double;
+use super::kernel::{Args, Kernel, Output};
+use super::registry::Registry;
+use crate::error::to_datafusion;
+use crate::expr::{Ty, Typed, binary};
 
-/// Digits of a BIGINT UNSIGNED. DataFusion gives the sum ten more, and 128 bits behind them.
-const DIGITS: u8 = 20;
+/// Holds every 64-bit integer. DataFusion gives its sum ten more digits.
+pub(super) const WIDE: Arrow = Arrow::Decimal128(20, 0);
 
-/// Whether sums of this type have to be made here.
-pub(crate) fn is_wide(ty: Ty) -> bool {
+const NARROW_SUM: Kernel = Kernel::new("narrow_sum", |(), args| match args.result {
+    Arrow::UInt64 => narrow::<UInt64Type>(args, "BIGINT UNSIGNED"),
+    _ => narrow::<Int64Type>(args, "BIGINT"),
+});
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.aggregate("sum", 1..=1, bind_sum);
+    registry.aggregate("avg", 1..=1, bind_avg);
+    registry.builtin_udaf(sum::sum_udaf);
+    registry.builtin_udaf(average::avg_udaf);
+    registry.kernel(NARROW_SUM);
+}
+
+fn bind_sum(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
+    let value = call.number(0)?;
+    let (sum, ty) = (aggregation.add(sum_call(value)?), Ty::plain(sum_type(value.ty)));
+    Ok(if is_wide(value.ty) { NARROW_SUM.call((), ty, vec![sum]) } else { Typed::new(sum, ty) })
+}
+
+fn bind_avg(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
+    let value = call.number(0)?;
+    if !value.ty.is_integer() {
+        return Ok(Typed::double(aggregation.add(df::avg(to_double(value.clone())?.expr))));
+    }
+    let sum = cast(aggregation.add(sum_call(value)?), Arrow::Float64);
+    let count = cast(aggregation.add(df::count(value.expr.clone())), Arrow::Float64);
+    Ok(Typed::double(binary(sum, Operator::Divide, count)))
+}
+
+/// Whether `ty` is a 64-bit integer.
+pub(super) fn is_wide(ty: Ty) -> bool {
     matches!(ty.data, Some(DataType::BigInt | DataType::UBigInt))
 }
 
-/// The sum of `value`, a BIGINT or BIGINT UNSIGNED as `to` says, as a decimal.
-pub(crate) fn exact(value: Typed, to: DataType) -> Result<Expr> {
-    Ok(df::sum(cast(value.arrow_cast(to)?.expr, Arrow::Decimal128(DIGITS, 0))))
+fn sum_type(ty: Ty) -> DataType {
+    if ty.is_float() {
+        DataType::Double
+    } else if ty.is_unsigned() {
+        DataType::UBigInt
+    } else {
+        DataType::BigInt
+    }
 }
 
-/// A sum of [`exact`] as an integer of type `to`; the query ends with an error where it is none.
-pub(crate) fn fitting(sum: Expr, to: DataType) -> Typed {
-    let narrowed = match to {
-        DataType::UBigInt => call("sum_to_bigint_unsigned", Arrow::UInt64, vec![sum], |arrays, _| {
-            narrowed::<UInt64Type>(arrays, "BIGINT UNSIGNED")
-        }),
-        _ => call("sum_to_bigint", Arrow::Int64, vec![sum], |arrays, _| {
-            narrowed::<Int64Type>(arrays, "BIGINT")
-        }),
-    };
-    Typed::new(narrowed, Ty::plain(to))
+fn sum_call(value: &Typed) -> Result<Expr> {
+    let summand = value.clone().arrow_cast(sum_type(value.ty))?.expr;
+    Ok(df::sum(if is_wide(value.ty) { cast(summand, WIDE) } else { summand }))
 }
 
-fn narrowed<T>(arrays: &[ArrayRef], name: &str) -> DfResult<ArrayRef>
+fn narrow<T>(args: &Args<'_>, name: &str) -> Output
 where
     T: ArrowPrimitiveType,
     T::Native: TryFrom<i128>,
 {
-    let Some(sums) = arrays.first().and_then(|sums| sums.as_primitive_opt::<Decimal128Type>()) else {
-        return datafusion::common::internal_err!("a sum is a decimal");
-    };
     let fits = |sum: i128| T::Native::try_from(sum).map_err(|_| to_datafusion(overflow(sum, name)));
-    let narrowed: PrimitiveArray<T> = sums.try_unary(fits)?;
+    let narrowed: PrimitiveArray<T> = args.primitive::<Decimal128Type>(0)?.try_unary(fits)?;
     Ok(Arc::new(narrowed))
 }
 

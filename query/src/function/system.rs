@@ -1,50 +1,41 @@
-//! Functions that tell of the session and the server.
+//! Functions that describe the session and the server.
 
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::lit;
-use model::{DataType, Result, Zone};
+use model::{DataType, Zone};
 
-use crate::function::Call;
-use crate::plan::expr::Binder;
-use crate::plan::types::{Ty, Typed};
+use super::call::Call;
+use super::registry::Registry;
+use crate::expr::{Ty, Typed};
 
 /// Connectors parse `major.minor.patch.build` and want at least 3.3.
 const VERSION: &str = "3.3.6.0";
 
-pub(super) fn knows(name: &str) -> bool {
-    matches!(
-        name,
-        "database"
-            | "server_version"
-            | "client_version"
-            | "server_status"
-            | "current_user"
-            | "user"
-            | "timezone"
-    )
+pub(super) fn register(registry: &mut Registry) {
+    registry.rewrite("database", 0..=0, |call| {
+        let name = ScalarValue::Utf8(call.cx.session.database.clone());
+        Ok(Typed::literal(name, Ty::plain(DataType::Varchar(65))))
+    });
+    registry.rewrite("server_version", 0..=0, |_| Ok(text(VERSION)));
+    registry.rewrite("client_version", 0..=0, |_| Ok(text(VERSION)));
+    registry.rewrite("server_status", 0..=0, |_| Ok(Typed::new(lit(1_i32), Ty::plain(DataType::Int))));
+    registry.rewrite("current_user", 0..=0, |call| Ok(text(&call.cx.session.user)));
+    registry.rewrite("user", 0..=0, |call| Ok(text(&call.cx.session.user)));
+    registry.rewrite("timezone", 0..=0, |call| Ok(timezone(call)));
 }
 
-pub(super) fn bind(binder: &Binder<'_, '_>, call: &Call<'_>) -> Result<Typed> {
-    call.count(0, 0)?;
-    let session = binder.cx.session;
-    let text = |text: &str| Typed::new(lit(text), Ty::plain(DataType::Varchar(256)));
-    Ok(match call.name {
-        "database" => {
-            Typed::new(lit(ScalarValue::Utf8(session.database.clone())), Ty::plain(DataType::Varchar(65)))
-        }
-        "server_status" => Typed::new(lit(1_i32), Ty::plain(DataType::Int)),
-        "current_user" | "user" => text(&session.user),
-        "timezone" => {
-            let seconds = session.zone.offset_at(binder.cx.now_ns().div_euclid(1_000_000_000));
-            let sign = if seconds < 0 { '-' } else { '+' };
-            let minutes = seconds.abs() / 60;
-            let offset = format!("{sign}{:02}{:02}", minutes / 60, minutes % 60);
-            match session.zone {
-                Zone::Named(tz) => text(&format!("{} ({offset})", tz.name())),
-                Zone::Fixed(0) => text("UTC (UTC, +0000)"),
-                Zone::Fixed(_) => text(&format!("UTC{offset} ({offset})")),
-            }
-        }
-        _ => text(VERSION),
-    })
+fn text(text: &str) -> Typed {
+    Typed::new(lit(text), Ty::plain(DataType::Varchar(256)))
+}
+
+fn timezone(call: &Call<'_>) -> Typed {
+    let seconds = call.zone().offset_at(call.cx.now_ns().div_euclid(1_000_000_000));
+    let sign = if seconds < 0 { '-' } else { '+' };
+    let minutes = seconds.abs() / 60;
+    let offset = format!("{sign}{:02}{:02}", minutes / 60, minutes % 60);
+    match call.zone() {
+        Zone::Named(tz) => text(&format!("{} ({offset})", tz.name())),
+        Zone::Fixed(0) => text("UTC (UTC, +0000)"),
+        Zone::Fixed(_) => text(&format!("UTC{offset} ({offset})")),
+    }
 }

@@ -1,98 +1,78 @@
-//! Functions of time.
+//! Time functions and timestamp arithmetic.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray};
-use arrow::datatypes::Int64Type;
-use arrow_schema::DataType as Arrow;
-use datafusion::common::internal_err;
-use datafusion::logical_expr::{Expr as DfExpr, Operator, lit};
+use arrow::array::{Array, Int64Array, StringArray};
+use datafusion::logical_expr::{Operator, ScalarUDF, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit, Zone};
 
-use crate::calendar::{WallClock, checked_add_months, local};
-use crate::function::native::call;
-use crate::function::{Call, cast, time_format, type_error, unit_ticks, value_error, week};
-use crate::plan::coerce::{binary, checked_bigint, finer, rescaled, ticks, to_double};
-use crate::plan::error::to_datafusion;
-use crate::plan::expr::Binder;
-use crate::plan::types::{Ty, Typed, scalar_ticks};
+use super::call::{Call, type_error, unit_ticks, value_error};
+use super::cast::{self, rescaled, ticks};
+use super::coerce::{checked_bigint, finer, to_double};
+use super::kernel::{Args, Kernel, Output, base_name};
+use super::registry::Registry;
+use crate::calendar::{Calendar, WallClock, checked_add_months, local};
+use crate::error::to_datafusion;
+use crate::expr::{Ty, Typed, binary, scalar_ticks};
 
-pub(super) fn knows(name: &str) -> bool {
-    matches!(
-        name,
-        "now"
-            | "today"
-            | "to_iso8601"
-            | "to_unixtimestamp"
-            | "to_char"
-            | "to_timestamp"
-            | "timediff"
-            | "timetruncate"
-            | "week"
-            | "weekofyear"
-            | "weekday"
-            | "dayofweek"
-            | "date"
-    )
+const PARSE_TIME: Kernel<Calendar> = Kernel::new("parse_time", |&Calendar { precision, zone }, args| {
+    let ticks = args.map_strings::<Int64Array, _>(|text| model::parse_timestamp(text, precision, zone))?;
+    args.cast_to_result(&ticks)
+});
+
+const ADD_MONTHS: Kernel<(DurationLiteral, Calendar)> = Kernel::new("add_months", |&(by, calendar), args| {
+    let sums: Int64Array =
+        args.integers(0)?.try_unary(|t| add_months(t, by, calendar)).map_err(to_datafusion)?;
+    args.cast_to_result(&sums)
+});
+
+const ADD_TICKS: Kernel = Kernel::new("add_ticks", |(), args| shift_rows(args, Operator::Plus));
+const SUBTRACT_TICKS: Kernel = Kernel::new("subtract_ticks", |(), args| shift_rows(args, Operator::Minus));
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.rewrite("now", 0..=0, |call| Ok(Typed::timestamp(Some(now(call)), call.precision)));
+    registry.rewrite("today", 0..=0, |call| Ok(Typed::timestamp(Some(today(call)), call.precision)));
+    registry.rewrite("to_unixtimestamp", 1..=2, to_unixtimestamp);
+    registry.rewrite("timediff", 2..=3, time_difference).unit_at(2);
+    registry.scalar("timetruncate", 2..=3, bind_truncate, truncate).unit_at(1);
+    registry.scalar("to_iso8601", 1..=2, bind_iso8601, |(Calendar { precision, zone }, suffix), args| {
+        format_ticks(args, |t| Some(iso8601(t, *precision, *zone, suffix.as_deref())))
+    });
+    registry.scalar("date", 1..=1, bind_date, |&Calendar { precision, zone }, args| {
+        format_ticks(args, |t| Some(local(t, precision, zone)?.format("%Y-%m-%d").to_string()))
+    });
+    registry.kernel(PARSE_TIME);
+    registry.kernel(ADD_MONTHS);
+    registry.kernel(ADD_TICKS);
+    registry.kernel(SUBTRACT_TICKS);
 }
 
-pub(super) fn bind(binder: &Binder<'_, '_>, call: &Call<'_>) -> Result<Typed> {
-    let session = binder.cx.session;
-    let precision = binder.precision();
-    match call.name {
-        "now" => {
-            call.count(0, 0)?;
-            Ok(Typed::timestamp(Some(precision.ticks_from_ns(binder.cx.now_ns())), precision))
-        }
-        "today" => {
-            call.count(0, 0)?;
-            let now = precision.ticks_from_ns(binder.cx.now_ns());
-            let midnight = local(now, precision, session.zone).map_or(now, |t| {
-                let seconds = session.zone.to_unix_s(t.date().and_time(chrono::NaiveTime::MIN));
-                seconds * precision.ticks_per_second()
-            });
-            Ok(Typed::timestamp(Some(midnight), precision))
-        }
-        "to_iso8601" => to_iso8601(call, session.zone),
-        "to_unixtimestamp" => to_unixtimestamp(call, precision, session.zone),
-        "to_char" => time_format::to_char(call, session.zone),
-        "to_timestamp" => time_format::to_timestamp(call, precision, session.zone),
-        "timediff" => time_difference(call, precision, session.zone),
-        "timetruncate" => truncate(call, precision, session.zone),
-        "date" => {
-            call.only()?;
-            let value = instant(call, 0, precision, session.zone)?;
-            let (precision, zone) = (value.ty.precision, session.zone);
-            let expr = native(format!("date_{precision}_{zone:?}"), Arrow::Utf8, value, move |values| {
-                let dates: StringArray = values
-                    .iter()
-                    .map(|v| {
-                        v.and_then(|v| local(v, precision, zone)).map(|t| t.format("%Y-%m-%d").to_string())
-                    })
-                    .collect();
-                Arc::new(dates)
-            })?;
-            Ok(Typed::new(expr, Ty::plain(DataType::Varchar(10))))
-        }
-        _ => week::bind(call, precision, session.zone),
-    }
+fn now(call: &Call<'_>) -> i64 {
+    call.precision.ticks_from_ns(call.cx.now_ns())
 }
 
-/// A function of the ticks of one TIMESTAMP.
-pub(super) fn native(
-    name: String,
-    result: Arrow,
-    value: Typed,
-    body: impl Fn(&Int64Array) -> ArrayRef + Send + Sync + 'static,
-) -> Result<DfExpr> {
-    Ok(call(name, result, vec![ticks(value)?.expr], move |args, _| {
-        let [array] = args else { return internal_err!("one argument expected") };
-        Ok(body(array.as_primitive::<Int64Type>()))
-    }))
+fn today(call: &Call<'_>) -> i64 {
+    let now = now(call);
+    local(now, call.precision, call.zone()).map_or(now, |time| {
+        let midnight = time.date().and_time(chrono::NaiveTime::MIN);
+        call.zone().to_unix_s(midnight) * call.precision.ticks_per_second()
+    })
 }
 
-/// An argument as a time: TIMESTAMP, ticks, or text that gives NULL where it is no time.
-pub(super) fn instant(call: &Call<'_>, index: usize, precision: Precision, zone: Zone) -> Result<Typed> {
+fn bind_date(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
+    let value = instant(call, 0, call.precision)?;
+    let calendar = call.calendar(value.ty.precision);
+    Ok(kernel.call(calendar, Ty::plain(DataType::Varchar(10)), vec![ticks(value)?.expr]))
+}
+
+fn format_ticks(args: &Args<'_>, f: impl Fn(i64) -> Option<String>) -> Output {
+    Ok(Arc::new(args.integers(0)?.iter().map(|ticks| f(ticks?)).collect::<StringArray>()))
+}
+
+/// Converts an argument to TIMESTAMP. Integers are ticks, and invalid text gives NULL.
+pub(super) fn instant(call: &Call<'_>, index: usize, precision: Precision) -> Result<Typed> {
+    let zone = call.zone();
     let value = call.arg(index)?.clone();
     let ty = Ty::of(DataType::Timestamp, precision);
     if value.ty.is_timestamp() {
@@ -108,68 +88,58 @@ pub(super) fn instant(call: &Call<'_>, index: usize, precision: Precision, zone:
     }
 }
 
-/// Text as a time, NULL where it is none.
+/// Parses text as a TIMESTAMP. Invalid text gives NULL.
 fn parsed(value: Typed, ty: Ty, zone: Zone) -> Result<Typed> {
-    let precision = ty.precision;
-    let name = format!("parse_time_{precision}_{zone:?}");
-    let expr = call(name, ty.arrow(), vec![value.expr], move |args, _| {
-        let ticks: Int64Array = args
-            .iter()
-            .flat_map(|a| a.as_string::<i32>().iter())
-            .map(|t| t.and_then(|t| model::parse_timestamp(t, precision, zone)))
-            .collect();
-        Ok(arrow::compute::cast(&ticks, &ty.arrow())?)
-    });
-    Typed::new(expr, ty).folded()
+    PARSE_TIME.call(Calendar { precision: ty.precision, zone }, ty, vec![value.expr]).folded()
 }
 
-/// Prefix of the functions that move a time: a shifted timestamp is no timestamp of its row any more.
-pub(crate) const SHIFTED: &str = "shift_";
+/// Whether `udf` adds to or subtracts from a timestamp.
+pub(crate) fn is_shift(udf: &ScalarUDF) -> bool {
+    [ADD_MONTHS.name, ADD_TICKS.name, SUBTRACT_TICKS.name].contains(&base_name(udf.name()))
+}
 
-/// TIMESTAMP plus a duration; months keep the local time of day.
-///
-/// A time that the precision cannot hold is an error, in rows too.
+/// TIMESTAMP plus a duration. Months keep the local time of day. Overflow is an error.
 pub(crate) fn shift(value: Typed, by: DurationLiteral, zone: Zone) -> Result<Typed> {
-    let ty = value.ty;
-    let precision = ty.precision;
-    let too_far = move || Error::with(Code::OutOfRange, format_args!("a time moved by {by}"));
-    let Some(months) = by.months() else {
-        let count = by.ticks(precision).ok_or_else(too_far)?;
+    let precision = value.ty.precision;
+    if by.months().is_none() {
+        let count = by.ticks(precision).ok_or_else(|| shift_overflow(by))?;
         return plus_ticks(value, Operator::Plus, Typed::bigint(lit(count)));
-    };
-    let moved = move |t: i64| checked_add_months(t, months, precision, zone).ok_or_else(too_far);
-    if let Some(constant) = value.constant() {
-        return Ok(Typed::timestamp(scalar_ticks(constant).map(moved).transpose()?, precision));
     }
-    let name = format!("{SHIFTED}months_{months}_{precision}_{zone:?}");
-    let expr = call(name, Arrow::Int64, vec![ticks(value)?.expr], move |args, _| {
-        let [array] = args else { return internal_err!("one argument expected") };
-        let array = array.as_primitive::<Int64Type>();
-        let shifted: Int64Array = array.try_unary(|t| moved(t).map_err(to_datafusion))?;
-        Ok(Arc::new(shifted))
-    });
-    Ok(Typed::new(datafusion::logical_expr::cast(expr, ty.arrow()), ty))
+    let calendar = Calendar { precision, zone };
+    if let Some(constant) = value.constant() {
+        let ticks = scalar_ticks(constant).map(|t| add_months(t, by, calendar)).transpose()?;
+        return Ok(Typed::timestamp(ticks, precision));
+    }
+    Ok(ADD_MONTHS.call((by, calendar), value.ty, vec![ticks(value)?.expr]))
+}
+
+fn add_months(ticks: i64, by: DurationLiteral, Calendar { precision, zone }: Calendar) -> Result<i64> {
+    let sum = by.months().and_then(|months| checked_add_months(ticks, months, precision, zone));
+    sum.ok_or_else(|| shift_overflow(by))
+}
+
+fn shift_overflow(by: DurationLiteral) -> Error {
+    Error::with(Code::OutOfRange, format_args!("a time moved by {by}"))
 }
 
 fn plus_ticks(value: Typed, op: Operator, by: Typed) -> Result<Typed> {
-    let ty = value.ty;
-    let moved = move |t: i64, by: i64| {
-        let moved = if op == Operator::Minus { t.checked_sub(by) } else { t.checked_add(by) };
-        moved.ok_or_else(|| Error::with(Code::OutOfRange, format_args!("{t} {op} {by} as a time")))
-    };
     if let (Some(constant), Some(by)) = (value.constant(), by.integer()) {
-        let ticks = scalar_ticks(constant).map(|t| moved(t, by)).transpose()?;
-        return Ok(Typed::timestamp(ticks, ty.precision));
+        let ticks = scalar_ticks(constant).map(|t| checked_shift(t, op, by)).transpose()?;
+        return Ok(Typed::timestamp(ticks, value.ty.precision));
     }
-    let arguments = vec![ticks(value)?.expr, checked_bigint(by)?.expr];
-    let sum = call(format!("{SHIFTED}ticks_{op}"), Arrow::Int64, arguments, move |args, _| {
-        let [times, counts] = args else { return internal_err!("two arguments expected") };
-        let (times, counts) = (times.as_primitive::<Int64Type>(), counts.as_primitive::<Int64Type>());
-        let pairs = times.iter().zip(counts);
-        let sums = pairs.map(|(t, by)| t.zip(by).map(|(t, by)| moved(t, by)).transpose());
-        Ok(Arc::new(sums.collect::<Result<Int64Array>>().map_err(to_datafusion)?))
-    });
-    Ok(Typed::new(datafusion::logical_expr::cast(sum, ty.arrow()), ty))
+    let kernel = if op == Operator::Minus { SUBTRACT_TICKS } else { ADD_TICKS };
+    Ok(kernel.call((), value.ty, vec![ticks(value)?.expr, checked_bigint(by)?.expr]))
+}
+
+fn shift_rows(args: &Args<'_>, op: Operator) -> Output {
+    let pairs = args.integers(0)?.iter().zip(args.integers(1)?);
+    let sums = pairs.map(|(t, by)| t.zip(by).map(|(t, by)| checked_shift(t, op, by)).transpose());
+    args.cast_to_result(&sums.collect::<Result<Int64Array>>().map_err(to_datafusion)?)
+}
+
+fn checked_shift(t: i64, op: Operator, by: i64) -> Result<i64> {
+    let shifted = if op == Operator::Minus { t.checked_sub(by) } else { t.checked_add(by) };
+    shifted.ok_or_else(|| Error::with(Code::OutOfRange, format_args!("{t} {op} {by} as a time")))
 }
 
 /// `+` and `-` where a side is a TIMESTAMP: with an integer a TIMESTAMP, of two their distance in ticks.
@@ -199,8 +169,9 @@ fn distance(a: Typed, b: Typed, per: i64) -> Result<Typed> {
     Ok(Typed::bigint(if per == 1 { difference } else { binary(difference, Operator::Divide, lit(per)) }))
 }
 
-fn to_iso8601(call: &Call<'_>, zone: Zone) -> Result<Typed> {
-    call.count(1, 2)?;
+/// The parameters are the calendar and the offset as the user wrote it, if given.
+fn bind_iso8601(call: &Call<'_>, kernel: &Kernel<(Calendar, Option<String>)>) -> Result<Typed> {
+    let zone = call.zone();
     let value = call.arg(0)?.clone();
     if !value.ty.is_timestamp() && !value.ty.is_integer() {
         return Err(type_error(call.name));
@@ -221,13 +192,8 @@ fn to_iso8601(call: &Call<'_>, zone: Zone) -> Result<Typed> {
         }
     };
     let precision = value.ty.precision;
-    let name = format!("to_iso8601_{precision}_{zone:?}_{suffix:?}");
-    let expr = native(name, Arrow::Utf8, value, move |values| {
-        let texts: StringArray =
-            values.iter().map(|v| v.map(|v| iso8601(v, precision, zone, suffix.as_deref()))).collect();
-        Arc::new(texts)
-    })?;
-    Ok(Typed::new(expr, Ty::plain(DataType::Varchar(64))))
+    let params = (Calendar { precision, zone }, suffix);
+    Ok(kernel.call(params, Ty::plain(DataType::Varchar(64)), vec![ticks(value)?.expr]))
 }
 
 fn iso8601(ticks: i64, precision: Precision, zone: Zone, suffix: Option<&str>) -> String {
@@ -247,59 +213,45 @@ fn iso8601(ticks: i64, precision: Precision, zone: Zone, suffix: Option<&str>) -
     format!("{}.{rest:0width$}{offset}", time.format("%Y-%m-%dT%H:%M:%S"), width = precision.digits())
 }
 
-fn to_unixtimestamp(call: &Call<'_>, precision: Precision, zone: Zone) -> Result<Typed> {
-    call.count(1, 2)?;
+fn to_unixtimestamp(call: &Call<'_>) -> Result<Typed> {
     let value = call.string(0)?.clone();
     if value.ty.is_null() {
         return Err(type_error(call.name));
     }
-    let as_time = match call.args.get(1) {
-        None => false,
-        Some(flag) => match flag.integer() {
-            Some(0) => false,
-            Some(1) => true,
-            _ => return Err(value_error(call.name)),
-        },
-    };
-    let time = parsed(value, Ty::of(DataType::Timestamp, precision), zone)?;
+    let as_time = call.flag(1, false)?;
+    let time = parsed(value, Ty::of(DataType::Timestamp, call.precision), call.zone())?;
     if as_time { Ok(time) } else { ticks(time) }
 }
 
-fn time_difference(call: &Call<'_>, precision: Precision, zone: Zone) -> Result<Typed> {
-    call.count(2, 3)?;
-    let precision = call.args.iter().find(|a| a.ty.is_timestamp()).map_or(precision, |a| a.ty.precision);
+fn time_difference(call: &Call<'_>) -> Result<Typed> {
+    let precision = call.args.iter().find(|a| a.ty.is_timestamp()).map_or(call.precision, |a| a.ty.precision);
     let per = match call.unit(2)? {
         None => 1,
         Some(unit) => unit_ticks(call.name, unit, precision)?,
     };
-    let (a, b) = (instant(call, 0, precision, zone)?, instant(call, 1, precision, zone)?);
+    let (a, b) = (instant(call, 0, precision)?, instant(call, 1, precision)?);
     distance(a, b, per)
 }
 
-fn truncate(call: &Call<'_>, precision: Precision, zone: Zone) -> Result<Typed> {
-    call.count(2, 3)?;
+/// The parameters are the unit in ticks and the calendar.
+fn bind_truncate(call: &Call<'_>, kernel: &Kernel<(NonZeroU64, Calendar)>) -> Result<Typed> {
     if call.arg(0)?.ty.is_null() {
         return Err(type_error(call.name));
     }
-    let in_zone = match call.args.get(2) {
-        None => true,
-        Some(flag) => match flag.integer() {
-            Some(0) => false,
-            Some(1) => true,
-            _ => return Err(value_error(call.name)),
-        },
-    };
-    let value = instant(call, 0, precision, zone)?;
+    let in_zone = call.flag(2, true)?;
+    let value = instant(call, 0, call.precision)?;
     let precision = value.ty.precision;
     let unit = call.unit(1)?.ok_or_else(|| type_error(call.name))?;
     let step = unit_ticks(call.name, unit, precision)?;
-    let local = in_zone && matches!(unit.unit, TimeUnit::Day | TimeUnit::Week);
-    let clock = WallClock::new(if local { zone } else { Zone::UTC }, precision);
-    let ty = value.ty;
-    let expr = native(format!("timetruncate_{step}_{clock:?}"), Arrow::Int64, value, move |values| {
-        Arc::new(truncated(values, step, clock))
-    })?;
-    Ok(Typed::new(datafusion::logical_expr::cast(expr, ty.arrow()), ty))
+    let step = NonZeroU64::new(step.unsigned_abs()).ok_or_else(|| value_error(call.name))?;
+    let is_local = in_zone && matches!(unit.unit, TimeUnit::Day | TimeUnit::Week);
+    let calendar = Calendar { precision, zone: if is_local { call.zone() } else { Zone::UTC } };
+    Ok(kernel.call((step, calendar), value.ty, vec![ticks(value)?.expr]))
+}
+
+fn truncate(&(step, Calendar { precision, zone }): &(NonZeroU64, Calendar), args: &Args<'_>) -> Output {
+    let step = i64::try_from(step.get()).unwrap_or(i64::MAX);
+    args.cast_to_result(&truncated(args.integers(0)?, step, WallClock::new(zone, precision)))
 }
 
 /// Rounds to a multiple of `step` on the wall clock. The dialect rounds times before 1970 toward 1970.

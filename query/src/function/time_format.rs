@@ -3,19 +3,22 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray};
-use arrow::datatypes::Int64Type;
-use arrow_schema::DataType as Arrow;
+use arrow::array::{Int64Array, StringArray};
 use chrono::{Datelike, Days, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
-use datafusion::common::internal_err;
 use model::{Code, DataType, Error, Precision, Result, Zone};
 
-use crate::calendar::local;
-use crate::function::native::call;
-use crate::function::{Call, type_error};
-use crate::plan::coerce::ticks;
-use crate::plan::error::to_datafusion;
-use crate::plan::types::{Ty, Typed};
+use super::call::{Call, type_error};
+use super::cast::ticks;
+use super::kernel::{Args, Kernel, Output};
+use super::registry::Registry;
+use crate::calendar::{Calendar, local};
+use crate::error::to_datafusion;
+use crate::expr::{Ty, Typed};
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.scalar("to_char", 2..=2, bind_to_char, to_char);
+    registry.scalar("to_timestamp", 2..=2, bind_to_timestamp, to_timestamp);
+}
 
 /// Code words, longest first where one begins another.
 const CODES: &[&str] = &[
@@ -93,34 +96,27 @@ fn cased(name: &str, word: &str) -> String {
     }
 }
 
-/// TO_CHAR.
-pub(super) fn to_char(source: &Call<'_>, zone: Zone) -> Result<Typed> {
-    source.count(2, 2)?;
-    let value = source.arg(0)?.clone();
+fn bind_to_char(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
+    let value = call.arg(0)?.clone();
     if !value.ty.is_timestamp() {
-        return Err(type_error(source.name));
+        return Err(type_error(call.name));
     }
-    let precision = value.ty.precision;
-    let format = source.string(1)?.clone();
-    let name = format!("to_char_{precision}_{zone:?}");
-    let expr = call(name, Arrow::Utf8, vec![ticks(value)?.expr, format.expr], move |args, _| {
-        let [values, formats] = args else { return internal_err!("two arguments expected") };
-        let mut known: Option<(String, Vec<Piece>)> = None;
-        let mut texts = Vec::with_capacity(values.len());
-        for (value, format) in values.as_primitive::<Int64Type>().iter().zip(formats.as_string::<i32>()) {
-            texts.push(match (value, format) {
-                (Some(value), Some(format)) => {
-                    if known.as_ref().is_none_or(|(f, _)| f != format) {
-                        known = Some((format.to_owned(), pieces(format)));
-                    }
-                    known.as_ref().map(|(_, pieces)| written(value, precision, zone, pieces))
-                }
-                _ => None,
-            });
+    let calendar = call.calendar(value.ty.precision);
+    let args = vec![ticks(value)?.expr, call.string(1)?.expr.clone()];
+    Ok(kernel.call(calendar, Ty::plain(DataType::Varchar(1024)), args))
+}
+
+fn to_char(&Calendar { precision, zone }: &Calendar, args: &Args<'_>) -> Output {
+    // The format rarely changes between rows.
+    let mut last = ("", Vec::new());
+    let texts = args.integers(0)?.iter().zip(args.strings(1)?).map(|(ticks, format)| {
+        let (ticks, format) = (ticks?, format?);
+        if last.0 != format {
+            last = (format, pieces(format));
         }
-        Ok(Arc::new(StringArray::from(texts)) as ArrayRef)
+        Some(written(ticks, precision, zone, &last.1))
     });
-    Ok(Typed::new(expr, Ty::plain(DataType::Varchar(1024))))
+    Ok(Arc::new(texts.collect::<StringArray>()))
 }
 
 fn written(ticks: i64, precision: Precision, zone: Zone, pieces: &[Piece]) -> String {
@@ -179,26 +175,16 @@ fn written(ticks: i64, precision: Precision, zone: Zone, pieces: &[Piece]) -> St
     text
 }
 
-/// TO_TIMESTAMP.
-pub(super) fn to_timestamp(source: &Call<'_>, precision: Precision, zone: Zone) -> Result<Typed> {
-    source.count(2, 2)?;
-    let (text, format) = (source.string(0)?.clone(), source.string(1)?.clone());
-    let ty = Ty::of(DataType::Timestamp, precision);
-    let name = format!("to_timestamp_{precision}_{zone:?}");
-    let expr = call(name, ty.arrow(), vec![text.expr, format.expr], move |args, _| {
-        let [texts, formats] = args else { return internal_err!("two arguments expected") };
-        let mut ticks = Vec::with_capacity(texts.len());
-        for (text, format) in texts.as_string::<i32>().iter().zip(formats.as_string::<i32>()) {
-            ticks.push(match (text, format) {
-                (Some(text), Some(format)) => {
-                    Some(read(text, &pieces(format), precision, zone).map_err(to_datafusion)?)
-                }
-                _ => None,
-            });
-        }
-        Ok(arrow::compute::cast(&Int64Array::from(ticks), &ty.arrow())?)
+fn bind_to_timestamp(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
+    let args = vec![call.string(0)?.expr.clone(), call.string(1)?.expr.clone()];
+    Ok(kernel.call(call.calendar(call.precision), Ty::of(DataType::Timestamp, call.precision), args))
+}
+
+fn to_timestamp(&Calendar { precision, zone }: &Calendar, args: &Args<'_>) -> Output {
+    let ticks = args.strings(0)?.iter().zip(args.strings(1)?).map(|(text, format)| {
+        text.zip(format).map(|(text, format)| read(text, &pieces(format), precision, zone)).transpose()
     });
-    Ok(Typed::new(expr, ty))
+    args.cast_to_result(&ticks.collect::<Result<Int64Array>>().map_err(to_datafusion)?)
 }
 
 /// Fields as they are read; the last of a repeated one wins.

@@ -2,64 +2,60 @@
 
 use std::sync::Arc;
 
-use arrow::array::{AsArray, Int64Array};
-use arrow::datatypes::Int64Type;
-use arrow_schema::DataType as Arrow;
+use arrow::array::Int64Array;
 use chrono::{Datelike, NaiveDate};
-use datafusion::common::internal_err;
 use datafusion::logical_expr::lit;
-use model::{Precision, Result, Zone};
+use model::{DataType, Result};
 
-use crate::calendar::local;
-use crate::function::native::call;
-use crate::function::time::{instant, native};
-use crate::function::{Call, type_error, value_error};
-use crate::plan::coerce::{checked_bigint, ticks};
-use crate::plan::types::Typed;
+use super::call::{Call, value_error};
+use super::cast::ticks;
+use super::coerce::checked_bigint;
+use super::kernel::{Args, Kernel, Output};
+use super::registry::Registry;
+use super::time::instant;
+use crate::calendar::{Calendar, local};
+use crate::expr::{Ty, Typed};
 
-/// WEEK, WEEKOFYEAR, WEEKDAY, DAYOFWEEK.
-pub(super) fn bind(source: &Call<'_>, precision: Precision, zone: Zone) -> Result<Typed> {
-    source.count(1, if source.name == "week" { 2 } else { 1 })?;
-    let value = instant(source, 0, precision, zone)?;
-    let precision = value.ty.precision;
-    let date = move |t: i64| local(t, precision, zone).map(|t| t.date());
-    let name = format!("{}_{precision}_{zone:?}", source.name);
-    if source.name != "week" {
-        let of: fn(NaiveDate) -> i64 = match source.name {
-            "weekofyear" => |d| week(d, 3),
-            "weekday" => |d| i64::from(d.weekday().num_days_from_monday()),
-            _ => |d| i64::from(d.weekday().num_days_from_sunday()) + 1,
-        };
-        let expr = native(name, Arrow::Int64, value, move |values| {
-            let numbers: Int64Array = values.iter().map(|v| v.and_then(date).map(of)).collect();
-            Arc::new(numbers)
-        })?;
-        return Ok(Typed::bigint(expr));
-    }
-    let mode = match source.args.get(1) {
-        // A mode of NULL is the mode of none given.
-        None => Typed::bigint(lit(0_i64)),
-        Some(mode) if mode.ty.is_null() => Typed::bigint(lit(0_i64)),
-        Some(mode) if !mode.ty.is_integer() => return Err(type_error(source.name)),
-        Some(mode) => {
-            if mode.integer().is_some_and(|m| !(0..=7).contains(&m)) {
-                return Err(value_error(source.name));
-            }
-            checked_bigint(mode.clone())?
-        }
-    };
-    let expr = call(name, Arrow::Int64, vec![ticks(value)?.expr, mode.expr], move |args, _| {
-        let [values, modes] = args else { return internal_err!("two arguments expected") };
-        let modes = modes.as_primitive::<Int64Type>();
-        let numbers: Int64Array = values
-            .as_primitive::<Int64Type>()
-            .iter()
-            .zip(modes)
-            .map(|(v, mode)| v.and_then(date).map(|d| week(d, mode.unwrap_or(0))))
-            .collect();
-        Ok(Arc::new(numbers))
+pub(super) fn register(registry: &mut Registry) {
+    registry.scalar("week", 1..=2, bind_week, weeks);
+    registry.scalar("weekofyear", 1..=1, bind, |calendar, args| map_dates(calendar, args, |d| week(d, 3)));
+    registry.scalar("weekday", 1..=1, bind, |calendar, args| {
+        map_dates(calendar, args, |d| d.weekday().num_days_from_monday().into())
     });
-    Ok(Typed::bigint(expr))
+    registry.scalar("dayofweek", 1..=1, bind, |calendar, args| {
+        map_dates(calendar, args, |d| d.weekday().number_from_sunday().into())
+    });
+}
+
+fn bind(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
+    let value = instant(call, 0, call.precision)?;
+    Ok(kernel.call(call.calendar(value.ty.precision), Ty::plain(DataType::BigInt), vec![ticks(value)?.expr]))
+}
+
+fn bind_week(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
+    let value = instant(call, 0, call.precision)?;
+    // A missing or NULL mode is 0.
+    let mode = match call.args.get(1).filter(|mode| !mode.ty.is_null()) {
+        None => lit(0_i64),
+        Some(mode) if mode.integer().is_some_and(|m| !(0..=7).contains(&m)) => {
+            return Err(value_error(call.name));
+        }
+        Some(_) => checked_bigint(call.integer(1)?.clone())?.expr,
+    };
+    let calendar = call.calendar(value.ty.precision);
+    Ok(kernel.call(calendar, Ty::plain(DataType::BigInt), vec![ticks(value)?.expr, mode]))
+}
+
+fn map_dates(&Calendar { precision, zone }: &Calendar, args: &Args<'_>, f: fn(NaiveDate) -> i64) -> Output {
+    let numbers = args.integers(0)?.iter().map(|ticks| Some(f(local(ticks?, precision, zone)?.date())));
+    Ok(Arc::new(numbers.collect::<Int64Array>()))
+}
+
+fn weeks(&Calendar { precision, zone }: &Calendar, args: &Args<'_>) -> Output {
+    let rows = args.integers(0)?.iter().zip(args.integers(1)?);
+    let weeks =
+        rows.map(|(ticks, mode)| Some(week(local(ticks?, precision, zone)?.date(), mode.unwrap_or(0))));
+    Ok(Arc::new(weeks.collect::<Int64Array>()))
 }
 
 /// Week of the year. Bit 0 of `mode`: weeks begin on Monday, else on Sunday; bit 1: the days before week 1 belong to the

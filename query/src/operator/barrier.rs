@@ -1,8 +1,7 @@
-//! Passes rows on, and nothing of what is known about them.
+//! An optimization barrier: passes rows through and hides their properties.
 //!
-//! The one row of an aggregation without keys makes every column of it a constant, and DataFusion carries each constant
-//! through each further node by comparing it with each column there: with thousands of aggregates that is all of a
-//! query's time. Behind this operator they are columns like others.
+//! Every output column of an aggregation without keys is a constant. DataFusion propagates constants by comparing
+//! each with every column of every later node, which dominates planning when there are thousands of aggregates.
 
 use arrow::record_batch::RecordBatch;
 use datafusion::common::Result as DfResult;
@@ -10,13 +9,13 @@ use datafusion::common::Result as DfResult;
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 
-/// The operator, and a run of it: there is nothing to keep.
+/// Stateless, so it serves as both the operator and its running instance.
 #[derive(Debug)]
-pub(crate) struct Plain;
+pub(crate) struct Barrier;
 
-impl Operator for Plain {
+impl Operator for Barrier {
     fn describe(&self) -> String {
-        "Plain".to_owned()
+        "Barrier".to_owned()
     }
 
     fn start(&self, _memory: Reservation) -> Box<dyn Running> {
@@ -24,7 +23,7 @@ impl Operator for Plain {
     }
 }
 
-impl Running for Plain {
+impl Running for Barrier {
     fn push(&mut self, batch: RecordBatch) -> DfResult<Vec<RecordBatch>> {
         Ok(vec![batch])
     }

@@ -1,9 +1,7 @@
-//! Queries take turns: where a plan may compute for long without waiting for anything, it gives its thread back after
-//! every batch.
+//! Cooperative scheduling: a query yields its thread after every batch.
 //!
-//! A query is a task on threads that it shares with others, and a task keeps its thread until it waits. DataFusion's own
-//! rule spends tokio's budget at the leaves only, 128 batches a turn: that is a second of a wide aggregate, and a join
-//! makes thousands of batches out of one of a leaf without looking there.
+//! DataFusion's own rule yields only at the leaves, every 128 batches. That can be a second of a wide aggregation,
+//! and a join can produce thousands of batches without polling a leaf.
 
 use std::fmt;
 use std::pin::Pin;
@@ -21,12 +19,12 @@ use datafusion::physical_plan::execution_plan::{CardinalityEffect, EmissionType}
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PhysicalExpr, PlanProperties};
 use futures::Stream;
 
-/// Puts a [`Turn`] over every node that may give a batch without having taken one: leaves, joins and whatever else makes
-/// more rows than it reads, and what gives only once its input has ended. It has to be the last rule.
+/// Puts a [`YieldExec`] above every node that can produce a batch without consuming one: leaves, joins and
+/// pipeline breakers. Must be the last rule.
 #[derive(Debug)]
-pub(crate) struct TakeTurns;
+pub(crate) struct InsertYields;
 
-impl PhysicalOptimizerRule for TakeTurns {
+impl PhysicalOptimizerRule for InsertYields {
     fn optimize(
         &self,
         plan: Arc<dyn ExecutionPlan>,
@@ -37,7 +35,7 @@ impl PhysicalOptimizerRule for TakeTurns {
                 matches!(node.cardinality_effect(), CardinalityEffect::Equal | CardinalityEffect::LowerEqual)
                     && node.properties().emission_type == EmissionType::Incremental;
             if node.children().is_empty() || !passes_on {
-                return Ok(Transformed::yes(Turn::over(node)));
+                return Ok(Transformed::yes(YieldExec::over(node)));
             }
             Ok(Transformed::no(node))
         })
@@ -45,7 +43,7 @@ impl PhysicalOptimizerRule for TakeTurns {
     }
 
     fn name(&self) -> &str {
-        "TakeTurns"
+        "InsertYields"
     }
 
     fn schema_check(&self) -> bool {
@@ -53,37 +51,37 @@ impl PhysicalOptimizerRule for TakeTurns {
     }
 }
 
-/// Its name, and a level of a plan as DataFusion displays it.
-const TURN: &str = "Turn";
+/// The name of the node in a displayed plan.
+const NAME: &str = "YieldExec";
 const INDENT: &str = "  ";
 
-/// Passes batches on, and lets others run before it asks for the next.
+/// Passes batches through and yields between them.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct YieldExec {
     input: Arc<dyn ExecutionPlan>,
 }
 
-impl Turn {
-    /// What gives turns between the batches of `input`.
+impl YieldExec {
+    /// Wraps `input`.
     pub(crate) fn over(input: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
         Arc::new(Self { input })
     }
 
-    /// What lies below a turn; a node that is none itself.
+    /// The input of `node` if it is a yield node, otherwise `node`.
     pub(crate) fn below(node: &Arc<dyn ExecutionPlan>) -> &Arc<dyn ExecutionPlan> {
-        node.downcast_ref::<Self>().map_or(node, |turn| &turn.input)
+        node.downcast_ref::<Self>().map_or(node, |node| &node.input)
     }
 }
 
-impl DisplayAs for Turn {
+impl DisplayAs for YieldExec {
     fn fmt_as(&self, _t: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(TURN)
+        f.write_str(NAME)
     }
 }
 
-impl ExecutionPlan for Turn {
+impl ExecutionPlan for YieldExec {
     fn name(&self) -> &str {
-        TURN
+        NAME
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {
@@ -109,55 +107,55 @@ impl ExecutionPlan for Turn {
         self: Arc<Self>,
         mut children: Vec<Arc<dyn ExecutionPlan>>,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let Some(input) = children.pop() else { return internal_err!("a turn has one input") };
+        let Some(input) = children.pop() else { return internal_err!("YieldExec needs one input") };
         Ok(Arc::new(Self { input }))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
-        Ok(Box::pin(Turns { input: self.input.execute(partition, context)?, is_due: false }))
+        Ok(Box::pin(YieldStream { input: self.input.execute(partition, context)?, must_yield: false }))
     }
 }
 
-/// The lines of a plan as it is displayed, without the turns: they say nothing of what is computed.
-pub(crate) fn without_turns(displayed: &str) -> Vec<String> {
+/// The lines of a displayed plan, with the yield nodes removed.
+pub(crate) fn hide_yields(displayed: &str) -> Vec<String> {
     let mut lines = Vec::new();
-    // Depths of the turns that the line is below.
-    let mut turns: Vec<usize> = Vec::new();
+    // Depths of the yields that the line is below.
+    let mut yields: Vec<usize> = Vec::new();
     for line in displayed.lines() {
         let node = line.trim_start();
         let depth = (line.len() - node.len()) / INDENT.len();
-        turns.retain(|turn| *turn < depth);
-        if node == TURN || node.starts_with("Turn, metrics=") {
-            turns.push(depth);
+        yields.retain(|node| *node < depth);
+        if node == NAME || node.starts_with("YieldExec, metrics=") {
+            yields.push(depth);
         } else {
-            lines.push(format!("{}{node}", INDENT.repeat(depth.saturating_sub(turns.len()))));
+            lines.push(format!("{}{node}", INDENT.repeat(depth.saturating_sub(yields.len()))));
         }
     }
     lines
 }
 
-struct Turns {
+struct YieldStream {
     input: SendableRecordBatchStream,
-    /// A batch was given since others had their turn.
-    is_due: bool,
+    /// A batch was returned since the last yield.
+    must_yield: bool,
 }
 
-impl Stream for Turns {
+impl Stream for YieldStream {
     type Item = DfResult<RecordBatch>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        if self.is_due {
-            self.is_due = false;
+        if self.must_yield {
+            self.must_yield = false;
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
         let item = ready!(self.input.as_mut().poll_next(cx));
-        self.is_due = item.is_some();
+        self.must_yield = item.is_some();
         Poll::Ready(item)
     }
 }
 
-impl RecordBatchStream for Turns {
+impl RecordBatchStream for YieldStream {
     fn schema(&self) -> SchemaRef {
         self.input.schema()
     }
@@ -168,9 +166,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn turns_are_not_shown() {
-        let plan =
-            "Turn\n  Union\n    Turn, metrics=[]\n      Join\n        Turn\n          A\n        B\n    C\n";
-        assert_eq!(without_turns(plan), ["Union", "  Join", "    A", "    B", "  C"]);
+    fn yield_nodes_are_hidden() {
+        let plan = "YieldExec\n  Union\n    YieldExec, metrics=[]\n      Join\n        YieldExec\n          A\n        B\n    C\n";
+        assert_eq!(hide_yields(plan), ["Union", "  Join", "    A", "    B", "  C"]);
     }
 }

@@ -8,11 +8,11 @@ use arrow::record_batch::RecordBatch;
 use arrow_schema::SchemaRef;
 use datafusion::common::{Result as DfResult, ScalarValue};
 
+use crate::calendar::grid::Grid;
+use crate::error::to_datafusion;
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 use crate::operator::partition::{row_key, runs};
-use crate::plan::error::to_datafusion;
-use crate::plan::grid::Grid;
 use crate::source::TimeRange;
 use model::{Code, Error};
 use proto::size::batch_bytes;

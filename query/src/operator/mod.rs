@@ -1,17 +1,14 @@
-//! Operators that DataFusion lacks: scans of vnodes, FILL, limits inside partitions.
+//! Physical operators and optimizer rules that DataFusion lacks: vnode scans, FILL, per-partition limits and
+//! aggregations that use the storage layout.
 
-pub(crate) mod fair;
+pub(crate) mod aggregate;
+pub(crate) mod barrier;
+pub(crate) mod cooperative;
 pub(crate) mod fill;
 pub(crate) mod node;
-mod once;
-mod partial;
 pub(crate) mod partition;
-pub(crate) mod plain;
 pub(crate) mod pushdown;
-pub(crate) mod runs;
 pub(crate) mod scan;
-pub(crate) mod sides;
-pub(crate) mod sums;
-pub(crate) mod tables;
+mod values;
 
 pub use scan::table_batch;

@@ -4,7 +4,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Column, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 
-use crate::plan::types::scalar_ticks;
+use crate::expr::scalar_ticks;
 use crate::source::TimeRange;
 
 /// Conditions, sorted by who can use them.
@@ -91,17 +91,6 @@ fn literal_ticks(expr: &Expr) -> Option<i64> {
     match expr {
         Expr::Literal(value, _) => scalar_ticks(value),
         _ => None,
-    }
-}
-
-/// The parts of a condition that must all hold.
-pub(crate) fn conjuncts<'e>(expr: &'e Expr, into: &mut Vec<&'e Expr>) {
-    match expr {
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
-            conjuncts(left, into);
-            conjuncts(right, into);
-        }
-        other => into.push(other),
     }
 }
 

@@ -22,17 +22,14 @@ use datafusion::physical_plan::{
 use futures::StreamExt as _;
 use model::{ColumnId, TableUid, Value};
 
-use crate::function::values;
+use crate::error::to_datafusion;
+use crate::expr::{all_of, conjuncts, physical_expr};
 use crate::memory::QueryMemory;
 use crate::operator::pushdown::{self, Pushed};
-use crate::plan::Relations;
-use crate::plan::about::About;
-use crate::plan::conditions::all_of;
-use crate::plan::error::to_datafusion;
-use crate::plan::types::physical_expr;
+use crate::operator::values;
 use crate::source::{
-    RowFilter, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary, SummedScan, TableFilter,
-    TableListRequest, TagCondition, TimeRange, VnodeSource,
+    Relations, RowFilter, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary, SummedScan,
+    TableFilter, TableListRequest, TagCondition, TimeRange, VnodeSource,
 };
 
 /// What a plan reads of a relation.
@@ -187,7 +184,7 @@ fn tag_conditions(
     schema: &SchemaRef,
 ) -> DfResult<(Vec<TagCondition>, bool)> {
     let mut parts = Vec::new();
-    pushdown::conjuncts(predicate, &mut parts);
+    conjuncts(predicate, &mut parts);
     let mut of_column: Vec<Vec<Expr>> = vec![Vec::new(); columns.len()];
     let mut suffice = true;
     for part in parts {
@@ -287,7 +284,21 @@ impl TableProvider for VnodeTable {
     }
 }
 
-/// Reads vnodes, one a partition.
+/// The values that differ between executions of a cached plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ScanParameters {
+    /// The child table to read.
+    pub(crate) child: Option<TableUid>,
+    /// The time range that WHERE selects.
+    pub(crate) time: TimeRange,
+}
+
+impl ScanParameters {
+    /// Leaves a scan as it was planned.
+    pub(crate) const NONE: Self = Self { child: None, time: TimeRange::ALL };
+}
+
+/// Reads one vnode per partition.
 #[derive(Debug)]
 pub(crate) struct VnodeScan {
     vnodes: Vec<Arc<dyn VnodeSource>>,
@@ -337,21 +348,20 @@ impl VnodeScan {
         }
     }
 
-    /// The same scan, not yet run, about another child and time, of the vnodes that `relations` names.
-    pub(crate) fn about(&self, about: &About, relations: &Relations) -> Self {
+    /// A fresh copy of a cached scan, bound to `parameters` and to the vnodes of `relations`.
+    pub(crate) fn bind(&self, parameters: &ScanParameters, relations: &Relations) -> Self {
         let mut request = self.request.clone();
-        request.child = about.child.or(request.child);
+        request.child = parameters.child.or(request.child);
         if self.gives_rows() {
-            request.time = request.time.intersect(about.time);
+            request.time = request.time.intersect(parameters.time);
         }
-        // As many as it had, unless no time is left.
         let vnodes = relations.vnodes(request.relation, request.child);
         let vnodes = if request.time.is_empty() { Vec::new() } else { vnodes };
-        Self { vnodes, ..self.asking(request) }
+        Self { vnodes, ..self.with_request(request) }
     }
 
     /// The same scan, not yet run, with another request.
-    fn asking(&self, request: ScanRequest) -> Self {
+    fn with_request(&self, request: ScanRequest) -> Self {
         Self {
             vnodes: self.vnodes.clone(),
             request,
@@ -487,7 +497,7 @@ impl ExecutionPlan for VnodeScan {
         if request.row_filters.is_empty() {
             request.limit = request.limit.into_iter().chain(limit).min();
         }
-        Some(Arc::new(Self { fetch: limit, ..self.asking(request) }))
+        Some(Arc::new(Self { fetch: limit, ..self.with_request(request) }))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {

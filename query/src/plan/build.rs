@@ -8,20 +8,20 @@ use std::sync::Arc;
 use datafusion::logical_expr::{Aggregate, Expr, Filter, LogicalPlan, Projection, Sort, SortExpr};
 use model::Result;
 
-use crate::plan::error::from_datafusion;
+use crate::error::from_datafusion;
 
-pub(crate) fn project(plan: LogicalPlan, exprs: Vec<Expr>) -> Result<LogicalPlan> {
+pub(super) fn project(plan: LogicalPlan, exprs: Vec<Expr>) -> Result<LogicalPlan> {
     Projection::try_new(exprs, Arc::new(plan)).map(LogicalPlan::Projection).map_err(from_datafusion)
 }
 
-pub(crate) fn filter(plan: LogicalPlan, condition: Expr) -> Result<LogicalPlan> {
+pub(super) fn filter(plan: LogicalPlan, condition: Expr) -> Result<LogicalPlan> {
     Filter::try_new(condition, Arc::new(plan)).map(LogicalPlan::Filter).map_err(from_datafusion)
 }
 
-pub(crate) fn aggregate(plan: LogicalPlan, keys: Vec<Expr>, aggregates: Vec<Expr>) -> Result<LogicalPlan> {
+pub(super) fn aggregate(plan: LogicalPlan, keys: Vec<Expr>, aggregates: Vec<Expr>) -> Result<LogicalPlan> {
     Aggregate::try_new(Arc::new(plan), keys, aggregates).map(LogicalPlan::Aggregate).map_err(from_datafusion)
 }
 
-pub(crate) fn sort(plan: LogicalPlan, keys: Vec<SortExpr>, fetch: Option<usize>) -> LogicalPlan {
+pub(super) fn sort(plan: LogicalPlan, keys: Vec<SortExpr>, fetch: Option<usize>) -> LogicalPlan {
     LogicalPlan::Sort(Sort { expr: keys, input: Arc::new(plan), fetch })
 }

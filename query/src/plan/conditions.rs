@@ -1,38 +1,16 @@
-//! Conditions of thousands of parts, which programs write.
+//! Plans filters, including generated ones with thousands of conjuncts.
 //!
-//! DataFusion takes a condition apart at its ANDs and joins the parts again in a row: what walks that row afterwards
-//! recurses as deep as it is long, and compares each part with each. So only so many parts of a statement are shown to it.
-//! The others stand in a function that is true where they are, as the balanced tree that the parser made of them.
+//! DataFusion splits a predicate at its ANDs and rejoins the parts as a chain. Later passes recurse along that chain and
+//! compare all pairs. Conjuncts past a per-statement budget are therefore hidden inside an identity function.
 
-use std::sync::Arc;
-
-use arrow_schema::DataType;
-use datafusion::common::{Column, DataFusionError};
+use datafusion::common::Column;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 use model::Result;
 
-use super::{Context, build};
-use crate::function::native;
-use crate::operator::pushdown::conjuncts;
-
-/// Parts that one statement may show. At so many, planning them takes some tenths of a second.
-pub(crate) const PARTS_MAX: usize = 256;
-
-/// `parts` joined by AND, as a balanced tree; `None` of none.
-pub(crate) fn all_of(mut parts: Vec<Expr>) -> Option<Expr> {
-    while parts.len() > 1 {
-        let mut joined = Vec::with_capacity(parts.len().div_ceil(2));
-        let mut rest = parts.into_iter();
-        while let Some(left) = rest.next() {
-            joined.push(match rest.next() {
-                Some(right) => left.and(right),
-                None => left,
-            });
-        }
-        parts = joined;
-    }
-    parts.pop()
-}
+use crate::expr::{all_of, conjuncts};
+use crate::function::conditional::opaque;
+use crate::plan::build;
+use crate::plan::context::Context;
 
 /// Parts that DataFusion could make of a condition, as it moves NOT inwards.
 fn width(condition: &Expr, negated: bool) -> usize {
@@ -49,7 +27,7 @@ fn width(condition: &Expr, negated: bool) -> usize {
 
 impl Context<'_> {
     /// The rows of `plan` for which `condition` holds.
-    pub(crate) fn filter(&self, mut plan: LogicalPlan, condition: &Expr) -> Result<LogicalPlan> {
+    pub(super) fn filter(&self, mut plan: LogicalPlan, condition: &Expr) -> Result<LogicalPlan> {
         let mut parts = Vec::new();
         conjuncts(condition, &mut parts);
         let select = |volatile| {
@@ -67,26 +45,22 @@ impl Context<'_> {
         build::filter(plan, Expr::Column(Column::new_unqualified(name)))
     }
 
-    /// `condition` with no more parts in sight than the statement has left.
-    pub(crate) fn bounded(&self, condition: &Expr) -> Expr {
+    /// Hides the conjuncts of `condition` that exceed the budget of the statement.
+    pub(super) fn bounded(&self, condition: &Expr) -> Expr {
         let mut parts = Vec::new();
         conjuncts(condition, &mut parts);
         let (mut shown, mut hidden) = (Vec::new(), Vec::new());
         for part in parts {
             let width = width(part, false);
-            if width <= self.parts.get() {
-                self.parts.set(self.parts.get() - width);
+            if width <= self.conjuncts_left.get() {
+                self.conjuncts_left.set(self.conjuncts_left.get() - width);
                 shown.push(part.clone());
             } else {
                 hidden.push(part.clone());
             }
         }
         if let Some(hidden) = all_of(hidden) {
-            shown.push(native::call("holds", DataType::Boolean, vec![hidden], |args, _| {
-                args.first()
-                    .map(Arc::clone)
-                    .ok_or_else(|| DataFusionError::Internal("holds of nothing".into()))
-            }));
+            shown.push(opaque(hidden));
             return all_of(shown).unwrap_or_else(|| condition.clone());
         }
         condition.clone()

@@ -5,14 +5,14 @@ use datafusion::scalar::ScalarValue;
 use model::{Code, DataType, Error, Precision, Result, StableInfo, Value};
 
 use crate::ast::{BinaryOp, Expr};
-use crate::operator::pushdown::conjuncts;
+use crate::binder::scope::Scope;
+use crate::binder::visit::walk;
+use crate::binder::{BindContext, Binder, Clause};
+use crate::error::from_datafusion;
+use crate::expr::{Typed, conjuncts};
 use crate::operator::scan::Reading;
-use crate::plan::error::from_datafusion;
-use crate::plan::expr::{Binder, Clause, walk};
 use crate::plan::from::vnode_table;
-use crate::plan::scope::Scope;
-use crate::plan::types::Typed;
-use crate::plan::{Context, Relations, Session};
+use crate::session::Session;
 use crate::source::{Relation, RelationKind, TableFilter, TimeRange};
 
 /// What a DELETE takes.
@@ -31,8 +31,7 @@ pub struct DeletePlan {
 /// AND, and constants; and for a number that is compared with text that is none. In SELECT such text counts as 0, which
 /// here would take rows that nobody meant.
 pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session) -> Result<DeletePlan> {
-    let relations = Relations::new();
-    let cx = Context::new(&relations, session);
+    let cx = BindContext::new(session);
     let (source, table) = vnode_table(relation, 0, Reading::Rows)?;
     let Some(filter) = filter else { return Ok(DeletePlan { range: TimeRange::ALL, children: None }) };
     refuse_text_for_numbers(filter, relation)?;

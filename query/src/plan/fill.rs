@@ -7,16 +7,17 @@ use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, SortExpr};
 use model::{Code, Error, Result};
 
 use crate::ast::{Expr, Fill};
+use crate::binder::clauses::{BoundItem, SortKey};
+use crate::binder::scope::Scope;
+use crate::binder::{Binder, Clause};
+use crate::calendar::grid::Grid;
+use crate::error::from_datafusion;
+use crate::expr::Typed;
 use crate::function::cast;
 use crate::operator::fill::{FillMode, FillOperator};
 use crate::operator::node::OperatorNode;
-use crate::plan::error::from_datafusion;
-use crate::plan::expr::{Binder, Clause};
-use crate::plan::grid::Grid;
-use crate::plan::output::{BoundItem, SortKey};
-use crate::plan::scope::Scope;
-use crate::plan::types::Typed;
-use crate::plan::{Context, build};
+use crate::plan::build;
+use crate::plan::context::Context;
 use crate::source::TimeRange;
 
 /// What FILL works on.
@@ -32,7 +33,7 @@ pub(crate) struct Input<'a> {
 
 /// Fills missing windows. Items that hold an aggregate are computed before and replaced by their filled column; the
 /// others follow from keys and window and are left to be computed behind.
-pub(crate) fn plan_fill(
+pub(super) fn plan_fill(
     cx: &Context<'_>,
     scope: &Scope,
     fill: &Fill,
@@ -99,8 +100,8 @@ fn constants(
     }
     let mut constants = Vec::with_capacity(values.len());
     for (value, column) in values.iter().zip(filled) {
-        let value = Binder::rows(cx, scope, Clause::Select).value(value)?;
-        let value = cast::cast(value, column.ty, cx.session.zone)?.folded()?;
+        let value = Binder::rows(&cx.bind, scope, Clause::Select).value(value)?;
+        let value = cast::cast(value, column.ty, cx.bind.session.zone)?.folded()?;
         let constant = value.constant().ok_or_else(|| {
             Error::with(Code::WrongValueType, "FILL takes constants").hint("write a number, a string or NULL")
         })?;

@@ -8,20 +8,16 @@ use datafusion::datasource::{MemTable, TableProvider, provider_as_source};
 use datafusion::logical_expr::{BinaryExpr, Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator};
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableKind};
 
-use crate::ast::{Expr, JoinKind, ObjectName, Query, TableRef};
+use crate::ast::{Expr, JoinKind, ObjectName, TableRef};
+use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind, TBNAME};
+use crate::binder::{Binder, Clause};
+use crate::error::from_datafusion;
+use crate::expr::{Ty, conjuncts};
 use crate::function::time;
-use crate::operator::pushdown::conjuncts;
 use crate::operator::scan::{Reading, VnodeTable};
-use crate::plan::Context;
-use crate::plan::error::from_datafusion;
-use crate::plan::expr::{Binder, Clause};
-use crate::plan::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
-use crate::plan::types::Ty;
-use crate::plan::union::plan_query;
+use crate::plan::context::Context;
+use crate::plan::output::Planned;
 use crate::source::{Relation, RelationKind, ScanColumn};
-
-/// How `tbname` is declared: a name has at most 192 bytes, TDengine's clients are told 270.
-pub(crate) const TBNAME: DataType = DataType::Varchar(270);
 
 /// A planned FROM.
 pub(crate) struct From {
@@ -31,16 +27,12 @@ pub(crate) struct From {
     pub(crate) needs_time_equality: bool,
 }
 
-/// Plans FROM.
-pub(crate) fn plan_from(cx: &Context<'_>, table: &TableRef, reading: Reading) -> Result<From> {
-    match table {
-        TableRef::Table { name, alias } => plan_table(cx, name, alias.as_deref(), reading),
-        TableRef::Subquery { query, alias } => plan_subquery(cx, query, alias.as_deref()),
-        TableRef::Join { left, right, kind, on } => plan_join(cx, left, right, *kind, on.as_ref()),
-    }
-}
-
-fn plan_table(cx: &Context<'_>, name: &ObjectName, alias: Option<&str>, reading: Reading) -> Result<From> {
+pub(super) fn plan_table(
+    cx: &Context<'_>,
+    name: &ObjectName,
+    alias: Option<&str>,
+    reading: Reading,
+) -> Result<From> {
     let relation = cx.relations.get(name)?;
     let alias: Arc<str> = alias.unwrap_or(&name.name).into();
     let number = cx.unique();
@@ -59,7 +51,7 @@ fn plan_table(cx: &Context<'_>, name: &ObjectName, alias: Option<&str>, reading:
 }
 
 /// The relation as a table of DataFusion, under column names that end in `number`.
-pub(crate) fn relation_table(
+pub(super) fn relation_table(
     relation: &Relation,
     number: usize,
     reading: Reading,
@@ -72,7 +64,7 @@ pub(crate) fn relation_table(
 }
 
 /// A relation of vnodes as a table, under column names that end in `number`.
-pub(crate) fn vnode_table(
+pub(super) fn vnode_table(
     relation: &Relation,
     number: usize,
     reading: Reading,
@@ -239,8 +231,13 @@ fn declared_type(arrow: &Arrow) -> Result<Ty> {
     }))
 }
 
-fn plan_subquery(cx: &Context<'_>, query: &Query, alias: Option<&str>) -> Result<From> {
-    let planned = plan_query(cx, query)?;
+/// The single empty row of a SELECT without FROM.
+pub(super) fn plan_no_table() -> Result<From> {
+    let plan = LogicalPlanBuilder::empty(true).build().map_err(from_datafusion)?;
+    Ok(From { plan, scope: Scope::default(), needs_time_equality: false })
+}
+
+pub(super) fn plan_subquery(planned: Planned, alias: Option<&str>) -> From {
     let columns: Vec<ScopeColumn> = planned
         .columns
         .iter()
@@ -265,23 +262,26 @@ fn plan_subquery(cx: &Context<'_>, query: &Query, alias: Option<&str>) -> Result
         names: ColumnNames::default(),
     };
     let scope = Scope { tables: vec![table], driving: timeline.map(|_| 0) };
-    Ok(From { plan: planned.plan, scope, needs_time_equality: false })
+    From { plan: planned.plan, scope, needs_time_equality: false }
 }
 
-fn plan_join(
-    cx: &Context<'_>,
-    left: &TableRef,
-    right: &TableRef,
-    kind: JoinKind,
-    on: Option<&Expr>,
-) -> Result<From> {
+/// Rejects nested joins unless all are inner joins.
+pub(super) fn check_nesting(left: &TableRef, right: &TableRef, kind: JoinKind) -> Result<()> {
     let nested = |t: &TableRef| matches!(t, TableRef::Join { .. });
     let outer = |t: &TableRef| matches!(t, TableRef::Join { kind, .. } if *kind != JoinKind::Inner);
     if (kind != JoinKind::Inner && (nested(left) || nested(right))) || outer(left) || outer(right) {
         return Err(Error::text(Code::JoinInput, "unsupported nested join type"));
     }
-    let l = plan_from(cx, left, Reading::Rows)?;
-    let r = plan_from(cx, right, Reading::Rows)?;
+    Ok(())
+}
+
+pub(super) fn plan_join(
+    cx: &Context<'_>,
+    l: From,
+    r: From,
+    kind: JoinKind,
+    on: Option<&Expr>,
+) -> Result<From> {
     if l.scope.driving.is_none() || r.scope.driving.is_none() {
         return Err(Error::of(Code::JoinInput));
     }
@@ -309,7 +309,7 @@ fn plan_join(
             .map_err(from_datafusion)?;
         return Ok(From { plan, scope, needs_time_equality: true });
     };
-    let condition = Binder::rows(cx, &scope, Clause::On).condition(on, true)?;
+    let condition = Binder::rows(&cx.bind, &scope, Clause::On).condition(on, true)?;
     let has_time = check_condition(&condition, &scope)?;
     if !has_time {
         return Err(Error::of(Code::JoinCondition));
@@ -347,7 +347,7 @@ fn plan_join(
 }
 
 /// Whether the condition equates the timestamps of two tables. Alternatives are refused.
-pub(crate) fn check_condition(condition: &DfExpr, scope: &Scope) -> Result<bool> {
+pub(super) fn check_condition(condition: &DfExpr, scope: &Scope) -> Result<bool> {
     let mut parts = Vec::new();
     conjuncts(condition, &mut parts);
     let mut found = false;
@@ -361,7 +361,7 @@ pub(crate) fn check_condition(condition: &DfExpr, scope: &Scope) -> Result<bool>
 }
 
 /// `a.ts = b.ts`, each side possibly inside a function of time.
-pub(crate) fn is_time_equality(expr: &DfExpr, scope: &Scope) -> bool {
+pub(super) fn is_time_equality(expr: &DfExpr, scope: &Scope) -> bool {
     let DfExpr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = expr else { return false };
     let side = |e: &DfExpr| {
         // The timestamp itself, or inside TIMETRUNCATE; arithmetic on it is no equality of timestamps.
@@ -371,7 +371,7 @@ pub(crate) fn is_time_equality(expr: &DfExpr, scope: &Scope) -> bool {
         };
         match bare {
             DfExpr::Column(_) => {}
-            DfExpr::ScalarFunction(f) if !f.name().starts_with(time::SHIFTED) => {}
+            DfExpr::ScalarFunction(f) if !time::is_shift(&f.func) => {}
             _ => return None,
         }
         let refs = e.column_refs();

@@ -2,58 +2,89 @@
 
 use std::sync::Arc;
 
-use datafusion::common::{Column, ScalarValue, UnnestOptions};
-use datafusion::datasource::provider_as_source;
-use datafusion::logical_expr::{Expr as DfExpr, LogicalPlanBuilder, Operator, lit};
+use datafusion::common::UnnestOptions;
+use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator, lit};
 use model::{Code, Error, Result};
 
-use crate::ast::{Expr, Fill, TableRef};
+use crate::ast::{Expr, Fill};
+use crate::binder::clauses::{BoundItem, SortKey, bind_items, bind_key, bind_order};
+use crate::binder::groups::Groups;
+use crate::binder::items::Item;
+use crate::binder::scope::{Role, Scope};
+use crate::binder::visit::{aggregate_calls, walk};
+use crate::binder::{Binder, Clause};
+use crate::error::from_datafusion;
+use crate::expr::binary;
 use crate::function;
-use crate::function::conditional::any_known;
+use crate::function::conditional::any_not_null;
+use crate::operator::barrier::Barrier;
 use crate::operator::node::OperatorNode;
-use crate::operator::plain::Plain;
-use crate::operator::pushdown::conjuncts;
-use crate::operator::scan::Reading;
-use crate::plan::aggregate::{Groups, aggregate_calls, has_aggregate, has_window_column};
-use crate::plan::coerce::binary;
-use crate::plan::conditions::all_of;
-use crate::plan::error::from_datafusion;
-use crate::plan::expr::{Binder, Clause, walk};
+use crate::plan::build;
+use crate::plan::context::Context;
+use crate::plan::empty_children::add_placeholders;
 use crate::plan::fill::{Input, plan_fill};
-use crate::plan::from::relation_table;
-use crate::plan::grid::Grid;
-use crate::plan::items::Item;
+use crate::plan::input::SelectInput;
 use crate::plan::output::{Planned, Tail, finish};
-use crate::plan::scope::{Role, Scope, SourceKind};
-use crate::plan::select::{Selecting, bind_items, bind_key, bind_order};
-use crate::plan::types::Ty;
-use crate::plan::window;
-use crate::plan::{Context, build};
+use crate::plan::window::{PlannedWindow, check_window_items, plan_window};
 
-/// Aggregates of which DataFusion may compare each with each: beyond, see [`Plain`].
+/// With more aggregates than this, a [`Barrier`] keeps planning time linear.
 const FEW_AGGREGATES: usize = 16;
 
-/// Plans a SELECT that makes groups.
-pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Result<Planned> {
-    let select = selecting.select;
-    if select.window.is_some() && !select.group_by.is_empty() {
-        return Err(Error::of(Code::GroupByWithWindow));
-    }
-    if select.window.is_some() {
-        check_window_items(&selecting.items)?;
-    }
-    let calls = aggregate_calls(
-        selecting
-            .items
-            .iter()
-            .filter_map(Item::expr)
-            .chain(select.having.as_ref())
-            .chain(selecting.order_by.iter().map(|o| &o.expr)),
-    );
-    let counts = calls.iter().any(|c| matches!(c, Expr::Function { name, .. } if function::counts(name)));
-    let live = if counts && select.window.is_none() { with_children(cx, &mut selecting)? } else { None };
+/// The bound expressions above an aggregation.
+struct Outputs {
+    items: Vec<BoundItem>,
+    order: Vec<SortKey>,
+    /// Conditions on groups: HAVING, and the dialect's rule for empty groups.
+    filters: Vec<DfExpr>,
+}
 
-    let number = cx.unique();
+/// Plans a SELECT with an aggregation.
+pub(super) fn plan_groups(cx: &Context<'_>, mut input: SelectInput<'_>) -> Result<Planned> {
+    let select = input.select;
+    if select.window.is_some() {
+        if !select.group_by.is_empty() {
+            return Err(Error::of(Code::GroupByWithWindow));
+        }
+        check_window_items(&input.items)?;
+    }
+    let exprs = input.items.iter().filter_map(Item::expr).chain(&select.having);
+    let calls = aggregate_calls(exprs.chain(input.order_by.iter().map(|by| &by.expr)));
+
+    let mut groups = bind_keys(cx, &mut input, &calls)?;
+    let keys: Vec<_> = groups.keys.iter().map(|key| key.column.clone()).collect();
+    let window = plan_window(cx, &mut input, &mut groups)?;
+    let Outputs { mut items, mut order, filters } = bind_outputs(cx, &input, &mut groups, &calls)?;
+
+    let mut plan = aggregate(input.plan, groups)?;
+    for condition in &filters {
+        plan = cx.filter(plan, condition)?;
+    }
+    if let (Some(PlannedWindow { grid, start }), Some(fill)) = (&window, &select.fill)
+        && *fill != Fill::None
+    {
+        let keys = keys.iter().map(|key| key.expr.clone()).collect();
+        let windows = Input { plan, keys, start: start.clone(), grid, range: input.range };
+        plan = plan_fill(cx, &input.scope, fill, windows, &mut items, &mut order)?;
+    }
+    let tail = Tail {
+        plan,
+        items,
+        distinct: select.distinct,
+        ordered: !input.order_by.is_empty(),
+        order,
+        cluster: window.is_some(),
+        keys,
+        natural: window.into_iter().map(|window| window.start).collect(),
+        limit: input.limit,
+        slimit: input.slimit,
+    };
+    finish(cx, tail)
+}
+
+/// Binds PARTITION BY and GROUP BY.
+fn bind_keys(cx: &Context<'_>, input: &mut SelectInput<'_>, calls: &[Expr]) -> Result<Groups> {
+    let select = input.select;
+    let live = if has_count(calls) && select.window.is_none() { add_placeholders(cx, input)? } else { None };
     let missing = if select.window.is_some() {
         Code::InvalidUsage
     } else if select.group_by.is_empty() {
@@ -61,151 +92,81 @@ pub(crate) fn plan_groups(cx: &Context<'_>, mut selecting: Selecting<'_>) -> Res
     } else {
         Code::NotGroupBy
     };
-    let mut groups = Groups::new(number, missing);
+    let mut groups = Groups::new(cx.unique(), missing);
     groups.live = live;
-    let scope = &selecting.scope;
-    for expr in select.partition_by.iter().map(|p| &p.expr).chain(&select.group_by) {
-        let key = bind_key(cx, scope, expr, &selecting.items, &[])?;
+    let scope = &input.scope;
+    for expr in input.keys() {
+        let key = bind_key(&cx.bind, scope, expr, &input.items, &[])?;
         groups.tags_follow |= key.expr.column_refs().iter().any(|c| scope.role(c) == Some(Role::Tbname));
         groups.add_key(key);
     }
-    let partition_keys: Vec<_> = groups.keys.iter().map(|k| k.column.clone()).collect();
+    Ok(groups)
+}
 
-    let mut plan = selecting.plan;
-    let mut grid = None;
-    let mut start = None;
-    if let Some(clause) = &select.window {
-        let time = scope.timeline(None).ok_or_else(|| {
-            Error::text(
-                Code::WindowSubquery,
-                "Window query not supported, since not valid primary timestamp column as input",
-            )
-        })?;
-        let time = scope.typed(time);
-
-        let windows = Grid::new(clause, time.ty.precision, cx.session.zone, selecting.range)?;
-        let row_start = if windows.slides() {
-            let (expanded, start) = window::expand_sliding(plan, &windows, time, number)?;
-            plan = expanded;
-            start
-        } else {
-            window::start_of(&windows, time)?
-        };
-        let column = groups.add_key(row_start);
-        start = Some(column.expr.clone());
-        groups.window = Some(window::columns(&windows, column)?);
-        grid = Some(windows);
-    }
-
-    let companion = match calls.split_first() {
-        Some((call @ Expr::Function { name, .. }, others))
-            if function::is_selection(name) && others.iter().all(|other| other == call) =>
-        {
-            needs_companion(cx, scope, &selecting.items, selecting.order_by, &groups).then_some(call)
-        }
-        _ => None,
-    };
+/// Binds the select list, HAVING and ORDER BY, and adds their aggregate calls to `groups`.
+fn bind_outputs(
+    cx: &Context<'_>,
+    input: &SelectInput<'_>,
+    groups: &mut Groups,
+    calls: &[Expr],
+) -> Result<Outputs> {
+    let scope = &input.scope;
+    let companion = single_selector(calls).filter(|_| needs_companion(cx, input, groups));
     let mut binder = Binder {
-        range: selecting.range,
-        groups: Some(&mut groups),
-        ..Binder::rows(cx, scope, Clause::Select)
+        range: input.range,
+        groups: Some(&mut *groups),
+        ..Binder::rows(&cx.bind, scope, Clause::Select)
     };
     if let Some(call) = companion {
         binder.select_companion(call)?;
     }
-    let mut items = bind_items(&mut binder, &selecting.items)?;
-    let having = match &select.having {
-        Some(having) => {
-            binder.clause = Clause::Having;
-            Some(binder.condition(having, true)?)
-        }
-        None => None,
-    };
+    let items = bind_items(&mut binder, &input.items)?;
+    binder.clause = Clause::Having;
+    let having = input.select.having.as_ref().map(|having| binder.condition(having, true)).transpose()?;
     binder.clause = Clause::Select;
-    let mut order = bind_order(&mut binder, selecting.order_by, &items)?;
-    let keyless = groups.keys.is_empty();
-    // A window whose FIRST and LAST are all NULL is not shown either.
-    let window_first_last = start.is_some() && companion.is_none() && only_first_last(&calls);
-    let kept = if (keyless && !counts) || window_first_last {
-        Some(kept_when(cx, scope, &mut groups, &calls)?)
-    } else {
-        None
-    };
+    let order = bind_order(&mut binder, input.order_by, &items)?;
 
-    let picked = groups.picked_rows();
+    // Empty input gives no row unless the query counts. A window is omitted if every FIRST and LAST is NULL.
+    let omits_empty = (groups.keys.is_empty() && !has_count(calls))
+        || (groups.window.is_some() && companion.is_none() && only_first_last(calls));
+    let non_empty = omits_empty.then(|| non_empty_condition(cx, scope, groups, calls)).transpose()?;
+    Ok(Outputs { items, order, filters: non_empty.into_iter().chain(having).collect() })
+}
+
+/// Builds the aggregation node and unnests the rows of its selectors.
+fn aggregate(input: LogicalPlan, groups: Groups) -> Result<LogicalPlan> {
+    let selected = groups.selected_rows();
     let (keys, aggregates) = groups.expressions();
     let has_many = keys.is_empty() && aggregates.len() > FEW_AGGREGATES;
     // DataFusion would push a filter on such a key below the aggregation and evaluate the key twice.
     let has_volatile_key = keys.iter().any(DfExpr::is_volatile);
-    let mut plan = build::aggregate(plan, keys, aggregates)?;
+    let mut plan = build::aggregate(input, keys, aggregates)?;
     if has_many || has_volatile_key {
-        plan = OperatorNode::plan(plan, Vec::new(), Arc::new(Plain)).map_err(from_datafusion)?;
+        plan = OperatorNode::plan(plan, Vec::new(), Arc::new(Barrier)).map_err(from_datafusion)?;
     }
-    if !picked.is_empty() {
-        // All values at once: an expression for each that takes one out costs the square of their number to plan.
-        plan = LogicalPlanBuilder::from(plan)
-            .unnest_columns_with_options(picked, UnnestOptions::default())
-            .and_then(LogicalPlanBuilder::build)
-            .map_err(from_datafusion)?;
+    if selected.is_empty() {
+        return Ok(plan);
     }
-    for condition in kept.into_iter().chain(having) {
-        plan = cx.filter(plan, &condition)?;
-    }
-    if let (Some(grid), Some(start), Some(fill)) = (&grid, &start, &select.fill)
-        && *fill != Fill::None
-    {
-        let keys = partition_keys.iter().map(|key| key.expr.clone()).collect();
-        let input = Input { plan, keys, start: start.clone(), grid, range: selecting.range };
-        plan = plan_fill(cx, scope, fill, input, &mut items, &mut order)?;
-    }
-    finish(
-        cx,
-        Tail {
-            plan,
-            items,
-            distinct: select.distinct,
-            ordered: !selecting.order_by.is_empty(),
-            order,
-            cluster: start.is_some(),
-            keys: partition_keys,
-            natural: start.into_iter().collect(),
-            limit: selecting.limit,
-            slimit: selecting.slimit,
-        },
-    )
+    // One field access per value would take quadratic time to plan.
+    LogicalPlanBuilder::from(plan)
+        .unnest_columns_with_options(selected, UnnestOptions::default())
+        .and_then(LogicalPlanBuilder::build)
+        .map_err(from_datafusion)
 }
 
-/// A plain column beside a window's aggregates.
-pub(super) fn beside_window(name: &str) -> Error {
-    Error::with(Code::InvalidUsage, name).hint(format!(
-        "put {name} into an aggregate such as LAST({name}), or add PARTITION BY {name} before the window"
-    ))
+fn has_count(calls: &[Expr]) -> bool {
+    calls.iter().any(|call| matches!(call, Expr::Function { name, .. } if function::is_count(name)))
 }
 
-/// A window's select list needs an aggregate, and has no plain columns without one.
-fn check_window_items(items: &[Item]) -> Result<()> {
-    if items.iter().filter_map(Item::expr).any(has_aggregate) {
-        return Ok(());
-    }
-    for expr in items.iter().filter_map(Item::expr) {
-        if has_window_column(expr) {
-            continue;
-        }
-        if let Expr::Column { name, .. } = expr {
-            return Err(beside_window(name));
-        }
-    }
-    Err(Error::text(Code::WindowFunction, "No valid function in window query"))
+/// The selector call, if it is the only distinct aggregate call.
+fn single_selector(calls: &[Expr]) -> Option<&Expr> {
+    let (call @ Expr::Function { name, .. }, others) = calls.split_first()? else { return None };
+    (function::is_selector(name) && others.iter().all(|other| other == call)).then_some(call)
 }
 
-/// Whether a column is to be taken from the row that the selection function picks.
-fn needs_companion(
-    cx: &Context<'_>,
-    scope: &Scope,
-    items: &[Item],
-    order_by: &[crate::ast::OrderBy],
-    groups: &Groups,
-) -> bool {
+/// Whether the query uses an ungrouped column, which then comes from the row of the selector.
+fn needs_companion(cx: &Context<'_>, input: &SelectInput<'_>, groups: &Groups) -> bool {
+    let SelectInput { scope, items, order_by, .. } = input;
     let mut needed = items.iter().any(|i| i.expr().is_none());
     let exprs = items.iter().filter_map(Item::expr).chain(order_by.iter().map(|o| &o.expr));
     for expr in exprs {
@@ -215,7 +176,7 @@ fn needs_companion(
                 false
             }
             Expr::Column { .. } => {
-                let bound = Binder::rows(cx, scope, Clause::Select).value(e);
+                let bound = Binder::rows(&cx.bind, scope, Clause::Select).value(e);
                 let is_key = bound.is_ok_and(|b| groups.keys.iter().any(|k| k.row.expr == b.expr));
                 needed |= !is_key;
                 false
@@ -227,121 +188,31 @@ fn needs_companion(
 }
 
 fn only_first_last(calls: &[Expr]) -> bool {
-    !calls.is_empty() && calls.iter().all(|call| is_pick(call, &["first", "last"]))
+    !calls.is_empty() && calls.iter().all(|call| is_call_of(call, &["first", "last"]))
 }
 
-fn is_pick(call: &Expr, names: &[&str]) -> bool {
+fn is_call_of(call: &Expr, names: &[&str]) -> bool {
     matches!(call, Expr::Function { name, .. } if names.contains(&&**name))
 }
 
-/// When the one group of a query without keys gives a row at all.
-fn kept_when(cx: &Context<'_>, scope: &Scope, groups: &mut Groups, calls: &[Expr]) -> Result<DfExpr> {
+/// A condition that is true for groups that are not empty.
+fn non_empty_condition(
+    cx: &Context<'_>,
+    scope: &Scope,
+    groups: &mut Groups,
+    calls: &[Expr],
+) -> Result<DfExpr> {
     if only_first_last(calls) {
-        let mut binder = Binder { groups: Some(groups), ..Binder::rows(cx, scope, Clause::Select) };
+        let mut binder = Binder { groups: Some(groups), ..Binder::rows(&cx.bind, scope, Clause::Select) };
         let values = calls.iter().map(|call| Ok(binder.value(call)?.expr)).collect::<Result<_>>()?;
-        return Ok(any_known(values));
+        return Ok(any_not_null(values));
     }
-    if let Some(call) = calls.iter().find(|call| is_pick(call, &["last_row"]))
-        && calls.iter().all(|call| is_pick(call, &["first", "last", "last_row"]))
+    if let Some(call) = calls.iter().find(|call| is_call_of(call, &["last_row"]))
+        && calls.iter().all(|call| is_call_of(call, &["first", "last", "last_row"]))
     {
-        // Says the same as a count, and vnodes know it without counting.
-        let mut binder = Binder { groups: Some(groups), ..Binder::rows(cx, scope, Clause::Select) };
+        // Unlike a count, this can be answered from the last cache.
+        let mut binder = Binder { groups: Some(groups), ..Binder::rows(&cx.bind, scope, Clause::Select) };
         return binder.finds_row(call);
     }
     Ok(binary(groups.row_count(), Operator::Gt, lit(0_i64)))
-}
-
-/// COUNT by tags also counts the children without rows, as 0: adds a row of NULLs a child, and gives the column that
-/// tells real rows. `None` where the query is of another kind.
-fn with_children(cx: &Context<'_>, selecting: &mut Selecting<'_>) -> Result<Option<DfExpr>> {
-    let select = selecting.select;
-    let scope = &selecting.scope;
-    let [table] = scope.tables.as_slice() else { return Ok(None) };
-    let Some(TableRef::Table { name, .. }) = &select.from else { return Ok(None) };
-    if table.kind != SourceKind::Stable {
-        return Ok(None);
-    }
-    let mut any = false;
-    for expr in select.partition_by.iter().map(|p| &p.expr).chain(&select.group_by) {
-        let key = bind_key(cx, scope, expr, &selecting.items, &[])?;
-        let refs = key.expr.column_refs();
-        if key.expr.is_volatile() || refs.iter().any(|c| scope.role(c) == Some(Role::Data)) {
-            return Ok(None);
-        }
-        any = true;
-    }
-    if !any {
-        return Ok(None);
-    }
-    let number = cx.unique();
-    let (provider, children) = relation_table(cx.relations.get(name)?, number, Reading::Children)?;
-    let mut list = LogicalPlanBuilder::scan(format!("r{number}"), provider_as_source(provider), None)
-        .and_then(LogicalPlanBuilder::build)
-        .map_err(from_datafusion)?;
-    // Conditions on tags choose children too; conditions on columns only choose rows.
-    let child_column = |column: &Column| -> Option<Column> {
-        let known = scope.columns().find(|c| &c.column == column)?;
-        let same = children.columns.iter().find(|c| c.role == known.role && c.name == known.name)?;
-        Some(same.column.clone())
-    };
-    if let Some(filter) = &selecting.filter {
-        let mut parts = Vec::new();
-        conjuncts(filter, &mut parts);
-        let mut conditions = Vec::new();
-        for part in parts {
-            let refs = part.column_refs();
-            let of_table = refs.iter().all(|c| matches!(scope.role(c), Some(Role::Tag | Role::Tbname)));
-            if of_table && !refs.is_empty() {
-                conditions.push(renamed(part.clone(), &child_column)?);
-            }
-        }
-        if let Some(condition) = all_of(conditions) {
-            list = cx.filter(list, &condition)?;
-        }
-    }
-    let live = format!("live{number}");
-    let mut rows_projection = Vec::new();
-    let mut list_projection = Vec::new();
-    let mut merged = scope.clone();
-    for column in merged.tables.iter_mut().flat_map(|t| &mut t.columns) {
-        let unique = format!("m{number}_{}", rows_projection.len());
-        rows_projection.push(plain(column.column.clone(), column.role).alias(unique.clone()));
-        let value = match child_column(&column.column) {
-            Some(child) => plain(child, column.role),
-            None => lit(ScalarValue::try_from(&column.ty.arrow()).map_err(from_datafusion)?),
-        };
-        list_projection.push(value.alias(unique.clone()));
-        column.column = Column::new_unqualified(unique);
-    }
-    rows_projection.push(lit(true).alias(live.clone()));
-    list_projection.push(lit(ScalarValue::Boolean(None)).alias(live.clone()));
-    let list = build::project(list, list_projection)?;
-    let plan = LogicalPlanBuilder::from(build::project(selecting.plan.clone(), rows_projection)?)
-        .union(list)
-        .and_then(LogicalPlanBuilder::build)
-        .map_err(from_datafusion)?;
-    selecting.plan = plan;
-    selecting.scope = merged;
-    Ok(Some(DfExpr::Column(Column::new_unqualified(live))))
-}
-
-/// A column for a union, where names have to be of one type on both sides.
-fn plain(column: Column, role: Role) -> DfExpr {
-    let column = DfExpr::Column(column);
-    if role == Role::Tbname { datafusion::logical_expr::cast(column, Ty::NULL.arrow()) } else { column }
-}
-
-fn renamed(expr: DfExpr, rename: &dyn Fn(&Column) -> Option<Column>) -> Result<DfExpr> {
-    use datafusion::common::tree_node::{Transformed, TreeNode as _};
-    expr.transform(|e| {
-        Ok(match &e {
-            DfExpr::Column(c) => match rename(c) {
-                Some(new) => Transformed::yes(DfExpr::Column(new)),
-                None => Transformed::no(e),
-            },
-            _ => Transformed::no(e),
-        })
-    })
-    .map(|t| t.data)
-    .map_err(from_datafusion)
 }

@@ -6,13 +6,15 @@ use model::{Code, Error, Result};
 
 use std::sync::Arc;
 
-use crate::ast::{Limit, OrderBy};
+use crate::ast::Limit;
+use crate::binder::clauses::{BoundItem, SortKey};
+use crate::error::from_datafusion;
+use crate::expr::{Ty, Typed};
 use crate::function::json;
 use crate::operator::node::OperatorNode;
 use crate::operator::partition::PartitionLimit;
-use crate::plan::error::from_datafusion;
-use crate::plan::types::{Ty, Typed};
-use crate::plan::{Context, build};
+use crate::plan::build;
+use crate::plan::context::Context;
 
 /// A result column while its query is planned.
 #[derive(Clone, Debug)]
@@ -36,43 +38,6 @@ pub(crate) struct Planned {
     pub(crate) ordered: bool,
 }
 
-/// A bound item of the select list.
-#[derive(Clone, Debug)]
-pub(crate) struct BoundItem {
-    pub(crate) name: String,
-    /// An explicit name, which ORDER BY and GROUP BY may use.
-    pub(crate) alias: Option<String>,
-    pub(crate) nameless: bool,
-    pub(crate) value: Typed,
-}
-
-/// A sort key of ORDER BY.
-#[derive(Clone, Debug)]
-pub(crate) struct SortKey {
-    pub(crate) value: DfExpr,
-    /// The value is JSON text, which does not sort as text.
-    pub(crate) json_member: bool,
-    pub(crate) descending: bool,
-    pub(crate) nulls_first: bool,
-}
-
-impl SortKey {
-    pub(crate) fn new(value: Typed, item: &OrderBy) -> Self {
-        // NULL counts as smallest unless the statement says otherwise.
-        let nulls_first = item.nulls_first.unwrap_or(!item.descending);
-        Self {
-            value: value.expr,
-            json_member: value.ty.json_member,
-            descending: item.descending,
-            nulls_first,
-        }
-    }
-
-    fn ascending(value: DfExpr) -> Self {
-        Self { value, json_member: false, descending: false, nulls_first: true }
-    }
-}
-
 /// What [`finish`] makes a result of.
 pub(crate) struct Tail {
     pub(crate) plan: LogicalPlan,
@@ -93,7 +58,7 @@ pub(crate) struct Tail {
 }
 
 /// Projection, DISTINCT, order, limits.
-pub(crate) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
+pub(super) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
     let number = cx.unique();
     let Tail { plan, items, distinct, order, ordered, keys, cluster, natural, limit, slimit } = tail;
     let mut hidden = Hidden { number, items: &items, exprs: Vec::new(), distinct };
@@ -174,7 +139,7 @@ pub(crate) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
 }
 
 /// The plan of the outermost query, with JSON members formatted for the result.
-pub(crate) fn print_json_members(planned: Planned) -> Result<LogicalPlan> {
+pub(super) fn print_json_members(planned: Planned) -> Result<LogicalPlan> {
     if !planned.columns.iter().any(|output| output.ty.json_member) {
         return Ok(planned.plan);
     }

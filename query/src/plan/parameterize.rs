@@ -1,5 +1,7 @@
-//! What a question is about: which child of a super table, and which time. The same is asked of another device and another
-//! hour again and again; set aside before planning, both are put into the scans of a plan that is there already.
+//! Query parameterization for the plan cache.
+//!
+//! Applications repeat one query for many devices and time ranges. The child table and the time range are taken out
+//! before planning and bound to the scans of the cached plan afterwards.
 
 use std::sync::Arc;
 
@@ -10,49 +12,40 @@ use crate::ast::{
     At, BinaryOp, Expr, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr, TableRef, Window,
     WindowDuration,
 };
+use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
+use crate::binder::visit::walk;
+use crate::binder::{BindContext, Binder, Clause};
+use crate::expr::Ty;
 use crate::operator::pushdown::time_range;
-use crate::plan::expr::{Binder, Clause, walk};
-use crate::plan::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
-use crate::plan::types::Ty;
-use crate::plan::{Context, Relations, Session};
-use crate::source::{Relation, RelationKind, TimeRange};
+use crate::operator::scan::ScanParameters;
+use crate::session::Session;
+use crate::source::{Relation, RelationKind, Relations, TimeRange};
 
-/// What was set aside.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct About {
-    /// The one child that is read.
-    pub(crate) child: Option<TableUid>,
-    /// The time that conditions of WHERE leave.
-    pub(crate) time: TimeRange,
-}
-
-impl About {
-    /// Nothing.
-    const ALL: Self = Self { child: None, time: TimeRange::ALL };
-
-    /// Takes it out of a query and of what its names mean. Of queries that read more than one table, or show what they are
-    /// about, nothing is taken.
-    pub(crate) fn taken_from(query: &mut Query, relations: &mut Relations, session: &Session) -> Self {
-        let Query { body: SetExpr::Select(select), order_by, .. } = query else { return Self::ALL };
-        let [(_, relation)] = relations.known.as_slice() else { return Self::ALL };
-        let relation = relation.clone();
-        if !matches!(select.from, Some(TableRef::Table { .. })) || is_shown(select, order_by) {
-            return Self::ALL;
-        }
-        let mut time = TimeRange::ALL;
-        if let Some(times) = times_of(&relation, select)
-            && let Some(filter) = select.filter.take()
-        {
-            let cx = Context::new(relations, session);
-            let mut binder = Binder::rows(&cx, &times, Clause::Where);
-            select.filter = without_time(filter, &mut binder, &mut time);
-        }
-        Self { child: anonymous_child(select, order_by, relations), time }
+/// Removes the parameters from `query` and `relations` and returns them. Only single-table queries have any.
+pub(crate) fn parameterize(
+    query: &mut Query,
+    relations: &mut Relations,
+    session: &Session,
+) -> ScanParameters {
+    let Query { body: SetExpr::Select(select), order_by, .. } = query else { return ScanParameters::NONE };
+    let [(_, relation)] = relations.known.as_slice() else { return ScanParameters::NONE };
+    let relation = relation.clone();
+    if !matches!(select.from, Some(TableRef::Table { .. })) || plan_depends_on_range(select, order_by) {
+        return ScanParameters::NONE;
     }
+    let mut time = TimeRange::ALL;
+    if let Some(times) = timestamp_scope(&relation, select)
+        && let Some(filter) = select.filter.take()
+    {
+        let cx = BindContext::new(session);
+        let mut binder = Binder::rows(&cx, &times, Clause::Where);
+        select.filter = extract_time_range(filter, &mut binder, &mut time);
+    }
+    ScanParameters { child: extract_child(select, order_by, relations), time }
 }
 
-/// Whether the result shows which time was asked for, or which tables there are whatever their time.
-fn is_shown(select: &Select, order_by: &[OrderBy]) -> bool {
+/// Whether the time range affects more of the plan than its scans.
+fn plan_depends_on_range(select: &Select, order_by: &[OrderBy]) -> bool {
     let fits_to_time = matches!(
         select.window,
         Some(Window::NotBuilt(_) | Window::Interval { offset: Some(WindowDuration::Auto), .. })
@@ -67,8 +60,8 @@ fn is_shown(select: &Select, order_by: &[OrderBy]) -> bool {
     fits_to_time || names_time || select.fill.is_some() || select.distinct || select.tags_only
 }
 
-/// A scope of nothing but the relation's time: what has a meaning there speaks of that.
-fn times_of(relation: &Relation, select: &Select) -> Option<Scope> {
+/// A scope with only the primary timestamp, so that conditions on other columns fail to bind.
+fn timestamp_scope(relation: &Relation, select: &Select) -> Option<Scope> {
     let time = relation.schema()?.columns.first().filter(|column| column.id == ColumnId::TIMESTAMP)?;
     let Some(TableRef::Table { name, alias }) = &select.from else { return None };
     let precision = relation.database.options.precision;
@@ -92,10 +85,11 @@ fn times_of(relation: &Relation, select: &Select) -> Option<Scope> {
     Some(Scope { tables: vec![table], driving: Some(0) })
 }
 
-/// What is left of a condition when its bounds of time are in `time`.
-fn without_time(condition: Expr, binder: &mut Binder<'_, '_>, time: &mut TimeRange) -> Option<Expr> {
+/// Moves the time bounds of `condition` into `time` and returns the rest.
+fn extract_time_range(condition: Expr, binder: &mut Binder<'_, '_>, time: &mut TimeRange) -> Option<Expr> {
     if let Expr::Binary { left, op: BinaryOp::And, right } = condition {
-        let (left, right) = (without_time(*left, binder, time), without_time(*right, binder, time));
+        let (left, right) =
+            (extract_time_range(*left, binder, time), extract_time_range(*right, binder, time));
         return match (left, right) {
             (Some(left), Some(right)) => {
                 Some(Expr::Binary { left: Box::new(left), op: BinaryOp::And, right: Box::new(right) })
@@ -123,13 +117,13 @@ fn without_time(condition: Expr, binder: &mut Binder<'_, '_>, time: &mut TimeRan
     Some(condition)
 }
 
-/// Where one child is read, has any other of its super table mean the same: no name is left, in FROM or of the table, unless
-/// expressions call it by that.
-fn anonymous_child(select: &mut Select, order_by: &[OrderBy], relations: &mut Relations) -> Option<TableUid> {
+/// Replaces the child table with a nameless placeholder and returns its uid. The name stays as an alias if
+/// expressions use it as a qualifier.
+fn extract_child(select: &mut Select, order_by: &[OrderBy], relations: &mut Relations) -> Option<TableUid> {
     let [(named, relation)] = relations.known.as_mut_slice() else { return None };
     let RelationKind::Child { table, stable } = &relation.kind else { return None };
     let child = table.uid;
-    let nobody = TableInfo {
+    let placeholder = TableInfo {
         uid: TableUid(0),
         name: String::new(),
         kind: TableKind::Child { stable: stable.uid, tags: Arc::new([]) },
@@ -138,20 +132,20 @@ fn anonymous_child(select: &mut Select, order_by: &[OrderBy], relations: &mut Re
         ttl_days: 0,
         comment: None,
     };
-    relation.kind = RelationKind::Child { table: Arc::new(nobody), stable: Arc::clone(stable) };
+    relation.kind = RelationKind::Child { table: Arc::new(placeholder), stable: Arc::clone(stable) };
     *named = ObjectName { database: None, name: String::new(), at: At::default() };
-    let is_called = calls_tables(select, order_by);
+    let is_qualified = has_qualifiers(select, order_by);
     if let Some(TableRef::Table { name, alias }) = &mut select.from {
-        let called = std::mem::replace(name, named.clone()).name;
-        if alias.is_none() && is_called {
-            *alias = Some(called);
+        let original = std::mem::replace(name, named.clone()).name;
+        if alias.is_none() && is_qualified {
+            *alias = Some(original);
         }
     }
     Some(child)
 }
 
-/// Whether a column or a wildcard says whose it is.
-fn calls_tables(select: &Select, order_by: &[OrderBy]) -> bool {
+/// Whether a column or wildcard is qualified with a table name.
+fn has_qualifiers(select: &Select, order_by: &[OrderBy]) -> bool {
     let mut found = select.items.iter().any(|item| matches!(item, SelectItem::QualifiedWildcard(_)));
     for expr in expressions(select, order_by) {
         walk(expr, &mut |part| {

@@ -1,58 +1,36 @@
-//! SELECT: what reads rows and what makes groups of them.
+//! Plans WHERE, and the rest of a SELECT without aggregation.
 
-use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder};
+use datafusion::logical_expr::Expr as DfExpr;
 use model::limits::COLUMNS_MAX;
-use model::{Code, Error, Result, Value};
+use model::{Code, Error, Result};
 
-use crate::ast::{At, Expr, Limit, OrderBy, Select, SelectItem, TableRef};
+use crate::ast::{Expr, Limit, OrderBy, Select, SelectItem, TableRef};
+use crate::binder::calls::check_calls;
+use crate::binder::clauses::{SortKey, bind_items, bind_key, bind_order};
+use crate::binder::items::{Item, expand};
+use crate::binder::scope::Scope;
+use crate::binder::visit::{has_aggregate, walk};
+use crate::binder::{Binder, Clause};
+use crate::expr::conjuncts;
 use crate::function;
-use crate::operator::pushdown::{conjuncts, time_range};
-use crate::operator::scan::Reading;
+use crate::operator::pushdown::time_range;
 use crate::parser::words;
-use crate::plan::Context;
-use crate::plan::aggregate::has_aggregate;
-use crate::plan::calls::check_calls;
-use crate::plan::error::from_datafusion;
-use crate::plan::expr::{Binder, Clause, walk};
-use crate::plan::from::{From, is_time_equality, plan_from};
+use crate::plan::context::Context;
+use crate::plan::from::{From, is_time_equality};
 use crate::plan::group::plan_groups;
-use crate::plan::items::{Item, ItemSource, expand};
-use crate::plan::output::{BoundItem, Planned, SortKey, Tail, finish};
-use crate::plan::scope::Scope;
-use crate::plan::types::Typed;
+use crate::plan::input::SelectInput;
+use crate::plan::output::{Planned, Tail, finish};
 use crate::source::{RelationKind, TimeRange};
 
-/// A SELECT with what stands behind it, its FROM and WHERE planned.
-pub(crate) struct Selecting<'a> {
-    pub(crate) select: &'a Select,
-    pub(crate) order_by: &'a [OrderBy],
-    pub(crate) limit: Option<Limit>,
-    pub(crate) slimit: Option<Limit>,
-    pub(crate) items: Vec<Item>,
-    pub(crate) plan: LogicalPlan,
-    pub(crate) scope: Scope,
-    /// WHERE, bound.
-    pub(crate) filter: Option<DfExpr>,
-    pub(crate) range: TimeRange,
-}
-
-/// Plans a SELECT.
-pub(crate) fn plan_select(
+/// Plans a SELECT over its planned FROM clause.
+pub(super) fn plan_select(
     cx: &Context<'_>,
+    from: From,
     select: &Select,
     order_by: &[OrderBy],
     limit: Option<Limit>,
     slimit: Option<Limit>,
 ) -> Result<Planned> {
-    let reading = if lists_children(cx, select, order_by) { Reading::Children } else { Reading::Rows };
-    let from = match &select.from {
-        Some(from) => plan_from(cx, from, reading)?,
-        None => From {
-            plan: LogicalPlanBuilder::empty(true).build().map_err(from_datafusion)?,
-            scope: Scope::default(),
-            needs_time_equality: false,
-        },
-    };
     let From { plan, scope, needs_time_equality } = from;
     let items = expand(&select.items, &scope)?;
     if items.len() > COLUMNS_MAX {
@@ -61,7 +39,7 @@ pub(crate) fn plan_select(
     }
     check_calls(select, &items, order_by)?;
     let filter = match &select.filter {
-        Some(filter) => Some(Binder::rows(cx, &scope, Clause::Where).condition(filter, true)?),
+        Some(filter) => Some(Binder::rows(&cx.bind, &scope, Clause::Where).condition(filter, true)?),
         None => None,
     };
     if needs_time_equality {
@@ -86,8 +64,8 @@ pub(crate) fn plan_select(
     {
         return Err(Error::of(Code::NotGroupBy).hint(words::HAVING_HINT));
     }
-    let selecting = Selecting { select, order_by, limit, slimit, items, plan, scope, filter, range };
-    if grouped { plan_groups(cx, selecting) } else { plan_rows(cx, selecting) }
+    let input = SelectInput { select, order_by, limit, slimit, items, plan, scope, filter, range };
+    if grouped { plan_groups(cx, input) } else { plan_rows(cx, input) }
 }
 
 /// A comma join's timestamps have to be equated in WHERE.
@@ -116,7 +94,7 @@ fn query_range(filter: Option<&DfExpr>, scope: &Scope) -> TimeRange {
 }
 
 /// Whether the query asks for children rather than rows: SELECT TAGS, or DISTINCT with tbname over tags alone.
-fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> bool {
+pub(super) fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> bool {
     let Some(TableRef::Table { name, .. }) = &select.from else { return false };
     let Ok(relation) = cx.relations.get(name) else { return false };
     let RelationKind::Stable(stable) = &relation.kind else { return false };
@@ -138,7 +116,7 @@ fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> bo
                     only_tags &= is_name || stable.schema.tag(name).is_some() || (!quoted && name == "_tags");
                 }
                 Expr::Function { name, .. } => {
-                    only_tags &= !function::is_aggregate(name) && !function::is_multi_row(name);
+                    only_tags &= !function::is_non_scalar(name);
                 }
                 _ => {}
             }
@@ -169,16 +147,16 @@ fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> bo
 }
 
 /// A SELECT whose result has a row for each row.
-fn plan_rows(cx: &Context<'_>, selecting: Selecting<'_>) -> Result<Planned> {
-    let Selecting { select, order_by, limit, slimit, items, plan, scope, range, .. } = selecting;
+fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>) -> Result<Planned> {
+    let SelectInput { select, order_by, limit, slimit, items, plan, scope, range, .. } = input;
     if select.having.is_some() {
         return Err(Error::of(Code::NotGroupBy).hint(words::HAVING_HINT));
     }
-    let mut binder = Binder { range, ..Binder::rows(cx, &scope, Clause::Select) };
+    let mut binder = Binder { range, ..Binder::rows(&cx.bind, &scope, Clause::Select) };
     let bound = bind_items(&mut binder, &items)?;
     let mut keys = Vec::new();
     for part in &select.partition_by {
-        let value = bind_key(cx, &scope, &part.expr, &items, &bound)?;
+        let value = bind_key(&cx.bind, &scope, &part.expr, &items, &bound)?;
         keys.push(value);
     }
     let mut order = bind_order(&mut binder, order_by, &bound)?;
@@ -217,100 +195,4 @@ fn with_key(mut order: Vec<SortKey>, scope: &Scope) -> Vec<SortKey> {
     let key = order.iter().find_map(beside);
     order.extend(key.filter(|key| order.iter().all(|other| other.value != key.value)));
     order
-}
-
-/// Binds the select list.
-pub(crate) fn bind_items(binder: &mut Binder<'_, '_>, items: &[Item]) -> Result<Vec<BoundItem>> {
-    let mut bound = Vec::with_capacity(items.len());
-    for item in items {
-        let value = match &item.source {
-            ItemSource::Expr(expr) => binder.value(expr)?,
-            ItemSource::Column(column) if binder.groups.is_none() => binder.scope.typed(column),
-            ItemSource::Column(column) => {
-                let name = column.name.to_string();
-                binder.value(&Expr::Column { qualifier: None, name, quoted: true, at: At::default() })?
-            }
-        };
-        bound.push(BoundItem {
-            name: item.name.clone(),
-            alias: item.alias.clone(),
-            nameless: item.nameless,
-            value,
-        });
-    }
-    Ok(bound)
-}
-
-/// A key of GROUP BY or PARTITION BY: an expression, a position, or an alias.
-pub(crate) fn bind_key(
-    cx: &Context<'_>,
-    scope: &Scope,
-    expr: &Expr,
-    items: &[Item],
-    bound: &[BoundItem],
-) -> Result<Typed> {
-    let bind = |e: &Expr| Binder::rows(cx, scope, Clause::GroupBy).value(e);
-    let of_item = |index: usize| -> Option<Result<Typed>> {
-        if let Some(item) = bound.get(index) {
-            return Some(Ok(item.value.clone()));
-        }
-        let item = items.get(index)?;
-        Some(match &item.source {
-            ItemSource::Expr(e) => bind(e),
-            ItemSource::Column(c) => Ok(scope.typed(c)),
-        })
-    };
-    match expr {
-        Expr::Literal(Value::Int(position)) => {
-            let index = usize::try_from(*position).ok().and_then(|p| p.checked_sub(1));
-            index.and_then(of_item).unwrap_or_else(|| {
-                Err(Error::text(
-                    Code::OrderByPosition,
-                    "ORDER BY / GROUP BY item must be the number of a SELECT-list expression",
-                ))
-            })
-        }
-        Expr::Column { qualifier: None, name, .. } => match bind(expr) {
-            Ok(value) => Ok(value),
-            Err(error) => {
-                let index = items.iter().position(|i| i.alias.as_deref() == Some(name));
-                index.and_then(of_item).unwrap_or(Err(error))
-            }
-        },
-        _ => bind(expr),
-    }
-}
-
-/// Binds ORDER BY. Constants do not sort and are left out.
-pub(crate) fn bind_order(
-    binder: &mut Binder<'_, '_>,
-    order_by: &[OrderBy],
-    items: &[BoundItem],
-) -> Result<Vec<SortKey>> {
-    let mut keys = Vec::with_capacity(order_by.len());
-    for item in order_by {
-        let value = match &item.expr {
-            Expr::Literal(Value::Int(position)) => {
-                let index = usize::try_from(*position).ok().and_then(|p| p.checked_sub(1));
-                let item = index.and_then(|i| items.get(i)).ok_or_else(|| {
-                    Error::text(
-                        Code::OrderByPosition,
-                        "ORDER BY / GROUP BY item must be the number of a SELECT-list expression",
-                    )
-                })?;
-                item.value.clone()
-            }
-            Expr::Column { qualifier: None, name, .. } => {
-                match items.iter().find(|i| i.alias.as_deref() == Some(name)) {
-                    Some(item) => item.value.clone(),
-                    None => binder.value(&item.expr)?,
-                }
-            }
-            other => binder.value(other)?,
-        };
-        if value.expr.any_column_refs() || value.expr.is_volatile() {
-            keys.push(SortKey::new(value, item));
-        }
-    }
-    Ok(keys)
 }

@@ -1,95 +1,18 @@
-//! Queries around SELECT: UNION, and ORDER BY and LIMIT behind it.
+//! Plans UNION.
 
 use datafusion::common::Column;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use model::{Code, DataType, Error, NCHAR_CHARS_MAX, Result, VARCHAR_BYTES_MAX};
 
-use crate::ast::{Expr, Query, SetExpr};
+use crate::error::from_datafusion;
+use crate::expr::{Ty, Typed};
 use crate::function::cast;
-use crate::plan::error::from_datafusion;
-use crate::plan::output::{BoundItem, Output, Planned, SortKey, Tail, finish};
-use crate::plan::select::plan_select;
-use crate::plan::types::{Ty, Typed};
-use crate::plan::{Context, build};
-
-/// Plans a query.
-pub(crate) fn plan_query(cx: &Context<'_>, query: &Query) -> Result<Planned> {
-    let outer = cx.depth.replace(cx.depth.get() + 1);
-    let planned = plan_clauses(cx, query);
-    cx.depth.set(outer);
-    planned
-}
-
-fn plan_clauses(cx: &Context<'_>, query: &Query) -> Result<Planned> {
-    if let SetExpr::Select(select) = &query.body {
-        return plan_select(cx, select, &query.order_by, query.limit, query.slimit);
-    }
-    let inner = plan_set(cx, &query.body)?;
-    if query.slimit.is_some() {
-        return Err(Error::of(Code::SlimitWithoutPartition));
-    }
-    if query.order_by.is_empty() && query.limit.is_none() {
-        return Ok(inner);
-    }
-    let mut order = Vec::new();
-    for item in &query.order_by {
-        order.push(SortKey::new(order_column(&item.expr, &inner.columns)?, item));
-    }
-    let items = inner
-        .columns
-        .iter()
-        .map(|c| BoundItem {
-            name: c.name.clone(),
-            alias: None,
-            nameless: c.nameless,
-            value: Typed { timeline: c.timeline, ..Typed::column(c.column.clone(), c.ty) },
-        })
-        .collect();
-    finish(
-        cx,
-        Tail {
-            plan: inner.plan,
-            items,
-            distinct: false,
-            ordered: !order.is_empty(),
-            order,
-            keys: Vec::new(),
-            cluster: false,
-            natural: Vec::new(),
-            limit: query.limit,
-            slimit: None,
-        },
-    )
-}
-
-/// Behind a UNION only output columns can be sorted by.
-fn order_column(expr: &Expr, columns: &[Output]) -> Result<Typed> {
-    let column = match expr {
-        Expr::Literal(model::Value::Int(position)) => {
-            let index = usize::try_from(*position).ok().and_then(|p| p.checked_sub(1));
-            index.and_then(|i| columns.get(i)).ok_or_else(|| Error::of(Code::OrderByPosition))?
-        }
-        Expr::Column { qualifier: None, name, .. } => {
-            columns.iter().find(|c| c.name == *name).ok_or_else(|| Error::of(Code::OrderByExpression))?
-        }
-        _ => return Err(Error::of(Code::OrderByExpression)),
-    };
-    Ok(Typed::column(column.column.clone(), column.ty))
-}
-
-fn plan_set(cx: &Context<'_>, set: &SetExpr) -> Result<Planned> {
-    match set {
-        SetExpr::Select(select) => plan_select(cx, select, &[], None, None),
-        SetExpr::Nested(query) => plan_query(cx, query),
-        SetExpr::Union { all, left, right } => {
-            let (left, right) = (plan_set(cx, left)?, plan_set(cx, right)?);
-            union(cx, left, right, *all)
-        }
-    }
-}
+use crate::plan::build;
+use crate::plan::context::Context;
+use crate::plan::output::{Output, Planned};
 
 /// Columns are named and typed as on the left, text as wide as the wider side; NULL without a type takes the right's.
-fn union(cx: &Context<'_>, left: Planned, right: Planned, all: bool) -> Result<Planned> {
+pub(super) fn union(cx: &Context<'_>, left: Planned, right: Planned, all: bool) -> Result<Planned> {
     if left.columns.len() != right.columns.len() {
         return Err(Error::of(Code::ResultColumns));
     }
@@ -114,7 +37,7 @@ fn union(cx: &Context<'_>, left: Planned, right: Planned, all: bool) -> Result<P
             let value = if value.ty.data == ty.data && value.ty.precision == ty.precision {
                 value
             } else {
-                cast::cast(value, *ty, cx.session.zone)?
+                cast::cast(value, *ty, cx.bind.session.zone)?
             };
             projection.push(value.expr.alias(format!("u{number}_{i}")));
         }

@@ -11,12 +11,12 @@ use datafusion::physical_expr::PhysicalExpr;
 use model::{Code, Error, Result};
 
 use crate::ast::Expr;
-use crate::plan::aggregate::has_aggregate;
-use crate::plan::error::from_datafusion;
-use crate::plan::expr::{Binder, Clause, walk};
-use crate::plan::scope::Role;
-use crate::plan::types::physical_expr;
-use crate::plan::{Context, Relations, Session};
+use crate::binder::scope::Role;
+use crate::binder::visit::{has_aggregate, walk};
+use crate::binder::{BindContext, Binder, Clause};
+use crate::error::from_datafusion;
+use crate::expr::physical_expr;
+use crate::session::Session;
 use crate::source::{Relation, RelationKind, ScanColumn};
 use crate::topic::{Parsed, TopicDefinition, parse, required};
 
@@ -119,7 +119,7 @@ fn bind(definition: &TopicDefinition, filter: &Expr) -> Result<DfExpr> {
     if let Some(text) = wrong {
         return Err(Error::text(Code::Syntax, text));
     }
-    let (relations, session) = (Relations::new(), definition.session()?);
-    let cx = Context::new(&relations, &session);
+    let session = definition.session()?;
+    let cx = BindContext::new(&session);
     Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)
 }

@@ -18,10 +18,10 @@ use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, Table
 use serde::{Deserialize, Serialize};
 
 use crate::ast::{CreateTopic, Expr, Query, ReloadTopic, Statement, TopicSource};
-use crate::plan::Session;
-use crate::plan::from::TBNAME;
-use crate::plan::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
-use crate::plan::types::Ty;
+use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind, TBNAME};
+use crate::calendar::zone_text;
+use crate::expr::Ty;
+use crate::session::Session;
 use crate::source::{Relation, RelationKind, ScanColumn};
 
 /// A topic as it lies in the log.
@@ -150,18 +150,6 @@ impl TopicDefinition {
             names: ColumnNames::default(),
         };
         (Scope { tables: vec![table], driving: Some(0) }, sources)
-    }
-}
-
-/// A zone in a form that `Zone::parse` reads.
-fn zone_text(zone: Zone) -> String {
-    match zone {
-        Zone::Named(tz) => tz.name().to_owned(),
-        Zone::Fixed(seconds) => {
-            let sign = if seconds < 0 { '-' } else { '+' };
-            let minutes = seconds.abs() / 60;
-            format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60)
-        }
     }
 }
 

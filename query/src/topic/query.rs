@@ -10,14 +10,14 @@ use datafusion::physical_expr::PhysicalExpr;
 use model::{Code, Error, Result};
 
 use crate::ast::{Expr, ObjectName, Query, Select, SelectItem, SetExpr, TableRef};
+use crate::binder::clauses::bind_items;
+use crate::binder::items::expand;
+use crate::binder::visit::walk;
+use crate::binder::{BindContext, Binder, Clause};
+use crate::error::from_datafusion;
+use crate::expr::physical_expr;
 use crate::function::{self, json};
-use crate::plan::aggregate::has_aggregate;
-use crate::plan::error::from_datafusion;
-use crate::plan::expr::{Binder, Clause, walk};
-use crate::plan::items::expand;
-use crate::plan::select::bind_items;
-use crate::plan::types::physical_expr;
-use crate::plan::{Context, OutputColumn, Relations, Session, no_table, plan};
+use crate::plan::{OutputColumn, Relations, Session, no_table, plan};
 use crate::source::{RelationKind, ScanColumn};
 use crate::topic::{Parsed, TopicDefinition, parse, required};
 
@@ -66,8 +66,8 @@ impl CompiledTopic {
             _ => table,
         };
         let (scope, sources) = definition.scope(alias);
-        let (relations, session) = (Relations::new(), definition.session()?);
-        let cx = Context::new(&relations, &session);
+        let session = definition.session()?;
+        let cx = BindContext::new(&session);
         let filter = match &select.filter {
             Some(filter) => Some(Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)?),
             None => None,
@@ -191,9 +191,9 @@ fn topic_select(query: &Query) -> Result<(&Select, &ObjectName)> {
     }
     for item in &select.items {
         if let SelectItem::Expr { expr, .. } = item {
-            let mut several = has_aggregate(expr);
+            let mut several = false;
             walk(expr, &mut |e| {
-                several |= matches!(e, Expr::Function { name, .. } if function::is_multi_row(name));
+                several |= matches!(e, Expr::Function { name, .. } if function::is_non_scalar(name));
                 !several
             });
             if several {

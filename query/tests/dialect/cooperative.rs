@@ -173,7 +173,7 @@ fn a_plan_is_shown_with_what_its_operators_did() {
     let (engine, plan, given) = planned("SELECT COUNT(v) FROM s", 5, 10);
     let shown = futures::executor::block_on(engine.explain(&plan)).unwrap();
     assert_eq!(given.load(Ordering::Relaxed), 0, "nothing is read");
-    assert!(shown.iter().all(|line| !line.contains("Turn") && !line.contains("metrics")), "{shown:#?}");
+    assert!(shown.iter().all(|line| !line.contains("Yield") && !line.contains("metrics")), "{shown:#?}");
     let done = futures::executor::block_on(engine.analyze(&plan)).unwrap();
     assert_eq!(given.load(Ordering::Relaxed), 5);
     assert_eq!(done.len(), shown.len(), "{done:#?}");

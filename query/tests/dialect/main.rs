@@ -3,6 +3,7 @@
 
 mod acceptance;
 mod comparisons;
+mod cooperative;
 mod groups;
 mod insert;
 mod local_days;
@@ -13,7 +14,6 @@ mod refusals;
 mod store;
 mod sums;
 mod topics;
-mod turns;
 mod type_sweep;
 mod vnode;
 mod wide;

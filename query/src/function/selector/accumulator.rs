@@ -1,27 +1,26 @@
-//! The choice of a row for many groups at once.
+//! The accumulators of the selector UDAF.
 
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, StructArray, UInt32Array, new_null_array};
 use arrow::compute::{interleave, take_arrays};
-use arrow_schema::{DataType as Arrow, Fields};
+use arrow_schema::{DataType as Arrow, Field, Fields};
 use datafusion::common::{Result as DfResult, ScalarValue, internal_err};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 
-use super::rank::{Order, Rank};
-use super::{Pick, heads, value_fields};
+use super::rank::{Rank, Ranker, RowOrder};
 
-/// Rows that others have taken the place of stay until there are so many more of them than groups.
+/// Superseded rows that may accumulate, beyond two rows per group, before compaction.
 const REPLACED_ROWS_MAX: usize = 1_024;
-/// Chunks that are kept at least.
+/// Chunks that may always accumulate before compaction.
 const CHUNKS_MIN: usize = 64;
-/// One more for so many groups.
+/// Each this many groups allow one more chunk.
 const GROUPS_PER_CHUNK: usize = 64;
 
-/// Chosen rows, with their arguments and not with the batches that they came in.
+/// The best row of each group. Rows are copied so that their input batches can be freed.
 #[derive(Debug)]
-pub(super) struct PickGroups {
-    order: Order,
+pub(super) struct SelectorGroups {
+    ranker: Ranker,
     /// Arguments before the values.
     heads: usize,
     fields: Fields,
@@ -42,13 +41,13 @@ struct Chosen {
     place: (usize, usize),
 }
 
-impl PickGroups {
+impl SelectorGroups {
     /// `types` are those of the arguments.
-    pub(super) fn new(pick: Pick, has_tie: bool, types: &[Arrow]) -> DfResult<Self> {
+    pub(super) fn new(order: RowOrder, has_tie: bool, types: &[Arrow]) -> DfResult<Self> {
         let heads = heads(has_tie);
         let Some(head_types) = types.get(..heads) else { return internal_err!("a key and a time expected") };
         Ok(Self {
-            order: Order::new(pick, head_types)?,
+            ranker: Ranker::new(order, head_types)?,
             heads,
             fields: value_fields(types, has_tie),
             arguments: types.iter().map(|data_type| vec![new_null_array(data_type, 1)]).collect(),
@@ -59,7 +58,7 @@ impl PickGroups {
         })
     }
 
-    /// Takes the rows that are better than what their groups have, of those that count.
+    /// Updates each group with its best row among those that `counts` selects.
     fn choose(
         &mut self,
         arguments: &[ArrayRef],
@@ -69,7 +68,7 @@ impl PickGroups {
     ) -> DfResult<()> {
         self.chosen.resize(total_groups.max(self.chosen.len()), Chosen::default());
         let Some(heads) = arguments.get(..self.heads) else { return internal_err!("too few arguments") };
-        let ranks = self.order.ranks(heads)?;
+        let ranks = self.ranker.ranks(heads)?;
         let chunk = self.arguments.first().map_or(0, Vec::len);
         let mut changed: Vec<usize> = Vec::new();
         for (row, group) in groups.iter().enumerate() {
@@ -142,7 +141,7 @@ impl PickGroups {
         self.arguments.iter().map(column).collect()
     }
 
-    /// The rows of the first groups, which are forgotten, and whether each has one.
+    /// Removes groups and returns their rows, with a flag for whether each has seen a row.
     fn emit(&mut self, emit_to: EmitTo) -> DfResult<(Vec<ArrayRef>, BooleanArray)> {
         let chosen = emit_to.take_needed(&mut self.chosen);
         let places: Vec<_> = chosen.iter().map(|chosen| chosen.place).collect();
@@ -157,7 +156,7 @@ impl PickGroups {
     }
 }
 
-impl GroupsAccumulator for PickGroups {
+impl GroupsAccumulator for SelectorGroups {
     fn update_batch(
         &mut self,
         arguments: &[ArrayRef],
@@ -203,27 +202,27 @@ impl GroupsAccumulator for PickGroups {
     }
 }
 
-/// The choice of one row of all.
+/// The accumulator for queries without grouping keys.
 #[derive(Debug)]
-pub(super) struct PickOne {
-    groups: PickGroups,
+pub(super) struct SelectorAccumulator {
+    groups: SelectorGroups,
     /// The group of each row of a batch.
     zeros: Vec<usize>,
 }
 
-impl PickOne {
-    pub(super) fn new(pick: Pick, has_tie: bool, types: &[Arrow]) -> DfResult<Self> {
-        Ok(Self { groups: PickGroups::new(pick, has_tie, types)?, zeros: Vec::new() })
+impl SelectorAccumulator {
+    pub(super) fn new(order: RowOrder, has_tie: bool, types: &[Arrow]) -> DfResult<Self> {
+        Ok(Self { groups: SelectorGroups::new(order, has_tie, types)?, zeros: Vec::new() })
     }
 
-    /// The group, be there a row or not.
-    fn group(&mut self) -> &mut PickGroups {
+    /// The only group, created if no row has arrived.
+    fn group(&mut self) -> &mut SelectorGroups {
         self.groups.chosen.resize(1, Chosen::default());
         &mut self.groups
     }
 }
 
-impl Accumulator for PickOne {
+impl Accumulator for SelectorAccumulator {
     fn update_batch(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
         self.zeros.resize(arguments.first().map_or(0, Array::len), 0);
         self.groups.choose(arguments, &self.zeros, 1, None)
@@ -246,6 +245,25 @@ impl Accumulator for PickOne {
     fn size(&self) -> usize {
         size_of_val(self) + self.zeros.capacity() * size_of::<usize>() + self.groups.size()
     }
+}
+
+/// Name of the `index`-th value in the answer.
+pub(crate) fn field(index: usize) -> String {
+    format!("c{index}")
+}
+
+/// Arguments before the values.
+const fn heads(has_tie: bool) -> usize {
+    if has_tie { 3 } else { 2 }
+}
+
+pub(super) fn value_fields(arguments: &[Arrow], has_tie: bool) -> Fields {
+    arguments
+        .iter()
+        .skip(heads(has_tie))
+        .enumerate()
+        .map(|(i, t)| Field::new(field(i), t.clone(), true))
+        .collect()
 }
 
 #[cfg(test)]
@@ -288,7 +306,7 @@ mod tests {
     }
 
     /// What is chosen of all groups, some of them first.
-    fn values(groups: &mut PickGroups) -> Vec<Option<String>> {
+    fn values(groups: &mut SelectorGroups) -> Vec<Option<String>> {
         let parts = [groups.evaluate(EmitTo::First(3)).unwrap(), groups.evaluate(EmitTo::All).unwrap()];
         let texts = |part: &ArrayRef| {
             let texts = part.as_struct().column(0).as_string::<i32>().clone();
@@ -313,7 +331,7 @@ mod tests {
             },
         ];
         for (key_largest, time_largest) in [(true, true), (true, false), (false, true), (false, false)] {
-            let pick = Pick { key_largest, time_largest };
+            let order = RowOrder { key_largest, time_largest };
             let towards = |largest: bool, value: i64| if largest { value } else { -value };
             let rank = |(_, (_, key, time, tie)): &&(usize, Row)| {
                 let key = key.map(|key| towards(key_largest, key));
@@ -325,7 +343,7 @@ mod tests {
             for keys in kinds {
                 let types: Vec<Arrow> =
                     arguments(&[], keys).iter().map(|array| array.data_type().clone()).collect();
-                let groups = || PickGroups::new(pick, true, &types).unwrap();
+                let groups = || SelectorGroups::new(order, true, &types).unwrap();
                 let (mut whole, mut parts, mut merged) = (groups(), [groups(), groups()], groups());
                 for (number, batch) in rows.chunks(97).enumerate() {
                     let of: Vec<usize> = batch.iter().map(|(_, row)| row.0).collect();
@@ -333,12 +351,12 @@ mod tests {
                     whole.update_batch(&arguments, &of, None, GROUPS).unwrap();
                     parts[number % 2].update_batch(&arguments, &of, None, GROUPS).unwrap();
                 }
-                assert_eq!(values(&mut whole), expected, "{pick:?} by {}", types[0]);
+                assert_eq!(values(&mut whole), expected, "{order:?} by {}", types[0]);
                 for mut part in parts {
                     let states = part.state(EmitTo::All).unwrap();
                     merged.merge_batch(&states, &(0..GROUPS).collect::<Vec<_>>(), GROUPS).unwrap();
                 }
-                assert_eq!(values(&mut merged), expected, "{pick:?} by {}, merged", types[0]);
+                assert_eq!(values(&mut merged), expected, "{order:?} by {}, merged", types[0]);
             }
         }
     }
@@ -348,7 +366,7 @@ mod tests {
     fn rows_that_were_replaced_are_not_held() {
         let types = [Arrow::Int64, Arrow::Int64, Arrow::Int64];
         let mut groups =
-            PickGroups::new(Pick { key_largest: true, time_largest: true }, false, &types).unwrap();
+            SelectorGroups::new(RowOrder { key_largest: true, time_largest: true }, false, &types).unwrap();
         let mut sizes = Vec::new();
         for tick in 0..10_000 {
             let time: ArrayRef = Arc::new(Int64Array::from(vec![tick]));
@@ -364,8 +382,8 @@ mod tests {
     #[test]
     fn without_a_row_all_is_null() {
         let types = [Arrow::Int64, Arrow::Int64, Arrow::Utf8];
-        let pick = Pick { key_largest: true, time_largest: true };
-        let mut one = PickOne::new(pick, false, &types).unwrap();
+        let order = RowOrder { key_largest: true, time_largest: true };
+        let mut one = SelectorAccumulator::new(order, false, &types).unwrap();
         let nothing = one.evaluate().unwrap();
         let ScalarValue::Struct(nothing) = nothing else { panic!("{nothing:?}") };
         assert!(nothing.column(0).is_null(0));

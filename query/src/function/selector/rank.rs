@@ -1,4 +1,4 @@
-//! Which of two rows is chosen: by key, then time, then what tells rows of one instant apart. NULL is worse than any value.
+//! Ranks rows by key, then time, then composite key. NULL ranks below any value.
 
 use std::cmp::Ordering;
 
@@ -8,14 +8,28 @@ use arrow::datatypes::{Float32Type, Float64Type, Int64Type, UInt64Type};
 use arrow::row::{OwnedRow, RowConverter, Rows, SortField};
 use arrow_schema::{DataType as Arrow, SortOptions};
 use datafusion::common::{Result as DfResult, internal_err};
+use serde::{Deserialize, Serialize};
 
-use super::Pick;
+/// Which row a selector chooses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct RowOrder {
+    /// Prefer the largest key rather than the smallest. If all keys are NULL, time alone decides.
+    pub(super) key_largest: bool,
+    /// Break ties by the largest time and composite key rather than the smallest.
+    pub(super) time_largest: bool,
+}
+
+impl RowOrder {
+    pub(crate) const SMALLEST: Self = Self { key_largest: false, time_largest: false };
+    pub(crate) const LARGEST: Self = Self { key_largest: true, time_largest: false };
+    pub(crate) const LAST: Self = Self { key_largest: true, time_largest: true };
+}
 
 /// How rows are ranked.
 #[derive(Debug)]
-pub(super) enum Order {
-    /// All that decides are numbers.
-    Numbers(Pick),
+pub(super) enum Ranker {
+    /// Key, time and tie-breaker are all numeric.
+    Numbers(RowOrder),
     /// As bytes that compare like the values.
     Bytes(RowConverter),
 }
@@ -41,14 +55,14 @@ pub(super) struct Numbers {
     ties: Option<Int64Array>,
 }
 
-impl Order {
+impl Ranker {
     /// `heads` are the types of key, time, and tie where there is one.
-    pub(super) fn new(pick: Pick, heads: &[Arrow]) -> DfResult<Self> {
+    pub(super) fn new(order: RowOrder, heads: &[Arrow]) -> DfResult<Self> {
         if heads.iter().all(is_number) {
-            return Ok(Self::Numbers(pick));
+            return Ok(Self::Numbers(order));
         }
         let fields = heads.iter().enumerate().map(|(at, data_type)| {
-            let largest = if at == 0 { pick.key_largest } else { pick.time_largest };
+            let largest = if at == 0 { order.key_largest } else { order.time_largest };
             let options = SortOptions { descending: !largest, nulls_first: true };
             SortField::new_with_options(data_type.clone(), options)
         });
@@ -57,13 +71,13 @@ impl Order {
 
     /// Of rows with these keys, times and ties.
     pub(super) fn ranks(&self, heads: &[ArrayRef]) -> DfResult<Ranks> {
-        let pick = match self {
-            Self::Numbers(pick) => pick,
+        let order = match self {
+            Self::Numbers(order) => order,
             Self::Bytes(converter) => return Ok(Ranks::Bytes(converter.convert_columns(heads)?)),
         };
         let [key, time, ties @ ..] = heads else { return internal_err!("a key and a time expected") };
-        let ties = ties.first().map(|tie| numbers(tie, pick.time_largest)).transpose()?;
-        let (keys, times) = (numbers(key, pick.key_largest)?, numbers(time, pick.time_largest)?);
+        let ties = ties.first().map(|tie| numbers(tie, order.time_largest)).transpose()?;
+        let (keys, times) = (numbers(key, order.key_largest)?, numbers(time, order.time_largest)?);
         Ok(Ranks::Numbers(Box::new(Numbers { keys, times, ties })))
     }
 }

@@ -1,4 +1,4 @@
-//! States of partial aggregations, from what blocks of rows come to.
+//! Builds partial aggregation states from block sums.
 
 use std::sync::Arc;
 
@@ -7,17 +7,17 @@ use arrow::compute::cast;
 use arrow_schema::{DataType, SchemaRef};
 use datafusion::common::Result as DfResult;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{CaseExpr, CastExpr, Column, IsNotNullExpr, Literal};
+use datafusion::physical_expr::expressions::{CastExpr, Literal};
 use datafusion::physical_plan::PhysicalExpr;
 use model::ColumnId;
 
-use super::is_label;
-use crate::function::pick;
+use super::lineage::{data_column, is_constant_per_table, is_time, non_null_operand};
+use crate::function::selector;
 use crate::source::{BlockSum, ScanColumn, Summand, SummedBlocks, TimeRange};
 
-/// What a state holds of a block.
+/// The block statistic that fills a state column.
 #[derive(Clone, Debug)]
-pub(super) enum Wanted {
+pub(super) enum Statistic {
     Rows,
     Count(ColumnId),
     /// The count in the state of AVG. It is NULL instead of 0, or DataFusion would divide by it.
@@ -25,8 +25,8 @@ pub(super) enum Wanted {
     Sum(ColumnId),
     Min(ColumnId),
     Max(ColumnId),
-    /// Of a column that has a value in every row, the one of the block's last row, else of its first.
-    Picked {
+    /// The value in the block's last or first row. The column must have no NULLs.
+    Selected {
         column: ColumnId,
         last: bool,
     },
@@ -39,14 +39,14 @@ pub(super) enum Wanted {
         column: ColumnId,
         last: bool,
     },
-    /// Something that the rows of a table have in common.
+    /// An expression over tags and the table name.
     Label(Arc<dyn PhysicalExpr>),
-    /// That there is a row.
+    /// The flag that a selector has seen a row.
     Seen,
 }
 
-impl Wanted {
-    /// What the vnode has to know for it.
+impl Statistic {
+    /// The block sum that the vnode must supply.
     pub(super) fn summand(&self) -> Option<Summand> {
         match *self {
             Self::Count(column)
@@ -54,7 +54,7 @@ impl Wanted {
             | Self::Sum(column)
             | Self::Min(column)
             | Self::Max(column) => Some(Summand { column, in_every_row: false }),
-            Self::Picked { column, .. } | Self::TimeOf { column, .. } => {
+            Self::Selected { column, .. } | Self::TimeOf { column, .. } => {
                 Some(Summand { column, in_every_row: true })
             }
             Self::Rows | Self::Time { .. } | Self::Label(_) | Self::Seen => None,
@@ -65,7 +65,7 @@ impl Wanted {
 /// One column of a partial aggregation's states.
 #[derive(Clone, Debug)]
 pub(super) struct State {
-    pub(super) wanted: Wanted,
+    pub(super) statistic: Statistic,
     /// How the 64 bits of a value are to be read.
     values: Values,
     data_type: DataType,
@@ -103,12 +103,13 @@ impl State {
         let fields = call.state_fields().ok()?;
         let types: Vec<&DataType> = fields.iter().map(|field| field.data_type()).collect();
         let args = call.expressions();
-        if let Some(last) = pick::by_time(call.fun()) {
-            return Self::of_pick(last, &args, &types, columns, schema);
+        if let Some(last) = selector::by_time(call.fun()) {
+            return Self::of_selector(last, &args, &types, columns, schema);
         }
         let [arg] = args.as_slice() else { return None };
         let name = call.fun().name();
-        let rows = || vec![Self { wanted: Wanted::Rows, values: Values::Signed, data_type: DataType::Int64 }];
+        let rows =
+            || vec![Self { statistic: Statistic::Rows, values: Values::Signed, data_type: DataType::Int64 }];
         if let Some(literal) = arg.downcast_ref::<Literal>() {
             return (name == "count" && !literal.value().is_null() && types == [&DataType::Int64]).then(rows);
         }
@@ -123,7 +124,8 @@ impl State {
         }
         let column_type = schema.fields().get(place)?.data_type();
         let values = Values::of(column_type)?;
-        let state = |wanted, data_type: &DataType| Self { wanted, values, data_type: data_type.clone() };
+        let state =
+            |statistic, data_type: &DataType| Self { statistic, values, data_type: data_type.clone() };
         // Sums of blocks have 64 bits, which those of 64-bit integers may leave. Of narrower ones they need 45, and a double
         // has 53.
         let can_sum = |to: &DataType| match values {
@@ -135,19 +137,19 @@ impl State {
             }
         };
         Some(match (name, types.as_slice()) {
-            ("count", [to @ DataType::Int64]) if !is_cast => vec![state(Wanted::Count(id), to)],
-            ("sum", [to]) if can_sum(to) => vec![state(Wanted::Sum(id), to)],
+            ("count", [to @ DataType::Int64]) if !is_cast => vec![state(Statistic::Count(id), to)],
+            ("sum", [to]) if can_sum(to) => vec![state(Statistic::Sum(id), to)],
             ("avg", [count @ DataType::UInt64, to]) if can_sum(to) => {
-                vec![state(Wanted::Divisor(id), count), state(Wanted::Sum(id), to)]
+                vec![state(Statistic::Divisor(id), count), state(Statistic::Sum(id), to)]
             }
-            ("min", [to]) if !is_cast => vec![state(Wanted::Min(id), to)],
-            ("max", [to]) if !is_cast => vec![state(Wanted::Max(id), to)],
+            ("min", [to]) if !is_cast => vec![state(Statistic::Min(id), to)],
+            ("max", [to]) if !is_cast => vec![state(Statistic::Max(id), to)],
             _ => return None,
         })
     }
 
-    /// Of the choice of the last or first row: its key, its time, values, and that there is one.
-    fn of_pick(
+    /// The states of FIRST, LAST or LAST_ROW: key, time, values and the seen flag.
+    fn of_selector(
         last: bool,
         args: &[Arc<dyn PhysicalExpr>],
         types: &[&DataType],
@@ -162,34 +164,36 @@ impl State {
         if !is_time(time) || values.len() != value_types.len() {
             return None;
         }
-        let signed = |wanted, data_type: &DataType| Self {
-            wanted,
+        let signed = |statistic, data_type: &DataType| Self {
+            statistic,
             values: Values::Signed,
             data_type: data_type.clone(),
         };
         let mut states = Vec::with_capacity(types.len());
         if is_time(key) {
-            states.push(signed(Wanted::Time { last }, key_type));
+            states.push(signed(Statistic::Time { last }, key_type));
         } else {
-            let (column, _) = data_column(known_at(key, time)?, columns)?;
-            states.push(signed(Wanted::TimeOf { column, last }, key_type));
+            let (column, _) = data_column(non_null_operand(key, time)?, columns)?;
+            states.push(signed(Statistic::TimeOf { column, last }, key_type));
         }
-        states.push(signed(Wanted::Time { last }, time_type));
+        states.push(signed(Statistic::Time { last }, time_type));
         for (value, data_type) in values.iter().zip(value_types) {
             states.push(match data_column(value, columns) {
-                Some((ColumnId::TIMESTAMP, _)) => signed(Wanted::Time { last }, data_type),
+                Some((ColumnId::TIMESTAMP, _)) => signed(Statistic::Time { last }, data_type),
                 Some((column, place)) => Self {
-                    wanted: Wanted::Picked { column, last },
+                    statistic: Statistic::Selected { column, last },
                     values: Values::of(schema.fields().get(place)?.data_type())?,
                     data_type: (*data_type).clone(),
                 },
-                None if is_label(value, columns) => signed(Wanted::Label(Arc::clone(value)), data_type),
+                None if is_constant_per_table(value, columns) => {
+                    signed(Statistic::Label(Arc::clone(value)), data_type)
+                }
                 None => return None,
             });
         }
-        states.push(signed(Wanted::Seen, seen_type));
+        states.push(signed(Statistic::Seen, seen_type));
         // Sums are of numbers only.
-        let mut summed = states.iter().filter_map(|state| state.wanted.summand());
+        let mut summed = states.iter().filter_map(|state| state.statistic.summand());
         let is_number = |summand: Summand| {
             let place =
                 columns.iter().position(|c| matches!(c, ScanColumn::Column(id) if *id == summand.column));
@@ -207,23 +211,23 @@ impl State {
         let counts = |numbers: &mut dyn Iterator<Item = u64>| -> ArrayRef {
             Arc::new(numbers.map(|n| i64::try_from(n).unwrap_or(i64::MAX)).collect::<Int64Array>())
         };
-        let array = match &self.wanted {
-            Wanted::Rows => counts(&mut blocks.rows.iter().copied()),
-            Wanted::Count(id) => counts(&mut column(*id).iter().map(|sum| sum.count)),
-            Wanted::Divisor(id) => Arc::new(
+        let array = match &self.statistic {
+            Statistic::Rows => counts(&mut blocks.rows.iter().copied()),
+            Statistic::Count(id) => counts(&mut column(*id).iter().map(|sum| sum.count)),
+            Statistic::Divisor(id) => Arc::new(
                 column(*id).iter().map(|sum| (sum.count > 0).then_some(sum.count)).collect::<UInt64Array>(),
             ),
-            Wanted::Sum(id) => self.values(column(*id), |sum| sum.sum),
-            Wanted::Min(id) => self.values(column(*id), |sum| sum.min),
-            Wanted::Max(id) => self.values(column(*id), |sum| sum.max),
-            Wanted::Picked { column: id, last: true } => self.values(column(*id), |sum| sum.last),
-            Wanted::Picked { column: id, last: false } => self.values(column(*id), |sum| sum.first),
-            Wanted::Time { last } | Wanted::TimeOf { last, .. } => {
+            Statistic::Sum(id) => self.values(column(*id), |sum| sum.sum),
+            Statistic::Min(id) => self.values(column(*id), |sum| sum.min),
+            Statistic::Max(id) => self.values(column(*id), |sum| sum.max),
+            Statistic::Selected { column: id, last: true } => self.values(column(*id), |sum| sum.last),
+            Statistic::Selected { column: id, last: false } => self.values(column(*id), |sum| sum.first),
+            Statistic::Time { last } | Statistic::TimeOf { last, .. } => {
                 let tick = |time: &TimeRange| if *last { time.last_inclusive } else { time.first };
                 Arc::new(blocks.times.iter().map(tick).collect::<Int64Array>())
             }
-            Wanted::Label(label) => label.evaluate(&blocks.labels)?.into_array(blocks.rows.len())?,
-            Wanted::Seen => Arc::new(BooleanArray::from(vec![true; blocks.rows.len()])),
+            Statistic::Label(label) => label.evaluate(&blocks.labels)?.into_array(blocks.rows.len())?,
+            Statistic::Seen => Arc::new(BooleanArray::from(vec![true; blocks.rows.len()])),
         };
         Ok(cast(&array, &self.data_type)?)
     }
@@ -236,33 +240,4 @@ impl State {
             Values::Float => Arc::new(bits.map(|v| v.map(f64::from_bits)).collect::<Float64Array>()),
         }
     }
-}
-
-/// Whether an expression is the time of a row, in ticks or not.
-pub(super) fn is_time(expr: &Arc<dyn PhysicalExpr>, columns: &[ScanColumn]) -> bool {
-    let ticks = expr.downcast_ref::<CastExpr>().filter(|cast| *cast.cast_type() == DataType::Int64);
-    let inner = ticks.map_or(expr, CastExpr::expr);
-    matches!(data_column(inner, columns), Some((ColumnId::TIMESTAMP, _)))
-}
-
-/// The data column that an expression is, and its place among the columns of the scan.
-pub(super) fn data_column(expr: &Arc<dyn PhysicalExpr>, columns: &[ScanColumn]) -> Option<(ColumnId, usize)> {
-    let place = expr.downcast_ref::<Column>()?.index();
-    match columns.get(place)? {
-        ScanColumn::Column(id) => Some((*id, place)),
-        _ => None,
-    }
-}
-
-/// What `key` asks to be known: it is the time of rows with a value of it.
-pub(super) fn known_at<'a>(
-    key: &'a Arc<dyn PhysicalExpr>,
-    time: &Arc<dyn PhysicalExpr>,
-) -> Option<&'a Arc<dyn PhysicalExpr>> {
-    let case = key.downcast_ref::<CaseExpr>()?;
-    let [(when, then)] = case.when_then_expr() else { return None };
-    if case.expr().is_some() || case.else_expr().is_some() || then != time {
-        return None;
-    }
-    Some(when.downcast_ref::<IsNotNullExpr>()?.arg())
 }

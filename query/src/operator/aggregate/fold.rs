@@ -1,5 +1,5 @@
-//! What the rows of a run come to, computed one run after the other. An accumulator looks up its group for each row, and
-//! waits there for the row before; of long runs it need only take in what each comes to.
+//! Folds each run of rows into one partial state. For long runs this is faster than a groups accumulator, which
+//! loads and stores the state of a group for every row.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use arrow::datatypes::*;
 use arrow_schema::DataType as Arrow;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
-/// A call whose states can be had of runs.
+/// An aggregate function that can be folded per run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fold {
     Count,
@@ -38,8 +38,7 @@ impl Fold {
         }
     }
 
-    /// The state of each run, none of which is empty. `None` where rows have to be looked at one by one: some are NULL, or
-    /// no numbers.
+    /// The state of each run. Runs are not empty. `None` if the values include NULLs or are not numeric.
     pub(super) fn states(self, args: &[ArrayRef], runs: &[Range<usize>]) -> Option<Vec<ArrayRef>> {
         let [values] = args else { return None };
         if values.null_count() > 0 {
@@ -66,7 +65,7 @@ fn sums(values: &ArrayRef, runs: &[Range<usize>]) -> Option<ArrayRef> {
     match values.data_type() {
         Arrow::Int64 => folded::<Int64Type>(values, runs, |run| sum(&run)),
         Arrow::UInt64 => folded::<UInt64Type>(values, runs, |run| sum(&run)),
-        // One after the other, as everywhere: in another order the last digits are others.
+        // Add sequentially: another order would round differently.
         Arrow::Float64 => folded::<Float64Type>(values, runs, |run| Some(run.values().iter().sum())),
         _ => None,
     }
@@ -84,7 +83,7 @@ fn best(values: &ArrayRef, runs: &[Range<usize>], largest: bool) -> Option<Array
             }
         };
     }
-    // What is no number has no place in an order.
+    // NaN is unordered, so leave it to the accumulator.
     let has_nan = match values.data_type() {
         Arrow::Float32 => values.as_primitive::<Float32Type>().values().iter().any(|value| value.is_nan()),
         Arrow::Float64 => values.as_primitive::<Float64Type>().values().iter().any(|value| value.is_nan()),
@@ -139,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_rows_have_to_say_themselves_is_left_to_them() {
+    fn nulls_and_nans_are_not_folded() {
         let runs = [0..1, 1..2];
         let nulls: ArrayRef = Arc::new(Int32Array::from(vec![Some(1), None]));
         let nans: ArrayRef = Arc::new(Float64Array::from(vec![1.0, f64::NAN]));

@@ -1,4 +1,4 @@
-//! States of partial aggregations, from the latest rows of each table.
+//! Builds partial aggregation states from the latest rows of each table.
 
 use std::sync::Arc;
 
@@ -11,9 +11,9 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_plan::PhysicalExpr;
 use model::ColumnId;
 
-use super::is_label;
-use super::state::{data_column, is_time, known_at};
-use crate::function::pick;
+use super::exec::evaluate_all;
+use super::lineage::{data_column, is_constant_per_table, is_time, non_null_operand};
+use crate::function::selector;
 use crate::source::{LatestRow, LatestRows, ScanColumn};
 
 /// The calls of an aggregation that chooses latest rows and nothing else: LAST and LAST_ROW.
@@ -23,7 +23,7 @@ pub(super) struct Latest(Vec<Call>);
 #[derive(Clone, Debug)]
 struct Call {
     row: LatestRow,
-    /// Key, time, perhaps a composite key, values: a row's state is what these are of it, and that there is a row.
+    /// Key, time, optional composite key, values. A row's state is these plus the seen flag.
     arguments: Vec<Arc<dyn PhysicalExpr>>,
 }
 
@@ -39,7 +39,7 @@ impl Latest {
         self.0.iter().map(|call| call.row.clone()).collect()
     }
 
-    /// Keys and states of rows as the partial aggregation has them.
+    /// One row of partial aggregation output per latest row.
     pub(super) fn states(
         &self,
         schema: &SchemaRef,
@@ -47,13 +47,10 @@ impl Latest {
         keys: &[Arc<dyn PhysicalExpr>],
     ) -> DfResult<RecordBatch> {
         let rows = latest.rows.num_rows();
-        let of_rows = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(&latest.rows)?.into_array(rows);
-        let mut columns: Vec<ArrayRef> = keys.iter().map(of_rows).collect::<DfResult<_>>()?;
+        let mut columns = evaluate_all(keys, &latest.rows)?;
         let seen: ArrayRef = Arc::new(BooleanArray::from(vec![true; rows]));
         for call in &self.0 {
-            for argument in &call.arguments {
-                columns.push(of_rows(argument)?);
-            }
+            columns.extend(evaluate_all(&call.arguments, &latest.rows)?);
             columns.push(Arc::clone(&seen));
         }
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
@@ -63,7 +60,7 @@ impl Latest {
 
 impl Call {
     fn of(call: &AggregateFunctionExpr, columns: &[ScanColumn]) -> Option<Self> {
-        if call.is_distinct() || !call.order_bys().is_empty() || !pick::is_last(call.fun()) {
+        if call.is_distinct() || !call.order_bys().is_empty() || !selector::is_last(call.fun()) {
             return None;
         }
         let arguments = call.expressions();
@@ -71,9 +68,9 @@ impl Call {
         if !is_time(time, columns) {
             return None;
         }
-        let with_value_of = match known_at(key, time) {
+        let with_value_of = match non_null_operand(key, time) {
             None if is_time(key, columns) => None,
-            Some(known) if is_label(known, columns) => None,
+            Some(known) if is_constant_per_table(known, columns) => None,
             Some(known) => Some(data_column(known, columns)?.0),
             None => return None,
         };

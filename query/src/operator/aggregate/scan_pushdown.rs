@@ -1,77 +1,41 @@
-//! Aggregates that vnodes answer without their rows, over all rows or by tags and name: COUNT, SUM, AVG, MIN, MAX, FIRST, LAST
-//! and LAST_ROW of plain columns from sums of blocks, LAST and LAST_ROW of anything from the latest rows of each table. A
-//! vnode gives the rows that it has nothing better for, and the rest in short; all become states of the same partial
-//! aggregation, which the final one cannot tell apart.
+//! Aggregate pushdown into vnode scans, for queries grouped by tags, by table name or not at all.
+//!
+//! Block sums answer COUNT, SUM, AVG, MIN, MAX, FIRST, LAST and LAST_ROW of plain columns. The last cache answers
+//! LAST and LAST_ROW. The vnode returns the remaining rows as usual, and all three become partial aggregation states.
 
-mod latest;
-mod state;
-
-use std::fmt;
 use std::sync::Arc;
 
-use arrow::array::ArrayRef;
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::SchemaRef;
-use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_optimizer::PhysicalOptimizerRule;
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
+use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PhysicalExpr, PlanProperties};
+use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use crate::operator::fair::Turn;
-use crate::operator::once::Once;
-use crate::operator::partial::{in_place_of, is_made_of, reads_all};
-use crate::operator::runs::RunAggregate;
+use super::block_sums::State;
+use super::exec::{Strategy, StrategyExec, evaluate_all};
+use super::latest_rows::Latest;
+use super::lineage::is_constant_per_table;
+use super::rewrite::{AggregateRule, Replacement, reads_unordered_rows, replace_partial_stage, swap_input};
+use super::run_length::by_runs;
+use super::stream_input::StreamInput;
+use crate::operator::cooperative::YieldExec;
 use crate::operator::scan::VnodeScan;
-use crate::source::{ScanColumn, Summand, Summary, SummedBlocks};
+use crate::source::{Summand, Summary, SummedBlocks};
 
-use latest::Latest;
-use state::State;
+pub(crate) const PUSH_INTO_SCAN: AggregateRule = AggregateRule { name: "PushAggregateIntoScan", rewrite };
 
-/// Has vnodes sum up what they can.
-#[derive(Debug)]
-pub(crate) struct SumBlocks;
-
-impl PhysicalOptimizerRule for SumBlocks {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        _config: &ConfigOptions,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
-            let summed = match node.downcast_ref::<AggregateExec>() {
-                Some(aggregate) => summed(aggregate)?,
-                None => None,
-            };
-            Ok(summed.map_or_else(|| Transformed::no(node), Transformed::yes))
-        })
-        .data()
-    }
-
-    fn name(&self) -> &str {
-        "SumBlocks"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
-}
-
-/// The aggregation over summed blocks, where all of it can be had from them.
-fn summed(aggregate: &AggregateExec) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
-    // Blocks come behind all rows, so in no order.
+fn rewrite(aggregate: &AggregateExec) -> Replacement {
+    // Block states are emitted after all rows, which loses the input order.
     let scan = aggregate.input().downcast_ref::<VnodeScan>();
-    let Some(scan) = scan.filter(|scan| scan.can_sum() && reads_all(aggregate)) else { return Ok(None) };
-    let keys: Vec<Arc<dyn PhysicalExpr>> =
-        aggregate.group_expr().expr().iter().map(|(expr, _)| Arc::clone(expr)).collect();
+    let Some(scan) = scan.filter(|scan| scan.can_sum() && reads_unordered_rows(aggregate)) else {
+        return Ok(None);
+    };
+    let keys = aggregate.group_expr().input_exprs();
     let columns = scan.columns();
-    if !keys.iter().all(|key| is_label(key, columns)) {
+    if !keys.iter().all(|key| is_constant_per_table(key, columns)) {
         return Ok(None);
     }
     let schema = scan.schema();
@@ -82,87 +46,45 @@ fn summed(aggregate: &AggregateExec) -> DfResult<Option<Arc<dyn ExecutionPlan>>>
     if states.is_none() && latest.is_none() {
         return Ok(None);
     }
-    let inner = over(aggregate, Arc::clone(aggregate.input()))?;
-    in_place_of(aggregate, Arc::new(SummedAggregate { inner: Arc::new(inner), keys, states, latest }))
-}
-
-/// The partial aggregation of the same calls over `input`.
-pub(super) fn over(aggregate: &AggregateExec, input: Arc<dyn ExecutionPlan>) -> DfResult<AggregateExec> {
-    AggregateExec::try_new(
-        AggregateMode::Partial,
-        aggregate.group_expr().clone(),
-        aggregate.aggr_expr().to_vec(),
-        aggregate.filter_expr().to_vec(),
-        input,
-        aggregate.input_schema(),
-    )
-}
-
-/// The same aggregation over rows of the same kind and order: what follows from these is not worked out anew.
-pub(super) fn fed(aggregate: &AggregateExec, input: Arc<dyn ExecutionPlan>) -> DfResult<AggregateExec> {
-    let keep = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
-    let fed = Arc::new(aggregate.clone()).replace_children(vec![input], keep)?;
-    let Some(fed) = fed.downcast_ref::<AggregateExec>() else { return internal_err!("another node") };
-    Ok(fed.clone())
-}
-
-/// A partial aggregation over another input: fed with it where `options` say that it is of the same kind, else made anew.
-pub(super) fn with_input(
-    aggregate: &AggregateExec,
-    input: Arc<dyn ExecutionPlan>,
-    options: ReplaceChildrenOptions,
-) -> DfResult<AggregateExec> {
-    match options.children_properties {
-        ChildrenPropertiesMode::Keep => fed(aggregate, input),
-        ChildrenPropertiesMode::Recompute => over(aggregate, input),
-    }
-}
-
-/// Whether all rows of a table have one value of it.
-fn is_label(expr: &Arc<dyn PhysicalExpr>, columns: &[ScanColumn]) -> bool {
-    is_made_of(expr, &|part| {
-        let column = part.downcast_ref::<Column>()?;
-        Some(columns.get(column.index()).is_some_and(|c| !matches!(c, ScanColumn::Column(_))))
+    replace_partial_stage(aggregate, |partial| {
+        StrategyExec::plan(partial, ScanPushdown { keys, states, latest })
     })
 }
 
-/// A partial aggregation of which vnodes do a part.
-#[derive(Debug)]
-struct SummedAggregate {
-    /// The same without them, over the scan.
-    inner: Arc<AggregateExec>,
+#[derive(Clone, Debug)]
+struct ScanPushdown {
     keys: Vec<Arc<dyn PhysicalExpr>>,
-    /// Out of sums of blocks, if they can be had of them.
+    /// Set if block sums can answer every call.
     states: Option<Vec<State>>,
-    /// If the latest rows are enough.
+    /// Set if the latest rows can answer every call.
     latest: Option<Latest>,
 }
 
-/// The scan that an aggregation reads; turns may lie between them.
+/// The scan that `input` is, ignoring a yield node.
 fn scan_below(input: &Arc<dyn ExecutionPlan>) -> Option<&VnodeScan> {
-    Turn::below(input).downcast_ref()
+    YieldExec::below(input).downcast_ref()
 }
 
-impl SummedAggregate {
+impl ScanPushdown {
     fn summary(&self) -> Summary {
         let summands = self.states.as_ref().map(|states| summands(states));
         Summary { summands, latest: self.latest.as_ref().map(Latest::choices) }
     }
 }
 
-/// What the vnodes have to know of blocks.
+/// The columns whose block sums are needed.
 fn summands(states: &[State]) -> Vec<Summand> {
     let mut summands: Vec<Summand> = Vec::new();
-    for wanted in states.iter().filter_map(|state| state.wanted.summand()) {
-        match summands.iter_mut().find(|summand| summand.column == wanted.column) {
-            Some(summand) => summand.in_every_row |= wanted.in_every_row,
-            None => summands.push(wanted),
+    for statistic in states.iter().filter_map(|state| state.statistic.summand()) {
+        match summands.iter_mut().find(|summand| summand.column == statistic.column) {
+            Some(summand) => summand.in_every_row |= statistic.in_every_row,
+            None => summands.push(statistic),
         }
     }
     summands
 }
 
-/// Keys and states of blocks as the partial aggregation has them.
+/// One row of partial aggregation output per block.
 fn states_of(
     schema: &SchemaRef,
     blocks: &SummedBlocks,
@@ -171,10 +93,7 @@ fn states_of(
     summands: &[Summand],
 ) -> DfResult<RecordBatch> {
     let rows = blocks.rows.len();
-    let mut columns: Vec<ArrayRef> = Vec::with_capacity(schema.fields().len());
-    for key in keys {
-        columns.push(key.evaluate(&blocks.labels)?.into_array(rows)?);
-    }
+    let mut columns = evaluate_all(keys, &blocks.labels)?;
     for state in states {
         columns.push(state.array(blocks, summands)?);
     }
@@ -182,73 +101,33 @@ fn states_of(
     Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
 }
 
-impl DisplayAs for SummedAggregate {
-    fn fmt_as(&self, t: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let from = if self.states.is_some() { "SummedBlocks" } else { "LatestRows" };
-        write!(f, "{from}: ")?;
-        self.inner.fmt_as(t, f)
-    }
-}
-
-impl ExecutionPlan for SummedAggregate {
-    fn name(&self) -> &str {
-        "SummedAggregate"
+impl Strategy for ScanPushdown {
+    fn name(&self) -> &'static str {
+        if self.states.is_some() { "SummedBlocks" } else { "LatestRows" }
     }
 
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.inner.properties()
+    fn accepts(input: &Arc<dyn ExecutionPlan>) -> bool {
+        scan_below(input).is_some()
     }
 
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        vec![self.inner.input()]
-    }
-
-    fn apply_expressions(
-        &self,
-        f: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> DfResult<TreeNodeRecursion>,
-    ) -> DfResult<TreeNodeRecursion> {
-        self.inner.apply_expressions(f)
-    }
-
-    fn with_new_children(
-        self: Arc<Self>,
-        children: Vec<Arc<dyn ExecutionPlan>>,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
-    }
-
-    fn replace_children(
-        self: Arc<Self>,
-        children: Vec<Arc<dyn ExecutionPlan>>,
-        options: ReplaceChildrenOptions,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let Some(input) = children.into_iter().next() else {
-            return internal_err!("an aggregation without an input");
+    fn execute(
+        node: &StrategyExec<Self>,
+        partition: usize,
+        context: Arc<TaskContext>,
+    ) -> DfResult<SendableRecordBatchStream> {
+        let Some(scan) = scan_below(node.aggregate.input()) else {
+            return internal_err!("aggregate pushdown needs a vnode scan as input");
         };
-        let is_scan = scan_below(&input).is_some();
-        let inner = Arc::new(with_input(&self.inner, input, options)?);
-        // With another input than a scan it is the aggregation that it was.
-        if !is_scan {
-            return Ok(inner);
-        }
-        let (keys, states, latest) = (self.keys.clone(), self.states.clone(), self.latest.clone());
-        Ok(Arc::new(Self { inner, keys, states, latest }))
-    }
-
-    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
-        let Some(scan) = scan_below(self.inner.input()) else {
-            return internal_err!("sums of something that is no scan");
-        };
-        let summary = self.summary();
+        let summary = node.strategy.summary();
         let Some(scanned) = scan.execute_summed(partition, &summary, &context)? else {
-            return self.inner.execute(partition, context);
+            return node.aggregate.execute(partition, context);
         };
-        let rows = Turn::over(Once::plan(scanned.rows)?);
-        let partial = RunAggregate::where_possible(fed(&self.inner, rows)?).execute(0, context)?;
+        let rows = YieldExec::over(StreamInput::plan(scanned.rows)?);
+        let partial = by_runs(swap_input(&node.aggregate, rows)?).execute(0, context)?;
         let schema = partial.schema();
-        let (keys, states, latest) = (self.keys.clone(), self.states.clone(), self.latest.clone());
+        let Self { keys, states, latest } = node.strategy.clone();
         let target = Arc::clone(&schema);
-        // The partial aggregation has come to its end, and the scan with it: by then all else is there.
+        // Polled after the row stream has ended, when blocks and latest rows are complete.
         let summed = futures::stream::once(async move {
             let blocks = std::mem::take(&mut *scanned.blocks.lock());
             let (states, summands) = (states.unwrap_or_default(), summary.summands.unwrap_or_default());

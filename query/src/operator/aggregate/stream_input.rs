@@ -1,4 +1,4 @@
-//! A stream as the input of a plan that runs once.
+//! Wraps a running stream as a plan node that can be executed once.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,33 +12,33 @@ use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use parking_lot::Mutex;
 
 /// The one partition of such a plan.
-pub(super) struct Once {
+pub(super) struct StreamInput {
     schema: SchemaRef,
     stream: Mutex<Option<SendableRecordBatchStream>>,
 }
 
-impl Once {
+impl StreamInput {
     pub(super) fn plan(stream: SendableRecordBatchStream) -> DfResult<Arc<dyn ExecutionPlan>> {
         let schema = stream.schema();
-        let once = Self { schema: Arc::clone(&schema), stream: Mutex::new(Some(stream)) };
-        Ok(Arc::new(StreamingTableExec::try_new(schema, vec![Arc::new(once)], None, [], false, None)?))
+        let input = Self { schema: Arc::clone(&schema), stream: Mutex::new(Some(stream)) };
+        Ok(Arc::new(StreamingTableExec::try_new(schema, vec![Arc::new(input)], None, [], false, None)?))
     }
 }
 
-impl fmt::Debug for Once {
+impl fmt::Debug for StreamInput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Once").finish_non_exhaustive()
+        f.debug_struct("StreamInput").finish_non_exhaustive()
     }
 }
 
-impl PartitionStream for Once {
+impl PartitionStream for StreamInput {
     fn schema(&self) -> &SchemaRef {
         &self.schema
     }
 
     fn execute(&self, _context: Arc<TaskContext>) -> SendableRecordBatchStream {
         self.stream.lock().take().unwrap_or_else(|| {
-            let twice = futures::stream::once(async { internal_err!("a stream that is read twice") });
+            let twice = futures::stream::once(async { internal_err!("stream input executed twice") });
             Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), twice))
         })
     }

@@ -1,75 +1,42 @@
-//! Aggregations over a union: each side by itself, without the projection that made it like the others.
+//! Pushes partial aggregations below a union and its projections.
 //!
-//! COUNT by tags reads the rows and, beside them, a row for each child, which counts nothing. Below the union the rows are
-//! those of a scan again, which vnodes may sum up (see [`super::sums`]).
+//! COUNT grouped by tags reads a union of the rows and one placeholder row per child table. Below the union the
+//! aggregation reads a scan directly, so [`super::scan_pushdown`] applies.
 
 use std::sync::Arc;
 
-use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
 use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{CaseExpr, CastExpr, Column, Literal};
-use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 
-/// Moves partial aggregations below unions.
-#[derive(Debug)]
-pub(crate) struct AggregateSides;
+use super::rewrite::{AggregateRule, Replacement, is_simple};
 
-impl PhysicalOptimizerRule for AggregateSides {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        _config: &ConfigOptions,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
-            let sides = match node.downcast_ref::<AggregateExec>() {
-                Some(aggregate) => by_sides(aggregate)?,
-                None => None,
-            };
-            Ok(sides.map_or_else(|| Transformed::no(node), Transformed::yes))
-        })
-        .data()
-    }
+pub(crate) const PUSH_BELOW_UNION: AggregateRule = AggregateRule { name: "PushAggregateBelowUnion", rewrite };
 
-    fn name(&self) -> &str {
-        "AggregateSides"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
-}
-
-fn by_sides(aggregate: &AggregateExec) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
-    let plain = matches!(aggregate.mode(), AggregateMode::Partial)
-        && !aggregate.group_expr().has_grouping_set()
-        && aggregate.limit_options().is_none()
-        && aggregate.filter_expr().iter().all(Option::is_none);
+fn rewrite(aggregate: &AggregateExec) -> Replacement {
+    let plain = matches!(aggregate.mode(), AggregateMode::Partial) && is_simple(aggregate);
     let Some(union) = aggregate.input().downcast_ref::<UnionExec>().filter(|_| plain) else {
         return Ok(None);
     };
-    let sides = union.inputs().iter().map(|side| over_side(aggregate, Arc::clone(side)));
-    let Some(sides) = sides.collect::<DfResult<Option<Vec<_>>>>()? else { return Ok(None) };
-    let union = UnionExec::try_new(sides)?;
-    // Whoever stands above expects the fields of before.
+    let branches = union.inputs().iter().map(|branch| aggregate_branch(aggregate, Arc::clone(branch)));
+    let Some(branches) = branches.collect::<DfResult<Option<Vec<_>>>>()? else { return Ok(None) };
+    let union = UnionExec::try_new(branches)?;
+    // The parent node expects an unchanged schema.
     Ok((union.schema() == aggregate.schema()).then_some(union))
 }
 
-/// The aggregation over what a side's projections read. `None` where a call cannot be written anew.
-fn over_side(
-    aggregate: &AggregateExec,
-    mut side: Arc<dyn ExecutionPlan>,
-) -> DfResult<Option<Arc<dyn ExecutionPlan>>> {
+/// The aggregation over one branch, with its projections inlined. `None` if a call cannot be rewritten.
+fn aggregate_branch(aggregate: &AggregateExec, mut branch: Arc<dyn ExecutionPlan>) -> Replacement {
     let mut keys = aggregate.group_expr().expr().to_vec();
     let mut calls: Vec<AggregateFunctionExpr> =
         aggregate.aggr_expr().iter().map(|call| call.as_ref().clone()).collect();
-    while let Some(projection) = side.downcast_ref::<ProjectionExec>()
-        && projection.expr().iter().all(|column| is_plain(&column.expr))
+    while let Some(projection) = branch.downcast_ref::<ProjectionExec>()
+        && projection.expr().iter().all(|column| is_trivial(&column.expr))
     {
         let input = Arc::clone(projection.input());
         let below = |expr: &Arc<dyn PhysicalExpr>| {
@@ -84,26 +51,26 @@ fn over_side(
             let Some(rewritten) = call.with_new_expressions(args, order) else { return Ok(None) };
             *call = rewritten;
         }
-        side = input;
+        branch = input;
     }
-    let input_schema = side.schema();
+    let input_schema = branch.schema();
     Ok(Some(Arc::new(AggregateExec::try_new(
         AggregateMode::Partial,
         PhysicalGroupBy::new_single(keys),
         calls.into_iter().map(Arc::new).collect(),
         aggregate.filter_expr().to_vec(),
-        side,
+        branch,
         input_schema,
     )?)))
 }
 
-/// Whether to compute it more than once costs nothing.
-fn is_plain(expr: &Arc<dyn PhysicalExpr>) -> bool {
+/// Whether `expr` is cheap enough to evaluate more than once.
+fn is_trivial(expr: &Arc<dyn PhysicalExpr>) -> bool {
     let inner = expr.downcast_ref::<CastExpr>().map_or(expr, CastExpr::expr);
     inner.is::<Column>() || inner.is::<Literal>()
 }
 
-/// Without casts to the type that is there, and choices that are made: that a row is one is known below the union.
+/// Removes no-op casts and `CASE WHEN true`, which inlining leaves behind.
 fn simplified(
     expr: Arc<dyn PhysicalExpr>,
     input: &Arc<dyn ExecutionPlan>,

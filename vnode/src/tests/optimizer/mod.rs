@@ -26,10 +26,10 @@ const RULES: [&str; 7] = [
     "push_down_filter",
     "push_down_limit",
     "LimitPushdown",
-    "GroupTables",
-    "AggregateSides",
-    "SumBlocks",
-    "GroupRuns",
+    "FinalizePerVnode",
+    "PushAggregateBelowUnion",
+    "PushAggregateIntoScan",
+    "RunLengthAggregate",
 ];
 const PLAN_CACHE: &str = "plan cache";
 const PARAMETERS: &str = "plan parameters";

@@ -1,0 +1,18 @@
+//! Optimizer rules that replace DataFusion's aggregation with one that uses the storage layout.
+
+mod block_sums;
+mod exec;
+mod fold;
+mod latest_rows;
+mod lineage;
+mod per_vnode;
+mod rewrite;
+mod run_length;
+mod scan_pushdown;
+mod stream_input;
+mod union_pushdown;
+
+pub(crate) use per_vnode::FINALIZE_PER_VNODE;
+pub(crate) use run_length::RUN_LENGTH;
+pub(crate) use scan_pushdown::PUSH_INTO_SCAN;
+pub(crate) use union_pushdown::PUSH_BELOW_UNION;

@@ -1,0 +1,4 @@
+//! Tests that span several layers and need private items.
+
+mod function_codec;
+mod layers;
