@@ -4,6 +4,7 @@
 mod acceptance;
 mod comparisons;
 mod cooperative;
+mod functions;
 mod groups;
 mod insert;
 mod local_days;
