@@ -177,7 +177,6 @@ impl Engine {
             let state = SessionStateBuilder::new()
                 .with_config(config)
                 .with_runtime_env(Arc::clone(&runtime))
-                .with_default_features()
                 .with_optimizer_rules(logical.clone())
                 .with_physical_optimizer_rules(physical.clone())
                 .with_query_planner(Arc::new(Planner))
