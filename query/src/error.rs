@@ -10,10 +10,9 @@ pub(crate) fn from_datafusion(error: DataFusionError) -> Error {
             Some(ours) => ours.clone(),
             None => Error::internal(&error),
         },
-        DataFusionError::ResourcesExhausted(text) => Error::with(
-            Code::OutOfMemory,
-            format_args!("past query_memory_bytes, which all queries share: {text}"),
-        ),
+        DataFusionError::ResourcesExhausted(text) => {
+            Error::with(Code::OutOfMemory, format_args!("running queries exceed query_memory_bytes: {text}"))
+        }
         _ => Error::internal(&error),
     }
 }

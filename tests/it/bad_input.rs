@@ -167,7 +167,7 @@ async fn errors_lead_on() {
         ("SELECT v, zz FROM d.n", 0x2602, &[&at(11)]),
         ("SELECT v AS zz FROM d.n WHERE zz > 1", 0x2602, &[&at(31)]),
         ("SELECT v FROM d.n ORDER BY ABS(zz)", 0x2602, &[&at(32)]),
-        ("SELECT x.v FROM d.n y", 0x2602, &["no table of FROM is called x, but y", &at(8)]),
+        ("SELECT x.v FROM d.n y", 0x2602, &["FROM has no table named x; use one of: y", &at(8)]),
         ("SELECT SUM(s) FROM d.n", 0x2802, &[&at(8)]),
         ("SELECT ABS(v, 1) FROM d.n", 0x2801, &["; at line 1, column 8"]),
         ("SELECT nosuch(v) FROM d.n", 0x0374, &[&at(8)]),

@@ -91,7 +91,8 @@ fn unsupported(name: &str) -> Error {
 
 /// The error that TDengine gives for a function in the wrong clause.
 fn misplaced(name: &str) -> Error {
-    Error::with(Code::SelectListOnly, name).hint(format!("function {name} is not supported either way"))
+    Error::with(Code::SelectListOnly, name)
+        .hint(format!("function {name} is not supported in any clause; remove it"))
 }
 
 fn is_unsupported_non_scalar(name: &str) -> bool {

@@ -122,7 +122,7 @@ impl<'a> Binder<'a, '_> {
     fn duration(&self, duration: DurationLiteral) -> Result<Typed> {
         let ticks = duration.ticks(self.precision()).ok_or_else(|| {
             Error::with(Code::WrongValueType, duration).hint(
-                "months (n) and years (y) have no length by themselves: add them to a TIMESTAMP, or write days (d)",
+                "months (n) and years (y) have no fixed length: add them to a TIMESTAMP, or write days (d)",
             )
         })?;
         Ok(Typed::bigint(lit(ticks)))

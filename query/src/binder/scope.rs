@@ -127,8 +127,8 @@ impl Scope {
             {
                 let known: Vec<_> = self.tables.iter().filter_map(|table| table.alias.as_deref()).collect();
                 let hint = match known.as_slice() {
-                    [] => format!("no table of FROM is called {qualifier}"),
-                    _ => format!("no table of FROM is called {qualifier}, but {}", known.join(", ")),
+                    [] => format!("FROM has no table named {qualifier}"),
+                    _ => format!("FROM has no table named {qualifier}; use one of: {}", known.join(", ")),
                 };
                 return Error::with(Code::InvalidColumn, name).hint(hint);
             }

@@ -84,7 +84,8 @@ impl Grid {
             Ok(match d {
                 WindowDuration::Ticks(ticks) => Step::Ticks(ticks),
                 WindowDuration::Literal(d) => {
-                    let too_long = || Error::with(Code::OutOfRange, format_args!("a window of {d}"));
+                    let too_long =
+                        || Error::with(Code::OutOfRange, format_args!("window duration {d} is too long"));
                     match d.months() {
                         Some(months) if months > MONTHS_MAX => return Err(too_long()),
                         Some(months) => Step::Months(months),

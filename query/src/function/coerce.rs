@@ -41,7 +41,8 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
             TEXT_TO_DOUBLE.call((), ty, vec![value.expr]).folded()
         }
         Some(DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Json) => {
-            Err(Error::of(Code::ParameterType).hint("VARBINARY, GEOMETRY and JSON are no numbers"))
+            Err(Error::of(Code::ParameterType)
+                .hint("use a numeric operand instead of VARBINARY, GEOMETRY or JSON"))
         }
         Some(DataType::Timestamp | DataType::Bool) => {
             value.arrow_cast(DataType::BigInt)?.arrow_cast(DataType::Double)

@@ -39,7 +39,7 @@ impl<'a> BindContext<'a> {
         if self.copied.get() > COPIED_MAX {
             return Err(Error::text(
                 Code::Syntax,
-                "expression too complex: BETWEEN, IN, CASE or NULLIF stand too deep in each other; compute the inner \
+                "expression too complex: BETWEEN, IN, CASE or NULLIF are nested too deeply; compute the inner \
                  value in a subquery",
             ));
         }

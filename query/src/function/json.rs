@@ -43,7 +43,9 @@ pub(super) fn register(registry: &mut Registry) {
 fn bind(member: &Call<'_>) -> Result<Typed> {
     let document = member.arg(0)?;
     let (Some(DataType::Json), Some(key)) = (document.ty.data, member.arg(1)?.text()) else {
-        return Err(Error::of(Code::InvalidOperation).hint("-> takes a member out of a JSON tag"));
+        return Err(
+            Error::of(Code::InvalidOperation).hint("use -> with a JSON tag and a constant key: tag->'key'")
+        );
     };
     Ok(MEMBER.call(key.to_owned(), Ty::JSON_MEMBER, vec![document.expr.clone()]))
 }

@@ -177,7 +177,7 @@ fn match_regex(pattern: &str) -> Result<Regex> {
     RegexBuilder::new(&posix(pattern))
         .size_limit(1 << 20)
         .build()
-        .map_err(|_| Error::of(Code::RegexSyntax).hint("POSIX extended syntax, no look-around"))
+        .map_err(|_| Error::of(Code::RegexSyntax).hint("use POSIX extended syntax, without look-around"))
 }
 
 /// POSIX has no `\\d`: a backslash before a letter is that letter, but for what the C library adds.

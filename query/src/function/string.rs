@@ -152,7 +152,7 @@ pub(super) fn texts(args: &Args<'_>, f: impl Fn(&[&str], &[i64]) -> Option<Strin
     })?;
     if bytes > TEXT_BYTES_MAX {
         let Args { name, rows, .. } = args;
-        return resources_err!("{name} makes more than {TEXT_BYTES_MAX} bytes of text out of {rows} rows");
+        return resources_err!("{name} produced more than {TEXT_BYTES_MAX} bytes of text from {rows} rows");
     }
     Ok(Arc::new(StringArray::from(values)))
 }

@@ -83,5 +83,5 @@ where
 
 fn overflow(sum: i128, name: &str) -> Error {
     Error::text(Code::FunctionFailed, format!("sum does not fit {name}: sum={sum}"))
-        .hint("SUM(CAST(column AS DOUBLE)) has the range of DOUBLE")
+        .hint("use SUM(CAST(column AS DOUBLE)) for a wider range")
 }

@@ -119,7 +119,7 @@ fn add_months(ticks: i64, by: DurationLiteral, Calendar { precision, zone }: Cal
 }
 
 fn shift_overflow(by: DurationLiteral) -> Error {
-    Error::with(Code::OutOfRange, format_args!("a time moved by {by}"))
+    Error::with(Code::OutOfRange, format_args!("timestamp overflows when shifted by {by}"))
 }
 
 fn plus_ticks(value: Typed, op: Operator, by: Typed) -> Result<Typed> {
@@ -139,7 +139,7 @@ fn shift_rows(args: &Args<'_>, op: Operator) -> Output {
 
 fn checked_shift(t: i64, op: Operator, by: i64) -> Result<i64> {
     let shifted = if op == Operator::Minus { t.checked_sub(by) } else { t.checked_add(by) };
-    shifted.ok_or_else(|| Error::with(Code::OutOfRange, format_args!("{t} {op} {by} as a time")))
+    shifted.ok_or_else(|| Error::with(Code::OutOfRange, format_args!("timestamp overflows in {t} {op} {by}")))
 }
 
 /// `+` and `-` where a side is a TIMESTAMP: with an integer a TIMESTAMP, of two their distance in ticks.

@@ -294,11 +294,11 @@ impl Waiting {
         let Some(Turn { pool, evicted, .. }) = &self.0 else { return future::pending().await };
         evicted.notified().await;
         let text = format!(
-            "results that clients do not read are more than half of query_memory_bytes={}, and this one has waited longest",
+            "unread results exceed half of query_memory_bytes={}, and this one has waited longest",
             pool.budget.bytes
         );
         Error::with(Code::OutOfMemory, text)
-            .hint("read results as they come, close those that are not wanted, or raise query_memory_bytes")
+            .hint("read results promptly, close unused results, or raise query_memory_bytes")
     }
 }
 

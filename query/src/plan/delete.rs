@@ -68,7 +68,7 @@ fn refuse_text_for_numbers(filter: &Expr, relation: &Relation) -> Result<()> {
                 (number_tag(column, stable), value)
                 && text.trim().parse::<f64>().is_err()
             {
-                let what = format_args!("'{text}' is no number, and {name} is of type {data_type}");
+                let what = format_args!("'{text}' is not a number, and {name} is of type {data_type}");
                 return Err(Error::with(Code::DeleteWhere, what).hint("write a number"));
             }
         }
@@ -176,7 +176,7 @@ mod tests {
         {
             let error = plan(&format!("where {condition}")).unwrap_err();
             assert_eq!(error.code(), Code::DeleteWhere, "{condition}");
-            assert!(error.to_string().contains("is no number, and g is of type INT"), "{error}");
+            assert!(error.to_string().contains("is not a number, and g is of type INT"), "{error}");
         }
         assert!(plan("where g = '2' or g = ' 3.0 '").unwrap().children.is_some());
     }
