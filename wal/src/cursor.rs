@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::buffer::ReadBuffer;
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, ReadBuffer};
 use crate::error::Fault;
 use crate::format::record::{self, BadRecord, DecodedHeader, RecordHeader, What, body_crc};
 use crate::{SchemaKey, Version};

@@ -40,7 +40,6 @@
 //! ```
 
 mod batch;
-mod buffer;
 mod cursor;
 pub mod disk;
 mod dump;

@@ -4,9 +4,8 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::buffer::ReadBuffer;
 use crate::cursor::{Cursor, Start};
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, ReadBuffer};
 use crate::error::{Result, WalError};
 use crate::format::record::What;
 use crate::record::Record;

@@ -1,6 +1,7 @@
 //! The seam to the file system. Everything that the log does to files goes through [`Disk`] and [`DiskFile`], so that a
 //! test can stand in for the disk ([`sim`](crate::sim)) and lie as real ones do.
 
+mod buffer;
 mod descriptor_cache;
 mod durable;
 mod std_disk;
@@ -10,6 +11,7 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
+pub(crate) use buffer::ReadBuffer;
 pub use descriptor_cache::DescriptorCache;
 pub(crate) use durable::temp_path;
 pub use durable::{is_out_of_space, read_file, reserve_replacement, write_file_atomic};
