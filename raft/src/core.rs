@@ -148,7 +148,8 @@ pub(crate) fn replay<S: StateMachine>(shared: &Shared, state: &RwLock<S>) -> Res
     if from > end {
         tracing::warn!(group = shared.group, checkpoint_next = %from, log_next = %end, "log ends before the checkpoint");
     }
-    let mut reader = shared.wal.reader(from);
+    // State machines keep record bodies, in memtables for example.
+    let mut reader = shared.wal.reader(from).unmapped();
     let mut more = true;
     while more {
         let mut state = state.write();

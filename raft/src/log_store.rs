@@ -157,7 +157,8 @@ impl LogReader {
         if let Some(entries) = self.recent.lock().get(from, end) {
             return Ok(entries);
         }
-        let reader = self.from_disk.get_or_insert_with(|| self.shared.wal.reader(from));
+        // These entries reach the state machine, which keeps their bodies.
+        let reader = self.from_disk.get_or_insert_with(|| self.shared.wal.reader(from).unmapped());
         reader.seek(from);
         let mut entries = Vec::new();
         while reader.position() < end {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::disk::{DiskFile, ReadBuffer};
+use crate::disk::{DiskFile, ReadBuffer, ReadRange};
 use crate::error::Fault;
 use crate::format::record::{self, BadRecord, DecodedHeader, RecordHeader, What, body_crc};
 use crate::{SchemaKey, Version};
@@ -70,6 +70,7 @@ pub(crate) struct Cursor {
     ahead: usize,
     /// Size of the block before, as a guess at those to come.
     block_bytes: u64,
+    may_map: bool,
     buffer: ReadBuffer,
     chunk: Bytes,
     chunk_offset: u64,
@@ -82,7 +83,18 @@ impl Cursor {
         // A block as large as that lies between two known places, or the one that is looked for among smaller ones.
         let expected = usize::try_from(at.bytes).unwrap_or(usize::MAX);
         let ahead = read_bytes.min(AHEAD_BYTES_FIRST.max(expected));
-        Self { file, seed, at, read_bytes, ahead, block_bytes: 0, buffer, chunk, chunk_offset: 0 }
+        Self {
+            file,
+            seed,
+            at,
+            read_bytes,
+            ahead,
+            block_bytes: 0,
+            may_map: false,
+            buffer,
+            chunk,
+            chunk_offset: 0,
+        }
     }
 
     pub(crate) fn offset(&self) -> u64 {
@@ -98,11 +110,17 @@ impl Cursor {
         self.buffer
     }
 
+    /// Lets the disk map the file. Only for a sealed segment, and only if no `limit` passes the segment's end.
+    pub(crate) fn allow_mapping(&mut self) {
+        self.may_map = true;
+    }
+
     /// Goes on in another segment, keeping the buffer.
     pub(crate) fn restart(&mut self, file: Arc<dyn DiskFile>, seed: u32, at: Start) {
         self.file = file;
         self.seed = seed;
         self.at = at;
+        self.may_map = false;
         self.chunk = Bytes::new();
     }
 
@@ -181,10 +199,12 @@ impl Cursor {
             _ => self.ahead,
         };
         let wanted = available.min(len.max(ahead));
+        // A mapping costs more than the few small reads that follow a seek.
+        let is_sequential = self.ahead == self.read_bytes;
+        let sealed_len = (self.may_map && is_sequential).then_some(limit);
         self.ahead = (self.ahead * 2).min(self.read_bytes);
         self.chunk = Bytes::new(); // lets the buffer be used again
-        let file = &self.file;
-        self.chunk = self.buffer.filled(wanted, |buf| file.read_at(buf, offset))?;
+        self.chunk = self.file.read(ReadRange { offset, len: wanted, sealed_len }, &mut self.buffer)?;
         self.chunk_offset = offset;
         Ok(())
     }

@@ -32,7 +32,13 @@ impl WalReader {
     /// first touched by [`Reader::next`].
     #[must_use]
     pub fn reader(&self, from: Version) -> Reader {
-        Reader { shared: Arc::clone(&self.shared), at: from, position: None, spare: ReadBuffer::default() }
+        Reader {
+            shared: Arc::clone(&self.shared),
+            at: from,
+            position: None,
+            spare: ReadBuffer::default(),
+            may_map: true,
+        }
     }
 
     /// The record at `version`; none if it has not been appended yet. For several in a row use a [`Reader`].
@@ -129,6 +135,7 @@ pub struct Reader {
     position: Option<Position>,
     /// Buffer of the position before a seek.
     spare: ReadBuffer,
+    may_map: bool,
 }
 
 struct Position {
@@ -137,6 +144,13 @@ struct Position {
 }
 
 impl Reader {
+    /// Makes this reader copy record bodies in every [`ReadMode`](crate::ReadMode). Use it if bodies are kept for long: a
+    /// mapped body holds the disk space of its whole segment, and the kernel may evict its pages.
+    #[must_use]
+    pub fn unmapped(self) -> Self {
+        Self { may_map: false, position: None, ..self }
+    }
+
     /// The version that [`next`](Self::next) reads.
     #[must_use]
     pub fn position(&self) -> Version {
@@ -247,7 +261,7 @@ impl Reader {
         start: Start,
         old: Option<Position>,
     ) -> Position {
-        let cursor = match old {
+        let mut cursor = match old {
             Some(mut old) => {
                 old.cursor.restart(file, segment.seed, start);
                 old.cursor
@@ -257,6 +271,9 @@ impl Reader {
                 cursor.with_buffer(std::mem::take(&mut self.spare))
             }
         };
+        if self.may_map && self.shared.is_sealed(&segment) {
+            cursor.allow_mapping();
+        }
         Position { segment, cursor }
     }
 }

@@ -55,8 +55,8 @@ pub struct Record {
     pub kind: Kind,
     /// As appended.
     pub flags: u8,
-    /// The body, starting on 64 bytes: a slice of the reader's buffer, not a copy. It keeps that whole buffer (256 KiB
-    /// or the record's size) alive; copy it out where a small body is kept for long.
+    /// The body, aligned to 64 bytes. It is a slice that keeps the reader's buffer (256 KiB or the record's size) or the
+    /// segment's mapping alive. To keep bodies for long, copy them or use [`Reader::unmapped`](crate::Reader::unmapped).
     pub body: Bytes,
     pub(crate) segment: Arc<Segment>,
 }

@@ -137,6 +137,11 @@ impl Shared {
         self.delete_file(&self.dir.join(DOUBT_MARK))
     }
 
+    /// Whether `segment` has a successor. It is then never appended to again, not even after a cut.
+    pub(crate) fn is_sealed(&self, segment: &Segment) -> bool {
+        self.segments.read().last().is_some_and(|last| last.first() > segment.first())
+    }
+
     /// The segment that holds `version`, or would.
     pub(crate) fn segment_of(&self, version: Version) -> Result<Arc<Segment>> {
         let segments = self.segments();

@@ -1,15 +1,31 @@
 //! Reading: from end to end, and at random versions.
 
+use std::cell::LazyCell;
 use std::hint::black_box;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use criterion::{Criterion, Throughput};
-use wal::{Version, Wal};
+use rustix::time::{ClockId, clock_gettime};
+use tempfile::TempDir;
+use wal::{Options, ReadMode, Version, Wal};
 
 use crate::{Against, filled, noise, timed};
 
 const BYTES: u64 = 512 << 20;
+
+const MODES: [ReadMode; 2] = [ReadMode::Pread, ReadMode::Mmap];
+
+/// A directory with a log of [`BYTES`] in records of `len` bytes.
+fn log_dir(len: usize) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    filled(dir.path(), &noise(len), BYTES / len as u64);
+    dir
+}
+
+fn open(dir: &Path, mode: ReadMode) -> Wal {
+    Wal::open(mode.disk(), dir, Options::default(), 0).unwrap().0
+}
 
 fn read_all(log: &Wal, count: u64) {
     let mut reader = log.reader(Version(0));
@@ -33,30 +49,61 @@ fn checksum_mapped(paths: &[PathBuf]) {
     }
 }
 
+/// CPU time of `work`. A warm read never waits, and CPU time stays comparable on a busy machine.
+fn warm(_paths: &[PathBuf], work: &dyn Fn()) -> Duration {
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
+    let begin = now();
+    work();
+    now() - begin
+}
+
+/// Elapsed time of `work` after the files are dropped from the page cache.
+#[cfg(target_os = "linux")]
+fn cold(paths: &[PathBuf], work: &dyn Fn()) -> Duration {
+    for path in paths {
+        let file = std::fs::File::open(path).unwrap();
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    }
+    timed(work)
+}
+
 pub(crate) fn sequential(c: &mut Criterion) {
-    for (name, len) in [
-        ("read of 64 KiB records against crc32fast over a fresh mapping", 64 << 10),
-        ("read of 1 KiB records against crc32fast over a fresh mapping", 1 << 10),
-    ] {
-        let dir = tempfile::tempdir().unwrap();
-        let count = BYTES / len as u64;
-        let log = filled(dir.path(), &noise(len), count);
-        let paths = segment_paths(dir.path());
-        let row = Against { name, aim: ">= 0.8", throughput: Throughput::Bytes(BYTES) };
-        row.run(c, || timed(|| read_all(&log, count)), || timed(|| checksum_mapped(&paths)));
+    compare(c, "warm", 64, warm);
+    compare(c, "warm", 1, warm);
+    #[cfg(target_os = "linux")]
+    compare(c, "cold", 1, cold);
+}
+
+/// Reads a log of `kib` KiB records in each mode.
+fn compare(c: &mut Criterion, cache: &str, kib: usize, measure: fn(&[PathBuf], &dyn Fn()) -> Duration) {
+    // Lazy, so that a benchmark that is filtered out writes nothing.
+    let dir = LazyCell::new(|| log_dir(kib << 10));
+    let paths = LazyCell::new(|| segment_paths(dir.path()));
+    for mode in MODES {
+        let log = LazyCell::new(|| open(dir.path(), mode));
+        let pass = |work: &dyn Fn()| {
+            LazyCell::force(&log);
+            measure(&paths, work)
+        };
+        let name =
+            format!("{cache} read of {kib} KiB records, {mode}, against crc32fast over a fresh mapping");
+        let row = Against { name: &name, aim: ">= 0.8", throughput: Throughput::Bytes(BYTES) };
+        let count = BYTES / (kib << 10) as u64;
+        row.run(c, || pass(&|| read_all(&log, count)), || pass(&|| checksum_mapped(&paths)));
     }
 }
 
 /// Percentiles of reads at random versions. Criterion knows means only.
 pub(crate) fn seek(c: &mut Criterion) {
-    for (name, len) in [("seek, 1 KiB records", 1 << 10), ("seek, 64 KiB records", 64 << 10)] {
-        let dir = tempfile::tempdir().unwrap();
-        let count = BYTES / len as u64;
-        let log = filled(dir.path(), &noise(len), count);
-        let mut reader = log.reader(Version(0));
+    for (kib, mode) in [1, 64].into_iter().flat_map(|kib| MODES.map(|mode| (kib, mode))) {
+        let name = format!("seek, {kib} KiB records, {mode}");
+        let count = BYTES / (kib << 10) as u64;
+        let dir = LazyCell::new(|| log_dir(kib << 10));
+        let log = LazyCell::new(|| open(dir.path(), mode));
         let mut times = Vec::new();
         let mut at = 1_u64;
         c.bench_function(&format!("log/{name}"), |b| {
+            let mut reader = log.reader(Version(0));
             b.iter_custom(|iterations| {
                 let mut total = Duration::ZERO;
                 for _ in 0..iterations {

@@ -1,4 +1,4 @@
-//! Read buffers that start on 64 bytes and are used again once nobody holds a slice of them.
+//! Read buffers that are aligned to 64 bytes and reused once no slice of them is left.
 
 use std::io;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl AsRef<[u8]> for Shared {
 /// Hands out filled buffers. Reuses the last one if all slices of it are gone: then its pages are mapped and its lines
 /// lie in the cache.
 #[derive(Default)]
-pub(crate) struct ReadBuffer {
+pub struct ReadBuffer {
     last: Option<Arc<Aligned>>,
 }
 

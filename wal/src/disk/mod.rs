@@ -4,6 +4,9 @@
 mod buffer;
 mod descriptor_cache;
 mod durable;
+mod mapped_disk;
+mod mmap;
+mod read_mode;
 mod std_disk;
 
 use std::fmt;
@@ -11,10 +14,14 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
-pub(crate) use buffer::ReadBuffer;
+use bytes::Bytes;
+
+pub use buffer::ReadBuffer;
 pub use descriptor_cache::DescriptorCache;
 pub(crate) use durable::temp_path;
 pub use durable::{is_out_of_space, read_file, reserve_replacement, write_file_atomic};
+pub use mapped_disk::MappedDisk;
+pub use read_mode::ReadMode;
 pub use std_disk::StdDisk;
 
 /// What a file is opened for.
@@ -35,6 +42,16 @@ pub struct DirEntry {
     pub len: u64,
     /// Whether it is a directory.
     pub is_dir: bool,
+}
+
+/// The bytes that [`DiskFile::read`] returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadRange {
+    pub(crate) offset: u64,
+    pub(crate) len: usize,
+    /// Allows a mapping: this many bytes at the start of the file are never changed or truncated. Memory safety depends
+    /// on that, so only this crate can set it.
+    pub(crate) sealed_len: Option<u64>,
 }
 
 /// A file system, as little of it as a log needs. All calls may block.
@@ -66,6 +83,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn len(&self) -> io::Result<u64>;
     /// Fills `buf` from `offset`; `UnexpectedEof` if the file ends before.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()>;
+    /// Reads a range, either as a copy in `buffer` or as a view of a mapping. The result is aligned to 64 bytes if the
+    /// offset is. Fails like [`read_at`](Self::read_at).
+    fn read(&self, range: ReadRange, buffer: &mut ReadBuffer) -> io::Result<Bytes> {
+        buffer.filled(range.len, |buf| self.read_at(buf, range.offset))
+    }
     /// Writes from `offset` on and says how many bytes were taken, which may be fewer than given.
     fn write_at(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize>;
     /// Makes the file's content and size durable.

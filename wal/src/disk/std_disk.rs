@@ -10,9 +10,11 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rustix::fs::FlockOperation;
 
-use super::{Access, DirEntry, Disk, DiskFile, DiskLock};
+use super::mmap::LazyMapping;
+use super::{Access, DirEntry, Disk, DiskFile, DiskLock, ReadBuffer, ReadRange};
 
 /// `writev` takes no more slices than this at once (IOV_MAX on Linux and macOS).
 const IOV_MAX: usize = 1024;
@@ -23,13 +25,11 @@ pub struct StdDisk;
 
 impl Disk for StdDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
-        let file = OpenOptions::new().read(true).write(access == Access::Write).open(path)?;
-        Ok(Arc::new(StdFile(file)))
+        Ok(Arc::new(StdFile::open(path, access)?))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
-        Ok(Arc::new(StdFile(file)))
+        Ok(Arc::new(StdFile::create(path)?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -97,31 +97,61 @@ struct StdLock(#[expect(dead_code, reason = "closing the file releases the lock"
 impl DiskLock for StdLock {}
 
 #[derive(Debug)]
-struct StdFile(File);
+pub(super) struct StdFile {
+    file: File,
+    mapping: Option<LazyMapping>,
+}
+
+impl StdFile {
+    pub(super) fn open(path: &Path, access: Access) -> io::Result<Self> {
+        let file = OpenOptions::new().read(true).write(access == Access::Write).open(path)?;
+        Ok(Self { file, mapping: None })
+    }
+
+    pub(super) fn create(path: &Path) -> io::Result<Self> {
+        let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
+        Ok(Self { file, mapping: None })
+    }
+
+    pub(super) fn with_mapping(self, mapping: LazyMapping) -> Self {
+        Self { mapping: Some(mapping), ..self }
+    }
+}
 
 impl DiskFile for StdFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
-        self.0.read_exact_at(buf, offset)
+        self.file.read_exact_at(buf, offset)
+    }
+
+    fn read(&self, range: ReadRange, buffer: &mut ReadBuffer) -> io::Result<Bytes> {
+        if let (Some(mapping), Some(sealed_len)) = (&self.mapping, range.sealed_len) {
+            match mapping.view(&self.file, sealed_len, range.offset, range.len) {
+                Ok(view) => return Ok(view),
+                // An unreadable page only gives EFAULT here. `pread` reports the real cause.
+                Err(error) => tracing::debug!(%error, "mapped read failed, using pread"),
+            }
+        }
+        buffer.filled(range.len, |buf| self.read_at(buf, range.offset))
     }
 
     fn write_at(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
         match bufs {
-            [one] => self.0.write_at(one, offset),
-            _ => Ok(rustix::io::pwritev(&self.0, &bufs[..bufs.len().min(IOV_MAX)], offset)?),
+            [one] => self.file.write_at(one, offset),
+            _ => Ok(rustix::io::pwritev(&self.file, &bufs[..bufs.len().min(IOV_MAX)], offset)?),
         }
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.0.sync_data() // fdatasync also stores a changed size
+        self.file.sync_data() // fdatasync also stores a changed size
     }
 
     #[cfg(target_os = "linux")]
     fn reserve(&self, len: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.0, rustix::fs::FallocateFlags::KEEP_SIZE, 0, len) {
+        match rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, len) {
             // a file system without the call: the write itself will tell
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
             answer => Ok(answer?),
@@ -135,6 +165,6 @@ impl DiskFile for StdFile {
     }
 
     fn release(&self) -> io::Result<()> {
-        self.0.set_len(self.len()?)
+        self.file.set_len(self.len()?)
     }
 }

@@ -5,10 +5,11 @@ use std::mem;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{Cache, DeferredRemoval};
-use crate::disk::{Access, DiskFile};
+use crate::disk::{Access, DiskFile, ReadBuffer, ReadRange};
 
 #[derive(Debug)]
 pub(super) struct Handle {
@@ -130,6 +131,10 @@ impl DiskFile for Handle {
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
         self.file()?.read_at(buf, offset)
+    }
+
+    fn read(&self, range: ReadRange, buffer: &mut ReadBuffer) -> io::Result<Bytes> {
+        self.file()?.read(range, buffer)
     }
 
     fn write_at(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
