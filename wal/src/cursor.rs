@@ -2,6 +2,7 @@
 //! here, so there is one answer to what an intact block is.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -125,6 +126,7 @@ impl Cursor {
     }
 
     /// The block at the cursor, none at `limit`: blocks end at or before it.
+    #[inline(always)]
     pub(crate) fn block(&mut self, limit: u64) -> Result<Option<Block>, Stop> {
         let offset = self.at.offset;
         if offset >= limit {
@@ -146,19 +148,37 @@ impl Cursor {
         Ok(Some(Block { offset, header, crc }))
     }
 
-    /// The body of a block, verified; it starts on 64 bytes.
+    /// The verified body of a block, aligned to 64 bytes.
     pub(crate) fn body(&mut self, block: &Block, limit: u64) -> Result<Bytes, Stop> {
-        let len = block.header.body_len as usize;
-        self.fetch(block.offset, record::HEADER_BYTES + len, limit)?;
-        let from = self.in_chunk(block.offset) + record::HEADER_BYTES;
-        let body = self.chunk.slice(from..from + len);
-        if body_crc(&body) != block.header.body_crc {
+        self.verify_body(block, limit)?;
+        Ok(self.verified_body(block))
+    }
+
+    /// Reads the body of a block and checks its CRC.
+    #[inline]
+    pub(crate) fn verify_body(&mut self, block: &Block, limit: u64) -> Result<(), Stop> {
+        self.fetch(block.offset, record::HEADER_BYTES + block.header.body_len as usize, limit)?;
+        let body = self.body_range(block);
+        if body_crc(&self.chunk[body]) != block.header.body_crc {
             return Err(Stop::Bad(Fault::BodyCrc));
         }
-        Ok(body)
+        Ok(())
+    }
+
+    /// The body that [`verify_body`](Self::verify_body) has just accepted. Moving `Bytes` out of a `Result` is measurable
+    /// with small records, so readers call the two separately.
+    #[inline]
+    pub(crate) fn verified_body(&self, block: &Block) -> Bytes {
+        self.chunk.slice(self.body_range(block))
+    }
+
+    fn body_range(&self, block: &Block) -> Range<usize> {
+        let from = self.in_chunk(block.offset) + record::HEADER_BYTES;
+        from..from + block.header.body_len as usize
     }
 
     /// Moves behind a block.
+    #[inline]
     pub(crate) fn pass(&mut self, block: &Block) {
         let version = match block.header.what {
             What::Schema(_) => block.header.version,
@@ -173,12 +193,12 @@ impl Cursor {
         self.at = Start { offset, version: None, chain: None, bytes: 0 };
     }
 
+    #[inline(always)]
     fn decode(&mut self, offset: u64, limit: u64) -> Result<DecodedHeader, Stop> {
         self.fetch(offset, record::HEADER_BYTES, limit)?;
         let from = self.in_chunk(offset);
-        let mut bytes = [0; record::HEADER_BYTES];
-        bytes.copy_from_slice(&self.chunk[from..from + record::HEADER_BYTES]);
-        RecordHeader::decode(&bytes, self.seed).map_err(|bad| {
+        let Some(bytes) = self.chunk[from..].first_chunk() else { return Err(Stop::Bad(Fault::Truncated)) };
+        RecordHeader::decode(bytes, self.seed).map_err(|bad| {
             Stop::Bad(match bad {
                 BadRecord::Magic => Fault::Magic,
                 BadRecord::Crc => Fault::HeaderCrc,
@@ -187,11 +207,17 @@ impl Cursor {
     }
 
     /// Makes the chunk hold `len` bytes at `offset`, which lies on 64 bytes like all headers.
+    #[inline]
     fn fetch(&mut self, offset: u64, len: usize, limit: u64) -> io::Result<()> {
         let held = self.chunk_offset..self.chunk_offset + self.chunk.len() as u64;
         if held.start <= offset && offset + len as u64 <= held.end {
             return Ok(());
         }
+        self.read_chunk(offset, len, limit)
+    }
+
+    #[cold]
+    fn read_chunk(&mut self, offset: u64, len: usize, limit: u64) -> io::Result<()> {
         let available = usize::try_from(limit - offset).unwrap_or(usize::MAX);
         // Whole blocks, if they are all alike: a part of one is read again with the next.
         let ahead = match usize::try_from(self.block_bytes) {

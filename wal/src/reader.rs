@@ -132,7 +132,8 @@ impl WalReader {
 pub struct Reader {
     shared: Arc<Shared>,
     at: Version,
-    position: Option<Position>,
+    /// Boxed, because every record moves it out and back.
+    position: Option<Box<Position>>,
     /// Buffer of the position before a seek.
     spare: ReadBuffer,
     may_map: bool,
@@ -176,10 +177,11 @@ impl Reader {
     pub fn next(&mut self) -> Result<Option<Record>> {
         self.advance(|position, block, limit| {
             let What::Record { term, kind, flags } = block.header.what else { return Ok(None) };
-            let body = position
+            position
                 .cursor
-                .body(block, limit)
+                .verify_body(block, limit)
                 .map_err(|stop| position.segment.stopped(stop, block.offset, block.header.version))?;
+            let body = position.cursor.verified_body(block);
             let segment = Arc::clone(&position.segment);
             let (version, time_ns) = (block.header.version, block.header.time_ns);
             Ok(Some(Record { version, term, time_ns, kind, flags, body, segment }))
@@ -238,7 +240,7 @@ impl Reader {
     }
 
     /// Opens the segment of `self.at`, near that version. Uses the buffer of the position before.
-    fn locate(&mut self, mut old: Option<Position>) -> Result<Position> {
+    fn locate(&mut self, mut old: Option<Box<Position>>) -> Result<Box<Position>> {
         let mut tries = 0;
         loop {
             let segment = self.shared.segment_of(self.at)?;
@@ -259,8 +261,8 @@ impl Reader {
         segment: Arc<Segment>,
         file: Arc<dyn DiskFile>,
         start: Start,
-        old: Option<Position>,
-    ) -> Position {
+        old: Option<Box<Position>>,
+    ) -> Box<Position> {
         let mut cursor = match old {
             Some(mut old) => {
                 old.cursor.restart(file, segment.seed, start);
@@ -274,7 +276,7 @@ impl Reader {
         if self.may_map && self.shared.is_sealed(&segment) {
             cursor.allow_mapping();
         }
-        Position { segment, cursor }
+        Box::new(Position { segment, cursor })
     }
 }
 

@@ -160,6 +160,7 @@ impl RecordHeader {
 
     /// Checks a header by itself: magic number and checksum. That it follows its predecessor is for the reader to
     /// check.
+    #[inline(always)]
     pub(crate) fn decode(bytes: &[u8; HEADER_BYTES], seed: u32) -> Result<DecodedHeader, BadRecord> {
         let f = Fields(*bytes);
         if f.u32(0) != MAGIC {
@@ -167,7 +168,7 @@ impl RecordHeader {
         }
         let sum = f.u32(AT_CRC);
         let body_len = f.u32(AT_BODY_LEN);
-        if sum != crc(seed, &f.0[..AT_CRC]) || body_len as usize > BODY_BYTES_MAX {
+        if sum != crc(seed, &bytes[..AT_CRC]) || body_len as usize > BODY_BYTES_MAX {
             return Err(BadRecord::Crc);
         }
         let what = match (f.u8(AT_KIND), Kind::from_number(f.u8(AT_KIND))) {
