@@ -155,7 +155,7 @@ impl Cursor {
     }
 
     /// Reads the body of a block and checks its CRC.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn verify_body(&mut self, block: &Block, limit: u64) -> Result<(), Stop> {
         self.fetch(block.offset, record::HEADER_BYTES + block.header.body_len as usize, limit)?;
         let body = self.body_range(block);
@@ -167,7 +167,7 @@ impl Cursor {
 
     /// The body that [`verify_body`](Self::verify_body) has just accepted. Moving `Bytes` out of a `Result` is measurable
     /// with small records, so readers call the two separately.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn verified_body(&self, block: &Block) -> Bytes {
         self.chunk.slice(self.body_range(block))
     }

@@ -174,6 +174,7 @@ impl Reader {
     /// [`WalError::Purged`] if retention has deleted the version, I/O errors, damage, and kinds of a later release. The
     /// reader stays where it is.
     #[allow(clippy::should_implement_trait, reason = "fallible, and not at its end after None")]
+    #[inline]
     pub fn next(&mut self) -> Result<Option<Record>> {
         self.advance(|position, block, limit| {
             let What::Record { term, kind, flags } = block.header.what else { return Ok(None) };
@@ -206,6 +207,7 @@ impl Reader {
     }
 
     /// Finds the block of the record at `self.at`, hands it to `take` and moves behind it.
+    #[inline]
     fn advance<T>(
         &mut self,
         take: impl FnOnce(&mut Position, &crate::cursor::Block, u64) -> Result<Option<T>>,
@@ -240,6 +242,7 @@ impl Reader {
     }
 
     /// Opens the segment of `self.at`, near that version. Uses the buffer of the position before.
+    #[cold]
     fn locate(&mut self, mut old: Option<Box<Position>>) -> Result<Box<Position>> {
         let mut tries = 0;
         loop {

@@ -80,6 +80,7 @@ impl Segment {
         &self.path
     }
 
+    #[inline]
     pub(crate) fn end(&self) -> u64 {
         self.end.load(Ordering::Acquire)
     }

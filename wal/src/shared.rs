@@ -70,6 +70,7 @@ impl Shared {
         self.segments().first().map_or(self.next(), |segment| segment.first())
     }
 
+    #[inline]
     pub(crate) fn next(&self) -> Version {
         self.next.get()
     }

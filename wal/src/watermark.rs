@@ -40,6 +40,7 @@ impl Watermark {
 
     /// Where it stands. What was written before it was moved there can be seen.
     #[must_use]
+    #[inline]
     pub fn get(&self) -> Version {
         Version(self.at.load(Ordering::Acquire))
     }

@@ -25,6 +25,7 @@ pub(crate) const fn block_bytes(body_len: usize) -> usize {
 }
 
 /// CRC-32 (IEEE) of `bytes`, started from `seed` instead of 0.
+#[inline]
 pub(crate) fn crc(seed: u32, bytes: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new_with_initial(seed);
     hasher.update(bytes);

@@ -21,6 +21,10 @@ const AT_SCHEMA_VERSION: usize = 52;
 const AT_CRC: usize = 60;
 const _: () = assert!(AT_CRC + 4 == HEADER_BYTES);
 
+/// The CRC-32 of any bytes followed by their own CRC. Checking all 64 bytes against this is faster than comparing the CRC
+/// of the first 60, because crc32fast works in blocks of 16.
+const CRC_RESIDUE: u32 = 0x2144_df1c;
+
 /// Kind number of a schema block. From here up, numbers belong to the log itself.
 const SCHEMA: u8 = 0xf0;
 
@@ -71,6 +75,7 @@ impl Kind {
 
     /// The kind with this number.
     #[must_use]
+    #[inline]
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.number() == number)
     }
@@ -168,7 +173,7 @@ impl RecordHeader {
         }
         let sum = f.u32(AT_CRC);
         let body_len = f.u32(AT_BODY_LEN);
-        if sum != crc(seed, &bytes[..AT_CRC]) || body_len as usize > BODY_BYTES_MAX {
+        if crc(seed, bytes) != CRC_RESIDUE || body_len as usize > BODY_BYTES_MAX {
             return Err(BadRecord::Crc);
         }
         let what = match (f.u8(AT_KIND), Kind::from_number(f.u8(AT_KIND))) {
@@ -208,6 +213,7 @@ pub(crate) struct DecodedHeader {
 }
 
 /// Checksum of a body.
+#[inline]
 pub(crate) fn body_crc(body: &[u8]) -> u32 {
     crc(0, body)
 }
