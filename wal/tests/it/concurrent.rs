@@ -1,9 +1,8 @@
 //! Readers beside a writer that appends, syncs, rolls and deletes, on a real file system.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use wal::{Options, Retention, StdDisk, Version, Wal, WalError, WalReader};
+use wal::{Options, ReadMode, Retention, Version, Wal, WalError, WalReader};
 
 use crate::common::*;
 
@@ -37,10 +36,12 @@ fn follow(handle: &WalReader) -> u64 {
 
 #[test]
 fn readers_see_each_record_once_in_order() {
-    for deletes in [false, true] {
+    for (mode, deletes) in
+        [ReadMode::Pread, ReadMode::Mmap].into_iter().flat_map(|mode| [(mode, false), (mode, true)])
+    {
         let temp = tempfile::tempdir().unwrap();
         let options = Options { segment_bytes_max: 64 << 10, index_bytes: 4096, ..Options::default() };
-        let (wal, _) = Wal::open(Arc::new(StdDisk), temp.path(), options, 0).unwrap();
+        let (wal, _) = Wal::open(mode.disk(), temp.path(), options, 0).unwrap();
         let wal = &wal;
         let done = &AtomicBool::new(false);
         std::thread::scope(|threads| {

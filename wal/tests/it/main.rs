@@ -14,6 +14,8 @@ mod golden;
 mod handover;
 mod history;
 mod idle;
+#[cfg(target_os = "linux")]
+mod mapped;
 mod model;
 mod overhead;
 mod recovery;
