@@ -1,5 +1,6 @@
 use std::path::Path;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 
 use bytes::Bytes;
 use model::{Code, Result};
@@ -69,23 +70,38 @@ async fn enqueue_fixes_the_order() -> Result<()> {
     group.close().await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// Runs on one thread, so nothing is applied until the test awaits.
+#[tokio::test]
 async fn a_small_bound_in_flight_makes_proposers_wait_and_no_more() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
     let mut bench = Bench::std(dir.path());
-    bench.options.in_flight_bytes_max = 1_000;
+    bench.options.in_flight_bytes_max = 10_000;
     let (group, state) = bench.open().await?;
+    // The first write reserves disk space. After it, only the bound can make `enqueue` wait.
+    group.propose(data("first")).await?;
+    group.settled().await;
+
+    let mut context = Context::from_waker(Waker::noop());
+    let mut calls = [(); 5].map(|()| Box::pin(group.enqueue(data(vec![0; 2_500]))));
+    let admitted = calls.each_mut().map(|call| call.as_mut().poll(&mut context).is_ready());
+    assert_eq!(admitted, [true, true, true, false, false], "three fit, counting their overhead");
+    for waiting in calls.into_iter().skip(3) {
+        waiting.await?.await?;
+    }
+    assert_eq!(state.read().bodies().len(), 6);
+
+    // No proposer starves, not even one whose proposal is larger than the bound.
     let group = Arc::new(group);
     let tasks: Vec<_> = (0..64)
         .map(|n: u32| {
             let group = Arc::clone(&group);
-            tokio::spawn(async move { group.propose(data(vec![0; n as usize * 40])).await })
+            tokio::spawn(async move { group.propose(data(vec![0; n as usize * 400])).await })
         })
         .collect();
     for task in tasks {
         task.await.unwrap()?;
     }
-    assert_eq!(state.read().bodies().len(), 64);
+    assert_eq!(state.read().bodies().len(), 6 + 64);
     group.close().await
 }
 
