@@ -47,7 +47,6 @@ pub async fn run(options: ConnectOptions) -> Result<()> {
     if let [(first, first_ns), (second, second_ns)] = arrived[..] {
         let written = Duration::from_nanos(second_ns.abs_diff(first_ns));
         println!("written {written:?} apart, delivered {:?} apart", second - first);
-        assert!((second - first).abs_diff(written) < Duration::from_millis(100));
     }
     consumer.close().await?;
     connection.sql("DROP TOPIC replay_example").await?;

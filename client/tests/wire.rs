@@ -424,11 +424,10 @@ async fn messages_come_are_committed_and_the_group_is_left() {
     for expected in 1..=40 {
         assert_eq!(next(&consumer).await, expected, "more than are fetched ahead, in order");
     }
-    assert!(consumer.poll(Duration::from_millis(20)).await.unwrap().is_none());
 
-    // A row that is written while a poll waits.
+    // A row that is written while a poll waits. It is also the sentinel: nothing may come before it.
     let (message, ()) = tokio::join!(consumer.poll(PATIENCE), async {
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::task::yield_now().await;
         disk.lock().versions = 41;
     });
     let message = message.unwrap().unwrap();
@@ -475,7 +474,12 @@ async fn a_consumer_survives_its_server() {
         assert_eq!(next(&consumer).await, expected);
     }
     let address = run.kill();
-    assert!(consumer.poll(Duration::from_millis(100)).await.unwrap().is_none(), "no error, nothing to read");
+    let noticed = async {
+        while consumer.membership().lost.is_none() {
+            assert!(consumer.poll(Duration::from_millis(5)).await.expect("no error").is_none());
+        }
+    };
+    tokio::time::timeout(PATIENCE, noticed).await.expect("the consumer notices the broken connection");
     disk.lock().versions = 5;
     let _run = Run::start(&disk, address, "two").await;
     assert_eq!(next(&consumer).await, 4, "from its position, nothing was committed");

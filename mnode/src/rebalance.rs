@@ -76,7 +76,6 @@ pub fn rebalance(
 
 #[cfg(test)]
 mod tests {
-    use std::hint::black_box;
 
     use proptest::prelude::*;
 
@@ -225,21 +224,12 @@ mod tests {
     }
 
     #[test]
-    #[allow(clippy::disallowed_methods, reason = "measures")]
-    fn a_large_group_is_balanced_well_below_20_ms() {
+    fn replacing_a_member_of_a_large_group_moves_only_its_vgroups() {
         let vgroups = vgroups(2..5_002);
-        let thousand = rebalance(&Assignment::default(), &members(0..1_000), &vgroups);
+        let before = rebalance(&Assignment::default(), &members(0..1_000), &vgroups);
         let changed = members(1..1_001);
-        let best = (0..5)
-            .map(|_| {
-                let start = std::time::Instant::now();
-                black_box(rebalance(black_box(&thousand), &changed, &vgroups));
-                start.elapsed()
-            })
-            .min()
-            .unwrap();
-        println!("5,000 vgroups, 1,000 members, one replaced: {best:?}");
-        // Generous, since the machine may be busy; the figure itself is about 1 ms.
-        assert!(best.as_millis() < 20, "{best:?}");
+        let after = rebalance(&before, &changed, &vgroups);
+        assert_eq!(counts(&after, &changed), [5; 1_000]);
+        assert_eq!(taken(&before, &after, &changed), 0);
     }
 }

@@ -11,9 +11,7 @@ use client::{Code, Connection, Consumer, Message, Skipped, Value};
 use parking_lot::Mutex;
 
 use crate::support::one_table::{START_MS, reading, values, write};
-use crate::support::{PATIENCE, Server, connect, drain, query, refusal, tidemark, wait_for};
-
-const QUIET: Duration = Duration::from_millis(500);
+use crate::support::{PATIENCE, Server, connect, query, read_to_the_end, refusal, tidemark, wait_for};
 
 /// One vgroup, a table, a topic; `options` of the database.
 async fn start(options: &str) -> (Server, Connection) {
@@ -28,7 +26,7 @@ async fn start(options: &str) -> (Server, Connection) {
 /// Everything in the topic, read by a group of its own.
 async fn topic_from_the_start(connection: &Connection, group: &str) -> Vec<i64> {
     let consumer = reading(connection, group, "earliest").await;
-    let found = values(&drain(&consumer, QUIET).await);
+    let found = values(&read_to_the_end(&consumer).await.expect("poll"));
     consumer.close().await.expect("close");
     found
 }
@@ -57,7 +55,7 @@ async fn c017_s15_68_a_group_that_fell_behind_is_told() {
     let (_server, connection) = start("WAL_RETENTION_PERIOD 1").await;
     write(&connection, 0..5).await;
     let first = reading(&connection, "g", "earliest").await;
-    assert_eq!(values(&drain(&first, QUIET).await), [0, 1, 2, 3, 4]);
+    assert_eq!(values(&read_to_the_end(&first).await.expect("poll")), [0, 1, 2, 3, 4]);
     first.commit_all_sync().await.expect("commit");
     let assigned = first.assignment("t").await.expect("assignment")[0].vgroup;
     let committed = first.committed("t", assigned).await.expect("committed");
@@ -76,15 +74,11 @@ async fn c017_s15_68_a_group_that_fell_behind_is_told() {
     assert!(subscription::<i64>(&connection, "g", "skipped").await >= 5, "shown before anybody reads");
 
     let none = reading(&connection, "g", "none").await;
-    assert_eq!(
-        refusal(&none, QUIET).await.code(),
-        Code::OffsetOutOfRange,
-        "the rows behind its offset are gone"
-    );
+    assert_eq!(refusal(&none).await.code(), Code::OffsetOutOfRange, "the rows behind its offset are gone");
     none.close().await.expect("close");
 
     let back = reading(&connection, "g", "earliest").await;
-    let messages = drain(&back, QUIET).await;
+    let messages = read_to_the_end(&back).await.expect("poll");
     assert_eq!(values(&messages), [10, 11], "neither read again nor skipped in silence");
     let Some(Skipped { from, to }) = messages[0].skipped() else { panic!("no gap in {messages:?}") };
     assert!((committed..=unread).contains(&from), "{committed} {from} {unread}");
@@ -116,7 +110,7 @@ async fn c023_offsets_are_cut_back_with_the_log() {
     let (mut server, connection) = start("WAL_LEVEL 1 WAL_FSYNC_PERIOD 180000").await;
     write(&connection, 0..50).await;
     let first = reading(&connection, "g", "earliest").await;
-    assert_eq!(drain(&first, QUIET).await.len(), 50);
+    assert_eq!(read_to_the_end(&first).await.expect("poll").len(), 50);
     first.commit_all_sync().await.expect("commit");
     first.close().await.expect("close");
     query(&connection, "FLUSH DATABASE d").await;
@@ -125,7 +119,7 @@ async fn c023_offsets_are_cut_back_with_the_log() {
     copy(&server.data_dir(), &synced);
     let second = reading(&connection, "g", "earliest").await;
     write(&connection, 50..100).await;
-    assert_eq!(drain(&second, QUIET).await.len(), 50);
+    assert_eq!(read_to_the_end(&second).await.expect("poll").len(), 50);
     second.commit_all_sync().await.expect("commit");
     drop(second);
     server.kill();
@@ -140,7 +134,7 @@ async fn c023_offsets_are_cut_back_with_the_log() {
     assert!(committed <= end, "committed={committed} end={end}");
     write(&connection, 200..210).await;
     let third = reading(&connection, "g", "earliest").await;
-    assert_eq!(values(&drain(&third, QUIET).await), (200..210).collect::<Vec<_>>());
+    assert_eq!(values(&read_to_the_end(&third).await.expect("poll")), (200..210).collect::<Vec<_>>());
     third.close().await.expect("close");
     assert_eq!(table(&connection).await, (0..50).chain(200..210).collect::<Vec<_>>());
 }
@@ -261,7 +255,7 @@ async fn c077_batches_of_the_schema_before() {
     let selected: Vec<_> = rows.iter().map(|row| (row.get(0).unwrap(), row.get(1).unwrap())).collect();
     assert_eq!(selected, expected);
     let consumer = reading(&connection, "g", "earliest").await;
-    let messages = drain(&consumer, QUIET).await;
+    let messages = read_to_the_end(&consumer).await.expect("poll");
     let rows = messages.iter().flat_map(Message::rows);
     let consumed: Vec<_> = rows.map(|row| (row.get(1).unwrap(), row.get(2).unwrap())).collect();
     assert_eq!(consumed, expected);

@@ -4,18 +4,18 @@
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use client::{Connection, Consumer, Message};
+use client::{Connection, Consumer};
 use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 
 use crate::support::one_table::values;
 use crate::support::{
-    ByHand, PATIENCE, Server, connect, consumer, number, patient, query, send, tidemark, wait_for,
+    ByHand, Sentinel, Server, connect, consumer, next_message, number, patient, query, read_to_the_end, send,
+    tidemark, wait_for,
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(100);
 /// 2024-03-09T06:30:00Z
 const HALF_PAST_SIX_MS: i64 = 1_709_965_800_000;
 
@@ -34,15 +34,16 @@ async fn start() -> (Server, Connection) {
     (server, connection)
 }
 
-async fn replaying(connection: &Connection, group: &str) -> Consumer {
+async fn replaying(connection: &Connection, group: &str, topics: &[&str]) -> Consumer {
     let consumer =
         consumer(connection, group, &[("enable.replay", "true"), ("auto.offset.reset", "earliest")]);
-    consumer.subscribe(["t"]).await.expect("subscribe");
+    consumer.subscribe(topics.iter().copied()).await.expect("subscribe");
     consumer
 }
 
-async fn next(consumer: &Consumer) -> Message {
-    consumer.poll(PATIENCE).await.expect("poll").expect("a message")
+async fn replaying_with_sentinel<'a>(connection: &'a Connection, group: &str) -> (Consumer, Sentinel<'a>) {
+    let sentinel = Sentinel::create(connection, group).await;
+    (replaying(connection, group, &["t", &sentinel.topic]).await, sentinel)
 }
 
 /// C061: the pauses of the writes come back, the first row at once; polls in a pause are empty, and ask nothing of the
@@ -58,21 +59,17 @@ async fn c061_rows_come_back_at_their_pace() {
         let ts = HALF_PAST_SIX_MS + at * 1_000;
         query(&connection, &format!("INSERT INTO d.c USING d.s TAGS (1) VALUES ({ts}, {v})")).await;
     }
-    let tape = replaying(&connection, "g").await;
-    assert_eq!(values(&[next(&tape).await]), [0], "at once");
+    let (tape, sentinel) = replaying_with_sentinel(&connection, "g").await;
+    assert_eq!(values(&[next_message(&tape).await]), [0], "at once");
     for (pause, v) in pauses.into_iter().zip(1..) {
-        for minute in 0..pause {
-            assert!(tape.poll(LOOK).await.expect("poll").is_none(), "minute {minute} of {pause}");
+        for _ in 0..pause {
+            sentinel.assert_is_next(&tape).await;
             assert!(tape.is_reading(), "a pause is no end");
             server.advance(MINUTE);
         }
-        assert_eq!(values(&[next(&tape).await]), [v], "after {pause} minutes");
+        assert_eq!(values(&[next_message(&tape).await]), [v], "after {pause} minutes");
     }
-    wait_for("the tape is at its end", || async {
-        assert!(tape.poll(LOOK).await.expect("poll").is_none());
-        !tape.is_reading()
-    })
-    .await;
+    assert!(read_to_the_end(&tape).await.expect("poll").is_empty());
     tape.close().await.expect("close");
 }
 
@@ -94,18 +91,18 @@ async fn c063_rows_of_one_instant_keep_their_order() {
     }
     let mut runs = Vec::new();
     for run in 0..5 {
-        let tape = replaying(&connection, &format!("g{run}")).await;
+        let (tape, sentinel) = replaying_with_sentinel(&connection, &format!("g{run}")).await;
         let mut rows = Vec::new();
         for second in 0..2 {
             while rows.len() < 100 * (second + 1) {
-                let message = next(&tape).await;
+                let message = next_message(&tape).await;
                 assert_eq!(message.rows_len(), 10, "a write a message");
                 rows.extend(values(&[message]));
             }
             let together: std::collections::BTreeSet<_> =
                 rows[100 * second..].iter().map(|v| v / 100).collect();
             assert_eq!(together, [second as i64].into(), "run {run}");
-            assert!(tape.poll(LOOK).await.expect("poll").is_none(), "run {run}: nothing before its time");
+            sentinel.assert_is_next(&tape).await;
             server.advance(MINUTE);
         }
         tape.close().await.expect("close");
@@ -128,7 +125,7 @@ fn replay_process(server: &Server, group: &str) -> Child {
 
 /// C066: replay consumers that are killed leave nothing that grows. 24 processes for 50, eight at a time, so that the test
 /// takes seconds; they are killed once they read, and the session timeouts pass on the clock. A group itself stays listed
-/// without members until it is dropped, as every group does (tmq.md section 8).
+/// without members until it is dropped, as every group does.
 #[tokio::test(flavor = "multi_thread")]
 async fn c066_killed_replay_consumers_leave_no_members() {
     const ROUNDS: usize = 3;

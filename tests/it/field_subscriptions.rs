@@ -8,10 +8,10 @@ use client::{Connection, Consumer, Message, Value};
 
 use crate::support::one_table::{START_MS, reading, values, write};
 use crate::support::{
-    PATIENCE, Server, connect, consumer, drain, query, read_to_the_end, refusal, sql_refusal, wait_for,
+    PATIENCE, POLL_INTERVAL, Server, connect, consumer, query, read_to_the_end, refusal, sql_refusal,
+    wait_for,
 };
 
-const QUIET: Duration = Duration::from_millis(500);
 const TICK: Duration = Duration::from_secs(2);
 const CHILDREN: i64 = 10;
 
@@ -75,7 +75,7 @@ async fn c008_uncommitted_work_of_a_killed_member_comes_once_more() {
     let b = member("1800000").await;
     spread(&connection, 0..CHILDREN).await;
     let ours = |message: &Message| values(std::slice::from_ref(message));
-    let (of_a, of_b) = (drain(&a, QUIET).await, drain(&b, QUIET).await);
+    let (of_a, of_b) = (read_to_the_end(&a).await.expect("poll"), read_to_the_end(&b).await.expect("poll"));
     let (of_a, of_b): (Vec<i64>, Vec<i64>) =
         (of_a.iter().flat_map(ours).collect(), of_b.iter().flat_map(ours).collect());
     assert!(!of_a.is_empty() && !of_b.is_empty(), "a row in each vgroup: {of_a:?} {of_b:?}");
@@ -144,7 +144,7 @@ async fn c026_a_poll_is_empty_only_where_nothing_is_left() {
         let mut found = BTreeSet::new();
         // The time given is for a busy machine; what counts is that rows there are never make an empty poll.
         while found.len() < 240 {
-            let message = consumer.poll(Duration::from_secs(10)).await.expect("poll");
+            let message = consumer.poll(PATIENCE).await.expect("poll");
             let message = message.unwrap_or_else(|| panic!("run {run}: empty after {}", found.len()));
             found.extend(values(&[message]));
         }
@@ -171,7 +171,7 @@ async fn c028_who_did_not_poll_is_told_and_may_come_back() {
     })
     .await;
     for _ in 0..3 {
-        let told = refusal(&job, QUIET).await;
+        let told = refusal(&job).await;
         assert_eq!(told.code().number(), 0x03E6);
         let text = told.to_string();
         assert!(text.contains("group=job") && text.contains("max.poll.interval.ms=5000"), "{text}");
@@ -403,7 +403,7 @@ async fn c040_who_reads_a_dropped_table_is_told() {
     query(&connection, "DROP TABLE d.n").await;
     for (consumer, topic) in [(&of_child, "child"), (&of_plain, "plain")] {
         wait_for("it is told", || async {
-            assert!(consumer.poll(Duration::from_millis(50)).await.expect("no error").is_none());
+            assert!(consumer.poll(POLL_INTERVAL).await.expect("no error").is_none());
             consumer.membership().topics_without_table.contains(topic)
         })
         .await;
@@ -444,7 +444,7 @@ async fn a_forced_drop_is_told_by_name() {
         consumer.subscribe([topic]).await.expect("subscribe");
         read_to_the_end(&consumer).await.expect("poll");
         query(&connection, statement).await;
-        let told = refusal(&consumer, QUIET).await;
+        let told = refusal(&consumer).await;
         assert_eq!(told.code().number(), 0x03E6);
         assert!(told.message().contains(cause), "{told}");
         assert!(told.help().contains("subscribe"), "{}", told.help());
@@ -458,7 +458,7 @@ async fn errors_of_vgroups_name_topic_group_and_vgroup() {
     let server = Server::start();
     let connection = one_table(&server).await;
     let none = reading(&connection, "g", "none").await;
-    let told = refusal(&none, QUIET).await;
+    let told = refusal(&none).await;
     let vgroup = none.assignment("t").await.expect("assignment")[0].vgroup;
     assert_eq!(told.code().number(), 0x0A0D);
     assert!(told.message().ends_with(&format!(": topic=t group=g vgroup={vgroup}")), "{told}");

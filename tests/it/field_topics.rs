@@ -130,7 +130,7 @@ async fn c046_awkward_tags_are_told_and_copied() {
         for table in tables {
             let tag = |name: &str| {
                 let tag = table["tags"].as_array().expect("tags").iter().find(|tag| tag["name"] == name)?;
-                // With quotes of its own, nothing between them escaped (tmq.md 2.5).
+                // With quotes of its own, nothing between them escaped.
                 let text = tag["value"].as_str().expect("text");
                 Some(text.strip_prefix('"').and_then(|t| t.strip_suffix('"')).expect("quotes").to_owned())
             };

@@ -3,17 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use client::{Code, Connection, Consumer};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use crate::support::{Server, connect, consumer, query, shares, wait_for};
+use crate::support::{
+    PATIENCE, POLL_INTERVAL, Server, connect, consumer, next_message, query, shares, wait_for,
+};
 
-const QUIET: Duration = Duration::from_millis(500);
-/// For what comes for certain.
-const LONG: Duration = Duration::from_secs(60);
 const TABLES: i64 = 40;
 
 /// How often each row was handed out.
@@ -76,7 +74,7 @@ impl Member {
 
 async fn poll_on(consumer: Arc<Consumer>, seen: Seen, stop: Arc<AtomicBool>) {
     while !stop.load(Ordering::Acquire) {
-        let Some(message) = consumer.poll(QUIET).await.expect("poll") else { continue };
+        let Some(message) = consumer.poll(POLL_INTERVAL).await.expect("poll") else { continue };
         for row in message.rows() {
             *seen.lock().entry(row.get(0).expect("v")).or_default() += 1;
         }
@@ -139,7 +137,7 @@ async fn the_next_owner_waits_until_a_message_is_handled() {
         if left == 0 {
             first.resume("t", to_go).expect("resume");
         }
-        let message = first.poll(LONG).await.expect("poll").expect("a message");
+        let message = first.poll(PATIENCE).await.expect("poll").expect("a message");
         for row in message.rows() {
             *seen.lock().entry(row.get(0).expect("v")).or_default() += 1;
         }
@@ -171,7 +169,7 @@ async fn who_handles_a_message_for_long_loses_it_to_the_next_owner() {
     let mut in_hands = BTreeMap::new();
     // A message of every vgroup in its hands, the last poll not followed by another.
     while in_hands.len() < 4 {
-        let message = busy.poll(QUIET).await.expect("poll").expect("a message");
+        let message = next_message(&busy).await;
         in_hands.insert(message.vgroup(), message);
     }
     let seen = Seen::default();

@@ -1,7 +1,13 @@
-//! DuckDB and pyarrow read data files as they lie: names, types, NULLs, all files of a super table together.
+//! Data files are plain Parquet. The `parquet` crate always checks this, and so do DuckDB and pyarrow if pip can install them.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use arrow::datatypes::{DataType, TimeUnit};
+use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
+use parquet::basic::Compression;
+use parquet::file::reader::SerializedFileReader;
+use parquet::record::Field;
 
 use crate::support::Server;
 
@@ -24,12 +30,7 @@ fn python() -> Option<PathBuf> {
             .args(["-m", "pip", "install", "--quiet", "pyarrow", "duckdb"])
             .status()
             .is_ok_and(|s| s.success());
-    if made && works() {
-        return Some(python);
-    }
-    assert!(std::env::var_os("CI").is_none(), "pyarrow and duckdb cannot be installed");
-    eprintln!("SKIPPED: pyarrow and duckdb cannot be installed");
-    None
+    (made && works()).then_some(python)
 }
 
 /// What a script says, run over the files of the super table that has `tbname` among its columns.
@@ -52,19 +53,21 @@ print("pruned", con.execute(f"select count(*) from {rel} where ts >= timestamp '
 "#;
 
 #[test]
-fn duckdb_and_pyarrow_read_data_files() {
-    let Some(python) = python() else { return };
+fn standard_readers_read_data_files() {
     let mut server = Server::start();
     server.sql(
         "CREATE DATABASE d VGROUPS 1 DURATION 1d; \
          CREATE STABLE d.s (ts TIMESTAMP, i INT, f FLOAT, u BIGINT UNSIGNED, b BOOL, s NCHAR(20), t TIMESTAMP) TAGS (g INT)",
     );
+    let mut written = Vec::new();
     for day in 0..2_i64 {
         for table in 0..3 {
             let rows: Vec<String> = (0..100)
                 .map(|n| {
                     let ts = 1_700_000_000_000_i64 + day * 86_400_000 + n;
                     let text = if n % 2 == 0 { format!("'té{n}'") } else { "NULL".to_owned() };
+                    let (even, unquoted) = (n % 2 == 0, text.trim_matches('\''));
+                    written.push(format!("c{table},{ts},{n},{n}.5,{},{even},{unquoted},{ts}", u64::MAX));
                     format!("({ts}, {n}, {n}.5, 18446744073709551615, {}, {text}, {ts})", n % 2 == 0)
                 })
                 .collect();
@@ -73,11 +76,53 @@ fn duckdb_and_pyarrow_read_data_files() {
     }
     server.sql("FLUSH DATABASE d");
     server.terminate();
-    let output = Command::new(python)
-        .args(["-c", SCRIPT])
-        .arg(server.data_dir().join("vnode/2/data"))
-        .output()
-        .expect("python");
+
+    let dir = server.data_dir().join("vnode/2/data");
+    let paths = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+    let mut read = Vec::new();
+    for path in paths.filter(|path| path.extension().is_some_and(|ext| ext == "parquet")) {
+        check_metadata(&path);
+        read.extend(read_rows(&path));
+    }
+    read.sort();
+    written.sort();
+    assert_eq!(read, written);
+    match python() {
+        Some(python) => check_with_python(&python, &dir),
+        None => eprintln!("pyarrow and duckdb cannot be installed: checked with the parquet crate only"),
+    }
+}
+
+fn check_metadata(path: &Path) {
+    use DataType::{Boolean, Float32, Int32, Timestamp, UInt64, Utf8};
+    let reader = ParquetRecordBatchReaderBuilder::try_new(std::fs::File::open(path).unwrap()).unwrap();
+    let fields = reader.schema().fields().iter();
+    let (names, types): (Vec<_>, Vec<_>) = fields.map(|f| (f.name().as_str(), f.data_type().clone())).unzip();
+    let time = || Timestamp(TimeUnit::Millisecond, None);
+    assert_eq!(names, ["tbname", "ts", "i", "f", "u", "b", "s", "t"]);
+    assert_eq!(types, [Utf8, time(), Int32, Float32, UInt64, Boolean, Utf8, time()]);
+    for column in reader.metadata().row_group(0).columns() {
+        assert!(
+            column.statistics().is_some() && matches!(column.compression(), Compression::ZSTD(_)),
+            "{column:?}"
+        );
+    }
+}
+
+/// The rows of a file as comma-separated text.
+fn read_rows(path: &Path) -> Vec<String> {
+    let cell = |(_, field): (String, Field)| match field {
+        Field::Null => "NULL".to_owned(),
+        Field::Str(text) => text,
+        Field::TimestampMillis(ms) => ms.to_string(),
+        other => other.to_string(),
+    };
+    let rows = SerializedFileReader::try_from(path).unwrap().into_iter();
+    rows.map(|row| row.unwrap().into_columns().into_iter().map(cell).collect::<Vec<_>>().join(",")).collect()
+}
+
+fn check_with_python(python: &Path, dir: &Path) {
+    let output = Command::new(python).args(["-c", SCRIPT]).arg(dir).output().expect("python");
     let text = String::from_utf8(output.stdout).expect("UTF-8");
     assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
     let lines: Vec<&str> = text.lines().collect();

@@ -5,7 +5,10 @@ use std::time::Duration;
 use client::{Code, Connection};
 
 use crate::rights::people::{PASSWORD, connect_as};
-use crate::support::{Server, connect, consumer, query, refusal, shares, sql_refusal, wait_for};
+use crate::support::one_table::values;
+use crate::support::{
+    Server, connect, consumer, next_message, query, refusal, shares, sql_refusal, wait_for,
+};
 
 async fn rights(connection: &Connection) -> Vec<String> {
     let rows = query(connection, "SHOW USER PRIVILEGES").await;
@@ -115,17 +118,17 @@ async fn s15_74_the_right_to_subscribe_is_checked_while_consuming_too() {
         "of the topic only"
     );
     consumer.subscribe(["p"]).await.expect("subscribe");
-    let poll = || async { consumer.poll(Duration::from_millis(200)).await.expect("poll").is_some() };
-    wait_for("the first row", poll).await;
+    next_message(&consumer).await;
 
     query(&root, "REVOKE SUBSCRIBE ON p FROM ann").await;
     query(&root, "INSERT INTO d.t VALUES (now, 2)").await;
     let taken = consumer.poll(Duration::MAX).await.expect_err("no further rows");
     assert_eq!(taken.code(), Code::NoPrivilege);
     assert!(taken.to_string().contains("topic=p"), "{taken}");
-    assert!(consumer.poll(Duration::from_secs(2)).await.expect("told once").is_none());
+    assert!(consumer.poll(Duration::ZERO).await.expect("told once").is_none());
     query(&root, "GRANT SUBSCRIBE ON p TO ann").await;
-    wait_for("the row once the right is back", poll).await;
+    // The withheld row is the sentinel: no second error comes before it.
+    assert_eq!(values(&[next_message(&consumer).await]), [2]);
     consumer.close().await.expect("close");
 }
 
@@ -153,7 +156,7 @@ async fn who_loses_the_right_is_told_and_gives_the_vgroups_up() {
     wait_for("one vgroup each", || async { owners().await == [1, 1] }).await;
 
     query(&root, "REVOKE SUBSCRIBE ON w FROM ann").await;
-    let taken = refusal(&hers, Duration::from_secs(10)).await;
+    let taken = refusal(&hers).await;
     assert_eq!(taken.code(), Code::NoPrivilege);
     wait_for("both with the one that may read", || async { owners().await == [2] }).await;
     for n in 0..20 {
@@ -161,14 +164,19 @@ async fn who_loses_the_right_is_told_and_gives_the_vgroups_up() {
     }
     let mut rows = 0;
     while rows < 20 {
-        let message = other.poll(Duration::from_secs(60)).await.expect("poll").expect("a message");
+        let message = next_message(&other).await;
         rows += message.rows_len();
     }
-    assert!(hers.poll(Duration::from_secs(2)).await.expect("told once").is_none());
+    assert!(hers.poll(Duration::ZERO).await.expect("told once").is_none());
     assert_eq!(query(&root, "SHOW CONSUMERS").await.len(), 2, "she is still a member");
     // And has her share again with the right.
     query(&root, "GRANT SUBSCRIBE ON w TO ann").await;
     wait_for("one vgroup each again", || async { owners().await == [1, 1] }).await;
+    // A sentinel in each vgroup: no second error comes before the next message.
+    for n in 0..20 {
+        query(&root, &format!("INSERT INTO wide.c{n} VALUES (now, {n})")).await;
+    }
+    next_message(&hers).await;
     hers.close().await.expect("close");
     other.close().await.expect("close");
 }

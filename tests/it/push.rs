@@ -1,8 +1,6 @@
 //! A waiting consumer is woken by the write, not by a timer.
 
-use std::time::Duration;
-
-use crate::support::{PATIENCE, Server, connect, consumer, query};
+use crate::support::{PATIENCE, Server, connect, consumer, query, read_to_the_end};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_reaches_a_waiting_poll() {
@@ -17,7 +15,7 @@ async fn a_row_reaches_a_waiting_poll() {
         let config = [("auto.offset.reset", "latest"), ("fetch.max.wait.ms", "60000")];
         let consumer = consumer(&connection, topic, &config);
         consumer.subscribe([topic]).await.expect("subscribe");
-        assert!(consumer.poll(Duration::from_millis(500)).await.expect("poll").is_none());
+        assert!(read_to_the_end(&consumer).await.expect("poll").is_empty());
         let writer = connect(&server).await;
         for v in 0..20 {
             let waiting = consumer.poll(PATIENCE);

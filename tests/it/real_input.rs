@@ -1,16 +1,14 @@
-//! Data from the field, imported by the command line, queried and consumed; every expected value is computed here from
-//! the file itself.
+//! Sensor data is imported with the command line, queried and consumed. Expected values are computed from the file.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use model::{Precision, Zone, parse_timestamp};
 
-use crate::support::{Csv, Server, connect, consumer, data_file, drain, query};
+use crate::support::{Csv, Dataset, Server, connect, consumer, query, read_to_the_end};
 
 /// One file and how it is imported.
 struct Case {
-    file: &'static str,
+    dataset: Dataset,
     ts: &'static str,
     device: Option<&'static str>,
     into: &'static str,
@@ -43,10 +41,16 @@ fn close(a: f64, b: f64) -> bool {
 }
 
 async fn check(case: Case) {
-    let Some(path) = data_file(case.file) else { return };
-    let csv = Csv::read(&path);
-    let values = expected(&case, &csv);
+    for csv in case.dataset.files() {
+        check_file(&case, &csv).await;
+    }
+}
+
+async fn check_file(case: &Case, csv: &Csv) {
+    let values = expected(case, csv);
     let server = Server::start();
+    let path = server.scratch().join("input.csv");
+    std::fs::write(&path, &csv.text).expect("a file");
     let connection = connect(&server).await;
     query(&connection, "CREATE DATABASE field VGROUPS 3 KEEP 36500").await;
     let mut args =
@@ -66,10 +70,10 @@ async fn check(case: Case) {
         if flushed {
             query(&connection, "FLUSH DATABASE field").await;
         }
-        totals(&connection, &case, &values).await;
-        hourly(&connection, &case, &values).await;
+        totals(&connection, case, &values).await;
+        hourly(&connection, case, &values).await;
     }
-    consumed(&connection, &case, &values).await;
+    consumed(&connection, case, &values).await;
 }
 
 async fn totals(connection: &client::Connection, case: &Case, values: &Values) {
@@ -133,7 +137,7 @@ async fn consumed(connection: &client::Connection, case: &Case, values: &Values)
     let mut steps_back: BTreeMap<String, u32> = BTreeMap::new();
     let mut last: BTreeMap<String, i64> = BTreeMap::new();
     let mut rows_len = 0;
-    for message in drain(&consumer, Duration::from_secs(2)).await {
+    for message in read_to_the_end(&consumer).await.expect("poll") {
         for row in message.rows() {
             rows_len += 1;
             let name: String = row.get(0).expect("tbname");
@@ -157,7 +161,7 @@ async fn consumed(connection: &client::Connection, case: &Case, values: &Values)
 #[tokio::test(flavor = "multi_thread")]
 async fn machine_temperature() {
     check(Case {
-        file: "machine_temperature.csv",
+        dataset: Dataset::MachineTemperature,
         ts: "timestamp",
         device: None,
         into: "field.machine",
@@ -170,7 +174,7 @@ async fn machine_temperature() {
 #[tokio::test(flavor = "multi_thread")]
 async fn ec2_cpu_of_eight_hosts() {
     check(Case {
-        file: "ec2_cpu_multi_host.csv",
+        dataset: Dataset::Ec2Cpu,
         ts: "ts",
         device: Some("host"),
         into: "field.cpu",
@@ -182,14 +186,21 @@ async fn ec2_cpu_of_eight_hosts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn electricity_transformer() {
-    check(Case { file: "ETTh1.csv", ts: "date", device: None, into: "field.ett", zone: "UTC", value: "OT" })
-        .await;
+    check(Case {
+        dataset: Dataset::Transformer,
+        ts: "date",
+        device: None,
+        into: "field.ett",
+        zone: "UTC",
+        value: "OT",
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn beijing_air_with_missing_cells() {
     check(Case {
-        file: "beijing_air_4_stations_2014.csv",
+        dataset: Dataset::BeijingAir,
         ts: "ts",
         device: Some("station"),
         into: "field.air",

@@ -86,16 +86,10 @@ async fn a_new_group_learns_what_the_log_no_longer_has() {
 
 #[test]
 fn replay_does_not_end_in_a_pause_and_never_commits() {
-    let server = start("");
-    server.sql("CREATE TABLE d.marks (ts TIMESTAMP, v BIGINT)");
+    let server = start_on(Server::start_on_held_clock(), "");
     insert(&server, 0..1);
-    let written = std::time::Instant::now();
-    // The pause on the tape: three times as long as --timeout. What fills it is work, not a sleep.
-    let mut n = 0;
-    while written.elapsed() < std::time::Duration::from_millis(1_500) {
-        server.sql(&format!("INSERT INTO d.marks VALUES ({}, {n})", 1_700_000_000_000_i64 + n));
-        n += 1;
-    }
+    // The gap between the writes is three times as long as --timeout.
+    server.advance(std::time::Duration::from_millis(1_500));
     insert(&server, 1..2);
     let args = ["t", "-g", "g", "--replay", "--from", "earliest", "--timeout", "500ms"];
     for run in 0..2 {
@@ -279,9 +273,13 @@ fn rebalances_and_broken_connections_are_told() {
     let next = || said.recv_timeout(PATIENCE).expect("a line on stderr");
     server.sql("INSERT INTO d.c USING d.s TAGS (1) VALUES (now, 7)");
     assert!(printed.recv_timeout(PATIENCE).expect("a row").contains("\"v\":7"), "it reads");
-    let other = server.run("subscribe", &["t", "-g", "g", "--timeout", "2s"]);
+    let mut other = spawn(&server, &["t", "-g", "g"]);
+    let lost = next();
+    // Closing its output makes the second member leave.
+    drop(other.stdout.take());
+    let other = ended(other);
     assert!(other.status.success(), "{}", stderr(&other));
-    let (lost, back) = (next(), next());
+    let back = next();
     assert!(
         lost.starts_with("rebalanced: assigned vgroups ") && lost.ends_with(", previously 2, 3"),
         "{lost}"
@@ -344,16 +342,18 @@ fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
 #[test]
 fn who_stood_still_before_anything_came_misses_nothing() {
     use rustix::process::{Pid, Signal, kill_process};
-    let server = start_on(Server::start_on_held_clock(), "");
+    let mut server = start_on(Server::start_on_held_clock(), "");
     insert(&server, 0..2);
     let short = ["--set", "session.timeout.ms=6000", "--set", "heartbeat.interval.ms=1000"];
-    let mut child = spawn(&server, &[&["t", "-g", "g"][..], &short[..]].concat());
+    let mut child = spawn(&server, &[&["t", "-g", "g", "--commit", "never"][..], &short[..]].concat());
     let printed = lines_of(child.stdout.take().expect("stdout"));
+    let notes = lines_of(child.stderr.take().expect("stderr"));
     let signal = |signal| kill_process(Pid::from_child(&child), signal).expect("a signal");
     let lag = "SELECT COUNT(lag) FROM information_schema.ins_subscriptions WHERE consumer_group = 'g'";
     while !server.sql(lag).lines().any(|line| line.trim() == "1") {}
-    // It has its place. The poll that waits comes back within a second, and it has begun another.
-    assert!(printed.recv_timeout(std::time::Duration::from_millis(2_500)).is_err(), "nothing new");
+    // The command saves its position after an empty poll, and prints notes between polls. This note is the sentinel.
+    server.kill_and_restart_on_the_same_port();
+    while notes.recv_timeout(PATIENCE).expect("a note") != "connected again" {}
     signal(Signal::STOP);
     while server.sql("SHOW CONSUMERS").lines().count() > 1 {
         server.advance(std::time::Duration::from_secs(2));

@@ -66,7 +66,6 @@ async fn altered_options_count_at_once_and_after_a_restart() {
     assert_eq!(segments(&server), 2, "what is flushed is gone");
 }
 
-/// tmq.md 11.4
 #[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_with_a_marker_keeps_the_log_until_trim() {
     let server = Server::start();

@@ -10,7 +10,9 @@ use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 use tonic::Streaming;
 
-use crate::support::{ByHand, Held, Server, connect, consumer, query, send, shares, wait_for};
+use crate::support::{
+    ByHand, Held, Server, connect, consumer, query, read_to_the_end, send, shares, wait_for,
+};
 
 const GROUP: &str = "g";
 const ZOMBIE: u64 = 0x2041;
@@ -90,7 +92,7 @@ async fn c006_rule_06_a_zombie_neither_commits_nor_reads_nor_reports() {
 
     // The heir reads and commits; nothing that the zombie says changes what is shown of that.
     let mut rows = 0;
-    while let Some(message) = heir.poll(std::time::Duration::from_secs(1)).await.expect("poll") {
+    for message in read_to_the_end(&heir).await.expect("poll") {
         assert_eq!(message.vgroup(), lost);
         rows += i64::try_from(message.rows_len()).expect("few");
         heir.commit_sync(&message).await.expect("the owner commits");

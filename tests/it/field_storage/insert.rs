@@ -8,7 +8,7 @@ use client::{Code, Connection, Value};
 use model::{Precision, Zone, parse_timestamp};
 
 use super::{PASSAGES, Pair, affected, column, pairs, refused};
-use crate::support::{Csv, Server, connect, data_file, number, query};
+use crate::support::{Csv, Dataset, Server, connect, number, query};
 
 /// C136: `NOW` is one instant for the whole statement, in every table and vgroup of it. Two rows with it are one row, and
 /// the count that comes back says so. A third of the case's statements.
@@ -66,9 +66,13 @@ fn write_csv(path: &Path, rows: &[(&str, f64)]) {
 /// themselves repeat, where the machine's clock was set, count once too.
 #[tokio::test(flavor = "multi_thread")]
 async fn c137_the_later_import_wins() {
+    for csv in Dataset::MachineTemperature.files() {
+        import_overlapping_halves(&csv).await;
+    }
+}
+
+async fn import_overlapping_halves(csv: &Csv) {
     const REPEATED: usize = 500;
-    let Some(path) = data_file("machine_temperature.csv") else { return };
-    let csv = Csv::read(&path);
     let (ts, value) = (csv.column("timestamp"), csv.column("value"));
     let rows: Vec<(&str, f64)> =
         csv.rows.iter().map(|row| (row[ts].as_str(), row[value].parse().expect("a number"))).collect();

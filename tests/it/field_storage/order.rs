@@ -7,7 +7,7 @@ use client::{Connection, Value};
 use model::{Precision, Zone, parse_timestamp};
 
 use super::{PASSAGES, Pair, column, consumed, delivered, pairs};
-use crate::support::{Csv, Server, connect, data_file, number, query};
+use crate::support::{Csv, Dataset, Server, connect, number, query};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -123,8 +123,12 @@ async fn c148_sessions_do_not_depend_on_the_order_of_arrival() {
 /// C145 with the transformer's two years: its lines strewn over three files that are imported with flushes between them.
 #[tokio::test(flavor = "multi_thread")]
 async fn c145_two_years_come_in_no_order() {
-    let Some(path) = data_file("ETTh1.csv") else { return };
-    let csv = Csv::read(&path);
+    for csv in Dataset::Transformer.files() {
+        import_shuffled(&csv).await;
+    }
+}
+
+async fn import_shuffled(csv: &Csv) {
     let (ts, value) = (csv.column("date"), csv.column("OT"));
     let mut lines: Vec<(&str, &str)> =
         csv.rows.iter().map(|row| (row[ts].as_str(), row[value].as_str())).collect();

@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
 
 use client::{Code, ConnectOptions, Connection, RetryPolicy};
 
@@ -78,9 +77,7 @@ async fn c082_ready_means_that_queries_are_answered() {
             answers.load(Ordering::Relaxed) > before || guest.is_finished()
         })
         .await;
-        let started = Instant::now();
         server.kill_and_restart_on_the_same_port();
-        eprintln!("ready after {:?}", started.elapsed());
         assert_eq!(ask(server.address()).await, Some(LIVE), "ready, and no answer");
     }
     stop.store(true, Ordering::Relaxed);

@@ -1,7 +1,6 @@
 //! `tmq_delivery.jsonl`: small programs of SQL and consumer calls.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use client::{Connection, Consumer, ConsumerConfig, Error, Message};
 use futures::StreamExt as _;
@@ -10,7 +9,7 @@ use serde_json::{Map, Value as Json};
 use super::deviations::{Catalogue, Condition, correct_steps, cut};
 use super::messages::{Seen, by_source, compare, tags};
 use super::{Outcomes, code_text, compare_end, lines, list, replace_words, run, text, texts};
-use crate::support::{PATIENCE, Server, connect, query, read_to_the_end as drain, wait_for};
+use crate::support::{PATIENCE, POLL_INTERVAL, Server, connect, query, read_to_the_end as drain, wait_for};
 
 /// Programs that run at a time.
 const PROGRAMS: usize = 6;
@@ -149,16 +148,21 @@ impl Program {
     }
 
     async fn poll(&mut self, name: &str, answer: &Json) -> Checked {
-        let ms = Duration::from_millis(answer["ms"].as_u64().unwrap_or_default());
+        // The captured timeout is ignored. An empty poll means that there is nothing up to the end of the log.
+        let consumer = &self.consumers[name];
+        let polled = match answer["message"] {
+            Json::Null => drain(consumer).await,
+            _ => consumer.poll(PATIENCE).await.map(Vec::from_iter),
+        };
         let is_silent = tags(&self.line).contains(&"none-silent");
-        match self.consumers[name].poll(ms).await {
+        match polled {
             Err(e) if is_silent && code_text(e.code()) == "0x0A0D" => Ok(()),
             Err(e) => compare_end(Err(e), &answer["error"], ""),
             Ok(got) => {
                 let messages = Json::Array(
                     Some(answer["message"].clone()).filter(|m| !m.is_null()).into_iter().collect(),
                 );
-                self.took(name, got.into_iter().collect(), &messages).await
+                self.took(name, got, &messages).await
             }
         }
     }
@@ -282,7 +286,7 @@ impl Program {
                         if wanted.is_i64() && self.commits_by_itself(name) {
                             // A poll after the interval commits.
                             wait_for("the automatic commit", || async {
-                                let polled = consumer.poll(Duration::from_millis(50)).await;
+                                let polled = consumer.poll(POLL_INTERVAL).await;
                                 polled.is_ok() && consumer.committed(&topic, vgroup).await.is_ok()
                             })
                             .await;

@@ -9,17 +9,17 @@ const LIST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/oracle_tmq/lis
 
 /// The reason of what is not built, of which nothing is as captured that should be.
 const NOT_YET: &str = "not yet";
-/// The reason of lines in snapshot mode (tmq.md section 10), which is left out: they say nothing of what there is.
+/// The reason of lines in snapshot mode, which is left out: they say nothing of what there is.
 const SNAPSHOT: &str = "snapshot";
 
 /// Reasons, and how many lines stand with each. To be lowered with each that leaves, never raised.
 const MOST: [(&str, usize); 5] = [
     // A rule of release 3.4, which is followed where the captured server has an older one.
     ("3.4", 11),
-    // A decision of ours that tmq.md marks so.
+    // A deliberate difference from TDengine.
     ("[D]", 1),
     // Calls that take any result handle in TDengine's C interface and a message by its type in the SDK: nobody can make
-    // them, and the specification wants the error all the same. So they count as not matched.
+    // them, so they count as not matched.
     ("typed", 2),
     (NOT_YET, 0),
     (SNAPSHOT, 4),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use client::{Code, ConnectOptions, Connection, Consumer, ConsumerConfig, Message, Rows};
+use client::{Code, ConnectOptions, Connection, Consumer, ConsumerConfig, Rows};
 
 use super::{PATIENCE, Server};
 
@@ -41,60 +41,6 @@ pub fn consumer(connection: &Connection, group: &str, parameters: &[(&str, &str)
         config.set(key, value).unwrap_or_else(|e| panic!("{key}={value}: {e}"));
     }
     connection.consumer(config).expect("a consumer")
-}
-
-/// Polls until nothing came for `quiet`; the messages.
-pub async fn drain(consumer: &Consumer, quiet: Duration) -> Vec<Message> {
-    let mut messages = Vec::new();
-    while let Some(message) = consumer.poll(quiet).await.expect("poll") {
-        messages.push(message);
-    }
-    messages
-}
-
-/// One look.
-const LOOK: Duration = Duration::from_millis(150);
-/// Looks in vain after which nothing more is expected of a topic that has nothing to read and so stands still.
-const LOOKS_MAX: u32 = 6;
-
-/// Everything there is to deliver now: polls until each vgroup was read up to where its log ended at the start.
-pub async fn read_to_the_end(consumer: &Consumer) -> Result<Vec<Message>, client::Error> {
-    let mut ends = Vec::new();
-    for topic in consumer.subscription() {
-        for part in consumer.assignment(&topic).await? {
-            ends.push((topic.clone(), part.vgroup, part.end));
-        }
-    }
-    let mut messages = Vec::new();
-    let mut looks = 0;
-    loop {
-        match consumer.poll(LOOK).await? {
-            Some(message) => {
-                messages.push(message);
-                looks = 0;
-            }
-            None => {
-                looks += 1;
-                let is_read = |(topic, vgroup, end): &(String, u32, i64)| {
-                    consumer.position(topic, *vgroup).is_ok_and(|position| position >= *end)
-                };
-                if looks >= LOOKS_MAX || ends.iter().all(is_read) {
-                    return Ok(messages);
-                }
-            }
-        }
-    }
-}
-
-/// Polls a consumer that gets no rows until it is told why.
-pub async fn refusal(consumer: &Consumer, timeout: Duration) -> client::Error {
-    for _ in 0..10 {
-        match consumer.poll(timeout).await {
-            Err(error) => return error,
-            Ok(message) => assert!(message.is_none(), "{message:?}"),
-        }
-    }
-    panic!("polled in vain for an error");
 }
 
 /// Looks until `done` holds. The bound is for a hang, not a measurement.

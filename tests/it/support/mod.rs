@@ -4,11 +4,11 @@ mod by_hand;
 mod cluster;
 mod data;
 pub mod one_table;
+mod polling;
 mod server;
 
 pub use by_hand::{ByHand, Held, patient, send};
-pub use cluster::{
-    Shares, connect, consumer, drain, number, query, read_to_the_end, refusal, shares, sql_refusal, wait_for,
-};
-pub use data::{Csv, data_file};
+pub use cluster::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
+pub use data::{Csv, Dataset};
+pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
 pub use server::{PATIENCE, Server, tidemark};

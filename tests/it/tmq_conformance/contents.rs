@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use client::{MessageKind, Precision};
 
 use super::{START_MS, all, column, rows, run, sorted, start, subscribed, texts, write};
-use crate::support::query;
+use crate::support::{next_message, query};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn s15_09_ten_thousand_rows_come_once_and_in_order() {
@@ -75,7 +75,7 @@ async fn s15_56_tables_are_dropped_while_they_are_read() {
         }
         write(&connection, 20, 0).await;
         let consumer = subscribed(&connection, "g", &["t"], &[("min.poll.rows", "1")]).await;
-        let first = consumer.poll(std::time::Duration::from_secs(10)).await.expect("poll").expect("rows");
+        let first = next_message(&consumer).await;
         query(&connection, drop).await;
         let rest = all(&consumer).await;
         let seen = first.rows_len() + rows(&rest);

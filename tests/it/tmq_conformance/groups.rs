@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use client::Message;
 
 use super::{all, column, rows, sorted, start, subscribed, subscriptions, write};
-use crate::support::{ByHand, consumer, number, query, shares, wait_for};
+use crate::support::{ByHand, POLL_INTERVAL, consumer, next_message, number, query, shares, wait_for};
 
 const TABLES: i64 = 40;
 
@@ -122,7 +122,7 @@ async fn s15_18_one_handle_reads_another_topic() {
     write(&connection, 10, 0).await;
     query(&connection, "INSERT INTO d.n VALUES (now, 99, 'n')").await;
     let consumer = subscribed(&connection, "g", &["t0"], &[("min.poll.rows", "1")]).await;
-    consumer.poll(std::time::Duration::from_secs(10)).await.expect("poll").expect("a message of t0");
+    next_message(&consumer).await;
     consumer.unsubscribe().await.expect("unsubscribe");
     assert!(consumer.poll(std::time::Duration::ZERO).await.expect("no error in between").is_none());
     consumer.subscribe(["t1"]).await.expect("subscribe");
@@ -181,7 +181,7 @@ async fn s15_22_who_joins_gets_the_uncommitted_rows_of_what_moves() {
     // It polls on, as applications do, and so is done with what it has.
     let polls = async {
         loop {
-            assert!(first.poll(std::time::Duration::from_millis(50)).await.expect("poll").is_none());
+            assert!(first.poll(POLL_INTERVAL).await.expect("poll").is_none());
         }
     };
     let joins = subscribed(&connection, "g", &["t"], &[]);

@@ -118,9 +118,13 @@ async fn s15_37_a_removed_consumer_subscribes_again_and_goes_on() {
         consumers(&connection).await == 0
     })
     .await;
-    let told = refusal(&consumer, Duration::from_secs(10)).await;
+    let told = refusal(&consumer).await;
     assert_eq!(told.code().number(), 0x03E6);
-    assert_eq!(refusal(&consumer, Duration::ZERO).await.code().number(), 0x03E6, "until it subscribes again");
+    assert_eq!(
+        consumer.poll(Duration::ZERO).await.unwrap_err().code().number(),
+        0x03E6,
+        "until it subscribes again"
+    );
     consumer.unsubscribe().await.expect("unsubscribe");
     consumer.subscribe(["t"]).await.expect("subscribe");
     assert_eq!(column::<i64>(&all(&consumer).await, "c1"), [1, 2], "from the committed offset");

@@ -1,5 +1,5 @@
-//! What TDengine's own tests check of subscriptions (tmq.md section 15), a test a row over the wire, named `s15_ROW_..`;
-//! and what of the rules that its users learned the hard way (section 16) needs the whole server, named `rule_NUMBER_..`.
+//! Subscription scenarios from TDengine's test suite, named `s15_NUMBER_..`, and the subscription invariants that need a
+//! whole server, named `rule_NUMBER_..`.
 //!
 //! [`table`] finds all of them, also those that stand elsewhere, by their numbers. Timeouts run on a clock that a test
 //! moves (`Server::start_on_held_clock`).

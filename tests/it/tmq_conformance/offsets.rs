@@ -1,14 +1,12 @@
 //! Where a group goes on: after commits, without them, by its policy, and after the server was killed in between.
 
-use std::time::Duration;
-
 use client::{Code, Connection};
 
 use super::{all, subscriptions};
 use crate::support::one_table::{reading, values, write};
-use crate::support::{Server, connect, consumer, number, query, refusal, wait_for};
-
-const QUIET: Duration = Duration::from_secs(1);
+use crate::support::{
+    POLL_INTERVAL, Server, connect, consumer, next_message, number, query, refusal, wait_for,
+};
 
 async fn start() -> (Server, Connection) {
     let server = Server::start();
@@ -26,7 +24,7 @@ async fn s15_24_uncommitted_work_comes_again() {
     let first = reading(&connection, "g", "earliest").await;
     let mut seen = Vec::new();
     while seen.len() < 3 {
-        let message = first.poll(QUIET).await.expect("poll").expect("a message");
+        let message = next_message(&first).await;
         seen.extend(values(std::slice::from_ref(&message)));
         first.commit_sync(&message).await.expect("commit");
     }
@@ -63,7 +61,7 @@ async fn s15_11_without_a_policy_there_has_to_be_a_commit() {
     let (_server, connection) = start().await;
     write(&connection, 0..3).await;
     let none = reading(&connection, "g", "none").await;
-    assert_eq!(refusal(&none, QUIET).await.code(), Code::NoCommittedOffset, "no offset to go on from");
+    assert_eq!(refusal(&none).await.code(), Code::NoCommittedOffset, "no offset to go on from");
     wait_for("its report", || async {
         let offset = subscriptions::<Option<String>>(&connection, "g", "offset").await;
         offset == [Some("none/0".to_owned())]
@@ -106,7 +104,7 @@ async fn s15_26_idle_polls_commit_what_was_read() {
     let parts = consumer.assignment("t").await.expect("assignment");
     assert_eq!(parts.len(), 2);
     wait_for("position and commit agree on every vgroup", || async {
-        assert!(consumer.poll(Duration::from_millis(20)).await.expect("poll").is_none());
+        assert!(consumer.poll(POLL_INTERVAL).await.expect("poll").is_none());
         let mut agree = 0;
         for part in &parts {
             let position = consumer.position("t", part.vgroup).expect("position");
@@ -161,7 +159,7 @@ async fn s15_27_seeking_a_message_delivers_it_again() {
     let position = consumer.position("t", second.vgroup()).expect("position");
     assert_eq!(consumer.committed("t", second.vgroup()).await.expect("committed"), position);
     consumer.close().await.expect("close");
-    assert_eq!(consumer.poll(QUIET).await.expect_err("closed").code(), Code::ConsumerClosed);
+    assert_eq!(refusal(&consumer).await.code(), Code::ConsumerClosed);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -234,7 +232,7 @@ async fn s15_25_killed_between_delivery_and_commit() {
     let (mut server, connection) = start().await;
     write(&connection, 0..4).await;
     let consumer = reading(&connection, "g", "earliest").await;
-    let first = consumer.poll(QUIET).await.expect("poll").expect("a message");
+    let first = next_message(&consumer).await;
     consumer.commit_sync(&first).await.expect("commit");
     let delivered = all(&consumer).await;
     assert_eq!(values(&delivered), [1, 2, 3]);
@@ -255,11 +253,11 @@ async fn seeking_again_and_again_does_not_use_up_the_flow() {
     let (_server, connection) = start().await;
     write(&connection, 0..40).await;
     let consumer = reading(&connection, "g", "earliest").await;
-    let first = consumer.poll(QUIET).await.expect("poll").expect("a message");
+    let first = next_message(&consumer).await;
     // Each seek stops a reader in the middle of what it sends.
     for _ in 0..200 {
         consumer.seek("t", first.vgroup(), first.next()).expect("seek");
-        let message = consumer.poll(QUIET).await.expect("poll").expect("a message");
+        let message = next_message(&consumer).await;
         assert_eq!(values(&[message]), [1]);
     }
     consumer.close().await.expect("close");

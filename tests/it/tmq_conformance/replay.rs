@@ -2,18 +2,14 @@
 
 use std::time::Duration;
 
-use client::{Code, Consumer, Message};
+use client::Code;
 
 use super::{column, prepared, run};
-use crate::support::{Server, consumer, query};
+use crate::support::{Sentinel, Server, consumer, next_message, query};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-async fn next(consumer: &Consumer) -> Message {
-    consumer.poll(crate::support::PATIENCE).await.expect("poll").expect("a message")
-}
-
-/// A minute for each second of the specification's example, so that no machine is slow enough to get there by itself.
+/// The gaps are minutes long, so only the test can move the clock that far.
 #[tokio::test(flavor = "multi_thread")]
 async fn s15_72_writes_come_back_with_their_gaps() {
     let server = Server::start_on_held_clock();
@@ -28,14 +24,15 @@ async fn s15_72_writes_come_back_with_their_gaps() {
     }
     let consumer =
         consumer(&connection, "g", &[("enable.replay", "true"), ("auto.offset.reset", "earliest")]);
-    consumer.subscribe(["t"]).await.expect("subscribe");
-    let mut messages = vec![next(&consumer).await];
+    let sentinel = Sentinel::create(&connection, "g").await;
+    consumer.subscribe(["t", &sentinel.topic]).await.expect("subscribe");
+    let mut messages = vec![next_message(&consumer).await];
     for minutes in [5, 3] {
-        assert!(consumer.poll(Duration::from_millis(100)).await.expect("poll").is_none(), "not yet");
+        sentinel.assert_is_next(&consumer).await;
         server.advance((minutes - 1) * MINUTE);
-        assert!(consumer.poll(Duration::from_millis(100)).await.expect("poll").is_none(), "a minute early");
+        sentinel.assert_is_next(&consumer).await;
         server.advance(MINUTE);
-        messages.push(next(&consumer).await);
+        messages.push(next_message(&consumer).await);
     }
     assert_eq!(column::<i64>(&messages, "c1"), [0, 1, 2], "one write a message, whatever min.poll.rows says");
     let gaps = messages.windows(2).map(|pair| pair[1].written_ns() - pair[0].written_ns());

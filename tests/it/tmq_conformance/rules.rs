@@ -1,15 +1,13 @@
-//! Rules of section 16 that need a client, a server and the wire between them. The others stand with the code that keeps
-//! them.
+//! Subscription invariants that need both a client and a server. The others are tested beside the code that enforces them.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
 
 use client::{Code, Consumer, ConsumerConfig};
 use parking_lot::Mutex;
 
 use super::{all, column, start, subscribed, write};
-use crate::support::{PATIENCE, connect, query, wait_for};
+use crate::support::{PATIENCE, POLL_INTERVAL, connect, query, wait_for};
 
 type Told = Arc<Mutex<Vec<Result<(), Code>>>>;
 
@@ -118,7 +116,7 @@ async fn a_callback_uses_its_consumer() {
     }
     assert_eq!(seen, 30);
     wait_for("a callback that has asked", || async {
-        assert!(consumer.poll(Duration::from_millis(20)).await.expect("poll").is_none());
+        assert!(consumer.poll(POLL_INTERVAL).await.expect("poll").is_none());
         asked.load(Ordering::Relaxed) > 0
     })
     .await;

@@ -1,5 +1,4 @@
-//! The rows of section 15 and the rules of section 16, each with its tests, found by the numbers in their names, or with
-//! the reason why it has none.
+//! The numbered subscription scenarios and invariants. Each needs a test with its number in the name, or a reason why not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Topics as statements: what may be made of what, limits, and what stands in the way of dropping.
 
 use super::{code, run, start, subscribed, subscriptions, write};
-use crate::support::{connect, query, refusal, wait_for};
+use crate::support::{PATIENCE, connect, next_message, query, wait_for};
 
 async fn topics(connection: &client::Connection) -> Vec<String> {
     let rows = query(connection, "SHOW TOPICS").await;
@@ -146,7 +146,7 @@ async fn s15_40_a_forced_drop_is_of_one_topic() {
     write(&connection, 20, 0).await;
     let loses = subscribed(&connection, "g", &["t"], &[("min.poll.rows", "1")]).await;
     let stays = subscribed(&connection, "h", &["u"], &[]).await;
-    loses.poll(std::time::Duration::from_secs(10)).await.expect("poll").expect("a message");
+    next_message(&loses).await;
     assert_eq!(code(&connection, "DROP TOPIC FORCE t").await, 0);
     assert_eq!(topics(&connection).await, ["u"]);
     let told = refusal_after_messages(&loses).await;
@@ -160,11 +160,9 @@ async fn s15_40_a_forced_drop_is_of_one_topic() {
 
 /// What a poll is refused with once it has handed out what had come before.
 async fn refusal_after_messages(consumer: &client::Consumer) -> client::Error {
-    let wait = std::time::Duration::from_secs(2);
     loop {
-        match consumer.poll(wait).await {
-            Ok(Some(_)) => {}
-            Ok(None) => return refusal(consumer, wait).await,
+        match consumer.poll(PATIENCE).await {
+            Ok(message) => assert!(message.is_some(), "no error came"),
             Err(error) => return error,
         }
     }
