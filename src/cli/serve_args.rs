@@ -13,7 +13,8 @@ use super::common::ConnectArgs;
                   SIGTERM and Ctrl-C shut down cleanly. Acknowledged writes survive SIGKILL.\n\n\
                   Flags override environment variables, which override the configuration file. The variables are\n\
                   TIDEMARK_DATA_DIR, TIDEMARK_GRPC, TIDEMARK_HTTP, TIDEMARK_INSECURE, TIDEMARK_MEMORY_BYTES,\n\
-                  TIDEMARK_QUERY_MEMORY_BYTES, TIDEMARK_RESULT_IDLE_TIMEOUT_MS and TIDEMARK_LOG.\n\
+                  TIDEMARK_QUERY_MEMORY_BYTES, TIDEMARK_RESULT_IDLE_TIMEOUT_MS, TIDEMARK_WAL_READ_MODE and\n\
+                  TIDEMARK_LOG.\n\
                   The output of --print-config is a valid configuration file. See docs/configuration.md.\n\n\
                   Example:\n\
                   tidemark serve --data-dir /var/lib/tidemark --config /etc/tidemark.toml"
@@ -43,6 +44,9 @@ pub struct ServeArgs {
     /// Cancel queries whose results stay unread this long [default: 600000]
     #[arg(long, value_name = "MS")]
     pub result_idle_timeout_ms: Option<u64>,
+    /// Read sealed WAL segments with pread or mmap; with mmap a disk error can crash the server [default: pread]
+    #[arg(long, value_name = "MODE")]
+    pub wal_read_mode: Option<String>,
     /// Advance the clock only by the milliseconds read from stdin (for tests)
     #[arg(long, hide = true)]
     pub held_clock: bool,

@@ -8,6 +8,7 @@ use std::str::FromStr;
 use model::{Code, Error, Place, Result};
 use query::engine::EngineSettings;
 use serde::Deserialize;
+use wal::ReadMode;
 
 use super::machine;
 use crate::text_reader::TextReader;
@@ -72,6 +73,8 @@ pub struct Config {
     pub query_memory_bytes: Setting<usize>,
     /// A result of which the client reads nothing for so long, in milliseconds, ends with [`Code::Terminated`].
     pub result_idle_timeout_ms: Setting<u64>,
+    /// How sealed WAL segments are read.
+    pub wal_read_mode: Setting<ReadMode>,
     /// Filter of the log on stderr, as `tracing` writes it.
     pub log: Setting<String>,
 }
@@ -94,6 +97,8 @@ pub struct Layer {
     pub query_memory_bytes: Option<usize>,
     /// See [`Config`].
     pub result_idle_timeout_ms: Option<u64>,
+    /// See [`Config`].
+    pub wal_read_mode: Option<String>,
     /// See [`Config`].
     pub log: Option<String>,
 }
@@ -147,6 +152,7 @@ impl Layer {
                 "TIDEMARK_RESULT_IDLE_TIMEOUT_MS",
                 "milliseconds, such as 600000",
             )?,
+            wal_read_mode: lookup("TIDEMARK_WAL_READ_MODE"),
             log: lookup("TIDEMARK_LOG"),
         })
     }
@@ -176,6 +182,7 @@ impl Config {
                 origin: Origin::Default,
             },
             result_idle_timeout_ms: Setting { value: RESULT_IDLE_TIMEOUT_MS, origin: Origin::Default },
+            wal_read_mode: Setting { value: ReadMode::default(), origin: Origin::Default },
             log: Setting { value: "info,openraft=warn".to_owned(), origin: Origin::Default },
         };
         for (origin, layer) in layers {
@@ -186,6 +193,7 @@ impl Config {
             lay(&mut config.memory_bytes, origin, layer.memory_bytes);
             lay(&mut config.query_memory_bytes, origin, layer.query_memory_bytes);
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
+            lay(&mut config.wal_read_mode, origin, read_mode(layer.wal_read_mode)?);
             lay(&mut config.log, origin, layer.log);
         }
         config.share_memory()?;
@@ -269,6 +277,12 @@ fn address(name: &str, text: Option<String>) -> Result<Option<SocketAddr>> {
     }
 }
 
+fn read_mode(text: Option<String>) -> Result<Option<ReadMode>> {
+    let Some(text) = text else { return Ok(None) };
+    let invalid = |hint| Error::with(Code::InvalidConfig, format!("wal_read_mode={text}")).hint(hint);
+    ReadMode::from_str(&text).map(Some).map_err(invalid)
+}
+
 impl fmt::Display for Config {
     /// The settings as a configuration file, each with its source as a comment.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -292,6 +306,7 @@ impl fmt::Display for Config {
             "result_idle_timeout_ms = {}  # {}",
             self.result_idle_timeout_ms.value, self.result_idle_timeout_ms.origin
         )?;
+        writeln!(f, "wal_read_mode = \"{}\"  # {}", self.wal_read_mode.value, self.wal_read_mode.origin)?;
         writeln!(f, "log = {}  # {}", toml_string(&self.log.value), self.log.origin)
     }
 }

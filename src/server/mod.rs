@@ -19,7 +19,7 @@ use engine::{Engine, Limits};
 use model::{Code, Error, Result};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
-use wal::StdDisk;
+use wal::ReadMode;
 use wal::disk::DescriptorCache;
 
 /// How long calls that are under way at shutdown may take to end.
@@ -43,6 +43,7 @@ impl Server {
         data_dir: &Path,
         grpc: SocketAddr,
         insecure: bool,
+        wal_read_mode: ReadMode,
         limits: &Limits,
         clock: Arc<SystemClock>,
     ) -> Result<Self> {
@@ -58,7 +59,7 @@ impl Server {
             return Err(Error::with(Code::InsecureListen, grpc));
         }
         let data_dir = DataDir::open(data_dir)?;
-        let disk = Arc::new(DescriptorCache::new(Arc::new(StdDisk), descriptors::cache_capacity()));
+        let disk = Arc::new(DescriptorCache::new(wal_read_mode.disk(), descriptors::cache_capacity()));
         let engine = Engine::open(data_dir, disk, clock, limits).await?;
         if is_open && engine.mnode().root_has_default_password().await? {
             engine.close().await?;

@@ -46,8 +46,10 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
     engine::local::permissions::restrict_new_files();
-    let Config { data_dir, grpc, insecure, .. } = &config;
-    let mut server = Server::start(&data_dir.value, grpc.value, insecure.value, &limits, clock).await?;
+    let Config { data_dir, grpc, insecure, wal_read_mode, .. } = &config;
+    let mut server =
+        Server::start(&data_dir.value, grpc.value, insecure.value, wal_read_mode.value, &limits, clock)
+            .await?;
     // Scripts wait for this line: from here on statements are answered.
     let ready = writeln!(stdout, "ready grpc={} http=-", server.grpc()).and_then(|()| stdout.flush());
     if let Err(error) = ready {
@@ -93,6 +95,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         memory_bytes: args.memory_bytes,
         query_memory_bytes: args.query_memory_bytes,
         result_idle_timeout_ms: args.result_idle_timeout_ms,
+        wal_read_mode: args.wal_read_mode.clone(),
         log: None,
     };
     layers.push((Origin::Flag, flags));

@@ -50,5 +50,7 @@ mod topic_impact;
 mod unread_results;
 mod upgrade;
 mod wal_options;
+#[cfg(target_os = "linux")]
+mod wal_read_mode;
 mod ways_in;
 mod zombie;
