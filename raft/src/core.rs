@@ -73,7 +73,7 @@ impl Core {
                 now.running_state.clone().map_err(of_fatal)?;
                 let applied_term = now.last_applied.map(|applied| applied.leader_id.term);
                 if now.state == ServerState::Leader && applied_term == Some(now.current_term) {
-                    tracing::info!(group = %self.raft.config().cluster_name, term = now.current_term, "raft group leads");
+                    tracing::info!(group = %self.raft.config().cluster_name, term = now.current_term, "raft group became leader");
                     return Ok(());
                 }
                 if now.state == ServerState::Learner
@@ -89,7 +89,7 @@ impl Core {
     /// Ends the core and waits until nothing of it is left that could write or apply.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "raft core did not end in order");
+            tracing::warn!(%error, "raft core did not shut down cleanly");
         }
         // What was committed is still applied and answered: the machine works off its queue before it ends.
         if let Some(ended) = self.machine_ended.lock().await.take() {
@@ -118,7 +118,7 @@ fn config(options: &GroupOptions) -> Result<Config> {
         enable_elect: false,
         ..Config::default()
     };
-    config.validate().map_err(|e| Error::internal("raft settings").caused_by(e))
+    config.validate().map_err(|e| Error::internal("invalid raft settings").caused_by(e))
 }
 
 /// Writes the first record of a new group: its members, this node alone. It stands where openraft's own initialisation

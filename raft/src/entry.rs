@@ -182,7 +182,7 @@ impl fmt::Display for Entry {
 }
 
 // openraft asks for serde in case a network or a store of its own making wants it. Ours stores and sends records.
-const NO_SERDE: &str = "raft entries travel as log records";
+const NO_SERDE: &str = "raft entries are serialized only as log records";
 
 macro_rules! no_serde {
     ($($name:ident)*) => {$(

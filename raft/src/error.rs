@@ -40,7 +40,7 @@ pub(crate) fn of_fatal(error: Fatal<u64>) -> Error {
 #[must_use]
 pub fn of_join(error: tokio::task::JoinError) -> Error {
     if error.is_cancelled() {
-        return Error::with(Code::ShuttingDown, "work that had not begun");
+        return Error::with(Code::ShuttingDown, "task was cancelled before it started");
     }
     Error::internal("blocking task failed").caused_by(error)
 }

@@ -16,7 +16,7 @@ use crate::log_store::{FLOOR_FILE, stored};
 /// I/O errors; [`model::Code::Damaged`] if the file that tells is.
 pub fn floor_next(disk: &dyn Disk, dir: &Path) -> Result<Version> {
     let content = wal::read_file(disk, &dir.join(FLOOR_FILE));
-    match content.map_err(|e| of_io("raft state is not readable", e))? {
+    match content.map_err(|e| of_io("cannot read raft state", e))? {
         None => Ok(Version::ZERO),
         Some(bytes) => Ok(Version(format::decode_floor(&bytes)?.index).next()),
     }

@@ -59,15 +59,15 @@ fn members_to(members: Members) -> Membership {
 
 fn encode_members<T: Serialize>(value: &T) -> Result<Vec<u8>> {
     let bytes = postcard::to_extend(value, vec![MEMBERSHIP_FORMAT]);
-    bytes.map_err(|e| Error::internal("membership does not encode").caused_by(e))
+    bytes.map_err(|e| Error::internal("cannot encode raft membership").caused_by(e))
 }
 
 fn decode_members<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T> {
     match bytes.split_first() {
         Some((&MEMBERSHIP_FORMAT, rest)) => postcard::from_bytes(rest)
-            .map_err(|e| Error::with(Code::Damaged, "membership does not decode").caused_by(e)),
+            .map_err(|e| Error::with(Code::Damaged, "cannot decode raft membership").caused_by(e)),
         Some((format, _)) => Err(Error::with(Code::NewerFormat, format_args!("membership format={format}"))),
-        None => Err(Error::with(Code::Damaged, "membership is empty")),
+        None => Err(Error::with(Code::Damaged, "raft membership record is empty")),
     }
 }
 
@@ -90,7 +90,7 @@ fn encode_pair(magic: [u8; 8], first: u64, second: u64) -> [u8; PAIR_BYTES] {
 }
 
 fn decode_pair(magic: [u8; 8], what: &str, bytes: &[u8]) -> Result<(u64, u64)> {
-    let damaged = || Error::with(Code::Damaged, format_args!("{what} file of the raft group"));
+    let damaged = || Error::with(Code::Damaged, format_args!("raft {what} file"));
     let bytes: &[u8; PAIR_BYTES] = bytes.try_into().map_err(|_| damaged())?;
     let number = |at: usize| {
         let mut number = [0; 8];
@@ -99,7 +99,7 @@ fn decode_pair(magic: [u8; 8], what: &str, bytes: &[u8]) -> Result<(u64, u64)> {
     };
     let sum = crc32fast::hash(&bytes[..24]).to_le_bytes();
     if bytes[..7] == magic[..7] && bytes[7] > magic[7] && bytes[24..] == sum {
-        return Err(Error::with(Code::NewerFormat, format_args!("{what} file of the raft group")));
+        return Err(Error::with(Code::NewerFormat, format_args!("raft {what} file")));
     }
     if bytes[..8] != magic || bytes[24..] != sum {
         return Err(damaged());

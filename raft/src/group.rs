@@ -96,7 +96,7 @@ impl Future for Pending {
 impl Pending {
     /// Nobody is left to answer: the core has ended.
     fn lost(&self) -> Error {
-        let ended = || Error::with(Code::Io, "raft core ended before it answered");
+        let ended = || Error::with(Code::Io, "raft core stopped before it acknowledged the write");
         self.shared.failure().unwrap_or_else(ended)
     }
 }
@@ -281,7 +281,7 @@ impl<S: StateMachine> Group<S> {
         let synced = Syncer::sync(&self.shared).await;
         if let Err(error) = self.shared.blocking(|shared| shared.wal.release_versions().map_err(of_wal)).await
         {
-            tracing::debug!(group = self.shared.group, %error, "reserved versions not released");
+            tracing::debug!(group = self.shared.group, %error, "cannot release reserved versions");
         }
         self.shared.syncer.stop();
         let syncing = self.syncing.lock().take();
@@ -293,7 +293,7 @@ impl<S: StateMachine> Group<S> {
 
     pub(crate) fn note_poison(&self) {
         if self.shared.wal.is_poisoned() {
-            self.shared.fail(Error::with(Code::Io, "log is read-only since a failed sync"));
+            self.shared.fail(Error::with(Code::Io, "log is read-only after a failed fsync"));
         }
     }
 
@@ -365,7 +365,7 @@ impl<S: StateMachine> Group<S> {
         let core = Core::start(&self.shared, &self.state, &self.options).await?;
         *self.core.write() = Some(Arc::new(core));
         self.shared.clear_failure();
-        tracing::info!(group = self.shared.group, "raft group works again");
+        tracing::info!(group = self.shared.group, "raft group is writable again");
         Ok(())
     }
 }
@@ -389,7 +389,7 @@ fn open(
     clock: Arc<dyn Clock>,
     checkpoint: Option<Checkpoint>,
 ) -> Result<(Shared, OpenReport)> {
-    disk.create_dir_all(&options.dir).map_err(|e| of_io("raft directory cannot be made", e))?;
+    disk.create_dir_all(&options.dir).map_err(|e| of_io("cannot create the raft directory", e))?;
     let progress = checkpoint.map(restore).transpose()?.unwrap_or_default();
     let wal_dir = options.dir.join(WAL_DIR);
     let opened = Wal::open(Arc::clone(&disk), &wal_dir, options.wal.clone(), clock.now_ns());
@@ -420,7 +420,10 @@ fn restore(checkpoint: Checkpoint) -> Result<Progress> {
 /// Refuses what the log would refuse: there it would end the core.
 fn check(proposal: &Proposal) -> Result<()> {
     if matches!(proposal.kind, Kind::Membership | Kind::Noop) {
-        return Err(Error::internal(format_args!("kind is not for proposals kind={}", proposal.kind.name())));
+        return Err(Error::internal(format_args!(
+            "record kind cannot be proposed kind={}",
+            proposal.kind.name()
+        )));
     }
     let schemas = proposal.schemas.iter().map(|schema| schema.bytes.len());
     let largest = schemas.chain([proposal.body.len()]).max().unwrap_or(0);

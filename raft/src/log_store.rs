@@ -133,7 +133,9 @@ fn to_record(entry: &Entry, now_ns: i64, time_ns: &mut i64) -> Result<NewRecord>
             let p = &proposed.proposal;
             (p.kind, p.flags, p.time_ns, p.body.clone(), p.schemas.clone())
         }
-        Content::Record => return Err(Error::internal("entries of another node cannot be appended yet")),
+        Content::Record => {
+            return Err(Error::internal("appending entries from another node is not supported"));
+        }
     };
     *time_ns = own_ns.max(*time_ns);
     Ok(NewRecord { term, time_ns: *time_ns, kind, flags, body, schemas })
@@ -292,7 +294,7 @@ pub(crate) fn pad(shared: &Shared) -> Result<()> {
     };
     let unpadded = shared.wal.unpadded();
     shared.wal.pad(term, shared.clock.now_ns()).map_err(of_wal)?;
-    tracing::info!(group = shared.group, from = %unpadded.start, next = %unpadded.end, "unclean stop, reserved versions skipped");
+    tracing::info!(group = shared.group, from = %unpadded.start, next = %unpadded.end, "skipped reserved versions after an unclean shutdown");
     Ok(())
 }
 
@@ -314,11 +316,11 @@ pub(crate) fn store_floor(shared: &Shared, upto: LogId) -> Result<()> {
     if *stored < Some(upto) {
         let path = shared.dir.join(FLOOR_FILE);
         wal::write_file_atomic(&*shared.disk, &path, &format::encode_floor(&upto))
-            .map_err(|e| of_io("raft floor is not stored", e))?;
+            .map_err(|e| of_io("cannot write the raft floor file", e))?;
         *stored = Some(upto);
         // The next floor lets retention make room, perhaps on a full disk.
         if let Err(error) = wal::reserve_replacement(&*shared.disk, &path, format::FLOOR_BYTES) {
-            tracing::debug!(group = shared.group, %error, "no space taken for the next floor");
+            tracing::debug!(group = shared.group, %error, "cannot preallocate the next raft floor file");
         }
     }
     Ok(())
@@ -337,7 +339,7 @@ async fn save_vote(shared: &Arc<Shared>, vote: Vote) -> Result<()> {
     let store = move |shared: &Shared| {
         shared.wal.sync().map_err(of_wal)?;
         wal::write_file_atomic(&*shared.disk, &shared.dir.join(VOTE_FILE), &format::encode_vote(&vote))
-            .map_err(|e| of_io("raft vote is not stored", e))?;
+            .map_err(|e| of_io("cannot write the raft vote file", e))?;
         *shared.vote.lock() = Some(Vote { committed: false, ..vote });
         Ok(())
     };
@@ -350,11 +352,11 @@ async fn save_vote(shared: &Arc<Shared>, vote: Vote) -> Result<()> {
 /// I/O errors; [`Code::Damaged`](model::Code::Damaged) with the file's name.
 pub(crate) fn stored(disk: &dyn Disk, dir: &Path) -> Result<(Option<Vote>, Option<LogId>)> {
     fn read<T>(disk: &dyn Disk, path: &Path, decode: impl Fn(&[u8]) -> Result<T>) -> Result<Option<T>> {
-        let content = wal::read_file(disk, path).map_err(|e| of_io("raft state is not readable", e))?;
+        let content = wal::read_file(disk, path).map_err(|e| of_io("cannot read raft state", e))?;
         let decoded = content.map(|bytes| decode(&bytes)).transpose();
         decoded.map_err(|error| {
             Error::text(error.code(), format!("{}: path={}", error.message(), path.display()))
-                .hint("remove the file: it is made anew from the log")
+                .hint("remove the file and restart: it is rebuilt from the log")
         })
     }
     let vote = read(disk, &dir.join(VOTE_FILE), format::decode_vote)?;

@@ -136,7 +136,7 @@ impl<S: StateMachine> RaftStateMachine<TypeConfig> for Machine<S> {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, _: Box<Marker>) -> Result<(), StorageError> {
         if !self.position_only {
-            let error = Error::with(Code::NotSupported, "checkpoint of another replica");
+            let error = Error::with(Code::NotSupported, "installing a checkpoint from another replica");
             return Err(StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error)).into());
         }
         let mut progress = self.shared.progress.lock();

@@ -20,7 +20,7 @@ pub(crate) struct NoPeer;
 fn unreachable() -> Unreachable {
     Unreachable::new(&io::Error::new(
         io::ErrorKind::Unsupported,
-        "groups of several replicas are not supported",
+        "raft groups with more than one replica are not supported",
     ))
 }
 

@@ -87,7 +87,7 @@ impl Syncer {
             // Under the lock: whoever publishes durability serves this queue afterwards.
             if shared.wal.durable_next() <= version {
                 if shared.wal.is_poisoned() {
-                    let unknown = || Error::with(model::Code::Io, "log is read-only since a failed sync");
+                    let unknown = || Error::with(model::Code::Io, "log is read-only after a failed fsync");
                     proposed.answer(Err(shared.failure().unwrap_or_else(unknown)));
                     return;
                 }

@@ -14,7 +14,7 @@ pub type Result<T, E = WalError> = std::result::Result<T, E>;
 pub enum WalError {
     /// The operating system refused an operation. The log is as it was before the call; a failed append has sealed the
     /// segment, and the next append starts another.
-    #[error("{op} failed file={}", file.display())]
+    #[error("failed to {op} file={}", file.display())]
     Io {
         /// What was tried, as a verb phrase.
         op: &'static str,
@@ -37,7 +37,7 @@ pub enum WalError {
         known: u32,
     },
     /// An intact record of a kind that this build does not know.
-    #[error("record kind is unknown file={} offset={offset} version={version} kind={kind} format={format}", file.display())]
+    #[error("unknown record kind file={} offset={offset} version={version} kind={kind} format={format}", file.display())]
     UnknownKind {
         /// The segment.
         file: PathBuf,
@@ -51,7 +51,7 @@ pub enum WalError {
         format: u32,
     },
     /// Versions are appended without gaps.
-    #[error("append does not continue the log expected={expected} got={got}")]
+    #[error("appended version is out of sequence expected={expected} got={got}")]
     Gap {
         /// The version that must come next.
         expected: Version,
@@ -59,7 +59,9 @@ pub enum WalError {
         got: Version,
     },
     /// Receive times never fall along the log.
-    #[error("record time falls version={version} time_ns={time_ns} previous_ns={previous_ns}")]
+    #[error(
+        "record is older than the previous one version={version} time_ns={time_ns} previous_ns={previous_ns}"
+    )]
     TimeFalls {
         /// The version that the record would have had.
         version: Version,
@@ -88,7 +90,7 @@ pub enum WalError {
     },
     /// An fsync failed. What the page cache shows proves nothing about the disk, so nothing is written until
     /// [`Wal::heal`](crate::Wal::heal) has stored the doubtful records anew; reading goes on.
-    #[error("log is read-only since a failed sync dir={}", dir.display())]
+    #[error("log is read-only after a failed fsync dir={}", dir.display())]
     Poisoned {
         /// The log's directory.
         dir: PathBuf,
@@ -164,17 +166,17 @@ impl fmt::Display for Fault {
         f.write_str(match self {
             Self::SegmentHeader => "segment header is not valid",
             Self::SegmentName => "segment header and file name disagree",
-            Self::SegmentLink => "segment does not continue the one before it",
+            Self::SegmentLink => "segment does not follow the previous segment",
             Self::Missing => "segment is missing",
-            Self::Retained => "record of what retention deleted is not valid",
+            Self::Retained => "retention marker is not valid",
             Self::LastSegment => "last segment is missing or empty",
             Self::EndMarker => "end marker is not valid",
-            Self::Truncated => "file ends before its records do",
-            Self::Magic => "no record header here",
-            Self::HeaderCrc => "record header fails its checksum",
-            Self::Chain => "record does not follow the one before it",
-            Self::Version => "record has another version than its place",
-            Self::BodyCrc => "record body fails its checksum",
+            Self::Truncated => "file is truncated",
+            Self::Magic => "record header is missing",
+            Self::HeaderCrc => "record header checksum mismatch",
+            Self::Chain => "record does not follow the previous record",
+            Self::Version => "record has an unexpected version",
+            Self::BodyCrc => "record body checksum mismatch",
         })
     }
 }

@@ -105,7 +105,7 @@ impl Wal {
             match wal.heal(now_ns) {
                 Err(WalError::Io { op, file, source }) => {
                     let file = file.display();
-                    tracing::error!(op, %file, error = %source, "log is read-only, its end may not be on disk");
+                    tracing::error!(op, %file, error = %source, "log is read-only, and its last records may not be durable");
                 }
                 healed => healed?,
             }

@@ -30,7 +30,7 @@ impl EndMarker {
     /// Replaces the file atomically and durably.
     pub(crate) fn store(&self, disk: &dyn Disk, dir: &Path) -> Result<()> {
         let path = path(dir);
-        write_file_atomic(disk, &path, &self.encode()).map_err(WalError::io("store end marker", &path))
+        write_file_atomic(disk, &path, &self.encode()).map_err(WalError::io("write end marker", &path))
     }
 
     /// Whether `headers` include the marked segment or one that was created after it.

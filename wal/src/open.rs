@@ -281,7 +281,7 @@ fn remove_ignored(disk: &dyn Disk, ignored: &[IgnoredFile]) -> Result<()> {
     for IgnoredFile { file, why } in ignored {
         tracing::info!(file = %file.display(), ?why, "file ignored");
         if *why != Ignored::EmptyIndex {
-            disk.remove(file).map_err(WalError::io("remove leftover", file))?;
+            disk.remove(file).map_err(WalError::io("remove leftover file", file))?;
         }
     }
     Ok(())
@@ -313,7 +313,7 @@ fn recover(
             bytes: file_len - offset,
             blocks: beyond.blocks,
         };
-        tracing::warn!(file = %path.display(), offset, %version, bytes = torn.bytes, %fault, "torn tail cut");
+        tracing::warn!(file = %path.display(), offset, %version, bytes = torn.bytes, %fault, "discarded an incomplete write at the end of the log");
         report.torn = Some(torn);
     }
     // What was read may so far be in the page cache only, and from here on it counts as written.

@@ -16,7 +16,8 @@ pub(crate) fn path(dir: &Path) -> PathBuf {
 /// Notes, durably, that segments which begin below `first` may be gone. Before they are deleted.
 pub(crate) fn store(disk: &dyn Disk, dir: &Path, first: Version) -> Result<()> {
     let path = path(dir);
-    write_file_atomic(disk, &path, &retained::encode(first)).map_err(WalError::io("note retention", &path))
+    write_file_atomic(disk, &path, &retained::encode(first))
+        .map_err(WalError::io("write retention marker", &path))
 }
 
 /// Takes the space that the next [`store`] needs, so that retention can make room on a full disk.

@@ -1,4 +1,4 @@
-//! Which closed segments go: tmq.md 11.3 as a pure function.
+//! Decides which sealed segments retention deletes.
 
 /// How long closed segments are kept. May be altered while the log is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

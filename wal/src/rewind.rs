@@ -79,7 +79,7 @@ impl Wal {
         writer.store_anew(&self.shared, header, &records, end)?;
         self.shared.remove_doubt_mark()?;
         self.shared.set_poisoned(false);
-        tracing::info!(dir = %self.shared.dir.display(), from = %durable, records = records.len(), "log healed");
+        tracing::info!(dir = %self.shared.dir.display(), from = %durable, records = records.len(), "rewrote unsynced records, log is writable again");
         Ok(())
     }
 

@@ -270,7 +270,7 @@ impl Segment {
             .create(&path)
             .and_then(|file| write_all_at(&*file, &mut [std::io::IoSlice::new(&content)], 0));
         if let Err(error) = written {
-            tracing::debug!(file = %path.display(), %error, "index not written, will be rebuilt when needed");
+            tracing::debug!(file = %path.display(), %error, "cannot write the index, will rebuild it when needed");
         }
     }
 

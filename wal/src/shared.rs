@@ -111,7 +111,7 @@ impl Shared {
         if let Err(error) = self.disk.remove(&index)
             && error.kind() != ErrorKind::NotFound
         {
-            tracing::debug!(file = %index.display(), %error, "index not removed, will be at the next opening");
+            tracing::debug!(file = %index.display(), %error, "cannot remove the index, will retry at the next start");
         }
         Ok(())
     }
@@ -130,7 +130,7 @@ impl Shared {
     /// trouble, so the less is asked of it the better; this may fail too.
     pub(crate) fn leave_doubt_mark(&self) {
         if let Err(error) = self.disk.create(&self.dir.join(DOUBT_MARK)) {
-            tracing::error!(dir = %self.dir.display(), %error, "failed sync could not be marked");
+            tracing::error!(dir = %self.dir.display(), %error, "cannot create the sync-failed marker");
         }
     }
 

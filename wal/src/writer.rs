@@ -139,7 +139,7 @@ impl Tail {
     fn release(&mut self) {
         let Some(file) = self.file.as_ref().filter(|_| self.reserved > self.end.offset) else { return };
         if let Err(error) = file.release() {
-            tracing::debug!(file = %self.segment.path().display(), %error, "reserved space not given back");
+            tracing::debug!(file = %self.segment.path().display(), %error, "cannot release preallocated space");
         }
         self.reserved = 0;
     }
@@ -168,7 +168,7 @@ impl Tail {
         }
         let Some(to) = end.checked_next_multiple_of(step) else { return &[] };
         if let Err(error) = self.reserve(shared, to) {
-            tracing::trace!(%error, "no space taken ahead");
+            tracing::trace!(%error, "cannot preallocate space");
             return &[];
         }
         usize::try_from(to - end).ok().and_then(|len| FILLER.get(..len)).unwrap_or(&[])
@@ -325,7 +325,7 @@ impl Writer {
         match retained::reserve(&*shared.disk, &shared.dir) {
             Ok(()) => self.retained_reserved = true,
             Err(error) => {
-                tracing::debug!(dir = %shared.dir.display(), %error, "no space taken for retention")
+                tracing::debug!(dir = %shared.dir.display(), %error, "cannot preallocate the retention marker")
             }
         }
     }
@@ -427,7 +427,7 @@ pub(crate) fn sync_or_poison(shared: &Shared, file: &dyn DiskFile, segment: &Seg
     file.sync().map_err(|e| {
         shared.set_poisoned(true);
         shared.leave_doubt_mark();
-        tracing::error!(file = %segment.path().display(), error = %e, "sync failed, log is read-only");
+        tracing::error!(file = %segment.path().display(), error = %e, "fsync failed, log is read-only");
         WalError::io("sync", segment.path())(e)
     })
 }

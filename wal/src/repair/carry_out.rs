@@ -44,7 +44,7 @@ impl Repair {
             let (first, last) = ends(part.from, part.to);
             tracing::warn!(
                 file = %part.file.display(), first, last, bytes = part.bytes, why = %part.why,
-                "log records given up"
+                "repair discarded log records"
             );
         }
         Ok(())
@@ -57,12 +57,12 @@ impl Repair {
 
     fn put_aside(&self, disk: &dyn Disk, part: &GivenUp) -> Result<()> {
         let Some(aside) = &part.aside else { return Ok(()) };
-        disk.rename(&part.file, aside).map_err(WalError::io("put aside", &part.file))?;
+        disk.rename(&part.file, aside).map_err(WalError::io("move file aside", &part.file))?;
         if let Some(index) = index_of(&part.file)
             && let Err(error) = disk.remove(&index)
             && error.kind() != std::io::ErrorKind::NotFound
         {
-            tracing::debug!(file = %index.display(), %error, "index not removed, will be at the next opening");
+            tracing::debug!(file = %index.display(), %error, "cannot remove the index, will retry at the next start");
         }
         Ok(())
     }

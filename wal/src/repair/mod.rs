@@ -91,9 +91,9 @@ impl fmt::Display for Why {
             Self::MissingLast(from) => {
                 write!(f, "last segment is missing or empty, with every record from version {from} on")
             }
-            Self::Unknown => f.write_str("deleted by retention or missing: the note that tells is damaged"),
-            Self::CutOff => f.write_str("cut off from the rest of the log by what is gone before"),
-            Self::BeforeHole => f.write_str("older than a hole, and held by a checkpoint"),
+            Self::Unknown => f.write_str("missing or deleted by retention (the retention marker is damaged)"),
+            Self::CutOff => f.write_str("follows missing or damaged records"),
+            Self::BeforeHole => f.write_str("precedes a gap and is covered by a checkpoint"),
             Self::Superseded => f.write_str("no longer part of the log"),
         }
     }

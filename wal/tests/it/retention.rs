@@ -1,4 +1,4 @@
-//! Deletion of old segments (tmq.md 11.3); the rule itself has its table beside the code.
+//! Deletion of old segments; the rule itself has its table beside the code.
 
 use wal::sim::SimDisk;
 use wal::{Retention, Version};
