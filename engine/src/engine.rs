@@ -9,7 +9,7 @@ use query::engine::EngineSettings;
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
 use tokio::sync::watch;
-use vnode::ShardMemory;
+use vnode::VnodeMemory;
 use wal::Disk;
 
 use crate::clock::SystemClock;
@@ -66,7 +66,7 @@ impl Engine {
         data_dir.check_mnode()?;
         let data_dir = Arc::new(data_dir);
         let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
-        let memory = ShardMemory::new(limits.memory_bytes.saturating_sub(limits.queries.memory_bytes));
+        let memory = VnodeMemory::new(limits.memory_bytes.saturating_sub(limits.queries.memory_bytes));
         let vnodes = Vnodes::new(Arc::clone(&data_dir), Arc::clone(&disk), Arc::clone(&dyn_clock), memory);
         let vnodes = Arc::new(vnodes);
         let shards: Arc<dyn mnode::Shards> = Arc::<Vnodes>::clone(&vnodes);

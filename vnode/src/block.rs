@@ -1,7 +1,7 @@
 //! Rows as the log holds them and the memtable keeps them.
 
 use arrow_array::{Array, ArrayRef};
-use model::{ColumnId, SchemaVersion, TableUid, Version};
+use model::{ColumnId, SchemaVersion, TableUid};
 
 /// Rows of one super table (all its children of one vnode together) or of one normal table, with one set of supplied
 /// columns: the unit that a Data record carries and the memtable holds. Arrays are views of the record's body.
@@ -28,15 +28,6 @@ pub struct BlockRun {
     pub table: TableUid,
     /// First row that is not the table's any more.
     pub end: u32,
-}
-
-/// A block and the log version that brought it: of two rows with one key the later version wins, column by column.
-#[derive(Clone, Debug)]
-pub struct VersionedBlock {
-    /// Log version.
-    pub version: Version,
-    /// Rows.
-    pub block: RowBlock,
 }
 
 impl RowBlock {

@@ -1,41 +1,57 @@
-//! One shard of a database: a Raft group over its log, the state that the log makes (tables, tags, rows, committed
-//! offsets, owners), Parquet files, scans, and the reader that serves subscriptions.
+//! A vnode is one partition of a database: a Raft group over a WAL, the state built from that WAL (tables, tags, rows,
+//! committed offsets, owners), Parquet files, scans, and the reader that serves subscriptions.
 //!
-//! Not for: the catalogue, placement, or deciding who owns what (that is the mnode's), nor for SQL.
+//! The catalog, placement and consumer assignment belong to the mnode, and SQL belongs to `query`.
 //!
-//! [`Vnode`] is the shard: open it, write, scan (it is a [`query::source::VnodeSource`]), subscribe, close. Inside, each layer
-//! knows those before it: `block` and [`record`] (what lies in the log) > `store` (rows: memtable and files) > `state`
-//! (what the log amounts to; deterministic) > `checkpoint` (the state on disk), [`propose`] (what may enter the log) and
-//! [`subscribe`] (what consumers read) > `vnode`. `docs/internals/positions.md` names every position.
+//! [`Vnode`] is the entry point: open, write, scan (it implements [`query::source::VnodeSource`]), subscribe, close.
+//! `docs/internals/positions.md` defines the WAL positions.
+//!
+//! # Layers
+//!
+//! Lowest first. A module imports only modules in earlier rows; a test reads this table and checks that.
+//!
+//! | Modules | Purpose |
+//! |---|---|
+//! | `arrays`, `block`, `blocking`, `flush_trigger`, `status` | Basic types and helpers |
+//! | [`record`], [`store`] | WAL record bodies; memtables and data files |
+//! | [`state`], `options` | The deterministic state machine; options for opening a vnode |
+//! | [`propose`] | Validates requests and appends them to the WAL |
+//! | `replica` | The Raft group, state and proposer of a running vnode |
+//! | `checkpoint`, [`subscribe`] | Persists the state; reads the WAL for consumers |
+//! | `background` | Flush, retention, compaction and cache loading tasks |
+//! | `scan` | Plans scans for queries |
+//! | `vnode`, `verify`, `sim` | [`Vnode`]; offline checks; the synchronous vnode for simulation |
 
+mod arrays;
+mod background;
 pub mod block;
-mod candidates;
+mod blocking;
 mod checkpoint;
-mod compaction;
-mod keep;
-mod last;
-mod maintenance;
-mod memory;
+mod flush_trigger;
+mod options;
 pub mod propose;
 pub mod record;
+mod replica;
 mod scan;
 #[doc(hidden)]
 pub mod sim;
 pub mod state;
+mod status;
 pub mod store;
 pub mod subscribe;
-mod turns;
 mod verify;
 mod vnode;
 
-pub use keep::KeepVersion;
-pub use memory::ShardMemory;
+pub use options::VnodeOptions;
 pub use propose::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
     OwnerChange, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
 };
+pub use state::KeepVersion;
+pub use status::{GroupOffsets, VnodeCounts, VnodePositions};
+pub use store::VnodeMemory;
 pub use verify::{FileReport, check_recoverable, verify_files};
-pub use vnode::{GroupOffsets, PendingWrite, Vnode, VnodeCounts, VnodeOptions, VnodePositions};
+pub use vnode::{PendingWrite, Vnode};
 
 #[cfg(test)]
 mod tests;

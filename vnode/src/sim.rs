@@ -2,7 +2,7 @@
 //!
 //! What decides is the shard's own: the proposer's checks, the records and their bytes, a log (over a disk in memory), the
 //! state machine, the reader of subscriptions. Modelled are the queue before the log and, instead of Raft, the moment at
-//! which a queued record is agreed upon: [`SimShard::apply_next`].
+//! which a queued record is agreed upon: [`SimVnode::apply_next`].
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -15,13 +15,15 @@ use wal::sim::SimDisk;
 use wal::{NewRecord, Options, Wal};
 
 use crate::propose::write::{self, SchemaBlocks};
-use crate::propose::{self, Checked, Context, Joined, Overlay, control, ddl};
+use crate::propose::{
+    self, Checked, CommitRequest, Context, Joined, Overlay, OwnerChange, StableDdl, TopicDdl, WriteRequest,
+    control, ddl,
+};
 use crate::state::VnodeState;
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions};
 use crate::subscribe::{
     Core, Findings, Log, Read, Resolved, SubscribeRequest, TopicCache, known, remember, resolve,
 };
-use crate::{CommitRequest, OwnerChange, StableDdl, TopicDdl, WriteRequest};
 
 /// A queued record, to ask after.
 pub type Ticket = u64;
@@ -31,7 +33,7 @@ const DIR: &str = "shard";
 const FIRST: Version = Version(1);
 
 /// The shard.
-pub struct SimShard {
+pub struct SimVnode {
     vgroup: VgroupId,
     database: Arc<DatabaseInfo>,
     clock: Arc<dyn Clock>,
@@ -51,7 +53,7 @@ pub struct SimShard {
 #[derive(Clone, Debug, Default)]
 pub struct SimTopics(Arc<TopicCache>);
 
-impl SimShard {
+impl SimVnode {
     /// Without tables.
     ///
     /// # Errors
@@ -299,9 +301,9 @@ fn empty(database: &DatabaseInfo) -> Result<VnodeState> {
     Ok(VnodeState::new(store, Version(0), i64::MIN, 1))
 }
 
-impl fmt::Debug for SimShard {
+impl fmt::Debug for SimVnode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SimShard").field("vgroup", &self.vgroup).finish_non_exhaustive()
+        f.debug_struct("SimVnode").field("vgroup", &self.vgroup).finish_non_exhaustive()
     }
 }
 

@@ -2,141 +2,51 @@
 //! and the subscription reader.
 
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 
+use datafusion::physical_plan::SendableRecordBatchStream;
 use model::{
     Clock, DatabaseInfo, Error, Origin, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
 };
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
+use query::source::{
+    ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange, VnodeSource,
+};
 use raft::{Group, GroupOptions};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use wal::{Disk, Watermark};
 
+use crate::background::{Compactor, LastCacheLoader, Maintenance};
+use crate::blocking::blocking;
 use crate::checkpoint::{Checkpoints, Loading};
-use crate::compaction::{self, Compactor};
-use crate::keep::KeepWish;
-use crate::last::{self, LastLoader};
-use crate::maintenance::{self, Pressure};
-use crate::memory::ShardMemory;
+use crate::flush_trigger::FlushTrigger;
+use crate::options::VnodeOptions;
 use crate::propose::{
     self, CommitRequest, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, StableDdl, TableDdl,
     TopicDdl, WriteOutcome, WriteRequest,
 };
 use crate::record::MetaRecord;
-use crate::state::VnodeState;
+use crate::replica::Replica;
+use crate::scan::ScanPlanner;
+use crate::state::{KeepVersion, VnodeState};
+use crate::status::{GroupOffsets, VnodeCounts, VnodePositions};
+use crate::store::{CompactionProgress, CompactionScope};
 use crate::subscribe::{Behind, Findings, SubscribeRequest, Subscription, TopicCache};
 
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
 
-/// Which shard, and where it lives.
-#[derive(Clone, Debug)]
-pub struct VnodeOptions {
-    /// The vgroup; one of `database.vgroups`.
-    pub vgroup: VgroupId,
-    /// Its database, with the options in force.
-    pub database: Arc<DatabaseInfo>,
-    /// Its directory, made if it is missing. Nothing else may use it.
-    pub dir: PathBuf,
-    /// What it shares with the other shards of the server.
-    pub memory: Arc<ShardMemory>,
-}
-
-/// Positions of a shard in its log; `docs/internals/positions.md` defines each. `retained <= checkpoint + 1`,
-/// `checkpoint <= applied <= committed <= appended`, `durable <= appended`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct VnodePositions {
-    /// First version that consumers can still read.
-    pub retained: Version,
-    /// Last version that the checkpoint holds; `None` before the first checkpoint.
-    pub checkpoint: Option<Version>,
-    /// Last version that Raft has given up; `None` before the first checkpoint.
-    pub floor: Option<Version>,
-    /// Last version that is on disk for certain.
-    pub durable: Option<Version>,
-    /// Last version that scans and subscriptions show.
-    pub applied: Version,
-    /// Last version that is agreed upon.
-    pub committed: Version,
-    /// Last version in the log.
-    pub appended: Version,
-}
-
-impl VnodePositions {
-    /// Whether they stand in the order that `docs/internals/positions.md` draws.
-    #[must_use]
-    pub fn check(&self) -> bool {
-        let checkpoint = self.checkpoint.unwrap_or_default();
-        self.floor <= self.checkpoint
-            && self.retained <= checkpoint.next()
-            && checkpoint <= self.applied
-            && self.applied <= self.committed
-            && self.committed <= self.appended
-            && self.durable.is_none_or(|durable| durable <= self.appended)
-    }
-
-    /// Version after the last one that consumers can read: what they call the end of the log.
-    #[must_use]
-    pub fn end(&self) -> Version {
-        self.applied.next()
-    }
-}
-
-/// How much a shard holds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct VnodeCounts {
-    /// Super tables.
-    pub stables: usize,
-    /// Child and normal tables.
-    pub tables: usize,
-    /// Normal tables alone.
-    pub normal_tables: usize,
-    /// Bytes of rows in memory.
-    pub memtable_bytes: usize,
-    /// Data files.
-    pub files: usize,
-    /// Bytes of data files.
-    pub file_bytes: u64,
-    /// Rows in data files, those that are overwritten or deleted included.
-    pub file_rows: u64,
-    /// Bytes of the last cache.
-    pub cache_bytes: usize,
-    /// Tables whose last rows it holds.
-    pub cached_tables: usize,
-}
-
-/// What a group has on one topic here.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct GroupOffsets {
-    /// Committed offset: next version to deliver.
-    pub committed: Option<Version>,
-    /// Where `latest` was resolved, while there is no committed offset.
-    pub start: Option<Version>,
-    /// First version kept.
-    pub log_first: Version,
-    /// Version after the last one applied.
-    pub log_end: Version,
-}
-
 /// One shard.
 pub struct Vnode {
-    pub(crate) vgroup: VgroupId,
-    pub(crate) group: Arc<Group<VnodeState>>,
-    pub(crate) state: Arc<RwLock<VnodeState>>,
-    pub(crate) proposer: Arc<Proposer>,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) checkpoints: Checkpoints,
-    pub(crate) topics: TopicCache,
+    vgroup: VgroupId,
+    pub(crate) replica: Arc<Replica>,
+    checkpoints: Arc<Checkpoints>,
+    planner: ScanPlanner,
+    pub(crate) topics: Arc<TopicCache>,
     pub(crate) findings: Arc<Findings>,
-    pub(crate) keep_wish: Arc<KeepWish>,
-    /// True once the shard closes: readers that wait end.
-    pub(crate) closing: watch::Sender<bool>,
-    maintenance: Mutex<Option<JoinHandle<()>>>,
-    pub(crate) pressure: Arc<Pressure>,
-    pub(crate) compactor: Compactor,
-    pub(crate) last_loader: LastLoader,
+    pub(crate) maintenance: Arc<Maintenance>,
+    pub(crate) compactor: Arc<Compactor>,
+    pub(crate) cache_loader: Arc<LastCacheLoader>,
 }
 
 impl Vnode {
@@ -170,38 +80,38 @@ impl Vnode {
         }
         let group = Arc::new(group);
         let (database, vgroup) = (options.database, options.vgroup);
-        let pressure = Arc::new(Pressure::new(options.memory));
+        let flush_trigger = Arc::new(FlushTrigger::default());
         let proposer = Arc::new(Proposer::new(
             vgroup,
             database,
             Arc::clone(&group),
             Arc::clone(&state),
             Arc::clone(&clock),
-            Arc::clone(&pressure),
+            Arc::clone(&flush_trigger),
         ));
-        let vnode = Arc::new(Self {
+        let (memory, closing) = (options.memory, watch::Sender::new(false));
+        let replica = Arc::new(Replica { vgroup, group, state, proposer, clock, memory, closing });
+        let checkpoints = Arc::new(loaded.checkpoints);
+        checkpoints.remove_orphans(&replica).await;
+        let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
+        let cache_loader = LastCacheLoader::start(Arc::clone(&replica));
+        let maintenance = Maintenance::start(
+            Arc::clone(&replica),
+            Arc::clone(&checkpoints),
+            Arc::clone(&compactor),
+            flush_trigger,
+        );
+        Ok(Arc::new(Self {
             vgroup,
-            group,
-            state,
-            proposer,
-            clock,
-            checkpoints: loaded.checkpoints,
-            topics: TopicCache::default(),
+            planner: ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader)),
+            replica,
+            checkpoints,
+            topics: Arc::default(),
             findings: Arc::new(Findings::new(vgroup)),
-            keep_wish: Arc::default(),
-            closing: watch::Sender::new(false),
-            maintenance: Mutex::new(None),
-            pressure,
-            compactor: Compactor::default(),
-            last_loader: LastLoader::default(),
-        });
-        vnode.checkpoints.remove_orphans(&vnode).await;
-        compaction::start(&vnode);
-        last::start(&vnode);
-        let (wanted, wish) = (vnode.pressure.flush_wanted(), Arc::clone(&vnode.keep_wish));
-        let task = tokio::spawn(maintenance::run(Arc::downgrade(&vnode), wanted, wish));
-        *vnode.maintenance.lock() = Some(task);
-        Ok(vnode)
+            maintenance,
+            compactor,
+            cache_loader,
+        }))
     }
 
     /// Its number.
@@ -213,15 +123,15 @@ impl Vnode {
     /// Its database, with the options in force.
     #[must_use]
     pub fn database(&self) -> Arc<DatabaseInfo> {
-        self.proposer.database()
+        self.replica.database()
     }
 
     /// Takes over altered options: KEEP, BUFFER, CACHEMODEL, CACHESIZE and all of WAL_* count from now on.
     pub fn alter(&self, database: Arc<DatabaseInfo>) {
-        self.state.write().store.set_options(&database.options);
-        self.group.alter(&database.options.wal);
-        self.proposer.set_database(database);
-        self.pressure.want_maintenance();
+        self.replica.state.write().store.set_options(&database.options);
+        self.replica.group.alter(&database.options.wal);
+        self.replica.proposer.set_database(database);
+        self.maintenance.wake();
     }
 
     // ------------------------------------------------------------------------------------------------ changes
@@ -242,9 +152,9 @@ impl Vnode {
     /// What is wrong with the rows; retryable codes where the shard is overloaded or its disk is full. Nothing is
     /// written then.
     pub async fn begin_write(self: &Arc<Self>, request: WriteRequest) -> Result<PendingWrite> {
-        self.pressure.wait_for_room(self).await?;
-        let _at_work = self.pressure.memory().turns.others();
-        let (flight, affected_rows) = self.proposer.write(request).await?;
+        self.maintenance.wait_for_memory().await?;
+        let _foreground = self.replica.memory.scheduler.foreground().enter();
+        let (flight, affected_rows) = self.replica.proposer.write(request).await?;
         Ok(PendingWrite { vnode: Arc::clone(self), flight, affected_rows })
     }
 
@@ -262,7 +172,11 @@ impl Vnode {
             };
             Ok(checked?.map(|checked| checked.brought_by(origin)))
         };
-        if must_sync { self.proposer.durable(check).await } else { self.proposer.exclusive(check).await }
+        if must_sync {
+            self.replica.proposer.durable(check).await
+        } else {
+            self.replica.proposer.exclusive(check).await
+        }
     }
 
     /// DELETE. Counts the rows first, then narrows the range to them, as consumers of events see it.
@@ -270,11 +184,11 @@ impl Vnode {
     /// # Errors
     /// No such table.
     pub async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        let plan = propose::delete::plan(&self.state.read(), request.target)?;
-        let found = self.count_rows(&plan, request.range).await?;
+        let plan = propose::delete::plan(&self.replica.state.read(), request.target)?;
+        let found = self.planner.count_rows(&plan, request.range).await?;
         let range = found.range.unwrap_or(request.range);
-        let version = self.proposer.pipelined(|_, _, _| plan.checked(range, request.origin)).await?;
-        let version = version.unwrap_or_else(|| self.state.read().applied());
+        let version = self.replica.proposer.pipelined(|_, _, _| plan.checked(range, request.origin)).await?;
+        let version = version.unwrap_or_else(|| self.replica.state.read().applied());
         Ok(DeleteOutcome { version, affected_rows: found.rows })
     }
 
@@ -287,7 +201,7 @@ impl Vnode {
             let checked = propose::ddl::stable(state, ddl)?;
             Ok(checked.map(|checked| checked.brought_by(origin)))
         };
-        self.proposer.durable(check).await
+        self.replica.proposer.durable(check).await
     }
 
     /// Brings a super table up to its definition in the catalog, if the WAL has lost records of it. Does nothing otherwise.
@@ -295,14 +209,14 @@ impl Vnode {
     /// # Errors
     /// Of the log.
     pub async fn restore_stable(&self, stable: &StableInfo) -> Result<()> {
-        let known = self.state.read().stables.named(&stable.name).cloned();
+        let known = self.replica.state.read().stables.named(&stable.name).cloned();
         match known {
             Some(known) if known.uid == stable.uid && known.schema.version < stable.schema.version => {
                 for change in propose::schema_diff::changes(&known.schema, &stable.schema) {
                     let record = MetaRecord::AlterStable { stable: stable.clone(), change };
-                    self.proposer.exclusive(|_, _, _| propose::ddl::meta(&record)).await?;
+                    self.replica.proposer.exclusive(|_, _, _| propose::ddl::meta(&record)).await?;
                 }
-                self.proposer.sync().await
+                self.replica.proposer.sync().await
             }
             Some(known) if known.uid >= stable.uid => Ok(()),
             replaced => {
@@ -320,9 +234,10 @@ impl Vnode {
     /// Of the log.
     pub async fn apply_topic(&self, ddl: TopicDdl) -> Result<Option<Version>> {
         let (id, is_drop) = ddl.topic();
-        let applied = self.proposer.exclusive(|state, _, _| propose::control::topic(state, ddl)).await?;
+        let applied =
+            self.replica.proposer.exclusive(|state, _, _| propose::control::topic(state, ddl)).await?;
         self.findings.topic_changed(id, is_drop, applied.is_some());
-        self.proposer.sync().await?;
+        self.replica.proposer.sync().await?;
         Ok(applied)
     }
 
@@ -332,7 +247,7 @@ impl Vnode {
     /// # Errors
     /// Of the log.
     pub async fn set_owner(&self, change: OwnerChange) -> Result<Option<Version>> {
-        self.proposer.durable(|state, _, _| propose::control::owner(state, change)).await
+        self.replica.proposer.durable(|state, _, _| propose::control::owner(state, change)).await
     }
 
     /// Commits an offset; answers once it is as durable as the database's WAL level says. Success also where it is stored
@@ -345,10 +260,10 @@ impl Vnode {
         let CommitRequest { offset, keep, .. } = request;
         let commit =
             |state: &VnodeState, _: &propose::Context, quiet| propose::control::commit(state, request, quiet);
-        let committed = self.proposer.pipelined(commit).await?;
+        let committed = self.replica.proposer.pipelined(commit).await?;
         // A retry that came late says nothing of what is needed now.
         if keep && committed.is_some() {
-            self.keep_wish.wish(offset);
+            self.maintenance.keep_from(offset);
         }
         Ok(())
     }
@@ -361,7 +276,7 @@ impl Vnode {
         let drop = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
             propose::control::drop_group(state, topic, group)
         };
-        let dropped = self.proposer.durable(drop).await?;
+        let dropped = self.replica.proposer.durable(drop).await?;
         self.findings.forget_group(topic, group);
         Ok(dropped)
     }
@@ -371,7 +286,7 @@ impl Vnode {
     /// A child or normal table that exists, its tags in the order of its super table's current schema.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<TableInfo>> {
-        let state = self.state.read();
+        let state = self.replica.state.read();
         state.tables.named(name).map(|entry| state.table_info(&entry))
     }
 
@@ -380,60 +295,60 @@ impl Vnode {
     #[must_use]
     pub fn table_name_but_for_case(&self, name: &str) -> Option<String> {
         const LOOKED_AT_MAX: usize = 100_000;
-        let state = self.state.read();
+        let state = self.replica.state.read();
         let mut names = state.tables.names().take(LOOKED_AT_MAX);
         names.find(|known| *known != name && known.eq_ignore_ascii_case(name)).map(str::to_owned)
     }
 
     /// The first of these names that a table has.
     pub fn first_taken<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-        let state = self.state.read();
+        let state = self.replica.state.read();
         names.into_iter().find(|name| state.tables.find(name).is_some())
     }
 
     /// Child and normal tables in uid order: `tables_max` of them from the first one that is not below `first`.
     #[must_use]
     pub fn tables_from(&self, first: TableUid, tables_max: usize) -> Vec<Arc<TableInfo>> {
-        let state = self.state.read();
+        let state = self.replica.state.read();
         state.tables.live_from(first).take(tables_max).map(|entry| state.table_info(&entry)).collect()
     }
 
     /// Normal tables, in uid order.
     #[must_use]
     pub fn normal_tables(&self) -> Vec<Arc<TableInfo>> {
-        self.state.read().tables.normal().map(|entry| Arc::clone(&entry.info)).collect()
+        self.replica.state.read().tables.normal().map(|entry| Arc::clone(&entry.info)).collect()
     }
 
     /// A super table as this shard has it.
     #[must_use]
     pub fn stable(&self, uid: TableUid) -> Option<Arc<StableInfo>> {
-        self.state.read().stables.get(uid).cloned()
+        self.replica.state.read().stables.get(uid).cloned()
     }
 
     /// All super tables, as this vnode has them.
     #[must_use]
     pub fn stables(&self) -> Vec<Arc<StableInfo>> {
-        self.state.read().stables.iter().cloned().collect()
+        self.replica.state.read().stables.iter().cloned().collect()
     }
 
     /// All topics, with the version of the definition that this vnode has.
     #[must_use]
     pub fn topic_versions(&self) -> Vec<(TopicId, u32)> {
-        self.state.read().topics.iter().map(|topic| (topic.id, topic.definition_version)).collect()
+        self.replica.state.read().topics.iter().map(|topic| (topic.id, topic.definition_version)).collect()
     }
 
     /// Number of children of a super table.
     #[must_use]
     pub fn child_count(&self, stable: TableUid) -> usize {
-        self.state.read().tables.child_count(stable)
+        self.replica.state.read().tables.child_count(stable)
     }
 
     /// How much it holds.
     #[must_use]
     pub fn counts(&self) -> VnodeCounts {
-        let state = self.state.read();
+        let state = self.replica.state.read();
         let manifest = state.store.manifest();
-        let (cache_bytes, cached_tables) = state.store.last_size();
+        let (cache_bytes, cached_tables) = state.store.last_cache_size();
         VnodeCounts {
             stables: state.stables.iter().count(),
             tables: state.tables.len(),
@@ -447,11 +362,17 @@ impl Vnode {
         }
     }
 
+    /// The keep version; `None` if no consumer has set one.
+    #[must_use]
+    pub fn keep_version(&self) -> Option<KeepVersion> {
+        self.replica.state.read().keep_version()
+    }
+
     /// Where it stands in its log.
     #[must_use]
     pub fn positions(&self) -> VnodePositions {
         let checkpoint = self.checkpoints.last();
-        let group = self.group.positions();
+        let group = self.replica.group.positions();
         VnodePositions {
             retained: group.first,
             checkpoint,
@@ -466,14 +387,14 @@ impl Vnode {
     /// The last version that scans and subscriptions show, with a wake-up when it moves.
     #[must_use]
     pub fn applied(&self) -> Arc<Watermark> {
-        self.group.applied()
+        self.replica.group.applied()
     }
 
     /// What a group has on one topic here, and the range of the log.
     #[must_use]
     pub fn offsets(&self, topic: TopicId, group: &str) -> GroupOffsets {
         let (committed, start) = {
-            let state = self.state.read();
+            let state = self.replica.state.read();
             let held = state.groups.get(topic, group);
             (held.and_then(|h| h.committed.as_ref()).map(|c| c.offset), held.and_then(|h| h.start))
         };
@@ -488,8 +409,8 @@ impl Vnode {
         if !self.has_table_of(topic) {
             return self.findings.beside(&key, position);
         }
-        let shown_end = self.state.read().shown_end();
-        let log = self.group.log();
+        let shown_end = self.replica.state.read().shown_end();
+        let log = self.replica.group.log();
         self.findings.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
     }
 
@@ -497,14 +418,14 @@ impl Vnode {
     /// are not known here.
     #[must_use]
     pub fn has_table_of(&self, topic: TopicId) -> bool {
-        let state = self.state.read();
+        let state = self.replica.state.read();
         state.topics.get(topic).is_none_or(|definition| self.topics.has_table(definition, &state))
     }
 
     /// Names of the columns and tags that a topic reads and its table no longer has: they are NULL to it.
     #[must_use]
     pub fn dropped_columns_of(&self, topic: TopicId) -> Vec<String> {
-        let state = self.state.read();
+        let state = self.replica.state.read();
         let found = state.topics.get(topic).map(|definition| self.topics.dropped_columns(definition, &state));
         found.unwrap_or_default()
     }
@@ -513,7 +434,7 @@ impl Vnode {
     /// and scans, which live in memory and in data files, are not concerned.
     #[must_use]
     pub fn log_damage(&self) -> Option<Error> {
-        self.findings.damage(self.group.positions().first)
+        self.findings.damage(self.replica.group.positions().first)
     }
 
     // -------------------------------------------------------------------------------------------- subscription
@@ -526,7 +447,13 @@ impl Vnode {
     /// [`Code::TopicNotExist`](model::Code::TopicNotExist), and
     /// [`Code::NoCommittedOffset`](model::Code::NoCommittedOffset) for `none` without an offset.
     pub async fn subscribe(self: &Arc<Self>, request: SubscribeRequest) -> Result<Subscription> {
-        Subscription::open(Arc::clone(self), request).await
+        Subscription::open(
+            Arc::clone(&self.replica),
+            Arc::clone(&self.topics),
+            Arc::clone(&self.findings),
+            request,
+        )
+        .await
     }
 
     // ---------------------------------------------------------------------------------------------- maintenance
@@ -537,11 +464,17 @@ impl Vnode {
     /// # Errors
     /// Of the disk; nothing is lost then, and the next flush tries again.
     pub async fn flush(&self) -> Result<()> {
-        self.log_keep_wish().await;
-        let flushed = self.checkpoints.flush(self).await;
-        self.pressure.flushed();
-        self.compactor.want();
-        flushed
+        self.maintenance.flush().await
+    }
+
+    /// COMPACT: flushes, then merges every bucket's files into one and leaves out what is deleted, of the buckets that
+    /// have files within `time`. Answers when that is done, or at once after [`CompactionProgress::stop`] or a close.
+    ///
+    /// # Errors
+    /// Of the disk, or `Damaged` with the file's name. What is merged by then stays.
+    pub async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
+        self.flush().await?;
+        self.compactor.compact_scope(CompactionScope::All(time), progress).await
     }
 
     /// Closes segments that are due and deletes those past their retention, hides files past KEEP. Flushes where segments
@@ -551,10 +484,7 @@ impl Vnode {
     /// # Errors
     /// Of the disk.
     pub async fn tick(&self) -> Result<()> {
-        self.log_keep_wish().await;
-        // First: what it deletes is room for a flush.
-        let ticked = self.checkpoints.tick(self).await;
-        if self.checkpoints.is_awaited(self) { self.flush().await } else { ticked }
+        self.maintenance.tick().await
     }
 
     /// TRIM DATABASE .. WAL: deletes the segments past their retention, also those that the keep version holds back.
@@ -562,7 +492,7 @@ impl Vnode {
     /// # Errors
     /// Of the disk.
     pub async fn trim_wal(&self) -> Result<()> {
-        self.checkpoints.trim_log(self).await
+        self.checkpoints.trim_log(&self.replica).await
     }
 
     /// Closes in order: ends waiting readers, finishes what is in flight, flushes, makes the log durable. A second call
@@ -571,36 +501,45 @@ impl Vnode {
     /// # Errors
     /// Of the disk. It is closed all the same, and what was acknowledged is in the log.
     pub async fn close(&self) -> Result<()> {
-        self.closing.send_replace(true);
-        let task = self.maintenance.lock().take();
-        if let Some(task) = task {
-            self.pressure.want_maintenance();
-            let _ended = task.await;
-        }
-        self.compactor.end().await;
-        self.last_loader.end().await;
-        let flushed = if self.group.failure().is_none() { self.flush().await } else { Ok(()) };
-        let closed = self.group.close().await;
+        self.stop_tasks().await;
+        let flushed = if self.replica.group.failure().is_none() { self.flush().await } else { Ok(()) };
+        let closed = self.replica.group.close().await;
         flushed.and(closed)
     }
 
     /// Closes a shard whose files are about to be removed: as [`Vnode::close`], without writing anything more than what
     /// is in flight.
     pub async fn discard(&self) {
-        self.proposer.dropped();
-        self.closing.send_replace(true);
-        let task = self.maintenance.lock().take();
-        if let Some(task) = task {
-            self.pressure.want_maintenance();
-            let _ended = task.await;
-        }
-        self.compactor.end().await;
-        self.last_loader.end().await;
-        self.checkpoints.end().await;
-        self.state.read().store.discard();
-        if let Err(error) = self.group.close().await {
+        self.replica.proposer.dropped();
+        self.stop_tasks().await;
+        self.checkpoints.close().await;
+        self.replica.state.read().store.discard();
+        if let Err(error) = self.replica.group.close().await {
             tracing::debug!(vgroup = %self.vgroup, %error, "a dropped shard did not close cleanly");
         }
+    }
+
+    async fn stop_tasks(&self) {
+        self.replica.closing.send_replace(true);
+        self.maintenance.stop().await;
+        self.compactor.stop().await;
+        self.cache_loader.stop().await;
+    }
+}
+
+impl VnodeSource for Vnode {
+    fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
+        let (snapshot, plan, _) = self.planner.plan_scan(request, false)?;
+        Ok(snapshot.scan(plan))
+    }
+
+    fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
+        let (snapshot, plan, last) = self.planner.plan_scan(request, summary.latest.is_some())?;
+        Ok(snapshot.scan_summed(plan, summary, last))
+    }
+
+    fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
+        self.planner.tables(request)
     }
 }
 
@@ -618,7 +557,7 @@ impl PendingWrite {
     /// Of the log. After such an error it is unknown whether the rows are there; writing them again is safe.
     pub async fn finish(self) -> Result<WriteOutcome> {
         let version = self.flight.landed().await?;
-        self.vnode.pressure.note(&self.vnode);
+        self.vnode.maintenance.check_memory();
         Ok(WriteOutcome { version, affected_rows: self.affected_rows })
     }
 }
@@ -632,18 +571,5 @@ impl fmt::Debug for PendingWrite {
 impl fmt::Debug for Vnode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Vnode").field("vgroup", &self.vgroup).finish_non_exhaustive()
-    }
-}
-
-/// Runs what blocks on a thread that may.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(raft::of_join)?
-}
-
-impl Vnode {
-    pub(crate) fn is_flush_due(&self) -> bool {
-        self.pressure.is_flush_due()
     }
 }

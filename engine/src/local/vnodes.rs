@@ -9,7 +9,7 @@ use futures::future::join_all;
 use mnode::{Database, Mnode, OwnerChange, Shards, StableDdl, TopicDdl, TopicInfo};
 use model::{Clock, Code, DatabaseInfo, Error, Origin, Result, TopicId, VgroupId};
 use parking_lot::RwLock;
-use vnode::{ShardMemory, Vnode, VnodeOptions};
+use vnode::{Vnode, VnodeMemory, VnodeOptions};
 use wal::{Disk, Watermark};
 
 use crate::local::data_dir::{DataDir, unknown_vgroup};
@@ -30,7 +30,7 @@ pub struct Vnodes {
     data_dir: Arc<DataDir>,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
-    memory: Arc<ShardMemory>,
+    memory: Arc<VnodeMemory>,
 }
 
 impl Vnodes {
@@ -39,13 +39,13 @@ impl Vnodes {
         data_dir: Arc<DataDir>,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
-        memory: ShardMemory,
+        memory: VnodeMemory,
     ) -> Self {
         Self { slots: RwLock::default(), data_dir, disk, clock, memory: Arc::new(memory) }
     }
 
     /// What they hold together.
-    pub fn memory(&self) -> &ShardMemory {
+    pub fn memory(&self) -> &VnodeMemory {
         &self.memory
     }
 

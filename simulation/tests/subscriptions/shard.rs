@@ -8,7 +8,7 @@ use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 use rand::Rng;
-use vnode::sim::{SimReader, SimShard, Ticket};
+use vnode::sim::{SimReader, SimVnode, Ticket};
 use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRequest};
 
 use crate::leader::{Ask, ShardCall, to_shard, unreachable};
@@ -17,7 +17,7 @@ use crate::world::{Planted, World};
 
 #[derive(Debug)]
 pub struct Shard {
-    pub sim: SimShard,
+    pub sim: SimVnode,
     /// Refuses every change, and says that it does not serve.
     pub broken: bool,
     /// Serves and takes no record: its disk is full.
@@ -134,7 +134,7 @@ impl World {
     pub fn add_shard(&mut self, vgroup: VgroupId, mut info: DatabaseInfo) {
         // Every name is placed here.
         info.vgroups = vec![vgroup];
-        let sim = SimShard::new(vgroup, info.into(), self.clock.clone(), &self.topics).unwrap();
+        let sim = SimVnode::new(vgroup, info.into(), self.clock.clone(), &self.topics).unwrap();
         let mut shard = Shard { sim, broken: false, full: false, rows: BTreeMap::new() };
         shard.sim.apply_stable(vnode::StableDdl::Create(rows::meter())).unwrap();
         shard.sim.sync().unwrap();

@@ -7,74 +7,69 @@ use std::sync::{Arc, Weak};
 use model::{Result, TableUid};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinHandle;
 
-use crate::vnode::{Vnode, blocking};
+use super::task::{Task, next_wakeup};
+use crate::blocking::blocking;
+use crate::replica::Replica;
 
-/// Whose tables are to be loaded.
-#[derive(Debug, Default)]
-pub(crate) struct LastLoader {
-    wanted: Arc<Notify>,
-    owners: Mutex<BTreeSet<TableUid>>,
-    task: Mutex<Option<JoinHandle<()>>>,
+/// Loads the last cache of one vnode.
+pub(crate) struct LastCacheLoader {
+    replica: Arc<Replica>,
+    wake: Arc<Notify>,
+    /// Owners that wait for a load.
+    pending: Mutex<BTreeSet<TableUid>>,
+    task: Task,
 }
 
-impl LastLoader {
-    /// Has tables of a super table loaded, or a normal table.
-    pub(crate) fn want(&self, owner: TableUid) {
-        self.owners.lock().insert(owner);
-        self.wanted.notify_one();
+impl LastCacheLoader {
+    pub(crate) fn start(replica: Arc<Replica>) -> Arc<Self> {
+        let closing = replica.closing.subscribe();
+        let loader = Arc::new(Self {
+            replica,
+            wake: Arc::default(),
+            pending: Mutex::default(),
+            task: Task::default(),
+        });
+        loader.task.spawn(run(Arc::downgrade(&loader), Arc::clone(&loader.wake), closing));
+        loader
     }
 
-    /// Answers once nothing is under way. The shard is closing: nothing begins again.
-    pub(crate) async fn end(&self) {
-        let task = self.task.lock().take();
-        if let Some(task) = task {
-            let _ended = task.await;
-        }
+    /// Queues a load of a normal table, or of the children of a super table.
+    pub(crate) fn request(&self, owner: TableUid) {
+        self.pending.lock().insert(owner);
+        self.wake.notify_one();
     }
-}
 
-/// Starts the task that loads.
-pub(crate) fn start(vnode: &Arc<Vnode>) {
-    let loader = &vnode.last_loader;
-    let (wanted, closing) = (Arc::clone(&loader.wanted), vnode.closing.subscribe());
-    *loader.task.lock() = Some(tokio::spawn(run(Arc::downgrade(vnode), wanted, closing)));
-}
-
-async fn run(vnode: Weak<Vnode>, wanted: Arc<Notify>, mut closing: watch::Receiver<bool>) {
-    loop {
-        // A shard that is dropped without being closed takes the sender with it.
-        let ended = tokio::select! {
-            biased;
-            ended = closing.wait_for(|closing| *closing) => Some(ended.is_ok()),
-            () = wanted.notified() => None,
-        };
-        let Some(vnode) = vnode.upgrade().filter(|_| ended.is_none()) else { return };
-        loop {
-            let Some(owner) = vnode.last_loader.owners.lock().pop_first() else { break };
-            if let Err(error) = vnode.load_last_rows(owner).await {
-                tracing::warn!(vgroup = %vnode.vgroup(), %owner, %error, "last rows not loaded, queries read them");
-            }
-        }
+    /// Waits for the task to end. The vnode must be closing.
+    pub(crate) async fn stop(&self) {
+        self.task.join().await;
     }
-}
 
-impl Vnode {
     /// Loads the last rows of those tables of `owner` that the cache does not hold, as far as there is room. Answers when
     /// queries find them there.
     pub(crate) async fn load_last_rows(&self, owner: TableUid) -> Result<()> {
         let load = {
-            let mut state = self.state.write();
+            let mut state = self.replica.state.write();
             let Some(schema) = state.current_schema(owner).cloned() else { return Ok(()) };
             let tables = if state.tables.exists(owner) { vec![owner] } else { state.tables.children(owner) };
-            state.store.load_last(owner, &schema, tables)
+            state.store.begin_cache_load(owner, &schema, tables)
         };
         let Some(load) = load else { return Ok(()) };
-        let closing = self.closing.subscribe();
+        let closing = self.replica.closing.subscribe();
         let loaded = blocking(move || load.run(|| !*closing.borrow())).await;
         let (loaded, failure) = loaded.map_or_else(|error| (None, Err(error)), |loaded| (loaded, Ok(())));
-        self.state.write().store.install_last(loaded);
+        self.replica.state.write().store.finish_cache_load(loaded);
         failure
+    }
+}
+
+async fn run(loader: Weak<LastCacheLoader>, wake: Arc<Notify>, mut closing: watch::Receiver<bool>) {
+    while let Some(loader) = next_wakeup(&loader, &wake, &mut closing).await {
+        loop {
+            let Some(owner) = loader.pending.lock().pop_first() else { break };
+            if let Err(error) = loader.load_last_rows(owner).await {
+                tracing::warn!(vgroup = %loader.replica.vgroup, %owner, %error, "last rows not loaded, queries read them");
+            }
+        }
     }
 }

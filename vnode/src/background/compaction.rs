@@ -3,126 +3,69 @@
 
 use std::sync::{Arc, Weak};
 
-use model::Result;
+use model::{Result, Version};
 use parking_lot::Mutex;
-use query::source::TimeRange;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::memory::{Charge, Holder};
-use crate::store::{CompactionProgress, CompactionScope, Place};
-use crate::turns::Turn;
-use crate::vnode::Vnode;
+use super::task::{Task, next_wakeup};
+use crate::blocking::blocking;
+use crate::checkpoint::Checkpoints;
+use crate::replica::Replica;
+use crate::store::{
+    BucketKey, Charge, CompactionPermit, CompactionProgress, CompactionScope, Holder, VnodeMemory,
+};
 
-/// Whose turn it is to merge.
-#[derive(Debug, Default)]
+/// Runs the compactions of one vnode.
 pub(crate) struct Compactor {
-    wanted: Arc<Notify>,
-    turn: tokio::sync::Mutex<()>,
-    /// Of the merge under way.
+    replica: Arc<Replica>,
+    checkpoints: Arc<Checkpoints>,
+    wake: Arc<Notify>,
+    /// Held for the duration of a compaction.
+    exclusive: tokio::sync::Mutex<()>,
+    /// Progress of the running compaction.
     current: Mutex<Option<Arc<CompactionProgress>>>,
-    task: Mutex<Option<JoinHandle<()>>>,
+    task: Task,
+}
+
+/// The result of one compaction job.
+#[derive(Clone, Copy, Debug)]
+struct Compacted {
+    bucket_key: BucketKey,
+    /// False if the job was stopped or its inputs were removed in the meantime.
+    merged: bool,
 }
 
 impl Compactor {
-    /// Has somebody look whether merging pays.
-    pub(crate) fn want(&self) {
-        self.wanted.notify_one();
+    /// Starts the task for automatic compaction.
+    pub(crate) fn start(replica: Arc<Replica>, checkpoints: Arc<Checkpoints>) -> Arc<Self> {
+        let closing = replica.closing.subscribe();
+        let compactor = Arc::new(Self {
+            replica,
+            checkpoints,
+            wake: Arc::default(),
+            exclusive: tokio::sync::Mutex::default(),
+            current: Mutex::default(),
+            task: Task::default(),
+        });
+        compactor.task.spawn(run(Arc::downgrade(&compactor), Arc::clone(&compactor.wake), closing));
+        compactor.request();
+        compactor
     }
 
-    /// Stops what is under way, and answers once nothing is. The shard is closing: nothing begins again.
-    pub(crate) async fn end(&self) {
+    /// Asks the task to look for files that are worth compacting.
+    pub(crate) fn request(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Cancels the running compaction and waits for it. The vnode must be closing, so that no other one starts.
+    pub(crate) async fn stop(&self) {
         if let Some(progress) = &*self.current.lock() {
             progress.stop();
         }
-        let task = self.task.lock().take();
-        self.want();
-        if let Some(task) = task {
-            let _ended = task.await;
-        }
-        let _turn = self.turn.lock().await;
-    }
-}
-
-/// Starts the task that merges by itself.
-pub(crate) fn start(vnode: &Arc<Vnode>) {
-    let compactor = &vnode.compactor;
-    let (wanted, closing) = (Arc::clone(&compactor.wanted), vnode.closing.subscribe());
-    *compactor.task.lock() = Some(tokio::spawn(run(Arc::downgrade(vnode), wanted, closing)));
-    compactor.want();
-}
-
-async fn run(vnode: Weak<Vnode>, wanted: Arc<Notify>, mut closing: watch::Receiver<bool>) {
-    loop {
-        // A shard that is dropped without being closed takes the sender with it.
-        let ended = tokio::select! {
-            biased;
-            ended = closing.wait_for(|closing| *closing) => Some(ended.is_ok()),
-            () = wanted.notified() => None,
-        };
-        let Some(vnode) = vnode.upgrade().filter(|_| ended.is_none()) else { return };
-        if let Err(error) = vnode.compact_worthwhile().await {
-            tracing::warn!(vgroup = %vnode.vgroup(), %error, "merging data files failed, the next flush tries again");
-        }
-    }
-}
-
-/// The pace of one merge, which has its turn until this is dropped.
-pub(crate) struct Pace {
-    turn: Turn,
-    held: Charge,
-    progress: Arc<CompactionProgress>,
-    runtime: Handle,
-    /// The end of the last rest.
-    since: Instant,
-}
-
-impl Pace {
-    /// Waits for the turn to merge so many files; `None` if it is told to end first.
-    pub(crate) async fn begin(
-        vnode: &Vnode,
-        files: usize,
-        progress: &Arc<CompactionProgress>,
-    ) -> Option<Self> {
-        let memory = vnode.pressure.memory();
-        let turn = tokio::select! {
-            biased;
-            () = progress.stopped() => None,
-            turn = memory.turns.turn(files) => turn,
-        }?;
-        let (held, runtime) = (memory.charge(Holder::Merges), Handle::current());
-        Some(Self { turn, held, progress: Arc::clone(progress), runtime, since: Instant::now() })
-    }
-
-    /// After a piece of the merge, which holds so many bytes. Blocks for as long as it is to rest.
-    pub(crate) fn rest(&mut self, held_bytes: usize) {
-        self.held.set(held_bytes);
-        let rest = self.turn.rest(self.since.elapsed());
-        if !rest.is_zero() {
-            let stopped = self.progress.stopped();
-            let _ = self.runtime.block_on(async { tokio::time::timeout(rest, stopped).await });
-        }
-        self.since = Instant::now();
-    }
-}
-
-impl Vnode {
-    /// Merges as long as it pays.
-    async fn compact_worthwhile(&self) -> Result<()> {
-        let progress = Arc::new(CompactionProgress::default());
-        self.compact_scope(CompactionScope::Worthwhile, &progress).await
-    }
-
-    /// COMPACT: flushes, then merges every bucket's files into one and leaves out what is deleted, of the buckets that
-    /// have files within `time`. Answers when that is done, or at once after [`CompactionProgress::stop`] or a close.
-    ///
-    /// # Errors
-    /// Of the disk, or `Damaged` with the file's name. What is merged by then stays.
-    pub async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
-        self.flush().await?;
-        self.compact_scope(CompactionScope::All(time), progress).await
+        self.task.join().await;
+        let _guard = self.exclusive.lock().await;
     }
 
     /// Merges in turn with others.
@@ -131,31 +74,104 @@ impl Vnode {
         scope: CompactionScope,
         progress: &Arc<CompactionProgress>,
     ) -> Result<()> {
-        let _turn = self.compactor.turn.lock().await;
-        *self.compactor.current.lock() = Some(Arc::clone(progress));
-        let done = self.compact_in_turn(scope, progress).await;
-        *self.compactor.current.lock() = None;
+        let _guard = self.exclusive.lock().await;
+        *self.current.lock() = Some(Arc::clone(progress));
+        let done = self.run_jobs(scope, progress).await;
+        *self.current.lock() = None;
         done
     }
 
-    async fn compact_in_turn(
-        &self,
-        scope: CompactionScope,
-        progress: &Arc<CompactionProgress>,
-    ) -> Result<()> {
+    async fn run_jobs(&self, scope: CompactionScope, progress: &Arc<CompactionProgress>) -> Result<()> {
         // One checkpoint for all of it: files that flushes make meanwhile are for the next time, so that it ends.
         let Some(checkpoint) = self.checkpoints.last() else { return Ok(()) };
-        progress.begin(self.state.read().store.compaction_size(checkpoint, scope));
-        let mut from: Option<Place> = None;
-        while !progress.is_stopped() && !*self.closing.borrow() {
-            let done = self.checkpoints.compact(self, (checkpoint, scope), from, progress).await?;
-            if from.is_some() && done.is_none_or(|done| Some(done.place) != from) {
+        progress.begin(self.replica.state.read().store.compaction_size(checkpoint, scope));
+        let mut from: Option<BucketKey> = None;
+        while !progress.is_stopped() && !*self.replica.closing.borrow() {
+            let done = self.run_next_job(checkpoint, scope, from, progress).await?;
+            if from.is_some() && done.is_none_or(|done| Some(done.bucket_key) != from) {
                 progress.bucket_done();
             }
             let Some(done) = done else { break };
-            let (owner, bucket) = done.place;
-            from = Some(if done.merged { done.place } else { (owner, bucket.saturating_add(1)) });
+            let (owner, bucket) = done.bucket_key;
+            from = Some(if done.merged { done.bucket_key } else { (owner, bucket.saturating_add(1)) });
         }
         Ok(())
+    }
+
+    /// Runs the next job at or after `from`, over files that `checkpoint` covers. That may be the latest checkpoint or
+    /// an earlier one. Returns `None` if no job is left.
+    async fn run_next_job(
+        &self,
+        checkpoint: Version,
+        scope: CompactionScope,
+        from: Option<BucketKey>,
+        progress: &Arc<CompactionProgress>,
+    ) -> Result<Option<Compacted>> {
+        let replica = &self.replica;
+        let Some(files) = replica.state.read().store.compaction_files(checkpoint, scope, from) else {
+            return Ok(None);
+        };
+        let Some(mut throttle) = Throttle::acquire(&replica.memory, files, progress).await else {
+            return Ok(None);
+        };
+        let job = replica.state.write().store.compaction(checkpoint, scope, from);
+        let Some((job, bucket_key)) =
+            job.and_then(|job| job.bucket_key().map(|bucket_key| (job, bucket_key)))
+        else {
+            return Ok(None);
+        };
+        let (files, rows) = (job.files(), job.rows());
+        let (schemas, progress) = (replica.schemas(), Arc::clone(progress));
+        let outcome =
+            blocking(move || job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes))).await?;
+        let Some(outcome) = outcome else { return Ok(Some(Compacted { bucket_key, merged: false })) };
+        let merged = self.checkpoints.install_compaction(replica, outcome).await?;
+        if merged {
+            let (owner, bucket) = bucket_key;
+            tracing::info!(vgroup = %replica.vgroup, %owner, bucket, files, rows, "data files merged");
+        }
+        Ok(Some(Compacted { bucket_key, merged }))
+    }
+}
+
+async fn run(compactor: Weak<Compactor>, wake: Arc<Notify>, mut closing: watch::Receiver<bool>) {
+    while let Some(compactor) = next_wakeup(&compactor, &wake, &mut closing).await {
+        if let Err(error) = compactor.compact_scope(CompactionScope::Automatic, &Arc::default()).await {
+            tracing::warn!(vgroup = %compactor.replica.vgroup, %error, "merging data files failed, the next flush tries again");
+        }
+    }
+}
+
+/// The pace of one merge, which has its turn until this is dropped.
+struct Throttle {
+    permit: CompactionPermit,
+    charge: Charge,
+    progress: Arc<CompactionProgress>,
+    runtime: Handle,
+    /// The end of the last rest.
+    since: Instant,
+}
+
+impl Throttle {
+    /// Waits for the turn to merge so many files; `None` if it is told to end first.
+    async fn acquire(memory: &VnodeMemory, files: usize, progress: &Arc<CompactionProgress>) -> Option<Self> {
+        let permit = tokio::select! {
+            biased;
+            () = progress.stopped() => None,
+            permit = memory.scheduler.acquire(files) => permit,
+        }?;
+        let (charge, runtime) = (memory.budget.charge(Holder::Compactions), Handle::current());
+        Some(Self { permit, charge, progress: Arc::clone(progress), runtime, since: Instant::now() })
+    }
+
+    /// After a piece of the merge, which holds so many bytes. Blocks for as long as it is to rest.
+    fn pause(&mut self, held_bytes: usize) {
+        self.charge.set(held_bytes);
+        let pause = self.permit.pause(self.since.elapsed());
+        if !pause.is_zero() {
+            let stopped = self.progress.stopped();
+            let _ = self.runtime.block_on(async { tokio::time::timeout(pause, stopped).await });
+        }
+        self.since = Instant::now();
     }
 }

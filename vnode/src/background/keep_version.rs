@@ -8,56 +8,39 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::propose;
-use crate::vnode::Vnode;
-
-/// From where on a shard's log survives retention, whoever asked for it last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeepVersion {
-    /// Segments with versions from here on are kept until TRIM DATABASE .. WAL.
-    pub from: Version,
-    /// Receive time of the record that set it, nanoseconds since the epoch.
-    pub set_ns: i64,
-}
+use crate::replica::Replica;
 
 /// What consumers wished and the log does not have yet.
 #[derive(Debug, Default)]
-pub(crate) struct KeepWish {
+pub(crate) struct PendingKeepVersion {
     from: Mutex<Option<Version>>,
     /// Held while a wish is being logged, so that an earlier one cannot be logged after it.
     logging: tokio::sync::Mutex<()>,
-    wished: Notify,
+    changed: Notify,
 }
 
-impl KeepWish {
-    pub(crate) fn wish(&self, from: Version) {
+impl PendingKeepVersion {
+    pub(crate) fn set(&self, from: Version) {
         *self.from.lock() = Some(from);
-        self.wished.notify_one();
+        self.changed.notify_one();
     }
 
     /// Returns when there is one to log.
-    pub(crate) async fn wished(&self) {
-        self.wished.notified().await;
-    }
-}
-
-impl Vnode {
-    /// The keep version; `None` if no consumer has set one.
-    #[must_use]
-    pub fn keep_version(&self) -> Option<KeepVersion> {
-        self.state.read().keep_version()
+    pub(crate) async fn changed(&self) {
+        self.changed.notified().await;
     }
 
     /// Logs what was wished last. One that fails is tried again with the next call, unless there is a later one by then.
-    pub(crate) async fn log_keep_wish(&self) {
-        let _one_at_a_time = self.keep_wish.logging.lock().await;
-        let Some(from) = self.keep_wish.from.lock().take() else { return };
-        let logged = self
+    pub(crate) async fn persist(&self, replica: &Replica) {
+        let _one_at_a_time = self.logging.lock().await;
+        let Some(from) = self.from.lock().take() else { return };
+        let logged = replica
             .proposer
             .pipelined(|state, _, is_quiet| propose::control::keep_from(state, from, is_quiet))
             .await;
         if let Err(error) = logged {
-            tracing::warn!(vgroup = %self.vgroup(), %from, %error, "keep version not set, will be tried again");
-            self.keep_wish.from.lock().get_or_insert(from);
+            tracing::warn!(vgroup = %replica.vgroup, %from, %error, "keep version not set, will be tried again");
+            self.from.lock().get_or_insert(from);
         }
     }
 }

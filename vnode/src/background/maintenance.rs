@@ -1,17 +1,19 @@
 //! What a shard does by itself: flushing when memory or the disk fills up, log retention on a timer, and slowing writers
 //! down where flushing does not keep up.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
-use model::{Code, Error, Result, VgroupId};
-use tokio::sync::Notify;
+use model::{Code, Error, Result, Version, VgroupId};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use crate::keep::KeepWish;
-use crate::memory::{Member, ShardMemory};
-use crate::vnode::Vnode;
+use super::compaction::Compactor;
+use super::keep_version::PendingKeepVersion;
+use super::task::Task;
+use crate::checkpoint::Checkpoints;
+use crate::flush_trigger::FlushTrigger;
+use crate::replica::Replica;
+use crate::store::Registration;
 
 /// Upper bound between two looks at retention and roll period.
 const TICK: Duration = Duration::from_secs(2);
@@ -19,103 +21,107 @@ const TICK: Duration = Duration::from_secs(2);
 /// end one by one cost twice the CPU, for switching to a thread and back each time.
 const SLOTS: u32 = 10;
 /// How long a write waits for memory before it is refused.
-const ROOM_WAIT_MAX: Duration = Duration::from_secs(10);
+const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
 /// Writers wait once memtables take this many times the budget: one is filled while another is written.
-const BUDGETS_MAX: usize = 2;
+const BUFFERS_MAX: usize = 2;
 
-/// How full memory and the disk are.
-#[derive(Debug)]
-pub(crate) struct Pressure {
-    wanted: Arc<Notify>,
-    asked: AtomicBool,
-    /// The disk had no room since the last look.
-    disk_full: AtomicBool,
-    /// Of all shards.
-    memory: Arc<ShardMemory>,
-    _member: Member,
+/// Runs the flushes and retention of one vnode.
+pub(crate) struct Maintenance {
+    replica: Arc<Replica>,
+    checkpoints: Arc<Checkpoints>,
+    compactor: Arc<Compactor>,
+    trigger: Arc<FlushTrigger>,
+    pending_keep: Arc<PendingKeepVersion>,
+    task: Task,
+    _registration: Registration,
 }
 
-fn budget(vnode: &Vnode) -> usize {
-    usize::try_from(u64::from(vnode.database().options.buffer_mib) << 20).unwrap_or(usize::MAX)
-}
+impl Maintenance {
+    pub(crate) fn start(
+        replica: Arc<Replica>,
+        checkpoints: Arc<Checkpoints>,
+        compactor: Arc<Compactor>,
+        trigger: Arc<FlushTrigger>,
+    ) -> Arc<Self> {
+        let pending_keep = Arc::new(PendingKeepVersion::default());
+        let maintenance = Arc::new(Self {
+            _registration: replica.memory.register(),
+            replica,
+            checkpoints,
+            compactor,
+            trigger: Arc::clone(&trigger),
+            pending_keep: Arc::clone(&pending_keep),
+            task: Task::default(),
+        });
+        maintenance.task.spawn(run(Arc::downgrade(&maintenance), trigger, pending_keep));
+        maintenance
+    }
 
-impl Pressure {
-    pub(crate) fn new(memory: Arc<ShardMemory>) -> Self {
-        Self {
-            wanted: Arc::default(),
-            asked: AtomicBool::new(false),
-            disk_full: AtomicBool::new(false),
-            _member: memory.join(),
-            memory,
+    /// Makes the task run now instead of at its next tick.
+    pub(crate) fn wake(&self) {
+        self.trigger.wake();
+    }
+
+    /// Waits for the task to end. The vnode must be closing.
+    pub(crate) async fn stop(&self) {
+        self.wake();
+        self.task.join().await;
+    }
+
+    /// Queues a new keep version for the WAL.
+    pub(crate) fn keep_from(&self, version: Version) {
+        self.pending_keep.set(version);
+    }
+
+    /// Flushes, then wakes stalled writers and the compactor.
+    pub(crate) async fn flush(&self) -> Result<()> {
+        self.pending_keep.persist(&self.replica).await;
+        let flushed = self.checkpoints.flush(&self.replica).await;
+        self.trigger.reset();
+        self.replica.memory.flushes.send_modify(|count| *count += 1);
+        self.compactor.request();
+        flushed
+    }
+
+    /// Applies retention, and flushes if a checkpoint is due.
+    pub(crate) async fn tick(&self) -> Result<()> {
+        self.pending_keep.persist(&self.replica).await;
+        // Retention runs first because it frees disk space for the flush.
+        let ticked = self.checkpoints.tick(&self.replica).await;
+        if self.checkpoints.is_due(&self.replica) { self.flush().await } else { ticked }
+    }
+
+    /// Requests a flush if the memtable exceeds BUFFER or the server is short of memory.
+    pub(crate) fn check_memory(&self) {
+        let used = self.replica.state.read().store.memtable_bytes();
+        if used > self.buffer_bytes() || self.replica.memory.should_flush(used) {
+            self.trigger.request();
         }
     }
 
-    pub(crate) const fn memory(&self) -> &Arc<ShardMemory> {
-        &self.memory
-    }
-
-    pub(crate) fn flush_wanted(&self) -> Arc<Notify> {
-        Arc::clone(&self.wanted)
-    }
-
-    pub(crate) fn want_maintenance(&self) {
-        self.wanted.notify_one();
-    }
-
-    /// After a write, and now and then: asks for a flush, once, where the shard's budget is used up or that of all shards.
-    pub(crate) fn note(&self, vnode: &Vnode) {
-        let used = vnode.state.read().store.memtable_bytes();
-        if used > budget(vnode) || self.memory.wants_flush(used) {
-            self.want_flush();
-        }
-    }
-
-    /// After something failed: asks for a flush, once, where the disk has no room, since the log that it covers may then
-    /// be deleted.
-    pub(crate) fn note_failure(&self, error: &Error) {
-        if error.code() == Code::NoDiskSpace {
-            self.disk_full.store(true, Ordering::Release);
-            self.want_flush();
-        }
-    }
-
-    fn want_flush(&self) {
-        if !self.asked.swap(true, Ordering::AcqRel) {
-            self.wanted.notify_one();
-        }
-    }
-
-    fn take_disk_full(&self) -> bool {
-        self.disk_full.swap(false, Ordering::AcqRel)
-    }
-
-    pub(crate) fn is_flush_due(&self) -> bool {
-        self.asked.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn flushed(&self) {
-        self.asked.store(false, Ordering::Release);
-        self.memory.flushes.send_modify(|count| *count += 1);
-    }
-
-    /// Waits while memtables take too much.
-    pub(crate) async fn wait_for_room(&self, vnode: &Vnode) -> Result<()> {
+    /// Stalls a write while memtables are over their limit.
+    pub(crate) async fn wait_for_memory(&self) -> Result<()> {
+        let memory = &self.replica.memory;
         let is_full = || {
-            let state = vnode.state.read();
+            let state = self.replica.state.read();
             let used = state.store.memtable_bytes().saturating_add(state.store.frozen_bytes());
-            used > budget(vnode).saturating_mul(BUDGETS_MAX) || self.memory.is_full()
+            used > self.buffer_bytes().saturating_mul(BUFFERS_MAX) || memory.is_full()
         };
         if !is_full() {
             return Ok(());
         }
-        let mut flushes = self.memory.flushes.subscribe();
-        let room = async {
+        let mut flushes = memory.flushes.subscribe();
+        let freed = async {
             while is_full() {
-                self.want_flush();
+                self.trigger.request();
                 let _ = flushes.changed().await;
             }
         };
-        tokio::time::timeout(ROOM_WAIT_MAX, room).await.map_err(|_| Error::of(Code::Overloaded))
+        tokio::time::timeout(WRITE_STALL_MAX, freed).await.map_err(|_| Error::of(Code::Overloaded))
+    }
+
+    fn buffer_bytes(&self) -> usize {
+        usize::try_from(u64::from(self.replica.database().options.buffer_mib) << 20).unwrap_or(usize::MAX)
     }
 }
 
@@ -136,37 +142,37 @@ fn next_multiple(now: Duration, offset: Duration) -> Duration {
 }
 
 /// Runs until the shard closes or is gone.
-pub(crate) async fn run(vnode: Weak<Vnode>, wanted: Arc<Notify>, keep_wish: Arc<KeepWish>) {
-    let Some(mut ticks) = vnode.upgrade().map(|vnode| ticks(vnode.vgroup())) else { return };
+async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_keep: Arc<PendingKeepVersion>) {
+    let Some(mut ticks) = service.upgrade().map(|service| ticks(service.replica.vgroup)) else { return };
     loop {
-        let only_wished = tokio::select! {
+        let only_keep_version = tokio::select! {
             biased;
-            () = wanted.notified() => false,
-            () = keep_wish.wished() => true,
+            () = trigger.woken() => false,
+            () = pending_keep.changed() => true,
             _ = ticks.tick() => false,
         };
-        let Some(vnode) = vnode.upgrade() else { return };
-        if *vnode.closing.borrow() {
+        let Some(service) = service.upgrade() else { return };
+        if *service.replica.closing.borrow() {
             return;
         }
         // Often, where a consumer commits each message: the rest of a tick would let a busy log rest each time.
-        if only_wished {
-            vnode.log_keep_wish().await;
+        if only_keep_version {
+            pending_keep.persist(&service.replica).await;
             continue;
         }
-        let disk_was_full = vnode.pressure.take_disk_full();
+        let disk_was_full = trigger.take_disk_full();
         // Others may be in need of the memory of a shard that nobody writes to.
-        vnode.pressure.note(&vnode);
-        let done = if vnode.is_flush_due() { vnode.flush().await } else { vnode.tick().await };
+        service.check_memory();
+        let done = if trigger.is_requested() { service.flush().await } else { service.tick().await };
         if let Err(error) = &done {
-            tracing::warn!(vgroup = %vnode.vgroup(), %error, "maintenance of a shard failed, will be tried again");
-            vnode.pressure.note_failure(error);
+            tracing::warn!(vgroup = %service.replica.vgroup, %error, "maintenance of a shard failed, will be tried again");
+            trigger.note_failure(error);
         }
         // A full disk stays full for a while, also where a flush succeeds and frees nothing: writers ask for another
         // with each write that is refused.
         if done.is_err() || disk_was_full {
-            let mut closing = vnode.closing.subscribe();
-            drop(vnode);
+            let mut closing = service.replica.closing.subscribe();
+            drop(service);
             let _ = tokio::time::timeout(TICK, closing.wait_for(|closing| *closing)).await;
         }
     }
@@ -182,12 +188,12 @@ mod tests {
 
     /// All in one open segment and a small memtable: neither retention nor BUFFER asks for a flush.
     #[tokio::test]
-    async fn a_write_that_finds_no_room_asks_for_a_flush() {
+    async fn write_to_a_full_disk_requests_a_flush() {
         let dir = tempfile::tempdir().unwrap();
         let (vnode, disk) = on_a_small_disk(dir.path()).await;
         // Less than the log takes ahead twice.
         disk.set_capacity(Some(RESERVE_BYTES * 3 / 2));
-        let mut flushes = vnode.pressure.memory.flushes.subscribe();
+        let mut flushes = vnode.replica.memory.flushes.subscribe();
         let mut accepted = 0;
         let refused = loop {
             // Of values that do not compress well.
@@ -210,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn ticks_of_a_slot_fall_together() {
+    fn ticks_of_a_slot_are_aligned() {
         let (ms, next) = (Duration::from_millis, next_multiple);
         assert_eq!(next(ms(0), ms(0)), ms(0));
         assert_eq!(next(ms(1), ms(0)), TICK);

@@ -14,7 +14,12 @@ use wal::disk::Access;
 use super::format::FORMAT;
 use super::memory_file::MemoryFile;
 use super::tables::{self, Contents, Reader, of_redb};
-use super::{FILE, Header, Snapshot};
+use super::{Header, Snapshot};
+
+/// Name of the file in a shard's directory.
+pub(crate) const FILE: &str = "checkpoint.redb";
+/// Directory of the data files in a shard's directory.
+pub(crate) const DATA_DIR: &str = "data";
 
 /// Verification reads every page, which redb would otherwise cache up to 1 GiB.
 const CACHE_BYTES: usize = 16 << 20;

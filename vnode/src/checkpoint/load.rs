@@ -8,14 +8,10 @@ use wal::{Disk, StdDisk};
 
 use super::format::FORMAT;
 use super::tables::Contents;
-use super::{CheckpointFile, Checkpoints, Header, Recovery, Snapshot, inspect};
-use crate::memory::ShardMemory;
+use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, inspect};
+use crate::options::VnodeOptions;
 use crate::state::VnodeState;
-use crate::store::{CompressionLevels, Manifest, Store, StoreOptions};
-use crate::vnode::VnodeOptions;
-
-/// Directory of the data files in a shard's directory.
-pub(crate) const DATA_DIR: &str = "data";
+use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
 
 /// What opening a shard's files takes.
 #[derive(Debug)]
@@ -24,7 +20,7 @@ pub(crate) struct Loading {
     database: Arc<DatabaseInfo>,
     dir: PathBuf,
     disk: Arc<dyn Disk>,
-    memory: Arc<ShardMemory>,
+    memory: Arc<VnodeMemory>,
     pub(super) file: CheckpointFile,
 }
 

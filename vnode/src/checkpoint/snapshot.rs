@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 
-use crate::keep::KeepVersion;
 use crate::record::TopicDefinition;
-use crate::state::{Dirty, GroupKey, GroupState, Packed, StableEntry, VnodeState};
+use crate::state::{Dirty, GroupKey, GroupState, KeepVersion, Packed, StableEntry, VnodeState};
 use crate::store::Manifest;
 
 /// Small and written with every checkpoint.
@@ -83,7 +82,7 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     /// The whole state.
     pub(crate) fn complete(state: &VnodeState) -> Self {
-        Self::of(state, &Dirty::everything(state))
+        Self::of(state, &state.all_keys())
     }
 
     /// What `dirty` names, as it is now.

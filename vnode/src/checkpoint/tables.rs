@@ -10,8 +10,7 @@ use redb::{
 use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
-use crate::keep::KeepVersion;
-use crate::state::{Groups, Stables, Tables, Topics};
+use crate::state::{Groups, KeepVersion, Stables, Tables, Topics};
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
 

@@ -17,7 +17,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 
 use super::write::{self, SchemaBlocks, ShapedWrite};
 use super::{Checked, Context, Joined, Overlay, ResolvedWrite, WriteRequest};
-use crate::maintenance::Pressure;
+use crate::flush_trigger::FlushTrigger;
 use crate::record::OffsetRecord;
 use crate::state::VnodeState;
 
@@ -42,7 +42,7 @@ pub(crate) struct Proposer {
     clock: Arc<dyn Clock>,
     order: Arc<Mutex<Order>>,
     doubts: Arc<Doubts>,
-    pressure: Arc<Pressure>,
+    flush_trigger: Arc<FlushTrigger>,
     /// The shard is being removed.
     is_dropped: AtomicBool,
 }
@@ -107,7 +107,7 @@ struct Concerned {
     doubts: Arc<Doubts>,
     /// Of `doubts`, when it was queued.
     recoveries: u64,
-    pressure: Arc<Pressure>,
+    flush_trigger: Arc<FlushTrigger>,
 }
 
 impl Concerned {
@@ -116,7 +116,7 @@ impl Concerned {
         if self.doubts.recoveries.load(Ordering::Acquire) == self.recoveries {
             self.doubts.are_there.store(true, Ordering::Release);
         }
-        self.pressure.note_failure(error);
+        self.flush_trigger.note_failure(error);
     }
 }
 
@@ -175,7 +175,7 @@ impl Proposer {
         group: Arc<Group<VnodeState>>,
         state: Arc<RwLock<VnodeState>>,
         clock: Arc<dyn Clock>,
-        pressure: Arc<Pressure>,
+        flush_trigger: Arc<FlushTrigger>,
     ) -> Self {
         let order = {
             let state = state.read();
@@ -197,7 +197,7 @@ impl Proposer {
             clock,
             order: Arc::new(Mutex::new(order)),
             doubts: Arc::default(),
-            pressure,
+            flush_trigger,
             is_dropped: AtomicBool::new(false),
         }
     }
@@ -443,7 +443,7 @@ impl Proposer {
         let concerned = Concerned {
             recoveries: self.doubts.recoveries.load(Ordering::Acquire),
             doubts: Arc::clone(&self.doubts),
-            pressure: Arc::clone(&self.pressure),
+            flush_trigger: Arc::clone(&self.flush_trigger),
         };
         Ok(Queued { pending: Some(pending), concerned })
     }
@@ -451,7 +451,7 @@ impl Proposer {
     /// What a caller is told when the group takes no record, or none any more. A server that closes down comes back; a
     /// database that is dropped does not.
     fn told(&self, error: Error) -> Error {
-        self.pressure.note_failure(&error);
+        self.flush_trigger.note_failure(&error);
         match error.code() {
             Code::ShuttingDown if self.is_dropped.load(Ordering::Acquire) => {
                 Error::with(Code::DatabaseDropping, &self.database().name)

@@ -2,62 +2,59 @@
 
 use std::sync::Arc;
 
-use arrow_array::types::Int32Type;
-use arrow_array::{Array, ArrayRef, DictionaryArray, Int32Array, RecordBatch, StringArray};
+use arrow_array::RecordBatch;
 use arrow_schema::{DataType, Field, Schema};
-use datafusion::physical_plan::SendableRecordBatchStream;
 use futures::TryStreamExt;
 use model::{Code, ColumnId, Error, Result, TableUid};
 use query::memory::QueryMemory;
-use query::source::{
-    ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange,
-    VnodeSource,
-};
+use query::source::{ScanColumn, ScanOrder, ScanRequest, TableChunks, TableListRequest, TimeRange};
 
-use crate::candidates::{Candidates, Directory};
+use super::table_filter::{Candidates, Directory};
+use crate::arrays::of_datafusion;
+use crate::background::LastCacheLoader;
 use crate::propose::DeletePlan;
+use crate::replica::Replica;
 use crate::state::VnodeState;
 use crate::store::{LastRows, ScanPlan, Selection, StoreSnapshot, TableDirectory};
-use crate::vnode::Vnode;
 
-impl VnodeSource for Vnode {
-    fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
-        let (snapshot, plan, _) = self.plan_scan(request, false)?;
-        Ok(snapshot.scan(plan))
+/// Plans the scans of one vnode.
+pub(crate) struct ScanPlanner {
+    replica: Arc<Replica>,
+    cache_loader: Arc<LastCacheLoader>,
+}
+
+impl ScanPlanner {
+    pub(crate) fn new(replica: Arc<Replica>, cache_loader: Arc<LastCacheLoader>) -> Self {
+        Self { replica, cache_loader }
     }
 
-    fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
-        let (snapshot, plan, last) = self.plan_scan(request, summary.latest.is_some())?;
-        Ok(snapshot.scan_summed(plan, summary, last))
-    }
-
-    fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
+    /// Lists the children of a super table that match a filter.
+    pub(crate) fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
         let (stable, filter) = (request.stable, request.filter.as_ref());
-        Candidates::prepare(&self.state, stable, filter);
+        Candidates::prepare(&self.replica.state, stable, filter);
         let candidates = {
-            let state = self.state.read();
-            Candidates::of(Directory::new(&self.state, &state, stable), &state, stable, filter)?
+            let state = self.replica.state.read();
+            Candidates::of(Directory::new(&self.replica.state, &state, stable), &state, stable, filter)?
         };
         Ok(Box::new(candidates.passing(request.filter)))
     }
-}
 
-impl Vnode {
     /// With what the last cache holds, where the `latest` rows are wanted and it is of use.
-    fn plan_scan(
+    pub(crate) fn plan_scan(
         &self,
         request: ScanRequest,
         latest: bool,
     ) -> Result<(StoreSnapshot, ScanPlan, Option<LastRows>)> {
-        Candidates::prepare(&self.state, request.relation, request.table_filter.as_ref());
+        Candidates::prepare(&self.replica.state, request.relation, request.table_filter.as_ref());
         // Rows and tables of one moment; conditions on tags are evaluated when writers may go on.
         let (snapshot, schema, tables, directory, last) = {
-            let state = self.state.read();
+            let state = self.replica.state.read();
             if request.as_of.is_some_and(|wanted| wanted != state.applied()) {
                 return Err(Error::not_supported("reading as of an earlier version"));
             }
-            let schema = state.current_schema(request.relation).ok_or_else(|| gone(request.relation))?;
-            let directory = Directory::new(&self.state, &state, request.relation);
+            let schema =
+                state.current_schema(request.relation).ok_or_else(|| table_dropped(request.relation))?;
+            let directory = Directory::new(&self.replica.state, &state, request.relation);
             let mut tables = select(&state, &request, &directory)?;
             let last = if latest {
                 self.last_rows(&state, request.relation, &directory, &mut tables)?
@@ -66,13 +63,13 @@ impl Vnode {
             };
             (state.store.snapshot(), Arc::clone(schema), tables, directory, last)
         };
-        let needs_labels = request.columns.iter().any(|column| !matches!(column, ScanColumn::Column(_)));
-        let directory = needs_labels.then(|| Arc::new(directory) as Arc<dyn TableDirectory>);
+        let needs_directory = request.columns.iter().any(|column| !matches!(column, ScanColumn::Column(_)));
+        let directory = needs_directory.then(|| Arc::new(directory) as Arc<dyn TableDirectory>);
         let tables = match tables {
             Tables::All => Selection::All(directory),
             Tables::One(table) => Selection::listed(vec![table], directory),
             Tables::Candidates(candidates) => {
-                Selection::listed(candidates.passing_uids(request.table_filter)?, directory)
+                Selection::listed(candidates.matching_uids(request.table_filter)?, directory)
             }
         };
         let plan = ScanPlan {
@@ -81,7 +78,7 @@ impl Vnode {
             tables,
             columns: request.columns,
             output: request.schema,
-            time: self.kept(request.time),
+            time: self.replica.clamp_to_keep(request.time),
             filters: request.row_filters,
             order: request.order,
             limit: request.limit,
@@ -102,7 +99,7 @@ impl Vnode {
         let Some(last) = state.store.last_rows(owner) else { return Ok(None) };
         let count = if state.tables.exists(owner) { 1 } else { state.tables.child_count(owner) };
         if last.len() < count {
-            self.last_loader.want(owner);
+            self.cache_loader.request(owner);
             if matches!(tables, Tables::All) {
                 // To name all tables for the sake of a few costs more than these save.
                 if last.len() < count / 2 {
@@ -114,27 +111,15 @@ impl Vnode {
         Ok((!last.is_empty()).then_some(last))
     }
 
-    /// What of a time range KEEP still shows.
-    pub(crate) fn kept(&self, time: TimeRange) -> TimeRange {
-        let first = self.first_kept();
-        time.intersect(TimeRange { first, last_inclusive: i64::MAX })
-    }
-
-    /// First tick that KEEP still shows.
-    pub(crate) fn first_kept(&self) -> i64 {
-        let options = &self.database().options;
-        options.precision.ticks_from_ns(self.clock.now_ns()).saturating_sub(options.keep_ticks())
-    }
-
     /// Rows of a DELETE that are there, and from when to when.
-    pub(crate) async fn count_rows(&self, plan: &DeletePlan, time: TimeRange) -> Result<Found> {
+    pub(crate) async fn count_rows(&self, plan: &DeletePlan, time: TimeRange) -> Result<RowCount> {
         let (snapshot, scan) = {
-            let state = self.state.read();
-            let Some(schema) = state.current_schema(plan.owner) else { return Ok(Found::default()) };
+            let state = self.replica.state.read();
+            let Some(schema) = state.current_schema(plan.owner) else { return Ok(RowCount::default()) };
             let ts = schema
                 .columns
                 .first()
-                .map(|column| column.data_type.arrow(self.database().options.precision));
+                .map(|column| column.data_type.arrow(self.replica.database().options.precision));
             let field = Field::new("ts", ts.unwrap_or(DataType::Null), true);
             let tables = match &plan.tables {
                 None => Selection::All(None),
@@ -149,7 +134,7 @@ impl Vnode {
                 tables,
                 columns: vec![ScanColumn::Column(ColumnId::TIMESTAMP)],
                 output: Arc::new(Schema::new(vec![field])),
-                time: self.kept(time),
+                time: self.replica.clamp_to_keep(time),
                 filters: Vec::new(),
                 order: ScanOrder::Any,
                 limit: None,
@@ -158,7 +143,7 @@ impl Vnode {
             (state.store.snapshot(), scan)
         };
         let mut batches = snapshot.scan(scan);
-        let mut found = Found::default();
+        let mut found = RowCount::default();
         while let Some(batch) = batches.try_next().await.map_err(of_datafusion)? {
             found.add(&batch);
         }
@@ -168,12 +153,12 @@ impl Vnode {
 
 /// Rows that a DELETE will take.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct RowCount {
     pub(crate) rows: u64,
     pub(crate) range: Option<TimeRange>,
 }
 
-impl Found {
+impl RowCount {
     fn add(&mut self, batch: &RecordBatch) {
         let Some(ticks) = batch.columns().first().and_then(crate::propose::ticks) else { return };
         self.rows += ticks.len() as u64;
@@ -183,15 +168,6 @@ impl Found {
             range.last_inclusive = range.last_inclusive.max(*tick);
         }
     }
-}
-
-pub(crate) fn of_datafusion(e: datafusion::error::DataFusionError) -> Error {
-    if let datafusion::error::DataFusionError::External(inner) = &e
-        && let Some(ours) = inner.downcast_ref::<Error>()
-    {
-        return ours.clone();
-    }
-    Error::internal(&e).caused_by(e)
 }
 
 /// Tables of a scan.
@@ -207,7 +183,7 @@ enum Tables {
 fn select(state: &VnodeState, request: &ScanRequest, directory: &Directory) -> Result<Tables> {
     let (owner, filter) = (request.relation, request.table_filter.as_ref());
     if let Some(child) = request.child {
-        state.tables.owner(child).filter(|found| *found == owner).ok_or_else(|| gone(child))?;
+        state.tables.owner(child).filter(|found| *found == owner).ok_or_else(|| table_dropped(child))?;
     }
     let single = request.child.or_else(|| state.tables.exists(owner).then_some(owner));
     match (single, filter) {
@@ -221,17 +197,6 @@ fn select(state: &VnodeState, request: &ScanRequest, directory: &Directory) -> R
 }
 
 /// A table that the plan still knew.
-fn gone(table: TableUid) -> Error {
+fn table_dropped(table: TableUid) -> Error {
     Error::with(Code::TableNotExist, format_args!("uid={table}, dropped in the meantime"))
-}
-
-/// Names as text, or as a dictionary where the schema says so.
-pub(crate) fn names<'a>(names: impl Iterator<Item = &'a str>, data_type: &DataType) -> Result<ArrayRef> {
-    let values: ArrayRef = Arc::new(StringArray::from_iter_values(names));
-    if !matches!(data_type, DataType::Dictionary(..)) {
-        return Ok(values);
-    }
-    let keys: Int32Array = (0_i32..).take(values.len()).collect();
-    let dictionary = DictionaryArray::<Int32Type>::try_new(keys, values);
-    Ok(Arc::new(dictionary.map_err(|e| Error::internal("names of tables").caused_by(e))?))
 }

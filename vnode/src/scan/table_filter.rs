@@ -10,13 +10,13 @@ use model::{ColumnId, Error, Result, SchemaVersion, TableUid, Version};
 use parking_lot::RwLock;
 use query::source::{ScanColumn, TableFilter, TagCondition};
 
+use crate::arrays::{evaluate_predicate, names, of_datafusion, value_array};
 use crate::propose::no_stable;
-use crate::scan::{names, of_datafusion};
-use crate::state::{Matching, VnodeState, Zone, verdict};
-use crate::store::{SelectedTable, TableDirectory, value_array};
+use crate::state::{Matching, VnodeState, Zone};
+use crate::store::{SelectedTable, TableDirectory};
 
 /// Children that are looked at in one go.
-const LOOK_TABLES: usize = 4_096;
+const TABLES_PER_LOCK: usize = 4_096;
 
 /// Tables as they were at one moment.
 #[derive(Clone, Debug)]
@@ -44,9 +44,9 @@ impl Directory {
 impl TableDirectory for Directory {
     fn find(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>> {
         let mut tables = Vec::with_capacity(uids.len());
-        for some in uids.chunks(LOOK_TABLES) {
+        for chunk in uids.chunks(TABLES_PER_LOCK) {
             let state = self.state.read();
-            tables.extend(some.iter().map(|uid| {
+            tables.extend(chunk.iter().map(|uid| {
                 if with_tags {
                     state.table_at(*uid, self.version, self.schema)
                 } else {
@@ -131,9 +131,9 @@ impl Candidates {
     ) -> impl Iterator<Item = Result<Vec<SelectedTable>>> + Send {
         let Matching { tables, is_exact } = self.matching(filter.as_ref());
         let filter = filter.filter(|_| !is_exact);
-        (0..tables.len()).step_by(LOOK_TABLES).map(move |start| {
-            let some = tables.get(start..tables.len().min(start + LOOK_TABLES)).unwrap_or_default();
-            let tables = self.directory.tables(some);
+        (0..tables.len()).step_by(TABLES_PER_LOCK).map(move |start| {
+            let chunk = tables.get(start..tables.len().min(start + TABLES_PER_LOCK)).unwrap_or_default();
+            let tables = self.directory.tables(chunk);
             match &filter {
                 Some(filter) => passing(tables, filter, &self.tags),
                 None => Ok(tables),
@@ -142,14 +142,14 @@ impl Candidates {
     }
 
     /// The same without what is known of them.
-    pub(crate) fn passing_uids(self, filter: Option<TableFilter>) -> Result<Vec<TableUid>> {
+    pub(crate) fn matching_uids(self, filter: Option<TableFilter>) -> Result<Vec<TableUid>> {
         let Matching { tables, is_exact } = self.matching(filter.as_ref());
         if is_exact {
             return Ok(tables);
         }
         let mut uids = Vec::new();
-        for some in self.passing(filter) {
-            uids.extend(some?.iter().map(|table| table.uid));
+        for chunk in self.passing(filter) {
+            uids.extend(chunk?.iter().map(|table| table.uid));
         }
         Ok(uids)
     }
@@ -179,8 +179,8 @@ fn passing(
 ) -> Result<Vec<SelectedTable>> {
     let Some(predicate) = &filter.predicate else { return Ok(tables) };
     let batch = tag_batch(&tables, filter, tags)?;
-    let verdict = verdict(predicate.as_ref(), &batch).map_err(of_datafusion)?;
-    let passing = tables.into_iter().zip(verdict.iter()).filter(|(_, passes)| *passes == Some(true));
+    let mask = evaluate_predicate(predicate.as_ref(), &batch).map_err(of_datafusion)?;
+    let passing = tables.into_iter().zip(mask.iter()).filter(|(_, passes)| *passes == Some(true));
     Ok(passing.map(|(table, _)| table).collect())
 }
 

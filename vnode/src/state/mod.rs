@@ -10,6 +10,7 @@ mod stables;
 mod tables;
 mod topics;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,19 +20,27 @@ use model::{
 use query::source::{SelectedTable, TagCondition};
 use wal::Kind;
 
-pub(crate) use dirty::Dirty;
-pub use groups::{Committed, GroupKey, GroupState, Groups};
-pub use stables::{StableEntry, Stables};
-pub(crate) use tables::{Matching, Packed, Zone, verdict};
-pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
-pub use topics::Topics;
-
-use crate::keep::KeepVersion;
 use crate::record::{
     DataRecord, DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, OffsetRecord, OwnerRecord,
     RecordError, TopicRecord,
 };
 use crate::store::{DeleteScope as Hidden, Store};
+
+pub(crate) use dirty::Dirty;
+pub use groups::{Committed, GroupKey, GroupState, Groups};
+pub use stables::{StableEntry, Stables};
+pub(crate) use tables::{Matching, Packed, Zone};
+pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
+pub use topics::Topics;
+
+/// From where on a shard's log survives retention, whoever asked for it last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeepVersion {
+    /// Segments with versions from here on are kept until TRIM DATABASE .. WAL.
+    pub from: Version,
+    /// Receive time of the record that set it, nanoseconds since the epoch.
+    pub set_ns: i64,
+}
 
 /// One shard's state.
 #[derive(Debug)]
@@ -411,5 +420,38 @@ impl VnodeState {
 impl raft::StateMachine for VnodeState {
     fn apply(&mut self, record: &raft::Committed) {
         self.apply_record(record.version, record.time_ns, record.kind, &record.body);
+    }
+}
+
+impl VnodeState {
+    /// Every key, for a checkpoint that does not build on an earlier one.
+    pub(crate) fn all_keys(&self) -> Dirty {
+        Dirty {
+            tables: self.tables.uids().collect(),
+            stables: self.stables.uids().collect(),
+            schemas: self.stables.schema_keys().collect(),
+            gone: BTreeSet::new(),
+            groups: self.groups.keys().collect(),
+            topics: self.topics.iter().map(|topic| topic.id).collect(),
+        }
+    }
+
+    /// Takes the keys of what changed since this was called last. If the checkpoint is then not stored, give them back
+    /// with [`still_dirty`](Self::still_dirty).
+    pub(crate) fn take_dirty(&mut self) -> Dirty {
+        let mut dirty = std::mem::take(&mut self.dirty);
+        dirty.groups = std::mem::take(&mut self.groups.dirty);
+        dirty.topics = std::mem::take(&mut self.topics.dirty);
+        dirty
+    }
+
+    /// These were not stored after all.
+    pub(crate) fn still_dirty(&mut self, dirty: Dirty) {
+        self.dirty.tables.extend(dirty.tables);
+        self.dirty.stables.extend(dirty.stables);
+        self.dirty.schemas.extend(dirty.schemas);
+        self.dirty.gone.extend(dirty.gone);
+        self.groups.dirty.extend(dirty.groups);
+        self.topics.dirty.extend(dirty.topics);
     }
 }

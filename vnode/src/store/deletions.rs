@@ -6,26 +6,25 @@ use std::sync::Arc;
 use model::{TableUid, Version};
 use query::source::TimeRange;
 
-use super::file::DataFile;
 use super::manifest::{DeleteScope, FileMeta, Tombstone};
 use super::rows::Segment;
 
 /// All deletions of a vnode. Shared with readers, copied when it changes under them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Deletions {
+pub(crate) struct Deletions {
     /// DELETE statements in log order.
-    pub(super) tombstones: Vec<Tombstone>,
+    pub(crate) tombstones: Vec<Tombstone>,
     /// Dropped tables by owner, with the version that dropped them. Uids are never reused: all their rows are gone.
-    pub(super) dropped: BTreeMap<TableUid, Arc<BTreeMap<TableUid, Version>>>,
+    pub(crate) dropped: BTreeMap<TableUid, Arc<BTreeMap<TableUid, Version>>>,
     /// Dropped super and normal tables whose rows a memtable may still hold.
-    pub(super) dropped_owners: BTreeMap<TableUid, Version>,
+    pub(crate) dropped_owners: BTreeMap<TableUid, Version>,
 }
 
 impl Deletions {
     /// Forgets what no file needs and no memtable, as all of their rows came after version `since`.
-    pub(super) fn prune(&mut self, since: Version, files: &[Arc<DataFile>]) {
-        let metas = || files.iter().map(|file| &file.meta);
-        self.tombstones.retain(|t| t.version > since || metas().any(|meta| t.concerns(meta)));
+    pub(crate) fn prune<'a>(&mut self, since: Version, files: impl Iterator<Item = &'a FileMeta> + Clone) {
+        let metas = || files.clone();
+        self.tombstones.retain(|t| t.version > since || metas().any(|meta| t.affects(meta)));
         self.dropped_owners.retain(|_, version| *version > since);
         for (owner, tables) in &mut self.dropped {
             let needed = |table: TableUid, version: Version| {
@@ -39,7 +38,7 @@ impl Deletions {
     }
 
     /// Those up to a version.
-    pub(super) fn until(&self, version: Version) -> Self {
+    pub(crate) fn until(&self, version: Version) -> Self {
         let dropped = self.dropped.iter().map(|(owner, tables)| {
             let before = tables.iter().filter(|(_, at)| **at <= version).map(|(table, at)| (*table, *at));
             (*owner, Arc::new(before.collect()))
@@ -52,32 +51,32 @@ impl Deletions {
     }
 
     /// Whether some row of the file may be hidden.
-    pub(super) fn concern(&self, file: &FileMeta) -> bool {
-        self.tombstones.iter().any(|t| t.concerns(file)) || self.dropped_within(file) > 0
+    pub(crate) fn affect(&self, file: &FileMeta) -> bool {
+        self.tombstones.iter().any(|t| t.affects(file)) || self.dropped_within(file) > 0
     }
 
     /// Whether all rows of the file are hidden for certain.
-    pub(super) fn hide_all(&self, file: &FileMeta) -> bool {
+    pub(crate) fn cover(&self, file: &FileMeta) -> bool {
         self.tombstones.iter().any(|t| {
-            t.scope == DeleteScope::All && t.concerns(file) && t.time().intersect(file.time()) == file.time()
+            t.scope == DeleteScope::All && t.affects(file) && t.time().intersect(file.time()) == file.time()
         })
     }
 
     /// Number of dropped tables that a file may hold rows of.
-    pub(super) fn dropped_within(&self, file: &FileMeta) -> u64 {
+    pub(crate) fn dropped_within(&self, file: &FileMeta) -> u64 {
         let tables = self.dropped.get(&file.owner).into_iter().flat_map(|tables| tables.iter());
         tables.filter(|(table, version)| may_hold(file, file.owner, **table, **version)).count() as u64
     }
 
     /// What concerns one owner within a time range.
-    pub(super) fn of(&self, owner: TableUid, time: TimeRange) -> OwnerDeletions {
+    pub(crate) fn of(&self, owner: TableUid, time: TimeRange) -> OwnerDeletions {
         let mut found = OwnerDeletions::default();
         for tombstone in self.tombstones.iter().filter(|t| t.owner == owner) {
             let range = tombstone.time().intersect(time);
             if range.is_empty() {
                 continue;
             }
-            let cut = Cut { version: tombstone.version, range };
+            let cut = DeletedRange { version: tombstone.version, range };
             found.newest = found.newest.max(tombstone.version);
             match &tombstone.scope {
                 DeleteScope::All => found.all.push(cut),
@@ -102,38 +101,38 @@ fn may_hold(file: &FileMeta, owner: TableUid, table: TableUid, version: Version)
 
 /// A range that hides what is older than `version`.
 #[derive(Clone, Copy, Debug)]
-struct Cut {
+struct DeletedRange {
     version: Version,
     range: TimeRange,
 }
 
 /// Deletions of one owner, made ready for lookups by table.
 #[derive(Debug, Default)]
-pub(super) struct OwnerDeletions {
-    all: Vec<Cut>,
-    by_table: HashMap<TableUid, Vec<Cut>>,
+pub(crate) struct OwnerDeletions {
+    all: Vec<DeletedRange>,
+    by_table: HashMap<TableUid, Vec<DeletedRange>>,
     dropped: Arc<BTreeMap<TableUid, Version>>,
     newest: Version,
 }
 
 impl OwnerDeletions {
     /// Whether the table is gone altogether.
-    pub(super) fn is_dropped(&self, table: TableUid) -> bool {
+    pub(crate) fn is_dropped(&self, table: TableUid) -> bool {
         self.dropped.contains_key(&table)
     }
 
     /// Whether there are none at all.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.all.is_empty() && self.by_table.is_empty() && self.dropped.is_empty()
     }
 
     /// Whether no range is hidden in rows that reflect the log up to `version`.
-    pub(super) fn none_after(&self, version: Version) -> bool {
+    pub(crate) fn none_after(&self, version: Version) -> bool {
         self.newest <= version
     }
 
     /// Pushes what remains of `segment`, whose rows came with (or reflect the log up to) `version`.
-    pub(super) fn cut(&self, table: TableUid, version: Version, segment: Segment, into: &mut Vec<Segment>) {
+    pub(crate) fn cut(&self, table: TableUid, version: Version, segment: Segment, into: &mut Vec<Segment>) {
         if self.none_after(version) {
             into.push(segment);
             return;

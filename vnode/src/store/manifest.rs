@@ -94,7 +94,7 @@ pub struct Tombstone {
 
 impl Tombstone {
     /// Whether a file may hold rows that it hides.
-    pub(super) fn concerns(&self, file: &FileMeta) -> bool {
+    pub(super) fn affects(&self, file: &FileMeta) -> bool {
         self.owner == file.owner
             && self.version > file.last_version
             && self.first_tick <= file.last_tick_inclusive

@@ -6,100 +6,65 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use metrics::Gauge;
-use query::memory::MEMORY_BYTES;
 use tokio::sync::watch;
 
-use crate::store::PageCache;
-use crate::turns::Turns;
+use super::budget::MemoryBudget;
+use super::cache::PageCache;
+use super::compaction::CompactionScheduler;
 
-/// Last caches take this part of the whole at most, so that they leave room to rows that come.
-const CACHES_PART: usize = 2;
 /// Rows are written to files from this part of their share on: one half is filled while the other is written.
-const FLUSHED_PART: usize = 2;
+const FLUSH_DIVISOR: usize = 2;
 /// Pages of data files take this part of the whole at most.
-const PAGES_PART: usize = 8;
+const PAGE_CACHE_DIVISOR: usize = 8;
 /// And no more than this where there is no bound.
-const PAGES_BYTES_MAX: usize = 1 << 30;
+const PAGE_CACHE_BYTES_MAX: usize = 1 << 30;
 
 /// What the shards of a server hold together, and may hold.
 #[derive(Debug)]
-pub struct ShardMemory {
-    bytes_max: usize,
-    memtables: Held,
-    last_caches: Held,
-    merges: Held,
+pub struct VnodeMemory {
+    pub(crate) budget: Arc<MemoryBudget>,
     pages: Arc<PageCache>,
-    shards: AtomicUsize,
+    vnodes: AtomicUsize,
     /// Counts flushes of all shards.
     pub(crate) flushes: watch::Sender<u64>,
     /// Of merges, which hold memory while they go on: what bounds that is how many do at once.
-    pub(crate) turns: Turns,
-}
-
-#[derive(Debug)]
-struct Held {
-    bytes: AtomicUsize,
-    gauge: Gauge,
-}
-
-/// Whose bytes they are.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Holder {
-    Memtables,
-    LastCaches,
-    Merges,
-}
-
-/// Bytes of one holder. Dropped, they are free.
-#[derive(Debug)]
-pub(crate) struct Charge {
-    memory: Arc<ShardMemory>,
-    holder: Holder,
-    bytes: usize,
+    pub(crate) scheduler: CompactionScheduler,
 }
 
 /// A shard that serves.
 #[derive(Debug)]
-pub(crate) struct Member(Arc<ShardMemory>);
+pub(crate) struct Registration(Arc<VnodeMemory>);
 
-impl Default for ShardMemory {
+impl Default for VnodeMemory {
     /// Without a bound.
     fn default() -> Self {
         Self::new(usize::MAX)
     }
 }
 
-impl ShardMemory {
+impl VnodeMemory {
     /// Shards that may hold so many bytes together.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
-        let held = |holder: &'static str| Held {
-            bytes: AtomicUsize::new(0),
-            gauge: metrics::gauge!(MEMORY_BYTES, "holder" => holder),
-        };
         Self {
-            bytes_max,
-            memtables: held("memtables"),
-            last_caches: held("last_caches"),
-            merges: held("merges"),
-            pages: Arc::new(PageCache::new(PAGES_BYTES_MAX.min(bytes_max / PAGES_PART))),
-            shards: AtomicUsize::new(0),
+            budget: Arc::new(MemoryBudget::new(bytes_max)),
+            pages: Arc::new(PageCache::new(PAGE_CACHE_BYTES_MAX.min(bytes_max / PAGE_CACHE_DIVISOR))),
+            vnodes: AtomicUsize::new(0),
             flushes: watch::Sender::new(0),
-            turns: Turns::default(),
+            scheduler: CompactionScheduler::default(),
         }
     }
 
     /// Bytes of all rows in memory.
     #[must_use]
     pub fn memtable_bytes(&self) -> usize {
-        self.memtables.bytes.load(Ordering::Relaxed)
+        self.budget.memtable_bytes()
     }
 
     /// Bytes of all last caches.
     #[must_use]
     pub fn last_cache_bytes(&self) -> usize {
-        self.last_caches.bytes.load(Ordering::Relaxed)
+        self.budget.last_cache_bytes()
     }
 
     /// Bytes of pages of data files that are kept decoded.
@@ -112,21 +77,16 @@ impl ShardMemory {
         &self.pages
     }
 
-    /// By how much last caches may still grow.
-    pub(crate) fn last_cache_room(&self) -> usize {
-        (self.bytes_max / CACHES_PART).saturating_sub(self.last_cache_bytes())
-    }
-
     fn rows_bytes_max(&self) -> usize {
-        self.bytes_max.saturating_sub(self.last_cache_bytes() + self.page_cache_bytes())
+        self.budget.bytes_max.saturating_sub(self.last_cache_bytes() + self.page_cache_bytes())
     }
 
     /// Whether a shard whose memtable holds so many bytes is to write it to files: there are too many in all, and it has no
     /// fewer than the shards have on average. The largest has not.
-    pub(crate) fn wants_flush(&self, own: usize) -> bool {
+    pub(crate) fn should_flush(&self, own: usize) -> bool {
         let all = self.memtable_bytes();
-        let shards = self.shards.load(Ordering::Relaxed).max(1);
-        own > 0 && all > self.rows_bytes_max() / FLUSHED_PART && own >= all / shards
+        let vnodes = self.vnodes.load(Ordering::Relaxed).max(1);
+        own > 0 && all > self.rows_bytes_max() / FLUSH_DIVISOR && own >= all / vnodes
     }
 
     /// Whether no more rows should come before some are written to files.
@@ -134,66 +94,34 @@ impl ShardMemory {
         self.memtable_bytes() > self.rows_bytes_max()
     }
 
-    pub(crate) fn charge(self: &Arc<Self>, holder: Holder) -> Charge {
-        Charge { memory: Arc::clone(self), holder, bytes: 0 }
-    }
-
-    pub(crate) fn join(self: &Arc<Self>) -> Member {
-        self.shards.fetch_add(1, Ordering::Relaxed);
-        Member(Arc::clone(self))
+    pub(crate) fn register(self: &Arc<Self>) -> Registration {
+        self.vnodes.fetch_add(1, Ordering::Relaxed);
+        Registration(Arc::clone(self))
     }
 }
 
-impl Charge {
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    pub(crate) fn set(&mut self, bytes: usize) {
-        let held = match self.holder {
-            Holder::Memtables => &self.memory.memtables,
-            Holder::LastCaches => &self.memory.last_caches,
-            Holder::Merges => &self.memory.merges,
-        };
-        // Wrapping, as the sum of all changes is right whatever their order.
-        held.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
-        #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
-        held.gauge.increment(bytes as f64 - self.bytes as f64);
-        self.bytes = bytes;
-    }
-
-    pub(crate) fn memory(&self) -> &Arc<ShardMemory> {
-        &self.memory
-    }
-}
-
-impl Drop for Charge {
+impl Drop for Registration {
     fn drop(&mut self) {
-        self.set(0);
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.0.shards.fetch_sub(1, Ordering::Relaxed);
+        self.0.vnodes.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::budget::Holder;
 
     #[test]
     fn the_largest_flushes_first() {
-        let memory = Arc::new(ShardMemory::new(100));
-        let _members = [memory.join(), memory.join(), memory.join()];
-        let mut rows = [0; 3].map(|_| memory.charge(Holder::Memtables));
+        let memory = Arc::new(VnodeMemory::new(100));
+        let _members = [memory.register(), memory.register(), memory.register()];
+        let mut rows = [0; 3].map(|_| memory.budget.charge(Holder::Memtables));
         for (charge, bytes) in rows.iter_mut().zip([10, 30, 5]) {
             charge.set(bytes);
         }
-        assert!(!memory.wants_flush(30), "45 of 100");
+        assert!(!memory.should_flush(30), "45 of 100");
         rows[0].set(20);
-        assert_eq!([20, 30, 5].map(|own| memory.wants_flush(own)), [true, true, false]);
+        assert_eq!([20, 30, 5].map(|own| memory.should_flush(own)), [true, true, false]);
         assert!(!memory.is_full());
         rows[1].set(80);
         assert!(memory.is_full());
@@ -202,11 +130,12 @@ mod tests {
     }
 
     #[test]
-    fn caches_leave_room_to_rows() {
-        let memory = Arc::new(ShardMemory::new(100));
-        let (mut cache, mut rows) = (memory.charge(Holder::LastCaches), memory.charge(Holder::Memtables));
+    fn last_caches_reduce_the_memtable_limit() {
+        let memory = Arc::new(VnodeMemory::new(100));
+        let (mut cache, mut rows) =
+            (memory.budget.charge(Holder::LastCaches), memory.budget.charge(Holder::Memtables));
         cache.set(40);
-        assert_eq!(memory.last_cache_room(), 10);
+        assert_eq!(memory.budget.last_cache_available(), 10);
         rows.set(61);
         assert!(memory.is_full(), "60 are left to them");
         cache.set(0);

@@ -1,55 +1,45 @@
-//! Rows of one vnode: memtables that take applied blocks as they are, Parquet files that flushes make of them, and
-//! scans that show both as one table.
+//! The storage engine of one vnode: memtables, the Parquet files that they are flushed to, and scans that merge both.
 //!
-//! Not for: the log (rows come from it, and a restart replays what the manifest does not cover), names and tags (they
-//! come in with a scan and a flush), SQL. It has no clock and no threads; [`FlushJob::run`] and the streams of
-//! [`StoreSnapshot::scan`] say where they block.
+//! The store knows nothing of the WAL (a restart replays what the manifest does not cover), of table names and tags
+//! (scans and flushes are given them) or of SQL. It has no clock and no threads; [`FlushJob::run`] and
+//! [`StoreSnapshot::scan`] document where they block. An *owner* is a super table or a normal table: rows are grouped
+//! by owner, both in memory and in files. `docs/internals/data-files.md` describes the files.
 //!
-//! Rows are applied ([`memtable`]), merged by age ([`merge`], over [`mem_source`] and [`file_source`], in the order of
-//! [`row_key`]), gathered into columns ([`output`]), and end in a file ([`flush`], [`compaction`], both through [`bucket_rows`] and [`writer`]) or a
-//! stream ([`scan`], [`stream`]). Which files become one [`compaction_plan`] says. What is on disk is fixed by [`format`], [`table_index`] and [`manifest`], and drawn in docs/internals/data-files.md.
+//! # Layers
+//!
+//! Lowest first. A module imports only modules in earlier rows; a test reads this table and checks that.
+//!
+//! | Modules | Purpose |
+//! |---|---|
+//! | `budget`, `foreground` | Memory accounting; tracking of running writes and scans |
+//! | `rows`, `manifest` | Row sets, keys and batches; the list of data files |
+//! | `deletions` | Tombstones and dropped tables |
+//! | `memtable`, `format` | Rows in memory; the layout of a data file |
+//! | `cache` | The decoded-page cache and the last cache |
+//! | `file` | Reading, writing and verifying data files |
+//! | `scan` | Merging memtables and files into a stream |
+//! | `flush` | Writing merged rows to files |
+//! | `compaction` | Picking, scheduling and merging files |
+//! | `memory` | The budget, page cache and scheduler that all vnodes share |
+//! | `mod` | [`Store`] |
+//! | `maintenance` | The methods of [`Store`] for background jobs |
 
-mod as_came;
-mod blocks;
-mod bucket_rows;
+mod budget;
+mod cache;
 mod compaction;
-mod compaction_plan;
 mod deletions;
-mod encoding;
-mod error;
 mod file;
-mod file_chunks;
-mod file_source;
 mod flush;
+mod foreground;
 mod format;
-mod labels;
-mod last;
+mod maintenance;
 mod manifest;
-mod mem_source;
+mod memory;
 mod memtable;
-mod merge;
-mod orphans;
-mod output;
-mod page_cache;
-mod page_prune;
-mod page_width;
-mod projection;
-mod reader;
-mod row_key;
 mod rows;
 mod scan;
-mod scan_groups;
-mod selection;
-mod sieve;
-mod snapshot;
-mod sort;
-mod stored_blocks;
-mod stream;
-mod table_index;
 #[cfg(test)]
 mod tests;
-mod wanted;
-mod writer;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -60,27 +50,28 @@ use model::{DatabaseOptions, Precision, Result, TableSchema, TableUid, Version};
 use query::source::TimeRange;
 use wal::disk::Disk;
 
+use self::cache::LastCache;
+use self::deletions::Deletions;
+use self::file::{DataFile, io_error};
+use self::flush::WriteOptions;
+use self::memtable::{Added, Memtable};
 use crate::block::RowBlock;
-use crate::memory::{Charge, Holder, ShardMemory};
-use deletions::Deletions;
-use error::io_error;
-use file::DataFile;
-use last::LastCache;
-use memtable::{Added, Memtable};
 
-pub use compaction::{CompactionJob, CompactionOutcome, CompactionProgress, CompactionSize};
-pub use compaction_plan::{CompactionScope, Place};
-pub use encoding::CompressionLevels;
+pub(crate) use budget::{Charge, Holder};
+pub use cache::{LastRows, LoadedRows};
+pub(crate) use compaction::CompactionPermit;
+pub use compaction::{
+    BucketKey, CompactionJob, CompactionOutcome, CompactionProgress, CompactionScope, CompactionSize,
+};
+pub(crate) use file::check_manifest_is_current;
 pub use file::verify_file;
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
-pub(crate) use labels::value_array;
-pub use last::{LastLoad, LastRows, LoadedRows};
+pub use format::encoding::CompressionLevels;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
-pub(crate) use orphans::check_manifest_is_current;
-pub(crate) use page_cache::PageCache;
-pub use scan::ScanPlan;
-pub use selection::{SelectedTable, Selection, TableDirectory};
-pub use snapshot::StoreSnapshot;
+pub(crate) use memory::Registration;
+pub use memory::VnodeMemory;
+pub use rows::{SelectedTable, Selection, TableDirectory};
+pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
 /// Settings of a store. They stay as they are for the life of the database.
 #[derive(Clone, Debug)]
@@ -94,16 +85,16 @@ pub struct StoreOptions {
     /// Of data files.
     pub levels: CompressionLevels,
     /// What counts the bytes of its rows in memory.
-    pub memory: Arc<ShardMemory>,
+    pub memory: Arc<VnodeMemory>,
 }
 
 /// Rows of one vnode. Synchronous: applying costs no I/O, and the holder's lock keeps calls apart.
 pub struct Store {
-    options: Arc<StoreOptions>,
+    options: StoreOptions,
     disk: Arc<dyn Disk>,
-    active: Active,
+    active: TrackedMemtable,
     /// Oldest first: written or about to be, still read.
-    frozen: Vec<Active>,
+    frozen: Vec<TrackedMemtable>,
     files: Arc<Vec<Arc<DataFile>>>,
     /// Not read by new scans, but named by the manifest that is durable.
     obsolete: Vec<Arc<DataFile>>,
@@ -115,7 +106,7 @@ pub struct Store {
 }
 
 /// A memtable with what its writer counts.
-struct Active {
+struct TrackedMemtable {
     memtable: Arc<Memtable>,
     rows: usize,
     bytes: Charge,
@@ -123,9 +114,9 @@ struct Active {
     since: Version,
 }
 
-impl Active {
-    fn new(generation: u64, since: Version, memory: &Arc<ShardMemory>) -> Self {
-        let bytes = memory.charge(Holder::Memtables);
+impl TrackedMemtable {
+    fn new(generation: u64, since: Version, memory: &VnodeMemory) -> Self {
+        let bytes = memory.budget.charge(Holder::Memtables);
         Self { memtable: Arc::new(Memtable::new(generation)), rows: 0, bytes, since }
     }
 }
@@ -165,10 +156,10 @@ impl Store {
         let deletions =
             Deletions { tombstones: manifest.tombstones, dropped: manifest.dropped, ..Deletions::default() };
         Ok(Self {
-            last: LastCache::new(options.precision, &options.memory),
+            last: LastCache::new(options.precision, &options.memory.budget),
             // Of the replayed tail any version may come: the log says which, not the files.
-            active: Active::new(manifest.next_generation, Version(0), &options.memory),
-            options: Arc::new(options),
+            active: TrackedMemtable::new(manifest.next_generation, Version(0), &options.memory),
+            options,
             disk,
             frozen: Vec::new(),
             files: Arc::new(files),
@@ -203,14 +194,14 @@ impl Store {
 
     /// Bytes and tables that the last cache holds.
     #[must_use]
-    pub fn last_size(&self) -> (usize, usize) {
+    pub fn last_cache_size(&self) -> (usize, usize) {
         self.last.size()
     }
 
     /// Takes in the rows that the log brought at `version`. Total: what is wrong with a block was found before it was
     /// proposed. Costs no copy of the rows.
     pub fn apply(&mut self, version: Version, block: RowBlock) {
-        self.note(version);
+        self.advance_version(version);
         self.last.write(&block);
         let duration = self.options.duration_ticks;
         let Added { rows, bytes } = self.active.memtable.insert(self.next_seq, version, block, duration);
@@ -221,7 +212,7 @@ impl Store {
 
     /// Hides the rows of a time range that are older than `version`.
     pub fn delete(&mut self, version: Version, owner: TableUid, scope: DeleteScope, range: TimeRange) {
-        self.note(version);
+        self.advance_version(version);
         let scope = match scope {
             DeleteScope::All => DeleteScope::All,
             DeleteScope::Tables(tables) => {
@@ -251,7 +242,7 @@ impl Store {
 
     /// A child table of `owner` is gone, with all its rows.
     pub fn drop_table(&mut self, owner: TableUid, table: TableUid, version: Version) {
-        self.note(version);
+        self.advance_version(version);
         self.last.drop_table(owner, table);
         let in_memory = self.memtables().any(|memtable| memtable.has_table(owner, table));
         let in_files = self
@@ -267,7 +258,7 @@ impl Store {
 
     /// A super table or a normal table is gone, with all its rows.
     pub fn drop_owner(&mut self, owner: TableUid, version: Version) {
-        self.note(version);
+        self.advance_version(version);
         self.last.drop_owner(owner);
         let deletions = Arc::make_mut(&mut self.deletions);
         deletions.tombstones.retain(|tombstone| tombstone.owner != owner);
@@ -309,14 +300,14 @@ impl Store {
         if self.active.rows == 0 {
             return None;
         }
-        let next = Active::new(self.next_generation, self.last_version, &self.options.memory);
+        let next = TrackedMemtable::new(self.next_generation, self.last_version, &self.options.memory);
         self.next_generation += 1;
         let frozen = std::mem::replace(&mut self.active, next);
         let memtable = Arc::clone(&frozen.memtable);
         self.frozen.push(frozen);
         Some(FlushJob {
-            options: Arc::clone(&self.options),
-            disk: Arc::clone(&self.disk),
+            options: self.write_options(self.options.levels.flush),
+            duration_ticks: self.options.duration_ticks,
             memtable,
             deletions: Arc::clone(&self.deletions),
             last_version: self.last_version,
@@ -333,7 +324,7 @@ impl Store {
         let files = Arc::make_mut(&mut self.files);
         for meta in outcome.files {
             let owner = meta.owner;
-            let StoreOptions { dir, memory, .. } = &*self.options;
+            let StoreOptions { dir, memory, .. } = &self.options;
             let file = Arc::new(DataFile::new(Arc::clone(&self.disk), dir, meta, memory.pages()));
             if self.deletions.dropped_owners.contains_key(&owner) {
                 // Dropped while it was written, and named by no manifest.
@@ -343,8 +334,7 @@ impl Store {
             }
         }
         files.sort_by_key(|file| file.meta.generation);
-        let since = self.frozen.first().unwrap_or(&self.active).since;
-        Arc::make_mut(&mut self.deletions).prune(since, &self.files);
+        self.prune_deletions();
     }
 
     /// What has to be durable for the installed files to be found again.
@@ -375,7 +365,9 @@ impl Store {
     #[must_use]
     pub fn snapshot(&self) -> StoreSnapshot {
         StoreSnapshot {
-            options: Arc::clone(&self.options),
+            precision: self.options.precision,
+            duration_ticks: self.options.duration_ticks,
+            foreground: Arc::clone(self.options.memory.scheduler.foreground()),
             memtables: self.memtables().cloned().collect(),
             seq_end: self.next_seq,
             files: Arc::clone(&self.files),
@@ -387,7 +379,21 @@ impl Store {
         self.frozen.iter().chain([&self.active]).map(|held| &held.memtable)
     }
 
-    fn note(&mut self, version: Version) {
+    fn prune_deletions(&mut self) {
+        let since = self.frozen.first().unwrap_or(&self.active).since;
+        Arc::make_mut(&mut self.deletions).prune(since, self.files.iter().map(|file| &file.meta));
+    }
+
+    fn write_options(&self, compression_level: i32) -> WriteOptions {
+        WriteOptions {
+            disk: Arc::clone(&self.disk),
+            dir: self.options.dir.clone(),
+            precision: self.options.precision,
+            compression_level,
+        }
+    }
+
+    fn advance_version(&mut self, version: Version) {
         self.last_version = self.last_version.max(version);
     }
 

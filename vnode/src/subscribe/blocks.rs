@@ -63,7 +63,7 @@ impl Evaluator<'_> {
             Some(bytes) => Values::Frame { bytes, rows: usize::try_from(part.rows).unwrap_or(usize::MAX) },
             None => {
                 let block = header.rows(body)?;
-                self.effort.decoded(block.columns.len());
+                self.counters.decoded(block.columns.len());
                 let columns = block.columns.iter().map(|(_, column)| rows::some_rows(column, &part.ranges));
                 Values::Columns(columns.collect::<Result<_>>()?)
             }

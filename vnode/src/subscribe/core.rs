@@ -67,7 +67,7 @@ impl Core {
         skipped: Option<(Version, Version)>,
     ) -> Self {
         let reader = log.wal.reader(position);
-        let reading = Reading::begin(&log.findings, request.topic);
+        let reading = Reading::begin(&log.findings.together, request.topic);
         let key = (request.topic, request.group.clone());
         Self {
             log,
@@ -254,7 +254,7 @@ impl Core {
                 exclude_replicated,
                 by_write,
                 shapes: &mut self.shapes,
-                effort: &together.effort,
+                counters: &together.counters,
             };
             let is_evaluated = record.kind == Kind::Data && matches!(topic.source, Source::Query(_));
             let shown = if is_evaluated {
@@ -386,9 +386,9 @@ mod tests {
         }
         behind.write(write(0)).await.unwrap();
         let log = Log {
-            wal: ahead.group.log(),
-            state: Arc::clone(&behind.state),
-            clock: Arc::clone(&ahead.clock),
+            wal: ahead.replica.group.log(),
+            state: Arc::clone(&behind.replica.state),
+            clock: Arc::clone(&ahead.replica.clock),
             findings: Arc::clone(&ahead.findings),
         };
         let mut core = Core::new(log, request(OffsetReset::Earliest), Version(0), None);

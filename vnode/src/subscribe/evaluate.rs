@@ -15,8 +15,8 @@ use query::source::ScanColumn;
 use wal::{Kind, Record};
 
 use super::compiled::{Compiled, QueryTopic, Source};
+use super::counters::ReadCounters;
 use super::rows::{self, RunTable};
-use super::together::Effort;
 use super::{Block, BlockSchema, meta};
 use crate::record::{
     BlockHeader, DataHeader, DeleteRecord, MetaRecord, NewTable, NewTableKind, REPLICATED, TopicMeta,
@@ -81,7 +81,7 @@ pub(super) struct Evaluator<'a> {
     /// Writes that share a record are told apart.
     pub(super) by_write: bool,
     pub(super) shapes: &'a mut Shapes,
-    pub(super) effort: &'a Effort,
+    pub(super) counters: &'a ReadCounters,
 }
 
 impl Evaluator<'_> {
@@ -231,7 +231,7 @@ impl Evaluator<'_> {
         let mut before = Vec::new();
         for header in blocks {
             if !self.concerns(header.owner) {
-                self.effort.passed(); // its rows are not even looked at
+                self.counters.passed(); // its rows are not even looked at
                 continue;
             }
             if let Source::Query(query) = &self.topic.source {
@@ -240,7 +240,7 @@ impl Evaluator<'_> {
             }
             let [new, there] = self.parts(version, &header, &made, &mut shown.passed_over)?;
             if new.is_empty() && there.is_empty() {
-                self.effort.passed();
+                self.counters.passed();
             }
             before.extend(self.rows_of(new, &header, body)?);
             shown.blocks.extend(self.rows_of(there, &header, body)?);
@@ -265,11 +265,11 @@ impl Evaluator<'_> {
         let tables = rows::live_tables_at(&self.state.read(), version, &uids);
         shown.passed_over |= tables.iter().any(Option::is_none);
         if !uids.iter().zip(&tables).any(|(uid, table)| table.is_some() && query.reads(*uid)) {
-            self.effort.passed();
+            self.counters.passed();
             return Ok(());
         }
         let block = header.rows_of(body, |id| query.topic.required().contains(&ScanColumn::Column(id)))?;
-        self.effort.decoded(block.columns.len());
+        self.counters.decoded(block.columns.len());
         let input = rows::query_input(&query.topic, &block, &tables, |uid| query.reads(uid))?;
         let batch = query.topic.evaluate(&input)?;
         if batch.num_rows() > 0 {

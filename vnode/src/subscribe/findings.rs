@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use model::{Error, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
@@ -57,12 +58,12 @@ pub(crate) struct Findings {
     /// The version that could not be read, and why.
     damage: Mutex<Option<(Version, Error)>>,
     /// Readers that may have the same work.
-    pub(super) together: Together,
+    pub(super) together: Arc<Together>,
 }
 
 impl Findings {
     pub(crate) fn new(vgroup: VgroupId) -> Self {
-        Self { vgroup, groups: Mutex::default(), damage: Mutex::default(), together: Together::default() }
+        Self { vgroup, groups: Mutex::default(), damage: Mutex::default(), together: Arc::default() }
     }
 
     pub(super) const fn vgroup(&self) -> VgroupId {

@@ -10,6 +10,7 @@
 mod blocks;
 mod compiled;
 mod core;
+mod counters;
 mod evaluate;
 mod findings;
 mod gather;
@@ -27,6 +28,9 @@ use model::{Code, Error, Result, Version};
 use tokio::sync::watch;
 use wal::Watermark;
 
+use crate::propose;
+use crate::replica::Replica;
+
 pub(crate) use compiled::TopicCache;
 pub(crate) use findings::Findings;
 pub use findings::{Behind, GAPS, SKIPPED_VERSIONS};
@@ -40,33 +44,36 @@ pub use types::{
 pub(crate) use self::core::{Core, Log};
 pub(crate) use start::{Resolved, known, remember, resolve};
 
-use crate::propose;
-use crate::vnode::Vnode;
-
 /// One consumer's reading of one topic in this shard.
 pub struct Subscription {
-    vnode: Arc<Vnode>,
+    replica: Arc<Replica>,
+    topics: Arc<TopicCache>,
     core: Core,
     applied: Arc<Watermark>,
     closing: watch::Receiver<bool>,
 }
 
 impl Subscription {
-    pub(crate) async fn open(vnode: Arc<Vnode>, request: SubscribeRequest) -> Result<Self> {
-        let retained = vnode.positions().retained;
-        let resolved = resolve(&vnode.state.read(), &vnode.findings, retained, &request)?;
+    pub(crate) async fn open(
+        replica: Arc<Replica>,
+        topics: Arc<TopicCache>,
+        findings: Arc<Findings>,
+        request: SubscribeRequest,
+    ) -> Result<Self> {
+        let retained = replica.group.positions().first;
+        let resolved = resolve(&replica.state.read(), &findings, retained, &request)?;
         let (position, skipped) = match resolved {
             Resolved::At { position, skipped } => (position, skipped),
-            Resolved::Latest => (remember_latest(&vnode, &request).await?, None),
+            Resolved::Latest => (remember_latest(&replica, &request).await?, None),
         };
         let log = Log {
-            wal: vnode.group.log(),
-            state: Arc::clone(&vnode.state),
-            clock: Arc::clone(&vnode.clock),
-            findings: Arc::clone(&vnode.findings),
+            wal: replica.group.log(),
+            state: Arc::clone(&replica.state),
+            clock: Arc::clone(&replica.clock),
+            findings,
         };
-        let (applied, closing) = (vnode.group.applied(), vnode.closing.subscribe());
-        Ok(Self { vnode, core: Core::new(log, request, position, skipped), applied, closing })
+        let (applied, closing) = (replica.group.applied(), replica.closing.subscribe());
+        Ok(Self { replica, topics, core: Core::new(log, request, position, skipped), applied, closing })
     }
 
     /// Next version to read.
@@ -91,7 +98,7 @@ impl Subscription {
         if *self.closing.borrow() {
             return Err(Error::of(Code::ShuttingDown));
         }
-        self.core.read(&self.vnode.topics, deadline_ns)
+        self.core.read(&self.topics, deadline_ns)
     }
 
     /// Waits until [`read`](Self::read) may find something new: a record applied since it last looked (a change of owner
@@ -111,7 +118,7 @@ impl Subscription {
 impl fmt::Debug for Subscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription")
-            .field("vgroup", &self.vnode.vgroup())
+            .field("vgroup", &self.replica.vgroup)
             .field("core", &self.core)
             .finish_non_exhaustive()
     }
@@ -119,14 +126,14 @@ impl fmt::Debug for Subscription {
 
 /// Writes to the log that the group starts here. Whoever takes the vgroup over before the first commit, or after a
 /// restart, goes on from there and not from a later "latest".
-async fn remember_latest(vnode: &Vnode, request: &SubscribeRequest) -> Result<Version> {
+async fn remember_latest(replica: &Replica, request: &SubscribeRequest) -> Result<Version> {
     let mut here = Version(0);
     let start = |state: &crate::state::VnodeState, _: &propose::Context, _| {
         here = state.applied().next();
         start::remember(state, request)
     };
-    vnode.proposer.pipelined(start).await?;
+    replica.proposer.pipelined(start).await?;
     // If a power loss took the record, the next owner would start later and miss the rows in between.
-    vnode.proposer.sync().await?;
-    Ok(start::known(&vnode.state.read(), request).unwrap_or(here))
+    replica.proposer.sync().await?;
+    Ok(start::known(&replica.state.read(), request).unwrap_or(here))
 }

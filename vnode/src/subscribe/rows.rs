@@ -13,10 +13,9 @@ use model::{ColumnId, Error, Result, TableSchema, TableUid, Value, Version};
 use query::source::ScanColumn;
 use query::topic::CompiledTopic;
 
+use crate::arrays::{names, value_array};
 use crate::block::RowBlock;
-use crate::scan::names;
 use crate::state::{TableAt, VnodeState};
-use crate::store::value_array;
 
 /// A table of a write as it was at the write's version.
 #[derive(Clone, Debug)]

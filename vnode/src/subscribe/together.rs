@@ -6,43 +6,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use model::{Result, TopicId, Version};
 use parking_lot::Mutex;
 
+use super::counters::ReadCounters;
 use super::evaluate::Shown;
-use super::findings::Findings;
 
 /// Records kept of one topic: groups whose places lie further apart do not read in step.
 const RECORDS_MAX: usize = 64;
 /// Bytes of their bodies, of which rows may be views. A larger record is not kept.
 const BYTES_MAX: usize = 8 << 20;
-
-/// What was done for readers, counted for tests.
-#[derive(Debug, Default)]
-pub(super) struct Effort {
-    /// Data records of which it was worked out what a topic shows.
-    evaluated: AtomicU64,
-    /// Those of which another reader had done so.
-    shared: AtomicU64,
-    /// Blocks of rows that were passed over by what their header says.
-    passed: AtomicU64,
-    /// Columns that were decoded.
-    columns: AtomicU64,
-}
-
-impl Effort {
-    /// A block was passed over by what its header says.
-    pub(super) fn passed(&self) {
-        self.passed.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// So many columns of a block were decoded.
-    pub(super) fn decoded(&self, columns: usize) {
-        self.columns.fetch_add(columns as u64, Ordering::Relaxed);
-    }
-}
 
 /// A reading of a record that has one outcome, whoever does it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,7 +87,7 @@ impl Topic {
 #[derive(Debug, Default)]
 pub(super) struct Together {
     topics: Mutex<BTreeMap<TopicId, Topic>>,
-    pub(super) effort: Effort,
+    pub(super) counters: ReadCounters,
 }
 
 impl Together {
@@ -128,15 +103,15 @@ impl Together {
     ) -> Result<Shown> {
         let place = self.topics.lock().get_mut(&topic).and_then(|topic| topic.place(of, bytes, first));
         let Some(place) = place else {
-            self.effort.evaluated.fetch_add(1, Ordering::Relaxed);
+            self.counters.evaluated.fetch_add(1, Ordering::Relaxed);
             return work();
         };
         let mut known = place.lock();
         if let Some(shown) = &*known {
-            self.effort.shared.fetch_add(1, Ordering::Relaxed);
+            self.counters.shared.fetch_add(1, Ordering::Relaxed);
             return Ok(shown.clone());
         }
-        self.effort.evaluated.fetch_add(1, Ordering::Relaxed);
+        self.counters.evaluated.fetch_add(1, Ordering::Relaxed);
         let shown = work()?;
         *known = Some(shown.clone());
         Ok(shown)
@@ -144,8 +119,8 @@ impl Together {
 
     #[cfg(test)]
     pub(crate) fn counts(&self) -> Counts {
-        let of = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let Effort { evaluated, shared, passed, columns } = &self.effort;
+        let of = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
+        let ReadCounters { evaluated, shared, passed, columns } = &self.counters;
         let kept = self.topics.lock().values().map(|topic| topic.kept.len()).sum();
         Counts {
             evaluated: of(evaluated),
@@ -171,20 +146,20 @@ pub(crate) struct Counts {
 /// A reader's place among those of its topic.
 #[derive(Debug)]
 pub(super) struct Reading {
-    findings: Arc<Findings>,
+    together: Arc<Together>,
     topic: TopicId,
 }
 
 impl Reading {
-    pub(super) fn begin(findings: &Arc<Findings>, topic: TopicId) -> Self {
-        findings.together.topics.lock().entry(topic).or_default().readers += 1;
-        Self { findings: Arc::clone(findings), topic }
+    pub(super) fn begin(together: &Arc<Together>, topic: TopicId) -> Self {
+        together.topics.lock().entry(topic).or_default().readers += 1;
+        Self { together: Arc::clone(together), topic }
     }
 }
 
 impl Drop for Reading {
     fn drop(&mut self) {
-        let mut topics = self.findings.together.topics.lock();
+        let mut topics = self.together.topics.lock();
         let Some(topic) = topics.get_mut(&self.topic) else { return };
         topic.readers = topic.readers.saturating_sub(1);
         if topic.readers <= 1 {

@@ -52,7 +52,7 @@ async fn flushes_merge_what_they_pile_up() {
         vnode.write(rows(&[("a", i64::from(round), round)], Some(1))).await.unwrap();
         vnode.flush().await.unwrap();
         // What the shard's own task does after a flush, in turn with it.
-        vnode.compact_scope(CompactionScope::Worthwhile, &Arc::default()).await.unwrap();
+        vnode.compactor.compact_scope(CompactionScope::Automatic, &Arc::default()).await.unwrap();
         assert!(vnode.counts().files <= 8, "{:?}", vnode.counts());
     }
     assert_eq!(scan(&vnode).await.len(), 20);
@@ -163,7 +163,7 @@ async fn files_are_merged_beside_a_scan_and_the_wait_for_a_turn_ends_with_the_sh
         vnode.write(rows(&[("a", i64::from(round), round)], Some(1))).await.unwrap();
         vnode.flush().await.unwrap();
     }
-    let turns = &vnode.pressure.memory().turns;
+    let scheduler = &vnode.replica.memory.scheduler;
     let unread = vnode.scan(request_all()).unwrap();
     compact(&vnode).await;
     assert_eq!(vnode.counts().files, 1);
@@ -172,8 +172,8 @@ async fn files_are_merged_beside_a_scan_and_the_wait_for_a_turn_ends_with_the_sh
     vnode.write(rows(&[("a", 9, 9)], Some(1))).await.unwrap();
     vnode.flush().await.unwrap();
     let mut taken = Vec::new();
-    while let Some(Some(turn)) = turns.turn(usize::MAX).now_or_never() {
-        taken.push(turn);
+    while let Some(Some(permit)) = scheduler.acquire(usize::MAX).now_or_never() {
+        taken.push(permit);
     }
     let progress = Arc::new(CompactionProgress::default());
     let mut merging = Box::pin(vnode.compact(TimeRange::ALL, &progress));

@@ -88,7 +88,7 @@ async fn rows_of_one_table_follow_each_other() {
     with_meter(&vnode).await;
     let write = |tick: i64| rows(&[("a", tick, 1)], Some(1));
     let last = versions(write_at_once(&vnode, (0..50).map(write).collect()).await).pop().unwrap();
-    let record = vnode.group.log().reader(last).next().unwrap().unwrap();
+    let record = vnode.replica.group.log().reader(last).next().unwrap().unwrap();
     let header = crate::record::DataHeader::decode(&record.body).unwrap();
     let [block] = &header.blocks[..] else { panic!("{} blocks", header.blocks.len()) };
     assert_eq!((block.runs.len(), block.shares.len()), (1, header.writes.len()));

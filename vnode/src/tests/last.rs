@@ -51,11 +51,11 @@ async fn tables_of_before_come_back_after_a_restart() {
     let vnode = try_open(dir.path(), &time, cached(CacheModel::Both)).await.unwrap();
     assert_eq!(vnode.counts().cached_tables, 1, "the log has only made one of them");
     vnode.write(rows(&[("a", 3, 5)], None)).await.unwrap();
-    vnode.load_last_rows(METER).await.unwrap();
+    vnode.cache_loader.load_last_rows(METER).await.unwrap();
     let expected = vec![row("a", 3, 5), row("b", 5, 3), row("c", 7, 4)];
     assert_eq!(last(&vnode).await, (expected.clone(), 3));
     // Nothing is left to load, and what was loaded is kept up.
-    vnode.load_last_rows(METER).await.unwrap();
+    vnode.cache_loader.load_last_rows(METER).await.unwrap();
     vnode.write(rows(&[("b", 4, 6), ("c", 7, 7)], None)).await.unwrap();
     let expected = vec![row("a", 3, 5), row("b", 5, 3), row("c", 7, 7)];
     assert_eq!(last(&vnode).await, (expected, 3));
@@ -117,7 +117,7 @@ async fn what_does_not_fit_is_scanned() {
     let (found, _) = last(&vnode).await;
     assert_eq!(found.len(), names.len());
     // Nor does a load find room.
-    vnode.load_last_rows(METER).await.unwrap();
+    vnode.cache_loader.load_last_rows(METER).await.unwrap();
     assert!(vnode.counts().cache_bytes <= MIB);
     assert_eq!(last(&vnode).await.0, found);
     vnode.close().await.unwrap();

@@ -7,7 +7,7 @@ const BYTES_MAX: usize = 1 << 20;
 const ROWS: i64 = 1_000;
 
 /// Writes rows until all shards together hold so many bytes.
-async fn fill(vnode: &Arc<Vnode>, memory: &ShardMemory, bytes: usize) {
+async fn fill(vnode: &Arc<Vnode>, memory: &VnodeMemory, bytes: usize) {
     for batch in 0.. {
         if memory.memtable_bytes() > bytes {
             return;
@@ -21,7 +21,7 @@ async fn fill(vnode: &Arc<Vnode>, memory: &ShardMemory, bytes: usize) {
 async fn the_shard_with_the_most_rows_makes_room_for_others() {
     let (dirs, clock, watched) =
         ([(); 2].map(|()| tempfile::tempdir().unwrap()), clock(), Watched::default());
-    let memory = watched.watch(|| Arc::new(ShardMemory::new(BYTES_MAX)));
+    let memory = watched.watch(|| Arc::new(VnodeMemory::new(BYTES_MAX)));
     let [idle, busy] = dirs.each_ref().map(|dir| dir.path());
     let open = async |dir| {
         let options = VnodeOptions { memory: Arc::clone(&memory), ..options(dir, database(1)) };
@@ -38,7 +38,7 @@ async fn the_shard_with_the_most_rows_makes_room_for_others() {
     assert_eq!(idle.counts().files, 0, "BUFFER is far away");
     // Nobody writes to it any more: its timer looks.
     let mut flushes = memory.flushes.subscribe();
-    idle.pressure.want_maintenance();
+    idle.maintenance.wake();
     flushes.changed().await.unwrap();
     assert_eq!((idle.counts().memtable_bytes, busy.counts().files), (0, 0));
     assert_eq!(memory.memtable_bytes(), busy.counts().memtable_bytes);

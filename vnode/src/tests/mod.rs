@@ -94,8 +94,9 @@ pub(super) async fn open(dir: &Path, clock: &Arc<ManualClock>) -> Arc<Vnode> {
 /// the files, and demands that nothing else holds them, so that the directory can be opened again at once.
 pub(super) async fn crash(vnode: Arc<Vnode>) {
     vnode.discard().await;
-    let others = Arc::strong_count(&vnode) - 1;
-    assert_eq!(others, 0, "drop readers before the crash: they hold the shard's files");
+    let replica = Arc::downgrade(&vnode.replica);
+    drop(vnode);
+    assert_eq!(replica.strong_count(), 0, "drop readers before the crash: they hold the shard's files");
 }
 
 impl Vnode {

@@ -62,7 +62,7 @@ async fn control_record_survives_a_failed_fsync() {
     disk.fail_nth(Op::Sync, 0, SimFault::Errno(5));
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
     lose_power(vnode, &disk, 1).await;
-    assert!(reopen(dir.path(), &disk).await.state.read().has_topic(T));
+    assert!(reopen(dir.path(), &disk).await.replica.state.read().has_topic(T));
 }
 
 #[tokio::test]

@@ -11,9 +11,9 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::candidates::{Candidates, Directory};
 use crate::checkpoint::Snapshot;
 use crate::record::SchemaChange;
+use crate::scan::{Candidates, Directory};
 
 const SEEDS: u64 = 8;
 const STEPS: usize = 60;
@@ -181,8 +181,8 @@ async fn a_scan_sees_the_tags_of_the_moment_it_began() {
     with_children(&vnode).await;
     let filter = filter(&meter().into(), "zone = 1");
     let candidates = {
-        let state = vnode.state.read();
-        let directory = Directory::new(&vnode.state, &state, METER);
+        let state = vnode.replica.state.read();
+        let directory = Directory::new(&vnode.replica.state, &state, METER);
         Candidates::of(directory, &state, METER, Some(&filter)).unwrap()
     };
     for change in ["d1", "d2"] {
@@ -206,7 +206,7 @@ async fn a_checkpoint_stores_the_tables_that_changed() {
     let vnode = open(dir.path(), &clock()).await;
     with_children(&vnode).await;
     let stored = || {
-        let mut state = vnode.state.write();
+        let mut state = vnode.replica.state.write();
         let dirty = state.take_dirty();
         let tables = Snapshot::of(&state, &dirty).tables;
         state.still_dirty(dirty);

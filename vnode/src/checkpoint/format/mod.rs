@@ -7,9 +7,8 @@ use formats::pb::{common, vnode as pb};
 use model::{Result, TableSchema};
 
 use super::Header;
-use crate::keep::KeepVersion;
 use crate::record::TopicDefinition;
-use crate::state::{GroupState, StableEntry, TableEntry};
+use crate::state::{GroupState, KeepVersion, StableEntry, TableEntry};
 
 /// The format that this version writes. All values of a file have the same format.
 pub(super) const FORMAT: u64 = 2;

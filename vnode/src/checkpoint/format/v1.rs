@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use formats::frozen;
 use formats::v1::{Checkpoint, StableInfo, TableInfo, Value};
 
-use crate::{checkpoint, keep, record, state, store};
+use crate::{checkpoint, record, state, store};
 
 frozen!(struct Header => checkpoint::Header {
     vgroup: u32,
@@ -49,7 +49,7 @@ frozen!(struct Tombstone => store::Tombstone {
     first_tick: i64,
     last_tick_inclusive: i64,
 });
-frozen!(struct KeepVersion => keep::KeepVersion { from: u64, set_ns: i64 });
+frozen!(struct KeepVersion => state::KeepVersion { from: u64, set_ns: i64 });
 frozen!(struct GroupState => state::GroupState {
     owner: Option<u64>,
     epoch: u64,

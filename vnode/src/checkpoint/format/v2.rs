@@ -3,7 +3,7 @@
 use formats::pb::vnode as pb;
 use formats::{enumeration, message, oneof};
 
-use crate::{checkpoint, keep, record, state, store};
+use crate::{checkpoint, record, state, store};
 
 message!(checkpoint::Header = pb::Header { vgroup, raft, manifest, received_ns, next_table });
 message!(store::Manifest = pb::Manifest { files, tombstones, dropped, next_generation });
@@ -30,7 +30,7 @@ message!(
 );
 oneof!(store::DeleteScope = pb::DeleteScope in delete_scope { All {}, Tables(value) });
 message!(store::Tombstone = pb::Tombstone { owner, version, scope, first_tick, last_tick_inclusive });
-message!(keep::KeepVersion = pb::KeepVersion { from, set_ns });
+message!(state::KeepVersion = pb::KeepVersion { from, set_ns });
 message!(state::GroupState = pb::GroupState { owner, epoch, committed, start });
 message!(state::Committed = pb::Committed { offset, consumer, sequence });
 message!(state::StableEntry = pb::StableEntry { info, tags_since, dropped_at });

@@ -9,17 +9,15 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
-use arrow_array::cast::AsArray as _;
-use arrow_array::{ArrayRef, BooleanArray, RecordBatch};
+use arrow_array::{ArrayRef, RecordBatch};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use datafusion::error::Result as DfResult;
-use datafusion::physical_plan::PhysicalExpr;
 use model::{ColumnId, SchemaVersion, TableUid, Value};
 use parking_lot::Mutex;
 use query::source::TagCondition;
 
 use super::raw_tags::RawTags;
-use crate::store::value_array;
+use crate::arrays::{evaluate_predicate, value_array};
 
 /// Tables of a zone. More make a change dearer, after which a zone is looked at anew; fewer make more zones to ask.
 const ZONE_TABLES: usize = if cfg!(test) { 8 } else { 4_096 };
@@ -274,7 +272,7 @@ impl TagValues {
     /// Which of a zone's tables have a value that passes.
     fn passing(&self, condition: &TagCondition, tables: usize) -> DfResult<BooleanBuffer> {
         let batch = RecordBatch::try_new(Arc::clone(&condition.schema), vec![Arc::clone(&self.values)])?;
-        let verdict = verdict(condition.predicate.as_ref(), &batch)?;
+        let verdict = evaluate_predicate(condition.predicate.as_ref(), &batch)?;
         let mut passing = BooleanBufferBuilder::new(tables);
         passing.append_n(tables, false);
         let mut start = 0;
@@ -287,12 +285,4 @@ impl TagValues {
         }
         Ok(passing.finish())
     }
-}
-
-/// For which rows of a batch a condition holds.
-pub(crate) fn verdict(predicate: &dyn PhysicalExpr, batch: &RecordBatch) -> DfResult<BooleanArray> {
-    let verdict = predicate.evaluate(batch)?.into_array(batch.num_rows())?;
-    let verdict = verdict.as_boolean_opt().cloned();
-    verdict
-        .ok_or_else(|| datafusion::error::DataFusionError::Internal("a condition that is not boolean".into()))
 }

@@ -18,10 +18,11 @@ use model::{ColumnId, SchemaVersion, TableInfo, TableKind, TableSchema, TableUid
 use query::source::TagCondition;
 
 use self::children::Children;
-pub(crate) use self::children::{ChildFinder, Matching, Zone, verdict};
+use self::raw_tags::{Head, RawTags};
+
+pub(crate) use self::children::{ChildFinder, Matching, Zone};
 pub use self::entry::{OlderTags, TableAt, TableEntry, TagsAt};
 pub(crate) use self::packed::Packed;
-use self::raw_tags::RawTags;
 
 /// Which table, and of which super table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,9 +62,7 @@ struct Entries {
     whole: BTreeMap<TableUid, TableEntry>,
 }
 
-/// How the bytes of a child begin: uid, name, kind, super table. Read without the rest, which takes memory.
-type Head<'a> = (TableUid, &'a str, u32, TableUid);
-/// What follows: tags, instant and version of its creation, TTL, comment, schema version of the tags.
+/// The fields after [`Head`]: tags, instant and version of its creation, TTL, comment, schema version of the tags.
 type Tags<'a> = (Vec<Value>, i64, Version, u32, Option<&'a str>, SchemaVersion);
 
 impl Entries {

@@ -3,8 +3,10 @@
 use model::{SchemaVersion, TableUid, Version};
 use serde::Deserialize;
 
-use super::Head;
 use super::packed::{Packed, PackedReader};
+
+/// How the bytes of a child begin: uid, name, kind, super table. Read without the rest, which takes memory.
+pub(super) type Head<'a> = (TableUid, &'a str, u32, TableUid);
 
 /// A [`model::Value`] that is passed over: in its bytes as there, and nothing copied.
 #[derive(Deserialize)]

@@ -12,10 +12,10 @@ use query::memory::MEMORY_BYTES;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
-use super::stored_blocks::StoredBlocks;
+use crate::store::format::block_sums_reader::BlockSumsReader;
 
 /// A read may fill this part of the cache at most; who reads more would drive out what others ask for again.
-const READ_PART: usize = 16;
+const ADMISSION_DIVISOR: usize = 16;
 /// About what an entry takes: a page of 4,096 numbers.
 const ENTRY_BYTES: usize = 32 << 10;
 
@@ -31,7 +31,7 @@ pub(crate) struct PageCache {
 
 /// An open file, which no other shares a number with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct FileNumber(u64);
+pub(crate) struct FileNumber(u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Key {
@@ -48,7 +48,7 @@ enum Part {
 #[derive(Clone, Debug)]
 enum Entry {
     Page(ArrayRef),
-    Blocks(Arc<StoredBlocks>),
+    Blocks(Arc<BlockSumsReader>),
 }
 
 #[derive(Clone, Debug)]
@@ -84,53 +84,53 @@ impl PageCache {
     }
 
     /// Whether what a read decodes is to be kept, if it takes so many bytes.
-    pub(super) fn has_room(&self, read_bytes: u64) -> bool {
-        read_bytes <= (self.bytes_max / READ_PART) as u64
+    pub(crate) fn admits(&self, read_bytes: u64) -> bool {
+        read_bytes <= (self.bytes_max / ADMISSION_DIVISOR) as u64
     }
 
-    pub(super) fn file(&self) -> FileNumber {
+    pub(crate) fn file(&self) -> FileNumber {
         FileNumber(self.next_file.fetch_add(1, Ordering::Relaxed))
     }
 
     /// The page of a leaf column that begins with this row of the file.
-    pub(super) fn page(&self, file: FileNumber, leaf: usize, first_row: u64) -> Option<ArrayRef> {
+    pub(crate) fn page(&self, file: FileNumber, leaf: usize, first_row: u64) -> Option<ArrayRef> {
         match self.entries.get(&Key { file, part: Part::Page { leaf, first_row } })? {
             Entry::Page(array) => Some(array),
             Entry::Blocks(_) => None,
         }
     }
 
-    pub(super) fn has_page(&self, file: FileNumber, leaf: usize, first_row: u64) -> bool {
+    pub(crate) fn has_page(&self, file: FileNumber, leaf: usize, first_row: u64) -> bool {
         self.entries.contains_key(&Key { file, part: Part::Page { leaf, first_row } })
     }
 
-    pub(super) fn keep_page(&self, file: FileNumber, leaf: usize, first_row: u64, page: &ArrayRef) {
-        self.keep(Key { file, part: Part::Page { leaf, first_row } }, Entry::Page(Arc::clone(page)));
+    pub(crate) fn insert_page(&self, file: FileNumber, leaf: usize, first_row: u64, page: &ArrayRef) {
+        self.insert(Key { file, part: Part::Page { leaf, first_row } }, Entry::Page(Arc::clone(page)));
     }
 
-    pub(super) fn blocks(&self, file: FileNumber) -> Option<Arc<StoredBlocks>> {
+    pub(crate) fn blocks(&self, file: FileNumber) -> Option<Arc<BlockSumsReader>> {
         match self.entries.get(&Key { file, part: Part::Blocks })? {
             Entry::Blocks(blocks) => Some(blocks),
             Entry::Page(_) => None,
         }
     }
 
-    pub(super) fn keep_blocks(&self, file: FileNumber, blocks: &Arc<StoredBlocks>) {
-        self.keep(Key { file, part: Part::Blocks }, Entry::Blocks(Arc::clone(blocks)));
+    pub(crate) fn insert_blocks(&self, file: FileNumber, blocks: &Arc<BlockSumsReader>) {
+        self.insert(Key { file, part: Part::Blocks }, Entry::Blocks(Arc::clone(blocks)));
     }
 
-    fn keep(&self, key: Key, entry: Entry) {
+    fn insert(&self, key: Key, entry: Entry) {
         self.entries.insert(key, entry);
-        self.count();
+        self.update_usage();
     }
 
     /// Nobody will read the file again.
-    pub(super) fn forget(&self, file: FileNumber) {
+    pub(crate) fn evict_file(&self, file: FileNumber) {
         self.entries.retain(|key, _| key.file != file);
-        self.count();
+        self.update_usage();
     }
 
-    fn count(&self) {
+    fn update_usage(&self) {
         let bytes = self.entries.weight();
         self.bytes.store(usize::try_from(bytes).unwrap_or(usize::MAX), Ordering::Relaxed);
         #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
@@ -149,19 +149,19 @@ mod tests {
     }
 
     #[test]
-    fn it_holds_no_more_than_it_may_and_forgets_files_that_are_gone() {
+    fn respects_its_capacity_and_evicts_removed_files() {
         let cache = PageCache::new(1 << 20);
         let (gone, stays) = (cache.file(), cache.file());
-        assert!(cache.has_room(1 << 16) && !cache.has_room((1 << 16) + 1));
+        assert!(cache.admits(1 << 16) && !cache.admits((1 << 16) + 1));
         for first_row in 0..1_000 {
-            cache.keep_page(gone, 1, first_row, &page(1_000));
+            cache.insert_page(gone, 1, first_row, &page(1_000));
             assert!(cache.bytes() <= 1 << 20, "{}", cache.bytes());
         }
         assert!(cache.bytes() > 1 << 19, "{}", cache.bytes());
-        cache.keep_page(stays, 1, 999, &page(7));
+        cache.insert_page(stays, 1, 999, &page(7));
         assert_eq!(cache.page(stays, 1, 999).map(|page| page.len()), Some(7));
         assert!(cache.page(stays, 2, 999).is_none() && cache.page(gone, 1, 999).is_some());
-        cache.forget(gone);
+        cache.evict_file(gone);
         assert!(cache.page(gone, 1, 999).is_none());
         assert!(cache.page(stays, 1, 999).is_some() && cache.bytes() < 1_000, "{}", cache.bytes());
     }

@@ -6,105 +6,87 @@
 //! written again.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use metrics::Counter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::store::foreground::ForegroundLoad;
+
 /// Milliseconds that merges of data files have rested for others. Through the `metrics` facade.
-const RESTED_MS: &str = "tidemark_compaction_rested_ms_total";
+const THROTTLED_MS: &str = "tidemark_compaction_rested_ms_total";
 
 /// From so many files on a merge is behind: flushes make them faster than merges take them.
-const FILES_BEHIND: usize = 12;
+const BACKLOG_FILES: usize = 12;
 /// A merge rests no longer than this at a time, however long a piece of it took.
-const REST_MAX: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The turns of all shards.
 #[derive(Debug)]
-pub(crate) struct Turns {
+pub(crate) struct CompactionScheduler {
     /// For every merge.
     cores: Arc<Semaphore>,
     /// Also for those that are not behind.
-    half: Arc<Semaphore>,
-    others: Arc<Others>,
-    rested_ms: Counter,
+    normal_slots: Arc<Semaphore>,
+    foreground: Arc<ForegroundLoad>,
+    throttled_ms: Counter,
 }
-
-/// What merges leave room to.
-#[derive(Debug, Default)]
-struct Others {
-    begun: AtomicU64,
-    under_way: AtomicUsize,
-}
-
-/// A write or a scan, until it is dropped.
-#[derive(Debug)]
-pub(crate) struct AtWork(Arc<Others>);
 
 /// The right to merge, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct CompactionPermit {
     _permits: (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>),
-    is_behind: bool,
-    others: Arc<Others>,
+    has_backlog: bool,
+    foreground: Arc<ForegroundLoad>,
     /// How many had begun when it rested last.
     seen: u64,
-    rested_ms: Counter,
+    throttled_ms: Counter,
 }
 
-impl Default for Turns {
+impl Default for CompactionScheduler {
     fn default() -> Self {
         Self::new(std::thread::available_parallelism().map_or(1, usize::from))
     }
 }
 
-impl Turns {
+impl CompactionScheduler {
     fn new(cores: usize) -> Self {
         Self {
             cores: Arc::new(Semaphore::new(cores.max(1))),
-            half: Arc::new(Semaphore::new(cores.div_ceil(2).max(1))),
-            others: Arc::default(),
-            rested_ms: metrics::counter!(RESTED_MS),
+            normal_slots: Arc::new(Semaphore::new(cores.div_ceil(2).max(1))),
+            foreground: Arc::default(),
+            throttled_ms: metrics::counter!(THROTTLED_MS),
         }
     }
 
-    /// To be held by what merges leave room to.
-    pub(crate) fn others(&self) -> AtWork {
-        self.others.begun.fetch_add(1, Ordering::Relaxed);
-        self.others.under_way.fetch_add(1, Ordering::Relaxed);
-        AtWork(Arc::clone(&self.others))
+    /// The writes and scans that compaction yields to.
+    pub(crate) fn foreground(&self) -> &Arc<ForegroundLoad> {
+        &self.foreground
     }
 
     /// Waits for the turn to merge so many files. `None` once nobody is to merge any more, which does not happen.
-    pub(crate) async fn turn(&self, files: usize) -> Option<Turn> {
-        let is_behind = files >= FILES_BEHIND;
-        let half = match is_behind {
+    pub(crate) async fn acquire(&self, files: usize) -> Option<CompactionPermit> {
+        let has_backlog = files >= BACKLOG_FILES;
+        let normal_slots = match has_backlog {
             true => None,
-            false => Some(Arc::clone(&self.half).acquire_owned().await.ok()?),
+            false => Some(Arc::clone(&self.normal_slots).acquire_owned().await.ok()?),
         };
         let core = Arc::clone(&self.cores).acquire_owned().await.ok()?;
-        let (others, rested_ms) = (Arc::clone(&self.others), self.rested_ms.clone());
-        let seen = others.begun.load(Ordering::Relaxed);
-        Some(Turn { _permits: (core, half), is_behind, others, seen, rested_ms })
+        let (foreground, throttled_ms) = (Arc::clone(&self.foreground), self.throttled_ms.clone());
+        let seen = foreground.started();
+        Some(CompactionPermit { _permits: (core, normal_slots), has_backlog, foreground, seen, throttled_ms })
     }
 }
 
-impl Turn {
+impl CompactionPermit {
     /// How long to rest after a piece of the merge that took so long.
-    pub(crate) fn rest(&mut self, worked: Duration) -> Duration {
-        let begun = self.others.begun.load(Ordering::Relaxed);
-        let is_alone = begun == self.seen && self.others.under_way.load(Ordering::Relaxed) == 0;
-        self.seen = begun;
-        let rest = if is_alone || self.is_behind { Duration::ZERO } else { worked.min(REST_MAX) };
-        self.rested_ms.increment(u64::try_from(rest.as_millis()).unwrap_or(u64::MAX));
-        rest
-    }
-}
-
-impl Drop for AtWork {
-    fn drop(&mut self) {
-        self.0.under_way.fetch_sub(1, Ordering::Relaxed);
+    pub(crate) fn pause(&mut self, worked: Duration) -> Duration {
+        let started = self.foreground.started();
+        let is_idle = started == self.seen && self.foreground.is_idle();
+        self.seen = started;
+        let pause = if is_idle || self.has_backlog { Duration::ZERO } else { worked.min(PAUSE_MAX) };
+        self.throttled_ms.increment(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX));
+        pause
     }
 }
 
@@ -114,38 +96,44 @@ mod tests {
 
     use super::*;
 
-    const PIECE: Duration = Duration::from_millis(30);
+    const BATCH: Duration = Duration::from_millis(30);
 
-    fn now(turns: &Turns, files: usize) -> Option<Turn> {
-        turns.turn(files).now_or_never().flatten()
+    fn try_acquire(scheduler: &CompactionScheduler, files: usize) -> Option<CompactionPermit> {
+        scheduler.acquire(files).now_or_never().flatten()
     }
 
     #[test]
-    fn half_of_the_cores_merge_and_all_where_files_pile_up() {
-        let turns = Turns::new(4);
-        let calm = [now(&turns, 4).unwrap(), now(&turns, 2).unwrap()];
-        assert!(now(&turns, 4).is_none());
-        let behind = [now(&turns, FILES_BEHIND).unwrap(), now(&turns, 32).unwrap()];
-        assert!(now(&turns, 32).is_none(), "no more than there are cores");
-        drop(calm);
-        assert!(now(&turns, 4).is_some());
-        drop(behind);
-        assert!(now(&Turns::new(1), 2).is_some());
+    fn uses_half_the_cores_or_all_with_a_backlog() {
+        let scheduler = CompactionScheduler::new(4);
+        let normal = [try_acquire(&scheduler, 4).unwrap(), try_acquire(&scheduler, 2).unwrap()];
+        assert!(try_acquire(&scheduler, 4).is_none());
+        let backlogged =
+            [try_acquire(&scheduler, BACKLOG_FILES).unwrap(), try_acquire(&scheduler, 32).unwrap()];
+        assert!(try_acquire(&scheduler, 32).is_none(), "no more than there are cores");
+        drop(normal);
+        assert!(try_acquire(&scheduler, 4).is_some());
+        drop(backlogged);
+        assert!(try_acquire(&CompactionScheduler::new(1), 2).is_some());
     }
 
     #[test]
-    fn a_merge_rests_while_others_work_unless_it_is_behind() {
-        let turns = Turns::new(4);
-        let (mut calm, mut behind) = (now(&turns, 4).unwrap(), now(&turns, 32).unwrap());
-        assert_eq!(calm.rest(PIECE), Duration::ZERO, "nobody else is there");
-        let scan = turns.others();
-        assert_eq!([calm.rest(PIECE), calm.rest(PIECE)], [PIECE; 2], "as long as it goes on");
-        assert_eq!(calm.rest(REST_MAX * 5), REST_MAX);
+    fn throttles_under_foreground_load_unless_backlogged() {
+        let scheduler = CompactionScheduler::new(4);
+        let (mut normal, mut backlogged) =
+            (try_acquire(&scheduler, 4).unwrap(), try_acquire(&scheduler, 32).unwrap());
+        assert_eq!(normal.pause(BATCH), Duration::ZERO, "nobody else is there");
+        let scan = scheduler.foreground().enter();
+        assert_eq!([normal.pause(BATCH), normal.pause(BATCH)], [BATCH; 2], "as long as it goes on");
+        assert_eq!(normal.pause(PAUSE_MAX * 5), PAUSE_MAX);
         drop(scan);
-        assert_eq!(calm.rest(PIECE), Duration::ZERO);
-        drop(turns.others());
-        assert_eq!([calm.rest(PIECE), calm.rest(PIECE)], [PIECE, Duration::ZERO], "one that came and went");
-        let _write = turns.others();
-        assert_eq!(behind.rest(PIECE), Duration::ZERO);
+        assert_eq!(normal.pause(BATCH), Duration::ZERO);
+        drop(scheduler.foreground().enter());
+        assert_eq!(
+            [normal.pause(BATCH), normal.pause(BATCH)],
+            [BATCH, Duration::ZERO],
+            "one that came and went"
+        );
+        let _write = scheduler.foreground().enter();
+        assert_eq!(backlogged.pause(BATCH), Duration::ZERO);
     }
 }

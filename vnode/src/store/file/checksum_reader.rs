@@ -16,7 +16,7 @@ const PIECES_AT_ONCE: usize = 64;
 
 /// Reads by position: the reader that the Parquet crate has for files moves the one cursor that all readers of a file share.
 #[derive(Clone, Debug)]
-pub(super) struct FileChunks {
+pub(crate) struct ChecksumReader {
     file: Arc<dyn DiskFile>,
     len: u64,
     checksums: Arc<[u32]>,
@@ -24,9 +24,9 @@ pub(super) struct FileChunks {
     disk_error: Arc<Mutex<Option<io::Error>>>,
 }
 
-impl FileChunks {
+impl ChecksumReader {
     /// Reads all of a file, of which the length and the checksum are known; `None` if it has another one. Blocks for long.
-    pub(super) fn verified(file: Arc<dyn DiskFile>, len: u64, checksum: u32) -> io::Result<Option<Self>> {
+    pub(crate) fn verified(file: Arc<dyn DiskFile>, len: u64, checksum: u32) -> io::Result<Option<Self>> {
         let mut whole = crc32fast::Hasher::new();
         let mut checksums = Vec::new();
         let mut buffer = vec![0; PIECES_AT_ONCE * PIECE_BYTES];
@@ -48,18 +48,18 @@ impl FileChunks {
     }
 
     /// The same file for one reader, whose disk errors are kept apart from those of others.
-    pub(super) fn for_reader(&self) -> Self {
+    pub(crate) fn for_reader(&self) -> Self {
         Self { disk_error: Arc::default(), ..self.clone() }
     }
 
     /// The disk's error, if that is why a read through this value or a clone of it failed.
-    pub(super) fn take_disk_error(&self) -> Option<io::Error> {
+    pub(crate) fn take_disk_error(&self) -> Option<io::Error> {
         self.disk_error.lock().take()
     }
 
     /// # Errors
     /// `UnexpectedEof` behind the end, `InvalidData` where the bytes are not what they were.
-    pub(super) fn bytes(&self, start: u64, length: usize) -> io::Result<Bytes> {
+    pub(crate) fn bytes(&self, start: u64, length: usize) -> io::Result<Bytes> {
         let end = start.checked_add(length as u64).filter(|end| *end <= self.len);
         let end = end.ok_or(io::ErrorKind::UnexpectedEof)?;
         let piece_bytes = PIECE_BYTES as u64;
@@ -82,13 +82,13 @@ impl FileChunks {
     }
 }
 
-impl Length for FileChunks {
+impl Length for ChecksumReader {
     fn len(&self) -> u64 {
         self.len
     }
 }
 
-impl ChunkReader for FileChunks {
+impl ChunkReader for ChecksumReader {
     type T = io::BufReader<ReadFrom>;
 
     fn get_read(&self, start: u64) -> parquet::errors::Result<Self::T> {
@@ -102,8 +102,8 @@ impl ChunkReader for FileChunks {
 
 /// A cursor of its own over a file.
 #[derive(Debug)]
-pub(super) struct ReadFrom {
-    chunks: FileChunks,
+pub(crate) struct ReadFrom {
+    chunks: ChecksumReader,
     offset: u64,
 }
 
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_read_is_what_was_verified() {
+    fn reads_are_checked_against_the_verified_content() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         for len in [0, 1, PIECE_BYTES, 3 * PIECE_BYTES - 7] {
@@ -135,8 +135,8 @@ mod tests {
             std::fs::write(&path, &content).unwrap();
             let open = || StdDisk.open(&path, Access::Read).unwrap();
             let checksum = crc32fast::hash(&content);
-            assert!(FileChunks::verified(open(), len as u64, checksum ^ 1).unwrap().is_none());
-            let chunks = FileChunks::verified(open(), len as u64, checksum).unwrap().unwrap();
+            assert!(ChecksumReader::verified(open(), len as u64, checksum ^ 1).unwrap().is_none());
+            let chunks = ChecksumReader::verified(open(), len as u64, checksum).unwrap().unwrap();
             let ends = [0, 1, PIECE_BYTES - 1, PIECE_BYTES, PIECE_BYTES + 1, len];
             for start in ends {
                 for end in ends.into_iter().filter(|end| (start..=len).contains(end)) {

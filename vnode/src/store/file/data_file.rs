@@ -15,15 +15,14 @@ use parquet::file::metadata::PageIndexPolicy;
 use parquet::file::reader::Length as _;
 use wal::disk::{Access, Disk};
 
-use super::blocks;
+use super::checksum_reader::ChecksumReader;
 use super::error::{damaged, io_error};
-use super::file_chunks::FileChunks;
-use super::format::{FIELD_PRESENCE, FIELD_TBNAME};
-use super::manifest::FileMeta;
-use super::page_cache::{FileNumber, PageCache};
-use super::page_width;
-use super::stored_blocks::StoredBlocks;
-use super::table_index::{self, TableIndex};
+use crate::store::cache::{FileNumber, PageCache};
+use crate::store::format::block_sums_reader::BlockSumsReader;
+use crate::store::format::schema::{FIELD_PRESENCE, FIELD_TBNAME};
+use crate::store::format::table_index::{self, TableIndex};
+use crate::store::format::{block_sums, page_width};
+use crate::store::manifest::FileMeta;
 
 /// Compares a file in `dir` with what a manifest says of it, length, footer and all of its content. Blocks for long.
 ///
@@ -35,8 +34,8 @@ pub fn verify_file(disk: &Arc<dyn Disk>, dir: &Path, meta: &FileMeta) -> Result<
 
 /// A file that the manifest names, or named until a moment ago.
 #[derive(Debug)]
-pub(super) struct DataFile {
-    pub(super) meta: FileMeta,
+pub(crate) struct DataFile {
+    pub(crate) meta: FileMeta,
     path: PathBuf,
     disk: Arc<dyn Disk>,
     cache: Arc<PageCache>,
@@ -50,7 +49,7 @@ pub(super) struct DataFile {
 
 impl DataFile {
     /// `cache` keeps what is read of it.
-    pub(super) fn new(disk: Arc<dyn Disk>, dir: &Path, meta: FileMeta, cache: &Arc<PageCache>) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, meta: FileMeta, cache: &Arc<PageCache>) -> Self {
         let path = dir.join(&meta.name);
         Self {
             meta,
@@ -66,7 +65,7 @@ impl DataFile {
 
     /// Looks whether the file is there, as long as it was, with the footer it had: what can be told without reading it
     /// whole.
-    pub(super) fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         let file = self.disk.open(&self.path, Access::Read).map_err(|e| match e.kind() {
             io::ErrorKind::NotFound if self.discarded.load(Ordering::Relaxed) => {
                 Error::of(Code::DatabaseDropping)
@@ -90,16 +89,16 @@ impl DataFile {
     }
 
     /// As [`check`](Self::check), but damage is only noted: it takes out the file's time range and nothing else.
-    pub(super) fn check_at_start(&self) -> Result<()> {
-        self.noted(self.check()).or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
+    pub(crate) fn check_at_start(&self) -> Result<()> {
+        self.record_damage(self.check()).or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
     }
 
     /// What is known to be wrong with it.
-    pub(super) fn damage(&self) -> Option<&Error> {
+    pub(crate) fn damage(&self) -> Option<&Error> {
         self.damage.get()
     }
 
-    fn noted<T>(&self, outcome: Result<T>) -> Result<T> {
+    fn record_damage<T>(&self, outcome: Result<T>) -> Result<T> {
         outcome.map_err(|error| {
             if error.code() != Code::Damaged {
                 return error;
@@ -115,24 +114,24 @@ impl DataFile {
     }
 
     /// Reads the whole file and compares its checksum.
-    pub(super) fn verify(&self) -> Result<FileChunks> {
+    pub(crate) fn verify(&self) -> Result<ChecksumReader> {
         self.check()?;
         let file =
             self.disk.open(&self.path, Access::Read).map_err(|e| io_error("opening", &self.path, e))?;
-        let verified = FileChunks::verified(file, self.meta.bytes, self.meta.checksum);
+        let verified = ChecksumReader::verified(file, self.meta.bytes, self.meta.checksum);
         let verified = verified.map_err(|e| io_error("reading", &self.path, e))?;
         verified.ok_or_else(|| damaged(&self.path, "content fails its checksum"))
     }
 
     /// Finds out whether it is still what was written, and remembers if not.
-    pub(super) fn check_again(&self) {
+    pub(crate) fn reverify(&self) {
         // What is wrong is told by `damage`.
-        let _ = self.noted(self.verify());
+        let _ = self.record_damage(self.verify());
     }
 
     /// The file with its footer, page index and table index read. Blocks on the disk the first time, when all of it is
     /// compared with its checksum: a damaged file is named, and never read as if it were whole.
-    pub(super) fn open(&self) -> Result<Arc<OpenFile>> {
+    pub(crate) fn open(&self) -> Result<Arc<OpenFile>> {
         let mut open = self.open.lock();
         if let Some(file) = &*open {
             return Ok(Arc::clone(file));
@@ -142,23 +141,23 @@ impl DataFile {
         }
         let read =
             self.verify().and_then(|chunks| OpenFile::read(chunks, &self.path, &self.meta, &self.cache));
-        let file = Arc::new(self.noted(read)?);
+        let file = Arc::new(self.record_damage(read)?);
         *open = Some(Arc::clone(&file));
         Ok(file)
     }
 
     /// Whether it was read before, so that [`open`](Self::open) does not block.
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.open.try_lock().is_some_and(|open| open.is_some())
     }
 
     /// The manifest that is now durable does not name it: it goes once the last reader has let go of it.
-    pub(super) fn mark_obsolete(&self) {
+    pub(crate) fn mark_obsolete(&self) {
         self.obsolete.store(true, Ordering::Relaxed);
     }
 
     /// That it is missing is no damage from now on.
-    pub(super) fn mark_discarded(&self) {
+    pub(crate) fn mark_discarded(&self) {
         self.discarded.store(true, Ordering::Relaxed);
     }
 }
@@ -179,25 +178,25 @@ impl Drop for DataFile {
 
 /// What reading needs of a file.
 #[derive(Debug)]
-pub(super) struct OpenFile {
-    pub(super) path: PathBuf,
+pub(crate) struct OpenFile {
+    pub(crate) path: PathBuf,
     /// Keeps its pages under its number.
-    pub(super) cache: Arc<PageCache>,
-    pub(super) number: FileNumber,
-    pub(super) chunks: FileChunks,
-    pub(super) metadata: ArrowReaderMetadata,
-    pub(super) tables: TableIndex,
+    pub(crate) cache: Arc<PageCache>,
+    pub(crate) number: FileNumber,
+    pub(crate) chunks: ChecksumReader,
+    pub(crate) metadata: ArrowReaderMetadata,
+    pub(crate) tables: TableIndex,
     /// Leaf column of the Parquet schema by column id.
     leaves: HashMap<ColumnId, usize>,
-    pub(super) presence_leaf: Option<usize>,
+    pub(crate) presence_leaf: Option<usize>,
     /// Data columns in file order: what the bits of `_set` stand for.
-    pub(super) column_ids: Vec<ColumnId>,
+    pub(crate) column_ids: Vec<ColumnId>,
     /// By leaf: bytes of a row where rows are widest, decoded.
     row_bytes: Vec<u64>,
 }
 
 impl OpenFile {
-    fn read(chunks: FileChunks, path: &Path, meta: &FileMeta, cache: &Arc<PageCache>) -> Result<Self> {
+    fn read(chunks: ChecksumReader, path: &Path, meta: &FileMeta, cache: &Arc<PageCache>) -> Result<Self> {
         let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Required);
         let metadata = ArrowReaderMetadata::load(&chunks, options).map_err(|e| {
             chunks.take_disk_error().map_or_else(|| parquet_error(path, e), |e| read_error(path, e))
@@ -239,75 +238,75 @@ impl OpenFile {
 
     /// What blocks of rows come to. Blocks on the disk where the cache has not kept it: with many tables in the file it is
     /// large.
-    pub(super) fn blocks(&self) -> Result<Arc<StoredBlocks>> {
+    pub(crate) fn blocks(&self) -> Result<Arc<BlockSumsReader>> {
         if let Some(blocks) = self.cache.blocks(self.number) {
             return Ok(blocks);
         }
         let (count, columns) = self.block_counts()?;
-        let (bytes, _) = appended(&self.chunks, &self.path, &self.metadata, blocks::KEY)?;
-        let blocks = StoredBlocks::decode(&bytes, count, columns);
+        let (bytes, _) = read_section(&self.chunks, &self.path, &self.metadata, block_sums::KEY)?;
+        let blocks = BlockSumsReader::decode(&bytes, count, columns);
         let blocks = Arc::new(blocks.map_err(|e| damaged(&self.path, "block sums").caused_by(e))?);
-        if self.cache.has_room(blocks.held_bytes() as u64) {
-            self.cache.keep_blocks(self.number, &blocks);
+        if self.cache.admits(blocks.held_bytes() as u64) {
+            self.cache.insert_blocks(self.number, &blocks);
         }
         Ok(blocks)
     }
 
     /// Blocks that are summed up, and columns of each.
-    pub(super) fn block_counts(&self) -> Result<(usize, usize)> {
-        let entry = entry(&self.path, &self.metadata, blocks::KEY)?;
-        let count = |at: usize| entry.more.get(at).and_then(|n| usize::try_from(*n).ok());
+    pub(crate) fn block_counts(&self) -> Result<(usize, usize)> {
+        let section = section(&self.path, &self.metadata, block_sums::KEY)?;
+        let count = |at: usize| section.extra.get(at).and_then(|n| usize::try_from(*n).ok());
         count(0).zip(count(1)).ok_or_else(|| damaged(&self.path, "number of blocks"))
     }
 
     /// Bytes that a row of this leaf takes decoded, where rows are widest.
-    pub(super) fn row_bytes(&self, leaf: usize) -> u64 {
+    pub(crate) fn row_bytes(&self, leaf: usize) -> u64 {
         self.row_bytes.get(leaf).copied().unwrap_or_default()
     }
 
     /// Leaf number of a column; `None` if the file has no such column.
-    pub(super) fn leaf(&self, id: ColumnId) -> Option<usize> {
+    pub(crate) fn leaf(&self, id: ColumnId) -> Option<usize> {
         self.leaves.get(&id).copied()
     }
 }
 
 impl Drop for OpenFile {
     fn drop(&mut self) {
-        self.cache.forget(self.number);
+        self.cache.evict_file(self.number);
     }
 }
 
 /// Where something lies behind the row groups, as the footer has it.
-struct Entry {
+struct Section {
     offset: u64,
     length: u64,
     checksum: u64,
     /// Numbers of its own.
-    more: Vec<u64>,
+    extra: Vec<u64>,
 }
 
 /// The footer's entry under `key`.
-fn entry(path: &Path, metadata: &ArrowReaderMetadata, key: &str) -> Result<Entry> {
+fn section(path: &Path, metadata: &ArrowReaderMetadata, key: &str) -> Result<Section> {
     let missing = || damaged(path, format!("no usable {key} in the footer"));
     let pairs = metadata.metadata().file_metadata().key_value_metadata().ok_or_else(missing)?;
     let place = pairs.iter().find(|pair| pair.key == key).and_then(|pair| pair.value.as_deref());
     let numbers: Result<Vec<u64>, _> = place.ok_or_else(missing)?.split(',').map(str::parse).collect();
     match numbers.map_err(|_| missing())?.as_slice() {
-        &[offset, length, checksum, ref more @ ..] => {
-            Ok(Entry { offset, length, checksum, more: more.to_vec() })
+        &[offset, length, checksum, ref extra @ ..] => {
+            Ok(Section { offset, length, checksum, extra: extra.to_vec() })
         }
         _ => Err(missing()),
     }
 }
 
 /// What lies behind the row groups under `key`: its bytes, and the further numbers of its entry.
-fn appended(
-    chunks: &FileChunks,
+fn read_section(
+    chunks: &ChecksumReader,
     path: &Path,
     metadata: &ArrowReaderMetadata,
     key: &str,
 ) -> Result<(Bytes, Vec<u64>)> {
-    let Entry { offset, length, checksum, more } = entry(path, metadata, key)?;
+    let Section { offset, length, checksum, extra } = section(path, metadata, key)?;
     let outside = || damaged(path, format!("{key} lies outside of the file"));
     if offset.checked_add(length).is_none_or(|end| end > chunks.len()) {
         return Err(outside());
@@ -317,16 +316,16 @@ fn appended(
     if u64::from(crc32fast::hash(&bytes)) != checksum {
         return Err(damaged(path, format!("{key} fails its checksum")));
     }
-    Ok((bytes, more))
+    Ok((bytes, extra))
 }
 
 fn read_table_index(
-    chunks: &FileChunks,
+    chunks: &ChecksumReader,
     path: &Path,
     metadata: &ArrowReaderMetadata,
     meta: &FileMeta,
 ) -> Result<TableIndex> {
-    let (bytes, _) = appended(chunks, path, metadata, table_index::KEY)?;
+    let (bytes, _) = read_section(chunks, path, metadata, table_index::KEY)?;
     let tables = usize::try_from(meta.tables).map_err(|_| damaged(path, "number of tables"))?;
     let index = TableIndex::decode(&bytes, tables).map_err(|e| damaged(path, "table index").caused_by(e))?;
     if index.rows() != meta.rows {
@@ -336,7 +335,7 @@ fn read_table_index(
 }
 
 /// An error of the Parquet crate on reading: the disk's or the content's.
-pub(super) fn parquet_error(path: &Path, error: ParquetError) -> Error {
+pub(crate) fn parquet_error(path: &Path, error: ParquetError) -> Error {
     match error {
         ParquetError::External(source) => match source.downcast::<io::Error>() {
             Ok(io) => read_error(path, *io),
@@ -347,7 +346,7 @@ pub(super) fn parquet_error(path: &Path, error: ParquetError) -> Error {
 }
 
 /// A failed read is damage only if the file is short or fails a checksum.
-pub(super) fn read_error(path: &Path, error: io::Error) -> Error {
+pub(crate) fn read_error(path: &Path, error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => damaged(path, "ends early").caused_by(error),
         io::ErrorKind::InvalidData => damaged(path, error),

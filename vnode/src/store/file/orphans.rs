@@ -9,30 +9,7 @@ use model::{Code, Error, Result};
 use wal::Disk;
 
 use super::error::io_error;
-use super::{Manifest, Store};
-
-impl Store {
-    /// Removes orphans, unless a file of the manifest is missing or damaged. Call it after the manifest is verified and
-    /// the log is replayed, and before the first flush or compaction. Blocks.
-    ///
-    /// # Errors
-    /// I/O errors.
-    pub fn remove_orphans(&self) -> Result<()> {
-        let dir = &self.options.dir;
-        let mut orphans = data_files(&*self.disk, dir)?;
-        for file in self.files.iter().chain(&self.obsolete) {
-            if file.damage().is_some() {
-                return Ok(());
-            }
-            orphans.remove(&file.meta.name);
-        }
-        for path in orphans.iter().map(|name| dir.join(name)) {
-            tracing::info!(path = %path.display(), "removing a data file that no checkpoint names");
-            self.disk.remove(&path).map_err(|e| io_error("removing", &path, e))?;
-        }
-        Ok(())
-    }
-}
+use crate::store::manifest::Manifest;
 
 /// Fails if a file of `manifest` is gone and an orphan was compacted from it. Inputs of a compaction are only removed
 /// once a newer manifest is durable, so this one is stale.
@@ -57,7 +34,7 @@ fn supersedes(newer: &str, older: &str) -> bool {
     newer.len() == 4 && newer.get(..2) == older.get(..2) && newer > older
 }
 
-fn data_files(disk: &dyn Disk, dir: &Path) -> Result<BTreeSet<String>> {
+pub(crate) fn data_files(disk: &dyn Disk, dir: &Path) -> Result<BTreeSet<String>> {
     let entries = match disk.list(dir) {
         Err(e) if e.kind() == ErrorKind::NotFound => Vec::new(),
         listed => listed.map_err(|e| io_error("listing the directory of", dir, e))?,

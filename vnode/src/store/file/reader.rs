@@ -8,41 +8,52 @@ use std::sync::Arc;
 use arrow::array::MutableArrayData;
 use arrow_array::{Array as _, ArrayRef, RecordBatch, make_array};
 use arrow_select::concat::concat;
-use model::{Error, Result};
+use model::{Error, Result, TableUid};
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection};
-
 use query::source::TimeRange;
 
+use super::checksum_reader::ChecksumReader;
+use super::data_file::{OpenFile, parquet_error, read_error};
 use super::error::damaged;
-use super::file::{OpenFile, parquet_error, read_error};
-use super::file_chunks::FileChunks;
-use super::rows::ticks_of;
-use super::wanted::Wanted;
+use crate::store::rows::ticks_of;
 
 /// Pages are decoded for so many batches ahead: each time costs as much as a page or two.
 const BATCHES_AHEAD: usize = 8;
 
+/// Rows of one table that will be read: a part of the file's rows.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RowRange {
+    pub(crate) table: TableUid,
+    pub(crate) rows: Range<u64>,
+}
+
+impl RowRange {
+    pub(crate) fn len(&self) -> u64 {
+        self.rows.end - self.rows.start
+    }
+}
+
 /// Rows as they are decoded: their leaf columns in the order of the file.
 #[derive(Debug)]
-pub(super) struct Decoded {
-    pub(super) columns: Vec<ArrayRef>,
-    pub(super) rows: usize,
+pub(crate) struct Decoded {
+    pub(crate) columns: Vec<ArrayRef>,
+    pub(crate) rows: usize,
 }
 
 /// Which rows, and how they are read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reading {
+pub(crate) struct ReadOptions {
     /// Rows that are given at once.
-    pub(super) batch_rows: usize,
+    pub(crate) batch_rows: usize,
     /// Whether pages are kept.
-    pub(super) is_kept: bool,
+    pub(crate) use_cache: bool,
 }
 
 /// Gives rows in their order.
-pub(super) enum RowReader {
-    Anew(Arc<OpenFile>, ParquetReader),
-    Kept(KeptRows),
+pub(crate) enum RowReader {
+    Direct(Arc<OpenFile>, ParquetReader),
+    Cached(CachedReader),
 }
 
 impl fmt::Debug for RowReader {
@@ -54,17 +65,17 @@ impl fmt::Debug for RowReader {
 
 impl RowReader {
     /// Of these rows, which ascend, the leaf columns that are listed, ascending too.
-    pub(super) fn new(
+    pub(crate) fn new(
         file: &Arc<OpenFile>,
         leaves: &[usize],
-        wanted: &[Wanted],
-        Reading { batch_rows, is_kept }: Reading,
+        selected: &[RowRange],
+        ReadOptions { batch_rows, use_cache }: ReadOptions,
     ) -> Result<Self> {
-        let rows = wanted.iter().map(|wanted| wanted.rows.clone());
-        if is_kept && !leaves.is_empty() {
-            return Ok(Self::Kept(KeptRows::new(file, leaves, rows.collect(), batch_rows)));
+        let rows = selected.iter().map(|range| range.rows.clone());
+        if use_cache && !leaves.is_empty() {
+            return Ok(Self::Cached(CachedReader::new(file, leaves, rows.collect(), batch_rows)));
         }
-        Ok(Self::Anew(Arc::clone(file), parquet_reader(file, leaves, rows, batch_rows)?))
+        Ok(Self::Direct(Arc::clone(file), parquet_reader(file, leaves, rows, batch_rows)?))
     }
 }
 
@@ -73,19 +84,19 @@ impl Iterator for RowReader {
 
     fn next(&mut self) -> Option<Self::Item> {
         match self {
-            Self::Anew(file, reader) => {
+            Self::Direct(file, reader) => {
                 let batch = reader.next_batch(file).transpose()?;
                 Some(batch.map(|batch| Decoded { columns: batch.columns().to_vec(), rows: batch.num_rows() }))
             }
-            Self::Kept(rows) => rows.next_batch().transpose(),
+            Self::Cached(rows) => rows.next_batch().transpose(),
         }
     }
 }
 
 /// Parquet's reader, with errors of the disk told apart from damage.
-pub(super) struct ParquetReader {
+pub(crate) struct ParquetReader {
     batches: ParquetRecordBatchReader,
-    chunks: FileChunks,
+    chunks: ChecksumReader,
 }
 
 impl ParquetReader {
@@ -101,7 +112,7 @@ impl ParquetReader {
 fn parquet_reader(
     file: &OpenFile,
     leaves: &[usize],
-    wanted: impl Iterator<Item = Range<u64>>,
+    selected: impl Iterator<Item = Range<u64>>,
     batch_rows: usize,
 ) -> Result<ParquetReader> {
     let chunks = file.chunks.for_reader();
@@ -110,20 +121,20 @@ fn parquet_reader(
     let mask = ProjectionMask::leaves(builder.parquet_schema(), leaves.iter().copied());
     // The selection speaks of the rows of those that are not left out.
     let (mut groups, mut ranges, mut selectable) = (Vec::new(), Vec::<Range<usize>>::new(), 0usize);
-    let mut wanted = wanted.peekable();
+    let mut selected = selected.peekable();
     let mut group_start = 0u64;
     for (number, group) in builder.metadata().row_groups().iter().enumerate() {
         let group_rows = u64::try_from(group.num_rows()).unwrap_or_default();
         let group_end = group_start + group_rows;
         let before = ranges.len();
-        while let Some(rows) = wanted.peek().filter(|rows| rows.start < group_end) {
+        while let Some(rows) = selected.peek().filter(|rows| rows.start < group_end) {
             let within = rows.start.max(group_start) - group_start..rows.end.min(group_end) - group_start;
             let narrow = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
             ranges.push(selectable + narrow(within.start)..selectable + narrow(within.end));
             if rows.end > group_end {
                 break;
             }
-            wanted.next();
+            selected.next();
         }
         if ranges.len() > before {
             groups.push(number);
@@ -131,9 +142,9 @@ fn parquet_reader(
         }
         group_start = group_end;
     }
-    let selected: usize = ranges.iter().map(ExactSizeIterator::len).sum();
+    let selected_rows: usize = ranges.iter().map(ExactSizeIterator::len).sum();
     builder = builder.with_projection(mask).with_row_groups(groups).with_batch_size(batch_rows);
-    if selected < selectable {
+    if selected_rows < selectable {
         let selection = RowSelection::from_consecutive_ranges(ranges.into_iter(), selectable);
         builder = builder.with_row_selection(selection);
     }
@@ -143,11 +154,11 @@ fn parquet_reader(
 
 /// Rows out of pages that are kept, or will be.
 #[derive(Debug)]
-pub(super) struct KeptRows {
+pub(crate) struct CachedReader {
     file: Arc<OpenFile>,
     /// With the pages at hand of each.
     leaves: Vec<(usize, VecDeque<Page>)>,
-    wanted: VecDeque<Range<u64>>,
+    selected: VecDeque<Range<u64>>,
     batch_rows: usize,
 }
 
@@ -158,30 +169,35 @@ struct Page {
     values: ArrayRef,
 }
 
-impl KeptRows {
-    fn new(file: &Arc<OpenFile>, leaves: &[usize], wanted: VecDeque<Range<u64>>, batch_rows: usize) -> Self {
+impl CachedReader {
+    fn new(
+        file: &Arc<OpenFile>,
+        leaves: &[usize],
+        selected: VecDeque<Range<u64>>,
+        batch_rows: usize,
+    ) -> Self {
         let leaves = leaves.iter().map(|leaf| (*leaf, VecDeque::new())).collect();
-        Self { file: Arc::clone(file), leaves, wanted, batch_rows: batch_rows.max(1) }
+        Self { file: Arc::clone(file), leaves, selected, batch_rows: batch_rows.max(1) }
     }
 
     fn next_batch(&mut self) -> Result<Option<Decoded>> {
-        let batch = first_rows(&self.wanted, self.batch_rows);
+        let batch = first_rows(&self.selected, self.batch_rows);
         let Some(last) = batch.last().cloned() else { return Ok(None) };
         let mut columns = Vec::with_capacity(self.leaves.len());
         for (leaf, pages) in &mut self.leaves {
             if pages.back().is_none_or(|page| page.rows.end < last.end) {
-                let ahead = first_rows(&self.wanted, self.batch_rows.saturating_mul(BATCHES_AHEAD));
+                let ahead = first_rows(&self.selected, self.batch_rows.saturating_mul(BATCHES_AHEAD));
                 *pages = pages_of(&self.file, *leaf, &ahead)?;
             }
             columns.push(gather(&self.file, pages, &batch)?);
         }
         // What was given is wanted no more.
-        while let Some(next) = self.wanted.front_mut() {
+        while let Some(next) = self.selected.front_mut() {
             if next.end > last.end {
                 next.start = next.start.max(last.end);
                 break;
             }
-            self.wanted.pop_front();
+            self.selected.pop_front();
         }
         Ok(Some(Decoded { columns, rows: batch.iter().map(len).sum() }))
     }
@@ -192,23 +208,23 @@ fn len(rows: &Range<u64>) -> usize {
 }
 
 /// The first of these rows, so many at most.
-fn first_rows(wanted: &VecDeque<Range<u64>>, rows_max: usize) -> Vec<Range<u64>> {
-    let (mut first, mut room) = (Vec::new(), rows_max as u64);
-    for rows in wanted {
-        if room == 0 {
+fn first_rows(selected: &VecDeque<Range<u64>>, rows_max: usize) -> Vec<Range<u64>> {
+    let (mut first, mut remaining) = (Vec::new(), rows_max as u64);
+    for rows in selected {
+        if remaining == 0 {
             break;
         }
-        let end = rows.end.min(rows.start.saturating_add(room));
-        room -= end - rows.start;
+        let end = rows.end.min(rows.start.saturating_add(remaining));
+        remaining -= end - rows.start;
         first.push(rows.start..end);
     }
     first
 }
 
 /// The values of `wanted`, all of which are on `pages`. Drops pages that lie before them.
-fn gather(file: &OpenFile, pages: &mut VecDeque<Page>, wanted: &[Range<u64>]) -> Result<ArrayRef> {
+fn gather(file: &OpenFile, pages: &mut VecDeque<Page>, selected: &[Range<u64>]) -> Result<ArrayRef> {
     let mut pieces = Vec::new();
-    for rows in wanted {
+    for rows in selected {
         let mut start = rows.start;
         while start < rows.end {
             while pages.front().is_some_and(|page| page.rows.end <= start) {
@@ -229,15 +245,16 @@ fn gather(file: &OpenFile, pages: &mut VecDeque<Page>, wanted: &[Range<u64>]) ->
 }
 
 /// The pages of a leaf column with rows that are wanted: those that are kept, and the others, which are from now on.
-fn pages_of(file: &OpenFile, leaf: usize, wanted: &[Range<u64>]) -> Result<VecDeque<Page>> {
-    let rows = page_rows(file, leaf, wanted)?;
-    let kept: Vec<_> = rows.iter().map(|page| file.cache.page(file.number, leaf, page.start)).collect();
-    let missing = rows.iter().zip(&kept).filter(|(_, kept)| kept.is_none()).map(|(rows, _)| rows.clone());
+fn pages_of(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> Result<VecDeque<Page>> {
+    let rows = page_rows(file, leaf, selected)?;
+    let cached: Vec<_> = rows.iter().map(|page| file.cache.page(file.number, leaf, page.start)).collect();
+    let missing =
+        rows.iter().zip(&cached).filter(|(_, cached)| cached.is_none()).map(|(rows, _)| rows.clone());
     let mut decoded = decode(file, leaf, missing.collect())?.into_iter();
-    let pages = rows.into_iter().zip(kept).filter_map(|(rows, kept)| {
-        let values = kept.or_else(|| {
+    let pages = rows.into_iter().zip(cached).filter_map(|(rows, cached)| {
+        let values = cached.or_else(|| {
             let values = decoded.next()?;
-            file.cache.keep_page(file.number, leaf, rows.start, &values);
+            file.cache.insert_page(file.number, leaf, rows.start, &values);
             Some(values)
         })?;
         Some(Page { rows, values })
@@ -268,25 +285,25 @@ fn decode(file: &OpenFile, leaf: usize, pages: Vec<Range<u64>>) -> Result<Vec<Ar
 }
 
 /// Whether all pages of a leaf column with rows that are wanted are in the cache.
-pub(super) fn are_kept(file: &OpenFile, leaf: usize, wanted: &[Range<u64>]) -> bool {
-    let is_kept = |page: &Range<u64>| file.cache.has_page(file.number, leaf, page.start);
-    page_rows(file, leaf, wanted).is_ok_and(|pages| pages.iter().all(is_kept))
+pub(crate) fn are_cached(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> bool {
+    let use_cache = |page: &Range<u64>| file.cache.has_page(file.number, leaf, page.start);
+    page_rows(file, leaf, selected).is_ok_and(|pages| pages.iter().all(use_cache))
 }
 
 /// Leaves out rows of other times than this, by what is kept of `leaf`, which has the timestamps. Those of each piece ascend.
-pub(super) fn cut_time(
+pub(crate) fn trim_to_time(
     file: &OpenFile,
     leaf: usize,
-    wanted: VecDeque<Wanted>,
+    selected: VecDeque<RowRange>,
     time: TimeRange,
-) -> Result<VecDeque<Wanted>> {
-    let rows: Vec<_> = wanted.iter().map(|wanted| wanted.rows.clone()).collect();
+) -> Result<VecDeque<RowRange>> {
+    let rows: Vec<_> = selected.iter().map(|range| range.rows.clone()).collect();
     let pages =
         pages_of(file, leaf, &rows)?.into_iter().map(|page| Some((page.rows, ticks_of(&page.values)?)));
     let pages: Option<Vec<_>> = pages.collect();
     let pages = pages.ok_or_else(|| damaged(&file.path, "no timestamps"))?;
     let mut next = 0;
-    let cut = wanted.into_iter().filter_map(|Wanted { table, rows }| {
+    let cut = selected.into_iter().filter_map(|RowRange { table, rows }| {
         while pages.get(next).is_some_and(|(page, _)| page.end <= rows.start) {
             next += 1;
         }
@@ -300,17 +317,17 @@ pub(super) fn cut_time(
             start += ticks.partition_point(|tick| *tick < time.first) as u64;
             end += ticks.partition_point(|tick| *tick <= time.last_inclusive) as u64;
         }
-        (start < end).then_some(Wanted { table, rows: start..end })
+        (start < end).then_some(RowRange { table, rows: start..end })
     });
     Ok(cut.collect())
 }
 
 /// The rows of each page that has some of the wanted ones.
-fn page_rows(file: &OpenFile, leaf: usize, wanted: &[Range<u64>]) -> Result<Vec<Range<u64>>> {
+fn page_rows(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> Result<Vec<Range<u64>>> {
     let metadata = file.metadata.metadata();
     let no_index = || damaged(&file.path, "no page index");
     let offsets = metadata.offset_index().ok_or_else(no_index)?;
-    let (mut found, mut wanted) = (Vec::new(), wanted.iter().peekable());
+    let (mut found, mut selected) = (Vec::new(), selected.iter().peekable());
     let mut group_start = 0;
     for (number, group) in metadata.row_groups().iter().enumerate() {
         let group_end = group_start + u64::try_from(group.num_rows()).unwrap_or_default();
@@ -321,7 +338,7 @@ fn page_rows(file: &OpenFile, leaf: usize, wanted: &[Range<u64>]) -> Result<Vec<
             None => group_end,
         };
         let mut next = 0;
-        while let Some(rows) = wanted.peek().filter(|rows| rows.start < group_end) {
+        while let Some(rows) = selected.peek().filter(|rows| rows.start < group_end) {
             // The page that has the first of these rows, and those after it.
             let first = pages.partition_point(|page| {
                 group_start + u64::try_from(page.first_row_index).unwrap_or_default() <= rows.start
@@ -334,7 +351,7 @@ fn page_rows(file: &OpenFile, leaf: usize, wanted: &[Range<u64>]) -> Result<Vec<
             if rows.end > group_end {
                 break;
             }
-            wanted.next();
+            selected.next();
         }
         group_start = group_end;
     }

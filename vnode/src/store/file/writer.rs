@@ -14,13 +14,13 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::TypePtr;
 use wal::disk::{Disk, DiskFile};
 
-use super::blocks::{self, BlockWriter};
-use super::encoding::{base_properties, choose, column_writers, parquet_root};
+use super::data_file::parquet_error;
 use super::error::io_error;
-use super::file::parquet_error;
-use super::manifest::FileMeta;
-use super::output::Run;
-use super::table_index::{self, TableIndex};
+use crate::store::format::block_sums::{self, BlockSumsWriter};
+use crate::store::format::encoding::{base_properties, choose, column_writers, parquet_root};
+use crate::store::format::table_index::{self, TableIndex};
+use crate::store::manifest::FileMeta;
+use crate::store::rows::Run;
 
 /// Rows after which a row group is closed.
 const ROW_GROUP_ROWS: usize = 1 << 20;
@@ -31,29 +31,29 @@ const TAIL_BYTES: usize = 8;
 
 /// What is known of a file before it is written.
 #[derive(Clone, Debug)]
-pub(super) struct FileHead {
-    pub(super) name: String,
-    pub(super) owner: TableUid,
-    pub(super) bucket: i64,
-    pub(super) generation: u64,
-    pub(super) first_version: Version,
-    pub(super) last_version: Version,
+pub(crate) struct FileSpec {
+    pub(crate) name: String,
+    pub(crate) owner: TableUid,
+    pub(crate) bucket: i64,
+    pub(crate) generation: u64,
+    pub(crate) first_version: Version,
+    pub(crate) last_version: Version,
     /// Of zstd.
-    pub(super) level: i32,
+    pub(crate) level: i32,
 }
 
 /// A file being written, under a temporary name until it is whole.
-pub(super) struct FileWriter {
+pub(crate) struct FileWriter {
     disk: Arc<dyn Disk>,
-    head: FileHead,
+    spec: FileSpec,
     temporary: Temporary,
     path: PathBuf,
     schema: SchemaRef,
     root: TypePtr,
     file: SerializedFileWriter<Sink>,
-    group: Option<Group>,
+    group: Option<RowGroup>,
     tables: TableIndex,
-    blocks: BlockWriter,
+    blocks: BlockSumsWriter,
     partial: bool,
 }
 
@@ -61,12 +61,12 @@ pub(super) struct FileWriter {
 struct Temporary {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    is_named: bool,
+    is_renamed: bool,
 }
 
 impl Drop for Temporary {
     fn drop(&mut self) {
-        if !self.is_named
+        if !self.is_renamed
             && let Err(error) = self.disk.remove(&self.path)
         {
             // The next start removes it.
@@ -76,38 +76,38 @@ impl Drop for Temporary {
 }
 
 /// A row group under way: encoded column by column in memory.
-struct Group {
+struct RowGroup {
     columns: Vec<ArrowColumnWriter>,
     rows: usize,
 }
 
-impl Group {
+impl RowGroup {
     fn bytes(&self) -> usize {
         self.columns.iter().map(ArrowColumnWriter::memory_size).sum()
     }
 }
 
 impl FileWriter {
-    pub(super) fn create(disk: Arc<dyn Disk>, dir: &Path, head: FileHead, schema: SchemaRef) -> Result<Self> {
-        let path = dir.join(&head.name);
-        let temporary = dir.join(format!("{}.tmp", head.name));
+    pub(crate) fn create(disk: Arc<dyn Disk>, dir: &Path, spec: FileSpec, schema: SchemaRef) -> Result<Self> {
+        let path = dir.join(&spec.name);
+        let temporary = dir.join(format!("{}.tmp", spec.name));
         let file = disk.create(&temporary).map_err(|e| io_error("creating", &temporary, e))?;
-        let temporary = Temporary { disk: Arc::clone(&disk), path: temporary, is_named: false };
+        let temporary = Temporary { disk: Arc::clone(&disk), path: temporary, is_renamed: false };
         let sink = Sink::new(file);
         let parquet = || -> std::result::Result<_, ParquetError> {
             let root = parquet_root(&schema)?;
             let file = SerializedFileWriter::new(
                 sink,
                 Arc::clone(&root),
-                Arc::new(base_properties(head.level).build()),
+                Arc::new(base_properties(spec.level).build()),
             )?;
             Ok((root, file))
         };
         let (root, file) = parquet().map_err(|e| parquet_error(&temporary.path, e))?;
-        let (tables, blocks) = (TableIndex::default(), BlockWriter::new(&schema));
+        let (tables, blocks) = (TableIndex::default(), BlockSumsWriter::new(&schema));
         Ok(Self {
             disk,
-            head,
+            spec,
             temporary,
             path,
             schema,
@@ -121,7 +121,7 @@ impl FileWriter {
     }
 
     /// Appends rows, which follow those before in order of table, then time. `columns` are those of the schema.
-    pub(super) fn write(
+    pub(crate) fn write(
         &mut self,
         columns: &[ArrayRef],
         ticks: &[i64],
@@ -143,17 +143,17 @@ impl FileWriter {
     }
 
     /// Bytes that wait for their row group's end.
-    pub(super) fn held_bytes(&self) -> usize {
-        self.group.as_ref().map_or(0, Group::bytes)
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.group.as_ref().map_or(0, RowGroup::bytes)
     }
 
     fn write_columns(&mut self, columns: &[ArrayRef], rows: usize) -> std::result::Result<(), ParquetError> {
         let mut group = match self.group.take() {
             Some(group) => group,
             None => {
-                let choices = choose(&self.schema, &self.root, columns, self.head.level)?;
-                Group {
-                    columns: column_writers(&self.schema, &self.root, &choices, self.head.level)?,
+                let choices = choose(&self.schema, &self.root, columns, self.spec.level)?;
+                RowGroup {
+                    columns: column_writers(&self.schema, &self.root, &choices, self.spec.level)?,
                     rows: 0,
                 }
             }
@@ -172,7 +172,7 @@ impl FileWriter {
         }
     }
 
-    fn close_group(&mut self, group: Group) -> std::result::Result<(), ParquetError> {
+    fn close_group(&mut self, group: RowGroup) -> std::result::Result<(), ParquetError> {
         let mut writer = self.file.next_row_group()?;
         for column in group.columns {
             column.close()?.append_to_row_group(&mut writer)?;
@@ -203,7 +203,7 @@ impl FileWriter {
     }
 
     /// Completes the file, makes it durable and gives it its name. The directory is the caller's to sync.
-    pub(super) fn finish(mut self) -> Result<FileMeta> {
+    pub(crate) fn finish(mut self) -> Result<FileMeta> {
         if let Some(group) = self.group.take() {
             self.close_group(group).map_err(|e| self.error(e))?;
         }
@@ -211,7 +211,7 @@ impl FileWriter {
         self.append(table_index::KEY, &index, "")?;
         let blocks = std::mem::take(&mut self.blocks).finish();
         let counts = format!(",{},{}", blocks.blocks.len(), blocks.columns.len());
-        self.append(blocks::KEY, &blocks.encode()?, &counts)?;
+        self.append(block_sums::KEY, &blocks.encode()?, &counts)?;
         self.file.finish().map_err(|e| self.error(e))?;
         // What was buffered has to reach the sink before it can be asked for its checksum.
         self.file.flush().map_err(|e| io_error("writing", &self.temporary.path, e))?;
@@ -220,19 +220,19 @@ impl FileWriter {
         self.disk
             .rename(&self.temporary.path, &self.path)
             .map_err(|e| io_error("renaming", &self.temporary.path, e))?;
-        self.temporary.is_named = true;
+        self.temporary.is_renamed = true;
         let time = self.tables.time();
         Ok(FileMeta {
-            name: self.head.name,
-            owner: self.head.owner,
-            bucket: self.head.bucket,
-            generation: self.head.generation,
+            name: self.spec.name,
+            owner: self.spec.owner,
+            bucket: self.spec.bucket,
+            generation: self.spec.generation,
             rows: self.tables.rows(),
             tables: self.tables.len() as u64,
             first_table: self.tables.first_table(),
             last_table: self.tables.last_table(),
-            first_version: self.head.first_version,
-            last_version: self.head.last_version,
+            first_version: self.spec.first_version,
+            last_version: self.spec.last_version,
             first_tick: time.first,
             last_tick_inclusive: time.last_inclusive,
             partial: self.partial,

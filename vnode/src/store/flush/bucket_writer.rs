@@ -2,34 +2,40 @@
 //! share.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use arrow_array::types::Int32Type;
 use arrow_array::{ArrayRef, BinaryArray, DictionaryArray, Int32Array, StringArray, new_null_array};
 use arrow_buffer::ScalarBuffer;
 use arrow_schema::{DataType, SchemaRef};
-use model::{ColumnId, Error, Result, TableSchema, TableUid};
+use model::{ColumnId, Error, Precision, Result, TableSchema, TableUid};
 use proto::size::rows_bytes;
 use wal::disk::Disk;
 
-use super::StoreOptions;
-use super::flush::SchemaSource;
-use super::format::file_schema;
-use super::manifest::FileMeta;
-use super::merge::{Merge, Source};
-use super::output::{FillLimit, Merged, Output, Run};
-use super::projection::Projection;
-use super::rows::ticks_of;
-use super::writer::{FileHead, FileWriter};
+use crate::store::file::{FileSpec, FileWriter};
+use crate::store::format::schema::file_schema;
+use crate::store::manifest::FileMeta;
+use crate::store::rows::{BatchBuilder, BatchLimit, MergedBatch, Projection, Run, ticks_of};
+use crate::store::scan::{Merge, Source};
 
 /// Rows merged at a time: the unit that goes through the encoders.
-pub(super) const BATCH_ROWS: usize = 64 * 1024;
+pub(crate) const BATCH_ROWS: usize = 64 * 1024;
 /// And their bytes: 1 KiB a row. Wider rows go in smaller batches, or one of the widest would take 4 GiB.
-pub(super) const BATCH_BYTES: usize = 64 << 20;
+pub(crate) const BATCH_BYTES: usize = 64 << 20;
+
+/// Where and how a job writes its data files.
+#[derive(Debug)]
+pub(crate) struct WriteOptions {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) dir: PathBuf,
+    pub(crate) precision: Precision,
+    pub(crate) compression_level: i32,
+}
 
 /// How writing ended.
 #[derive(Debug)]
-pub(super) enum Written {
+pub(crate) enum Written {
     /// Durable, but for its name in the directory.
     File(Box<FileMeta>),
     /// No row was left.
@@ -40,59 +46,58 @@ pub(super) enum Written {
 
 /// What was merged at a time.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Piece {
-    pub(super) rows: usize,
+pub(crate) struct BatchStats {
+    pub(crate) rows: usize,
     /// Memory that the work holds about: rows as they were read and as they are merged, and what is encoded of the file.
-    pub(super) held_bytes: usize,
+    pub(crate) held_bytes: usize,
 }
 
 /// Whose rows, and under which schema they are written.
-pub(super) struct BucketRows<'a> {
-    pub(super) options: &'a StoreOptions,
-    pub(super) disk: &'a Arc<dyn Disk>,
-    pub(super) schemas: &'a dyn SchemaSource,
-    pub(super) owner: TableUid,
-    pub(super) schema: Arc<TableSchema>,
+pub(crate) struct BucketWriter<'a> {
+    pub(crate) options: &'a WriteOptions,
+    pub(crate) schemas: &'a dyn SchemaSource,
+    pub(crate) owner: TableUid,
+    pub(crate) schema: Arc<TableSchema>,
     /// Whether rows may be partial and something older may show through them: the file gets `_set` then.
-    pub(super) presence: bool,
+    pub(crate) presence: bool,
 }
 
-impl BucketRows<'_> {
+impl BucketWriter<'_> {
     /// All columns, as the sources have to read them.
-    pub(super) fn projection(&self) -> Arc<Projection> {
+    pub(crate) fn projection(&self) -> Arc<Projection> {
         Arc::new(Projection::all(&self.schema, self.options.precision))
     }
 
     /// Merges the sources into a file. `go_on` is told of each piece and may end the work; what is written by then is
     /// removed.
-    pub(super) fn write(
+    pub(crate) fn write(
         &self,
         sources: Vec<Source>,
         projection: &Arc<Projection>,
-        head: FileHead,
-        mut go_on: impl FnMut(Piece) -> bool,
+        spec: FileSpec,
+        mut should_continue: impl FnMut(BatchStats) -> bool,
     ) -> Result<Written> {
         let mut merge = Merge::new(sources, projection);
         let schema = file_schema(&self.schema, self.options.precision, self.presence);
-        let mut head = Some(head);
+        let mut spec = Some(spec);
         let mut writer: Option<FileWriter> = None;
-        let mut output = Output::default();
+        let mut output = BatchBuilder::default();
         let mut more = true;
         while more {
-            more = merge.fill(&mut output, FillLimit { rows: BATCH_ROWS, bytes: BATCH_BYTES })?;
+            more = merge.fill(&mut output, BatchLimit { rows: BATCH_ROWS, bytes: BATCH_BYTES })?;
             let presence = if self.presence { output.presence() } else { None };
             let merged = output.finish(projection)?;
             let merged_bytes =
                 merged.columns.iter().map(|column| rows_bytes(column, 0..merged.rows)).sum::<usize>();
             let held_bytes =
                 merge.held_bytes() + merged_bytes + writer.as_ref().map_or(0, FileWriter::held_bytes);
-            if !go_on(Piece { rows: merged.rows, held_bytes }) {
+            if !should_continue(BatchStats { rows: merged.rows, held_bytes }) {
                 return Ok(Written::Stopped);
             }
             let Some(batch) = self.batch(merged, presence, &schema)? else { continue };
-            if let Some(head) = head.take() {
-                let (disk, dir) = (Arc::clone(self.disk), &self.options.dir);
-                writer = Some(FileWriter::create(disk, dir, head, Arc::clone(&schema))?);
+            if let Some(spec) = spec.take() {
+                let (disk, dir) = (Arc::clone(&self.options.disk), &self.options.dir);
+                writer = Some(FileWriter::create(disk, dir, spec, Arc::clone(&schema))?);
             }
             if let Some(file) = &mut writer {
                 file.write(&batch.columns, &batch.ticks, &batch.runs, batch.partial)?;
@@ -107,7 +112,7 @@ impl BucketRows<'_> {
     /// Puts `tbname` before the columns and `_set` behind them. Rows of tables that are gone stay out.
     fn batch(
         &self,
-        merged: Merged,
+        merged: MergedBatch,
         presence: Option<BinaryArray>,
         schema: &SchemaRef,
     ) -> Result<Option<FileBatch>> {
@@ -124,7 +129,7 @@ impl BucketRows<'_> {
             .iter()
             .filter_map(|run| Some((run.table, self.schemas.table_name(self.owner, run.table)?)))
             .collect();
-        let merged = Merged { columns, runs: merged.runs, rows: merged.rows }
+        let merged = MergedBatch { columns, runs: merged.runs, rows: merged.rows }
             .retain(|table| names.contains_key(&table))?;
         if merged.rows == 0 {
             return Ok(None);
@@ -159,4 +164,12 @@ fn tbname(runs: &[Run], names: &BTreeMap<TableUid, Arc<str>>) -> Result<ArrayRef
     let array = DictionaryArray::<Int32Type>::try_new(Int32Array::from(keys), Arc::new(values))
         .map_err(|e| Error::internal("table names of a data file").caused_by(e))?;
     Ok(Arc::new(array))
+}
+
+/// What a flush or a compaction has to know of tables, as they are when it runs.
+pub trait SchemaSource {
+    /// Columns of a super table or normal table; `None` if it is gone, and its rows with it.
+    fn schema(&self, owner: TableUid) -> Option<Arc<TableSchema>>;
+    /// Name of a child of `owner`, or of `owner` itself where it is a normal table; `None` if it is gone.
+    fn table_name(&self, owner: TableUid, table: TableUid) -> Option<Arc<str>>;
 }

@@ -5,43 +5,30 @@ use std::sync::Arc;
 
 use model::{Result, TableSchema, TableUid, Version};
 use query::source::TimeRange;
-use wal::disk::Disk;
 
-use super::StoreOptions;
-use super::bucket_rows::{BucketRows, Written};
-use super::deletions::Deletions;
-use super::error::io_error;
-use super::manifest::FileMeta;
-use super::mem_source::{MemSource, SourceRange};
-use super::memtable::{Memtable, OwnerSummary, bucket_range};
-use super::merge::Source;
-use super::projection::Projection;
-use super::selection::Selection;
-use super::writer::FileHead;
-
-/// What a flush or a compaction has to know of tables, as they are when it runs.
-pub trait SchemaSource {
-    /// Columns of a super table or normal table; `None` if it is gone, and its rows with it.
-    fn schema(&self, owner: TableUid) -> Option<Arc<TableSchema>>;
-    /// Name of a child of `owner`, or of `owner` itself where it is a normal table; `None` if it is gone.
-    fn table_name(&self, owner: TableUid, table: TableUid) -> Option<Arc<str>>;
-}
+use super::bucket_writer::{BucketWriter, SchemaSource, WriteOptions, Written};
+use crate::store::deletions::Deletions;
+use crate::store::file::{FileSpec, io_error};
+use crate::store::manifest::FileMeta;
+use crate::store::memtable::{Memtable, OwnerSummary};
+use crate::store::rows::{Projection, Selection, bucket_range};
+use crate::store::scan::{MemtableSource, Source, SourceRange};
 
 /// A frozen memtable to be written. Needs nothing from the store, so that writes and reads go on beside it, and may be
 /// run again after an error: it writes the same file names.
 pub struct FlushJob {
-    pub(super) options: Arc<StoreOptions>,
-    pub(super) disk: Arc<dyn Disk>,
-    pub(super) memtable: Arc<Memtable>,
-    pub(super) deletions: Arc<Deletions>,
-    pub(super) last_version: Version,
+    pub(crate) options: WriteOptions,
+    pub(crate) duration_ticks: i64,
+    pub(crate) memtable: Arc<Memtable>,
+    pub(crate) deletions: Arc<Deletions>,
+    pub(crate) last_version: Version,
 }
 
 /// Files of a flush, durable but in no manifest yet: [`Store::install`](super::Store::install) shows them. If that
 /// never happens the next start removes them.
 #[derive(Clone, Debug)]
 pub struct FlushOutcome {
-    pub(super) generation: u64,
+    pub(crate) generation: u64,
     /// The new files.
     pub files: Vec<FileMeta>,
     /// Everything in the log up to this version is in files once this and all earlier flushes are installed.
@@ -82,7 +69,7 @@ impl FlushJob {
         }
         if !files.is_empty() {
             let dir = &self.options.dir;
-            self.disk.sync_dir(dir).map_err(|e| io_error("syncing the directory of", dir, e))?;
+            self.options.disk.sync_dir(dir).map_err(|e| io_error("syncing the directory of", dir, e))?;
         }
         Ok(FlushOutcome { generation: self.memtable.generation, files, last_version: self.last_version })
     }
@@ -101,11 +88,11 @@ impl OwnerFlush<'_> {
     /// The file of one bucket; `None` if no row is left for it.
     fn write_bucket(&self, bucket: i64) -> Result<Option<FileMeta>> {
         let job = self.job;
-        let time = bucket_range(bucket, job.options.duration_ticks);
+        let time = bucket_range(bucket, job.duration_ticks);
         let generation = job.memtable.generation;
-        let rows = BucketRows {
+        let rows = BucketWriter {
             options: &job.options,
-            disk: &job.disk,
+
             schemas: self.schemas,
             owner: self.owner,
             schema: Arc::clone(&self.schema),
@@ -113,16 +100,16 @@ impl OwnerFlush<'_> {
         };
         let projection = rows.projection();
         let source = self.source(time, Arc::clone(&projection));
-        let head = FileHead {
+        let spec = FileSpec {
             name: file_name(self.owner, bucket, generation),
             owner: self.owner,
             bucket,
             generation,
             first_version: self.summary.first_version,
             last_version: job.last_version,
-            level: job.options.levels.flush,
+            level: job.options.compression_level,
         };
-        match rows.write(vec![source], &projection, head, |_| true)? {
+        match rows.write(vec![source], &projection, spec, |_| true)? {
             Written::File(meta) => Ok(Some(*meta)),
             Written::Nothing | Written::Stopped => Ok(None),
         }
@@ -132,7 +119,7 @@ impl OwnerFlush<'_> {
         let deletions = Arc::new(self.job.deletions.of(self.owner, time));
         let range =
             SourceRange { owner: self.owner, time, selection: Selection::All(None), projection, deletions };
-        Source::Mem(MemSource::new(Arc::clone(&self.job.memtable), u64::MAX, range))
+        Source::Mem(MemtableSource::new(Arc::clone(&self.job.memtable), u64::MAX, range))
     }
 }
 

@@ -15,42 +15,42 @@ use model::{ColumnId, Error, Result, TableUid};
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use query::source::{BlockSum, TimeRange};
 
-use super::format::{FIELD_PRESENCE, FIELD_TBNAME};
-use super::output::Run;
+use super::schema::{FIELD_PRESENCE, FIELD_TBNAME};
+use crate::store::rows::Run;
 
 /// Key in the footer's metadata.
-pub(super) const KEY: &str = "tidemark.blocks";
+pub(crate) const KEY: &str = "tidemark.blocks";
 /// Rows of a block at most.
 const ROWS_MAX: usize = 8_192;
 /// Fewer rows of a table that lie together make no block. Tests with their few rows want some too.
 const ROWS_MIN: usize = if cfg!(test) { 4 } else { 128 };
 /// Numbers of a block for each of its columns.
-pub(super) const COLUMN_NUMBERS: usize = 6;
+pub(crate) const COLUMN_NUMBERS: usize = 6;
 /// Numbers of a block beside them: first row, rows, first and last timestamp.
-pub(super) const HEAD_NUMBERS: usize = 4;
+pub(crate) const HEAD_NUMBERS: usize = 4;
 
 /// One block of one table.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Block {
-    pub(super) rows: Range<u64>,
-    pub(super) time: TimeRange,
+pub(crate) struct Block {
+    pub(crate) rows: Range<u64>,
+    pub(crate) time: TimeRange,
     /// By position in [`Blocks::columns`].
-    pub(super) sums: Vec<BlockSum>,
+    pub(crate) sums: Vec<BlockSum>,
 }
 
 /// Blocks of a file in the order of their rows.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Blocks {
+pub(crate) struct Blocks {
     /// Numeric columns.
-    pub(super) columns: Vec<ColumnId>,
-    pub(super) blocks: Vec<Block>,
+    pub(crate) columns: Vec<ColumnId>,
+    pub(crate) blocks: Vec<Block>,
 }
 
 /// Makes the blocks of a file while it is written.
 #[derive(Debug, Default)]
-pub(super) struct BlockWriter {
+pub(crate) struct BlockSumsWriter {
     /// Places in the batches.
-    places: Vec<usize>,
+    indexes: Vec<usize>,
     blocks: Blocks,
     rows: u64,
     /// The table that the last batch ended with, and what its rows there come to if they are too few for a block, unless
@@ -58,31 +58,31 @@ pub(super) struct BlockWriter {
     edge: Option<(TableUid, Option<Block>)>,
 }
 
-impl BlockWriter {
-    pub(super) fn new(schema: &SchemaRef) -> Self {
-        let (mut places, mut columns) = (Vec::new(), Vec::new());
-        for (place, field) in schema.fields().iter().enumerate() {
+impl BlockSumsWriter {
+    pub(crate) fn new(schema: &SchemaRef) -> Self {
+        let (mut indexes, mut columns) = (Vec::new(), Vec::new());
+        for (index, field) in schema.fields().iter().enumerate() {
             let id = field.metadata().get(PARQUET_FIELD_ID_META_KEY).and_then(|id| id.parse::<i32>().ok());
             let id = id.filter(|id| !matches!(*id, FIELD_TBNAME | FIELD_PRESENCE));
             if let Some(id) = id.and_then(|id| u16::try_from(id).ok())
                 && field.data_type().is_numeric()
             {
-                places.push(place);
+                indexes.push(index);
                 columns.push(ColumnId(id));
             }
         }
-        Self { places, blocks: Blocks { columns, blocks: Vec::new() }, rows: 0, edge: None }
+        Self { indexes, blocks: Blocks { columns, blocks: Vec::new() }, rows: 0, edge: None }
     }
 
     /// Takes in the next rows of the file.
-    pub(super) fn push(&mut self, columns: &[ArrayRef], ticks: &[i64], runs: &[Run]) {
+    pub(crate) fn push(&mut self, columns: &[ArrayRef], ticks: &[i64], runs: &[Run]) {
         let mut start = 0;
         for run in runs {
             // Where batches end is nothing to a table: rows that are few on one side belong to those on the other.
             let edge = self.edge.take().filter(|(table, _)| *table == run.table);
-            let (goes_on, mut few) = (edge.is_some(), None);
+            let (continues, mut few) = (edge.is_some(), None);
             self.blocks.blocks.extend(edge.and_then(|(_, few)| few));
-            if run.end - start >= ROWS_MIN || goes_on {
+            if run.end - start >= ROWS_MIN || continues {
                 let parts = (run.end - start).div_ceil(ROWS_MAX).max(1);
                 let rows = (run.end - start).div_ceil(parts).max(1);
                 for from in (start..run.end).step_by(rows) {
@@ -103,15 +103,15 @@ impl BlockWriter {
     fn block(&self, columns: &[ArrayRef], ticks: &[i64], rows: Range<usize>) -> Option<Block> {
         let times = ticks.get(rows.clone())?;
         let time = TimeRange { first: *times.first()?, last_inclusive: *times.last()? };
-        let sums = self.places.iter().map(|place| {
-            let array = columns.get(*place).map(|array| array.slice(rows.start, rows.len()));
+        let sums = self.indexes.iter().map(|index| {
+            let array = columns.get(*index).map(|array| array.slice(rows.start, rows.len()));
             array.map_or(BlockSum::UNKNOWN, |array| sum(&array))
         });
         let (start, end) = (self.rows + rows.start as u64, self.rows + rows.end as u64);
         Some(Block { rows: start..end, time, sums: sums.collect() })
     }
 
-    pub(super) fn finish(self) -> Blocks {
+    pub(crate) fn finish(self) -> Blocks {
         self.blocks
     }
 }
@@ -180,7 +180,7 @@ where
 
 impl Blocks {
     /// One zstd frame of little-endian 64-bit numbers: how many columns, their ids, then number by number over all blocks.
-    pub(super) fn encode(&self) -> Result<Vec<u8>> {
+    pub(crate) fn encode(&self) -> Result<Vec<u8>> {
         let mut raw: Vec<u8> = Vec::new();
         let mut put = |number: u64| raw.extend_from_slice(&number.to_le_bytes());
         put(self.columns.len() as u64);
@@ -209,14 +209,14 @@ mod tests {
     use arrow_array::{Float32Array, Int32Array, TimestampMillisecondArray};
     use model::TableSchema;
 
-    use super::super::format::file_schema;
-    use super::super::stored_blocks::StoredBlocks;
+    use super::super::block_sums_reader::BlockSumsReader;
+    use super::super::schema::file_schema;
     use super::*;
 
     /// What was written, read again.
     fn stored(blocks: &Blocks) -> Blocks {
         let (len, columns) = (blocks.blocks.len(), blocks.columns.len());
-        let stored = StoredBlocks::decode(&blocks.encode().unwrap(), len, columns).unwrap();
+        let stored = BlockSumsReader::decode(&blocks.encode().unwrap(), len, columns).unwrap();
         let block = |at: usize| Block {
             rows: stored.rows(at),
             time: stored.time(at),
@@ -250,7 +250,7 @@ mod tests {
             Arc::new(Float32Array::from(floats)),
             Arc::new(Int32Array::from(vec![0; rows])),
         ];
-        let mut writer = BlockWriter::new(&schema);
+        let mut writer = BlockSumsWriter::new(&schema);
         let mut start = 0;
         for runs in batches {
             let len = runs[runs.len() - 1].1 - start;
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn where_a_batch_ends_leaves_no_rows_of_a_large_table_without_a_block() {
+    fn blocks_cover_a_table_across_batch_boundaries() {
         let few = ROWS_MIN - 1;
         // Table 1 ends with few rows in the second batch, table 2 begins with few there; table 3 has no more than few.
         let batches: [&[(u64, usize)]; 3] =
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn no_rows_are_no_block() {
+    fn empty_runs_create_no_block() {
         let batches: [&[(u64, usize)]; 2] = [&[(1, 200)], &[(1, 200), (2, 400)]];
         let blocks = written_in_batches(vec![Some(1); 400], vec![1.0; 400], &batches);
         let parts: Vec<_> = blocks.blocks.iter().map(|b| b.rows.clone()).collect();
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_order_is_unknown_and_what_is_empty_is_empty() {
+    fn nan_is_unknown_and_all_null_is_empty() {
         let mut floats = vec![1.0; 300];
         floats[200] = f32::NAN;
         let blocks = written(vec![None; 300], floats);
@@ -315,13 +315,13 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_it_did_not_write() {
+    fn rejects_invalid_bytes() {
         let blocks = written(vec![Some(1); 300], vec![1.0; 300]);
         let bytes = blocks.encode().unwrap();
-        assert!(StoredBlocks::decode(&bytes, 1, 2).is_ok());
-        assert!(StoredBlocks::decode(&bytes, 2, 2).is_err());
-        assert!(StoredBlocks::decode(&bytes, 1, 3).is_err());
-        assert!(StoredBlocks::decode(&bytes[1..], 1, 2).is_err());
-        assert!(StoredBlocks::decode(&[], 0, 0).is_err());
+        assert!(BlockSumsReader::decode(&bytes, 1, 2).is_ok());
+        assert!(BlockSumsReader::decode(&bytes, 2, 2).is_err());
+        assert!(BlockSumsReader::decode(&bytes, 1, 3).is_err());
+        assert!(BlockSumsReader::decode(&bytes[1..], 1, 2).is_err());
+        assert!(BlockSumsReader::decode(&[], 0, 0).is_err());
     }
 }

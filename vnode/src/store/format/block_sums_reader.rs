@@ -6,21 +6,21 @@ use std::ops::Range;
 use model::{Code, ColumnId, Error, Result};
 use query::source::{BlockSum, TimeRange};
 
-use super::blocks::{COLUMN_NUMBERS, HEAD_NUMBERS};
+use super::block_sums::{COLUMN_NUMBERS, HEAD_NUMBERS};
 
 /// Sums of a file's blocks, which are counted in the order of their rows.
 #[derive(Debug)]
-pub(super) struct StoredBlocks {
+pub(crate) struct BlockSumsReader {
     /// Numeric columns.
-    pub(super) columns: Vec<ColumnId>,
+    pub(crate) columns: Vec<ColumnId>,
     len: usize,
     raw: Vec<u8>,
 }
 
-impl StoredBlocks {
+impl BlockSumsReader {
     /// Reads what [`Blocks::encode`](super::blocks::Blocks::encode) wrote for `len` blocks. The caller has checked the
     /// checksum.
-    pub(super) fn decode(bytes: &[u8], len: usize, columns: usize) -> Result<Self> {
+    pub(crate) fn decode(bytes: &[u8], len: usize, columns: usize) -> Result<Self> {
         let damaged = || Error::with(Code::Damaged, "block sums");
         let numbers = Self::numbers(len, columns).ok_or_else(damaged)?;
         let raw_len = numbers.checked_mul(8).ok_or_else(damaged)?;
@@ -47,12 +47,12 @@ impl StoredBlocks {
     }
 
     /// Bytes that so many blocks of so many columns take in memory.
-    pub(super) fn bytes(len: usize, columns: usize) -> usize {
+    pub(crate) fn bytes(len: usize, columns: usize) -> usize {
         Self::numbers(len, columns).map_or(usize::MAX, |numbers| numbers.saturating_mul(8))
     }
 
     /// Bytes that it takes in memory.
-    pub(super) fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.raw.capacity()
     }
 
@@ -65,17 +65,17 @@ impl StoredBlocks {
         self.number(1 + self.columns.len() + which * self.len + block)
     }
 
-    pub(super) const fn len(&self) -> usize {
+    pub(crate) const fn len(&self) -> usize {
         self.len
     }
 
     /// Rows of the file that a block is made of.
-    pub(super) fn rows(&self, block: usize) -> Range<u64> {
+    pub(crate) fn rows(&self, block: usize) -> Range<u64> {
         let start = self.head(0, block);
         start..start.saturating_add(self.head(1, block))
     }
 
-    pub(super) fn time(&self, block: usize) -> TimeRange {
+    pub(crate) fn time(&self, block: usize) -> TimeRange {
         TimeRange {
             first: self.head(2, block).cast_signed(),
             last_inclusive: self.head(3, block).cast_signed(),
@@ -83,7 +83,7 @@ impl StoredBlocks {
     }
 
     /// What the column at this place among the columns comes to.
-    pub(super) fn sum(&self, block: usize, column: usize) -> BlockSum {
+    pub(crate) fn sum(&self, block: usize, column: usize) -> BlockSum {
         let number = |which: usize| self.head(HEAD_NUMBERS + column * COLUMN_NUMBERS + which, block);
         BlockSum {
             count: number(0),

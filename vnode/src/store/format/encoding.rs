@@ -13,7 +13,7 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{ColumnPath, TypePtr};
 
 /// Rows of a sample: enough to hold several tables or several pages of one.
-pub(super) const SAMPLE_ROWS: usize = 32 * 1024;
+pub(crate) const SAMPLE_ROWS: usize = 32 * 1024;
 /// Rows of a data page. What one point query decodes at least, for each column.
 const PAGE_ROWS: usize = 4_096;
 
@@ -34,7 +34,7 @@ impl Default for CompressionLevels {
 
 /// Encoding of one column chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Choice {
+pub(crate) enum Choice {
     Dictionary,
     Plain(Encoding),
 }
@@ -81,7 +81,7 @@ fn likeliest_plain(data_type: &DataType) -> Option<Encoding> {
 ///
 /// Where there are more rows than a sample has, what counts is what more rows add, and not what the first ones took: they
 /// fill a dictionary that then serves the whole row group.
-pub(super) fn choose(
+pub(crate) fn choose(
     schema: &SchemaRef,
     root: &TypePtr,
     sample: &[ArrayRef],
@@ -138,7 +138,7 @@ fn encoded_bytes(
 }
 
 /// Writers of the columns of one row group.
-pub(super) fn column_writers(
+pub(crate) fn column_writers(
     schema: &SchemaRef,
     root: &TypePtr,
     choices: &[Choice],
@@ -167,7 +167,7 @@ pub(super) fn column_writers(
 }
 
 /// Properties that all columns share.
-pub(super) fn base_properties(level: i32) -> WriterPropertiesBuilder {
+pub(crate) fn base_properties(level: i32) -> WriterPropertiesBuilder {
     WriterProperties::builder()
         .set_created_by(concat!("tidemark version ", env!("CARGO_PKG_VERSION")).to_owned())
         .set_compression(Compression::ZSTD(ZstdLevel::try_new(level).unwrap_or_default()))
@@ -175,6 +175,6 @@ pub(super) fn base_properties(level: i32) -> WriterPropertiesBuilder {
 }
 
 /// The Parquet form of a schema.
-pub(super) fn parquet_root(schema: &SchemaRef) -> Result<TypePtr> {
+pub(crate) fn parquet_root(schema: &SchemaRef) -> Result<TypePtr> {
     Ok(ArrowSchemaConverter::new().schema_root("rows").convert(schema)?.root_schema_ptr())
 }

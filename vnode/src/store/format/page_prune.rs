@@ -8,7 +8,7 @@ use query::source::TimeRange;
 
 /// Row ranges of the file, ascending, outside of which no timestamp lies in `time`. `None` where the file's page index
 /// does not tell.
-pub(super) fn pages_in(
+pub(crate) fn pages_in(
     metadata: &ArrowReaderMetadata,
     ticks_leaf: Option<usize>,
     time: TimeRange,

@@ -6,7 +6,7 @@ use parquet::file::metadata::ParquetMetaData;
 
 /// Bytes of a row of this leaf column, taken over the page where rows are widest: few rows of it are wider, and they lie
 /// in one page.
-pub(super) fn row_bytes_max(metadata: &ParquetMetaData, leaf: usize) -> u64 {
+pub(crate) fn row_bytes_max(metadata: &ParquetMetaData, leaf: usize) -> u64 {
     let column = metadata.file_metadata().schema_descr().column(leaf);
     match column.physical_type() {
         Type::BOOLEAN => 1,

@@ -10,12 +10,12 @@ use model::{ColumnId, Precision, TableSchema};
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 
 /// Field id of `tbname`. Column ids begin at 1.
-pub(super) const FIELD_TBNAME: i32 = 0;
+pub(crate) const FIELD_TBNAME: i32 = 0;
 /// Field id of `_set`. Column ids end at 65,535.
-pub(super) const FIELD_PRESENCE: i32 = 65_536;
+pub(crate) const FIELD_PRESENCE: i32 = 65_536;
 
 /// Schema of the batches that a flush writes: `tbname` as a dictionary, the columns, and `_set` if asked for.
-pub(super) fn file_schema(schema: &TableSchema, precision: Precision, presence: bool) -> SchemaRef {
+pub(crate) fn file_schema(schema: &TableSchema, precision: Precision, presence: bool) -> SchemaRef {
     let tbname_type = Arrow::Dictionary(Box::new(Arrow::Int32), Box::new(Arrow::Utf8));
     let mut fields = vec![field("tbname".to_owned(), tbname_type, false, FIELD_TBNAME)];
     for column in &schema.columns {

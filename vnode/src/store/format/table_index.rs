@@ -11,19 +11,19 @@ use model::{Code, Error, Result, TableUid};
 use query::source::TimeRange;
 
 /// Key in the footer's metadata.
-pub(super) const KEY: &str = "tidemark.tables";
+pub(crate) const KEY: &str = "tidemark.tables";
 
 /// One table's rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TableRows {
-    pub(super) table: TableUid,
-    pub(super) rows: Range<u64>,
-    pub(super) time: TimeRange,
+pub(crate) struct TableRows {
+    pub(crate) table: TableUid,
+    pub(crate) rows: Range<u64>,
+    pub(crate) time: TimeRange,
 }
 
 /// Tables of a file in uid order, which is also the order of their rows.
 #[derive(Debug, Default)]
-pub(super) struct TableIndex {
+pub(crate) struct TableIndex {
     tables: Vec<TableUid>,
     /// End of each table's rows; the next table's begin there.
     ends: Vec<u64>,
@@ -32,24 +32,24 @@ pub(super) struct TableIndex {
 }
 
 impl TableIndex {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.tables.len()
     }
 
-    pub(super) fn rows(&self) -> u64 {
+    pub(crate) fn rows(&self) -> u64 {
         self.ends.last().copied().unwrap_or_default()
     }
 
-    pub(super) fn first_table(&self) -> TableUid {
+    pub(crate) fn first_table(&self) -> TableUid {
         self.tables.first().copied().unwrap_or_default()
     }
 
-    pub(super) fn last_table(&self) -> TableUid {
+    pub(crate) fn last_table(&self) -> TableUid {
         self.tables.last().copied().unwrap_or_default()
     }
 
     /// From the earliest to the latest timestamp of all tables.
-    pub(super) fn time(&self) -> TimeRange {
+    pub(crate) fn time(&self) -> TimeRange {
         TimeRange {
             first: self.firsts.iter().copied().min().unwrap_or(i64::MAX),
             last_inclusive: self.lasts.iter().copied().max().unwrap_or(i64::MIN),
@@ -57,7 +57,7 @@ impl TableIndex {
     }
 
     /// Appends rows of a table, which is the last one or a higher one; they ascend from `first` to `last`.
-    pub(super) fn push(&mut self, table: TableUid, rows: u64, first: i64, last: i64) {
+    pub(crate) fn push(&mut self, table: TableUid, rows: u64, first: i64, last: i64) {
         let end = self.rows() + rows;
         if self.tables.last() == Some(&table)
             && let (Some(held), Some(latest)) = (self.ends.last_mut(), self.lasts.last_mut())
@@ -72,7 +72,7 @@ impl TableIndex {
     }
 
     /// The entry with this number.
-    pub(super) fn get(&self, at: usize) -> Option<TableRows> {
+    pub(crate) fn get(&self, at: usize) -> Option<TableRows> {
         let start = match at.checked_sub(1) {
             None => 0,
             Some(before) => *self.ends.get(before)?,
@@ -85,12 +85,12 @@ impl TableIndex {
     }
 
     /// The number of the first entry that is not below `table`, looking from entry `from` on.
-    pub(super) fn seek(&self, from: usize, table: TableUid) -> usize {
+    pub(crate) fn seek(&self, from: usize, table: TableUid) -> usize {
         let rest = self.tables.get(from..).unwrap_or_default();
         from + rest.partition_point(|held| *held < table)
     }
 
-    pub(super) fn encode(&self) -> Result<Vec<u8>> {
+    pub(crate) fn encode(&self) -> Result<Vec<u8>> {
         let mut raw = Vec::with_capacity(self.len() * 32);
         let mut column = |values: &mut dyn Iterator<Item = u64>| {
             let mut before = 0u64;
@@ -107,7 +107,7 @@ impl TableIndex {
     }
 
     /// Reads what [`encode`](Self::encode) wrote for `tables` tables. The caller has checked the checksum.
-    pub(super) fn decode(bytes: &[u8], tables: usize) -> Result<Self> {
+    pub(crate) fn decode(bytes: &[u8], tables: usize) -> Result<Self> {
         let damaged = || Error::with(Code::Damaged, "table index");
         let raw_len = tables.checked_mul(32).ok_or_else(damaged)?;
         let raw = zstd::bulk::decompress(bytes, raw_len).map_err(|e| damaged().caused_by(e))?;
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_it_did_not_write() {
+    fn rejects_invalid_bytes() {
         let mut index = TableIndex::default();
         index.push(TableUid(1), 1, 0, 0);
         let bytes = index.encode().unwrap();

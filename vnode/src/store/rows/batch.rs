@@ -18,27 +18,27 @@ use arrow_select::filter::filter;
 use model::{Error, Result, TableUid};
 
 use super::projection::Projection;
-use super::rows::{Pattern, RowSet, Segment};
+use super::row_set::{ColumnMask, RowSet, Segment};
 
 /// Rows of one table within an output batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Run {
-    pub(super) table: TableUid,
+pub(crate) struct Run {
+    pub(crate) table: TableUid,
     /// First row that is not the table's any more.
-    pub(super) end: usize,
+    pub(crate) end: usize,
 }
 
 /// One batch: columns in the order of the projection, and whose rows they are.
 #[derive(Debug)]
-pub(super) struct Merged {
-    pub(super) columns: Vec<ArrayRef>,
-    pub(super) runs: Vec<Run>,
-    pub(super) rows: usize,
+pub(crate) struct MergedBatch {
+    pub(crate) columns: Vec<ArrayRef>,
+    pub(crate) runs: Vec<Run>,
+    pub(crate) rows: usize,
 }
 
-impl Merged {
+impl MergedBatch {
     /// The rows of tables that `keep` says yes to.
-    pub(super) fn retain(self, keep: impl Fn(TableUid) -> bool) -> Result<Self> {
+    pub(crate) fn retain(self, keep: impl Fn(TableUid) -> bool) -> Result<Self> {
         if self.runs.iter().all(|run| keep(run.table)) {
             return Ok(self);
         }
@@ -66,19 +66,19 @@ impl Merged {
 
 /// How much one batch may hold.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FillLimit {
+pub(crate) struct BatchLimit {
     /// Rows at most.
-    pub(super) rows: usize,
+    pub(crate) rows: usize,
     /// Bytes at most, but for a single row that is larger.
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
 }
 
 /// A batch may keep alive this many times the bytes that it holds: of decoded rows that it takes only few from.
 const HELD_FACTOR: usize = 8;
 
-impl FillLimit {
+impl BatchLimit {
     /// What is left of it, at least one row.
-    pub(super) fn less(self, output: &Output) -> Self {
+    pub(crate) fn less(self, output: &BatchBuilder) -> Self {
         Self {
             rows: self.rows.saturating_sub(output.rows).max(1),
             bytes: self.bytes.saturating_sub(output.bytes),
@@ -99,14 +99,14 @@ enum Piece {
     /// One row put together from several: its cells begin here.
     Row {
         first_cell: usize,
-        pattern: Option<Pattern>,
+        pattern: Option<ColumnMask>,
     },
 }
 
 /// Pieces of rows on their way into a batch. Neighbouring pieces of one set become one, so that a batch that one block
 /// or file fills is a slice and not a copy.
 #[derive(Debug, Default)]
-pub(super) struct Output {
+pub(crate) struct BatchBuilder {
     sets: Vec<Arc<RowSet>>,
     numbers: HashMap<usize, u32>,
     pieces: Vec<Piece>,
@@ -119,37 +119,37 @@ pub(super) struct Output {
     held_bytes: usize,
 }
 
-impl Output {
-    pub(super) fn rows(&self) -> usize {
+impl BatchBuilder {
+    pub(crate) fn rows(&self) -> usize {
         self.rows
     }
 
-    pub(super) fn is_full(&self, limit: FillLimit) -> bool {
+    pub(crate) fn is_full(&self, limit: BatchLimit) -> bool {
         self.rows >= limit.rows
             || self.bytes >= limit.bytes
             || self.held_bytes >= limit.bytes.saturating_mul(HELD_FACTOR)
     }
 
     /// Whether the next segment comes from the set that the last one came from.
-    pub(super) fn continues(&self, segment: &Segment) -> bool {
+    pub(crate) fn continues(&self, segment: &Segment) -> bool {
         self.sets.last().is_some_and(|set| Arc::ptr_eq(set, &segment.rows))
     }
 
     /// Appends whole rows.
-    pub(super) fn push(&mut self, table: TableUid, segment: &Segment) {
+    pub(crate) fn push(&mut self, table: TableUid, segment: &Segment) {
         let set = self.number(&segment.rows);
         self.bytes += segment.bytes();
         self.push_from(table, set, segment.start..segment.end);
     }
 
     /// Takes in a set for [`push_from`](Self::push_from): who has its number at hand need not have it looked up for each row.
-    pub(super) fn add(&mut self, rows: Arc<RowSet>) -> u32 {
+    pub(crate) fn add(&mut self, rows: Arc<RowSet>) -> u32 {
         self.sets.push(rows);
         u32::try_from(self.sets.len() - 1).unwrap_or(u32::MAX)
     }
 
     /// Appends rows of the set with this number.
-    pub(super) fn push_from(&mut self, table: TableUid, set: u32, rows: Range<usize>) {
+    pub(crate) fn push_from(&mut self, table: TableUid, set: u32, rows: Range<usize>) {
         match self.pieces.last_mut() {
             Some(Piece::Rows { set: last, start, len }) if *last == set && *start + *len == rows.start => {
                 *len += rows.len();
@@ -160,7 +160,7 @@ impl Output {
     }
 
     /// Appends the row that several writes of one key come to: `newest_first` are their rows.
-    pub(super) fn push_merged(
+    pub(crate) fn push_merged(
         &mut self,
         table: TableUid,
         newest_first: &[(Arc<RowSet>, usize)],
@@ -190,7 +190,7 @@ impl Output {
                 break;
             }
         }
-        let pattern = (!complete).then(|| Pattern::from(supplied));
+        let pattern = (!complete).then(|| ColumnMask::from(supplied));
         self.pieces.push(Piece::Row { first_cell, pattern });
         self.advance(table, 1);
     }
@@ -218,10 +218,10 @@ impl Output {
 
     /// The `_set` column of the collected rows: NULL where a row is complete, else a bit for each column that it
     /// supplies. `None` if all are complete.
-    pub(super) fn presence(&self) -> Option<BinaryArray> {
+    pub(crate) fn presence(&self) -> Option<BinaryArray> {
         let mut builder = BinaryBuilder::new();
         let mut partial = false;
-        let mut append = |pattern: Option<&Pattern>| match pattern {
+        let mut append = |pattern: Option<&ColumnMask>| match pattern {
             None => builder.append_null(),
             Some(pattern) => {
                 partial = true;
@@ -244,7 +244,7 @@ impl Output {
     }
 
     /// The columns; leaves nothing behind.
-    pub(super) fn finish(&mut self, projection: &Projection) -> Result<Merged> {
+    pub(crate) fn finish(&mut self, projection: &Projection) -> Result<MergedBatch> {
         let columns = projection
             .columns
             .iter()
@@ -252,7 +252,7 @@ impl Output {
             .map(|(at, column)| self.column(at, &column.data_type))
             .collect::<Result<_, ArrowError>>()
             .map_err(|e| Error::internal("gathering rows of a scan").caused_by(e))?;
-        let merged = Merged { columns, runs: std::mem::take(&mut self.runs), rows: self.rows };
+        let merged = MergedBatch { columns, runs: std::mem::take(&mut self.runs), rows: self.rows };
         *self = Self::default();
         Ok(merged)
     }
@@ -367,7 +367,7 @@ impl Output {
 }
 
 /// A bit for each column, the lowest bit of the first byte for the first column.
-pub(super) fn pattern_bytes(pattern: &[bool]) -> Vec<u8> {
+pub(crate) fn pattern_bytes(pattern: &[bool]) -> Vec<u8> {
     let mut bytes = vec![0; pattern.len().div_ceil(8)];
     for (bit, _) in pattern.iter().enumerate().filter(|(_, has)| **has) {
         if let Some(byte) = bytes.get_mut(bit / 8) {

@@ -6,10 +6,10 @@ use std::cmp::Ordering;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use super::rows::{RowSet, Segment};
+use super::row_set::{RowSet, Segment};
 
 /// The second part of a row's key.
-pub(super) trait RowKey: Clone + Debug + Ord {
+pub(crate) trait RowKey: Clone + Debug + Ord {
     /// That of a row.
     fn of(rows: &Arc<RowSet>, row: usize) -> Self;
 
@@ -55,7 +55,7 @@ impl RowKey for i64 {
 
 /// A text, where it lies.
 #[derive(Clone, Debug)]
-pub(super) struct TextKey {
+pub(crate) struct TextKey {
     rows: Arc<RowSet>,
     row: usize,
 }

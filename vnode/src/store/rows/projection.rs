@@ -5,14 +5,14 @@ use model::{ColumnId, DataType, Precision, TableSchema};
 
 /// One column that is read.
 #[derive(Clone, Debug)]
-pub(super) struct ReadColumn {
-    pub(super) id: ColumnId,
-    pub(super) data_type: Arrow,
+pub(crate) struct ReadColumn {
+    pub(crate) id: ColumnId,
+    pub(crate) data_type: Arrow,
 }
 
 /// What the rows of one instant are told apart by.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum KeyKind {
+pub(crate) enum KeyKind {
     /// Nothing: there is one.
     #[default]
     None,
@@ -32,7 +32,7 @@ impl KeyKind {
     }
 
     /// The column of a composite key.
-    pub(super) fn column(self) -> Option<ColumnId> {
+    pub(crate) fn column(self) -> Option<ColumnId> {
         match self {
             Self::None => None,
             Self::Number(id) | Self::Text(id) => Some(id),
@@ -42,20 +42,20 @@ impl KeyKind {
 
 /// The columns that are read, without repetition.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Projection {
-    pub(super) columns: Vec<ReadColumn>,
+pub(crate) struct Projection {
+    pub(crate) columns: Vec<ReadColumn>,
     /// What rows are merged by beside their time, whether that column is read or not.
-    pub(super) key: KeyKind,
+    pub(crate) key: KeyKind,
 }
 
 impl Projection {
     /// No column yet.
-    pub(super) fn none(schema: &TableSchema) -> Self {
+    pub(crate) fn none(schema: &TableSchema) -> Self {
         Self { columns: Vec::new(), key: KeyKind::of(schema) }
     }
 
     /// All columns of a schema in its order.
-    pub(super) fn all(schema: &TableSchema, precision: Precision) -> Self {
+    pub(crate) fn all(schema: &TableSchema, precision: Precision) -> Self {
         let columns = schema
             .columns
             .iter()
@@ -65,7 +65,7 @@ impl Projection {
     }
 
     /// The position of a column, which is added if it is not there yet.
-    pub(super) fn add(&mut self, id: ColumnId, data_type: Arrow) -> usize {
+    pub(crate) fn add(&mut self, id: ColumnId, data_type: Arrow) -> usize {
         if let Some(at) = self.columns.iter().position(|c| c.id == id) {
             return at;
         }

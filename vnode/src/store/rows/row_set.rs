@@ -15,30 +15,30 @@ use proto::keys::RowKeys;
 /// A memtable and the files that its flush makes share a generation, and generations follow the log; within a memtable
 /// blocks are numbered as they were applied. So no row needs to carry its version into a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank {
+pub(crate) struct Rank {
     /// Of the memtable, or of the memtable that a file was flushed from.
-    pub(super) generation: u64,
+    pub(crate) generation: u64,
     /// Of the block within the memtable; 0 for a file.
-    pub(super) seq: u64,
+    pub(crate) seq: u64,
 }
 
 /// Which of the read columns a row supplies, by position. A column that it does not supply keeps its older value.
-pub(super) type Pattern = Arc<[bool]>;
+pub(crate) type ColumnMask = Arc<[bool]>;
 
 /// Presence of columns over a [`RowSet`].
 #[derive(Clone, Debug)]
-pub(super) enum Presence {
+pub(crate) enum Presence {
     /// Every row supplies every column: nothing older shows through.
     Complete,
     /// All rows supply the same columns.
-    Uniform(Pattern),
+    Uniform(ColumnMask),
     /// Row by row: an index into the patterns, of which `None` stands for complete.
-    Rows { index: Vec<u16>, patterns: Vec<Option<Pattern>> },
+    Rows { index: Vec<u16>, patterns: Vec<Option<ColumnMask>> },
 }
 
 impl Presence {
     /// What the row supplies; `None` if everything.
-    pub(super) fn pattern(&self, row: usize) -> Option<&Pattern> {
+    pub(crate) fn pattern(&self, row: usize) -> Option<&ColumnMask> {
         match self {
             Self::Complete => None,
             Self::Uniform(pattern) => Some(pattern),
@@ -51,24 +51,24 @@ impl Presence {
 
 /// Columns of one block or of one batch of a file, cut down to what is read.
 #[derive(Debug)]
-pub(super) struct RowSet {
+pub(crate) struct RowSet {
     /// Number of rows.
-    pub(super) len: usize,
+    pub(crate) len: usize,
     /// Primary timestamps; empty where a scan found that nobody compares them.
-    pub(super) ticks: ScalarBuffer<i64>,
+    pub(crate) ticks: ScalarBuffer<i64>,
     /// The second part of a composite key; none too where nobody compares it.
-    pub(super) keys: RowKeys,
+    pub(crate) keys: RowKeys,
     /// By position in the projection; `None` is NULL throughout.
-    pub(super) columns: Vec<Option<ArrayRef>>,
+    pub(crate) columns: Vec<Option<ArrayRef>>,
     /// What the rows supply.
-    pub(super) presence: Presence,
+    pub(crate) presence: Presence,
     /// How large the rows are.
-    pub(super) widths: Widths,
+    pub(crate) widths: Widths,
 }
 
 /// How many bytes the rows of a set hold, of the columns that are read.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Widths {
+pub(crate) struct Widths {
     /// Of each row.
     fixed: usize,
     /// Where the values of text columns begin and end.
@@ -79,7 +79,7 @@ pub(super) struct Widths {
 
 impl Widths {
     /// Of these columns. `is_owned` says that nobody else holds them.
-    pub(super) fn of<'a>(columns: impl Iterator<Item = &'a ArrayRef>, is_owned: bool) -> Self {
+    pub(crate) fn of<'a>(columns: impl Iterator<Item = &'a ArrayRef>, is_owned: bool) -> Self {
         let mut widths = Self { is_owned, ..Self::default() };
         for column in columns {
             match column.data_type() {
@@ -93,7 +93,7 @@ impl Widths {
     }
 
     /// Bytes that these rows hold.
-    pub(super) fn bytes(&self, rows: Range<usize>) -> usize {
+    pub(crate) fn bytes(&self, rows: Range<usize>) -> usize {
         let texts = self.texts.iter().map(|offsets| {
             let at = |row: usize| offsets.get(row).copied().unwrap_or_default();
             usize::try_from(at(rows.end).saturating_sub(at(rows.start))).unwrap_or_default()
@@ -103,7 +103,7 @@ impl Widths {
     }
 
     /// The first of these rows that hold no more than `bytes`, and at least one.
-    pub(super) fn within(&self, rows: Range<usize>, bytes: usize) -> Range<usize> {
+    pub(crate) fn within(&self, rows: Range<usize>, bytes: usize) -> Range<usize> {
         if self.bytes(rows.clone()) <= bytes {
             return rows;
         }
@@ -122,45 +122,45 @@ impl Widths {
 
 impl RowSet {
     /// Bytes that go when the set goes.
-    pub(super) fn owned_bytes(&self) -> usize {
+    pub(crate) fn owned_bytes(&self) -> usize {
         if self.widths.is_owned { self.widths.bytes(0..self.len) } else { 0 }
     }
 }
 
 /// Rows `start..end` of a set: of one table, ascending strictly by time (and by the second part of a composite key), of one age.
 #[derive(Clone, Debug)]
-pub(super) struct Segment {
-    pub(super) rows: Arc<RowSet>,
-    pub(super) start: usize,
-    pub(super) end: usize,
-    pub(super) rank: Rank,
+pub(crate) struct Segment {
+    pub(crate) rows: Arc<RowSet>,
+    pub(crate) start: usize,
+    pub(crate) end: usize,
+    pub(crate) rank: Rank,
 }
 
 impl Segment {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.end - self.start
     }
 
     /// Bytes that its rows hold.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.rows.widths.bytes(self.start..self.end)
     }
 
     /// Its timestamps; empty where the set has none.
-    pub(super) fn ticks(&self) -> &[i64] {
+    pub(crate) fn ticks(&self) -> &[i64] {
         self.rows.ticks.get(self.start..self.end).unwrap_or_default()
     }
 
-    pub(super) fn first_tick(&self) -> i64 {
+    pub(crate) fn first_tick(&self) -> i64 {
         self.ticks().first().copied().unwrap_or(i64::MIN)
     }
 
-    pub(super) fn last_tick(&self) -> i64 {
+    pub(crate) fn last_tick(&self) -> i64 {
         self.ticks().last().copied().unwrap_or(i64::MAX)
     }
 
     /// The rows with `first <= time <= last_inclusive`, if any.
-    pub(super) fn clip(mut self, first: i64, last_inclusive: i64) -> Option<Self> {
+    pub(crate) fn clip(mut self, first: i64, last_inclusive: i64) -> Option<Self> {
         let ticks = self.ticks();
         // The ends answer for most segments without a search.
         let skip = if self.first_tick() >= first { 0 } else { ticks.partition_point(|t| *t < first) };
@@ -176,7 +176,7 @@ impl Segment {
 }
 
 /// The values of a timestamp column without a copy; `None` if it is not one.
-pub(super) fn ticks_of(array: &dyn Array) -> Option<ScalarBuffer<i64>> {
+pub(crate) fn ticks_of(array: &dyn Array) -> Option<ScalarBuffer<i64>> {
     match array.data_type() {
         DataType::Timestamp(TimeUnit::Millisecond, _) => {
             array.as_primitive_opt::<TimestampMillisecondType>().map(|a| a.values().clone())

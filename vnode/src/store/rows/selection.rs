@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use model::TableUid;
+
 pub use query::source::SelectedTable;
 
 /// Finds tables by their uids. Called for tables as their rows come up, so that reading all children of a super table
@@ -32,7 +33,7 @@ impl Selection {
     }
 
     /// The listed tables from the first one that is not below `from`; `None` where all are meant.
-    pub(super) fn listed_from(&self, from: TableUid) -> Option<&[TableUid]> {
+    pub(crate) fn listed_from(&self, from: TableUid) -> Option<&[TableUid]> {
         match self {
             Self::All(_) => None,
             Self::Listed(tables, _) => {
@@ -43,13 +44,13 @@ impl Selection {
     }
 
     /// Tables with their names, and with their tags if these are asked for.
-    pub(super) fn lookup(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>> {
+    pub(crate) fn lookup(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>> {
         let (Self::All(directory) | Self::Listed(_, directory)) = self;
         directory.as_ref().map_or_else(|| vec![None; uids.len()], |directory| directory.find(uids, with_tags))
     }
 
     /// Whether it is a single table at most.
-    pub(super) fn is_single(&self) -> bool {
+    pub(crate) fn is_single(&self) -> bool {
         matches!(self, Self::Listed(tables, _) if tables.len() <= 1)
     }
 }

@@ -11,32 +11,31 @@ use model::{ColumnId, Result, TableUid, Version};
 use proto::keys::RowKeys;
 use query::source::{BlockSum, RowFilter, Summand, TimeRange};
 
-use super::error::damaged;
-use super::file::{DataFile, OpenFile};
-use super::mem_source::SourceRange;
-use super::page_prune::pages_in;
-use super::projection::Projection;
-use super::reader::{Decoded, Reading, RowReader, are_kept, cut_time};
-use super::rows::{Pattern, Presence, Rank, RowSet, Segment, Widths, ticks_of};
-use super::sieve::{Sieve, Sifted};
-use super::stored_blocks::StoredBlocks;
-use super::wanted::{Wanted, intersect, select};
+use super::plan::SourceRange;
+use super::row_filter::{FilteredRows, RowFilterEvaluator};
+use super::row_ranges::{intersect, select};
+use crate::store::file::{
+    DataFile, Decoded, OpenFile, ReadOptions, RowRange, RowReader, are_cached, damaged, trim_to_time,
+};
+use crate::store::format::block_sums_reader::BlockSumsReader;
+use crate::store::format::page_prune::pages_in;
+use crate::store::rows::{ColumnMask, Presence, Projection, Rank, RowSet, Segment, Widths, ticks_of};
 
 /// Block sums of a file are decoded all together. Where fewer rows than so many a block are wanted, reading them costs less.
 const ROWS_PER_BLOCK_MIN: u64 = 16;
 
 /// Blocks that are not read, each of one table.
 #[derive(Debug, Default)]
-pub(super) struct TakenBlocks {
-    pub(super) tables: Vec<TableUid>,
+pub(crate) struct AggregatedBlocks {
+    pub(crate) tables: Vec<TableUid>,
     /// Rows of each.
-    pub(super) rows: Vec<u64>,
-    pub(super) times: Vec<TimeRange>,
+    pub(crate) rows: Vec<u64>,
+    pub(crate) times: Vec<TimeRange>,
     /// By summand, of each block.
-    pub(super) sums: Vec<Vec<BlockSum>>,
+    pub(crate) sums: Vec<Vec<BlockSum>>,
 }
 
-impl TakenBlocks {
+impl AggregatedBlocks {
     fn push(&mut self, table: TableUid, rows: u64, time: TimeRange, sums: &[BlockSum]) {
         self.tables.push(table);
         self.rows.push(rows);
@@ -45,7 +44,7 @@ impl TakenBlocks {
     }
 
     /// Without those of tables that `keep` says no to.
-    pub(super) fn retain(&mut self, keep: impl Fn(TableUid) -> bool) {
+    pub(crate) fn retain(&mut self, keep: impl Fn(TableUid) -> bool) {
         let kept: Vec<bool> = self.tables.iter().map(|table| keep(*table)).collect();
         if kept.iter().all(|kept| *kept) {
             return;
@@ -64,33 +63,33 @@ fn retain<T>(values: &mut Vec<T>, kept: &[bool]) {
 
 /// Walks the selected tables of one file in uid order.
 #[derive(Debug)]
-pub(super) struct FileSource {
+pub(crate) struct FileSource {
     file: Arc<OpenFile>,
     version: Version,
     rank: Rank,
     range: SourceRange,
     leaves: Leaves,
-    wanted: VecDeque<Wanted>,
+    selected: VecDeque<RowRange>,
     /// Some of the rows in the time range are not: pages have others beside them.
-    cuts_time: bool,
-    sieve: Option<Sieve>,
+    needs_time_filter: bool,
+    row_filter: Option<RowFilterEvaluator>,
     /// Rows of which the sieve is to say whether they are wanted.
-    unsifted: VecDeque<Wanted>,
+    unfiltered: VecDeque<RowRange>,
     /// Times of the wanted rows that are still to be read, where the sieve has read them.
     times: Option<ArrayRef>,
     reader: Option<RowReader>,
     current: Option<(Arc<RowSet>, usize)>,
     ready: VecDeque<Segment>,
-    reading: Reading,
+    read_options: ReadOptions,
 }
 
 /// How much of a file is decoded at once.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Chunk {
+pub(crate) struct DecodeLimit {
     /// Rows at most.
-    pub(super) rows: usize,
+    pub(crate) rows: usize,
     /// Bytes about at most, but one row at least.
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
 }
 
 /// Leaf columns that are decoded, ascending: the order in which they come.
@@ -106,27 +105,28 @@ struct Leaves {
 impl FileSource {
     /// `alone` says that no other source holds rows of this range, so that rows need not be compared. `None` if the
     /// file has nothing that is wanted. Reads footer and index the first time, no rows.
-    pub(super) fn open(
+    pub(crate) fn open(
         data: &DataFile,
         range: SourceRange,
-        alone: bool,
-        chunk: Chunk,
+        is_only_source: bool,
+        chunk: DecodeLimit,
     ) -> Result<Option<Self>> {
         let file = data.open()?;
         let version = data.meta.last_version;
-        let (mut wanted, whole) = select(&file, &range);
-        if wanted.is_empty() {
+        let (mut selected, whole) = select(&file, &range);
+        if selected.is_empty() {
             return Ok(None);
         }
         if !whole {
-            wanted = pages_in(&file.metadata, file.leaf(ColumnId::TIMESTAMP), range.time)
-                .map(|pages| intersect(&wanted, &pages))
-                .unwrap_or(wanted);
+            selected = pages_in(&file.metadata, file.leaf(ColumnId::TIMESTAMP), range.time)
+                .map(|pages| intersect(&selected, &pages))
+                .unwrap_or(selected);
         }
-        let need_ticks = !alone || !whole || !range.deletions.none_after(version);
-        let key = range.projection.key.column().filter(|_| !alone);
+        let need_ticks = !is_only_source || !whole || !range.deletions.none_after(version);
+        let key = range.projection.key.column().filter(|_| !is_only_source);
         let key = key.map(|id| file.leaf(id).ok_or_else(|| damaged(&file.path, "no column of the key")));
-        let mut leaves = Leaves::of(&file, &range.projection, need_ticks, !alone && data.meta.partial);
+        let mut leaves =
+            Leaves::of(&file, &range.projection, need_ticks, !is_only_source && data.meta.partial);
         leaves.read_key(key.transpose()?);
         let row_bytes = leaves.all.iter().map(|leaf| file.row_bytes(*leaf)).fold(0, u64::saturating_add);
         let fitting = usize::try_from(chunk.bytes as u64 / row_bytes.max(1)).unwrap_or(usize::MAX);
@@ -136,59 +136,60 @@ impl FileSource {
             rank: Rank { generation: data.meta.generation, seq: 0 },
             range,
             leaves,
-            wanted: wanted.into(),
-            cuts_time: !whole,
-            sieve: None,
-            unsifted: VecDeque::new(),
+            selected: selected.into(),
+            needs_time_filter: !whole,
+            row_filter: None,
+            unfiltered: VecDeque::new(),
             times: None,
             reader: None,
             current: None,
             ready: VecDeque::new(),
-            reading: Reading { batch_rows: chunk.rows.min(fitting).max(1), is_kept: false },
+            read_options: ReadOptions { batch_rows: chunk.rows.min(fitting).max(1), use_cache: false },
         }))
     }
 
     /// Bytes that summing up may take (see [`Self::take_summed`]); `None` where reading the rows costs less, or there is no
     /// way around it.
-    pub(super) fn summing_bytes(&self) -> Result<Option<usize>> {
+    pub(crate) fn summing_bytes(&self) -> Result<Option<usize>> {
         let (blocks, columns) = self.file.block_counts()?;
-        let rows: u64 = self.wanted.iter().map(|wanted| wanted.rows.end - wanted.rows.start).sum();
+        let rows: u64 = self.selected.iter().map(|range| range.rows.end - range.rows.start).sum();
         let worth_it = rows / ROWS_PER_BLOCK_MIN >= blocks as u64 && blocks > 0;
         let possible = self.range.deletions.none_after(self.version) && self.reader.is_none();
         // Once as they are decoded, and once those that are taken.
-        Ok((worth_it && possible).then(|| StoredBlocks::bytes(blocks, columns).saturating_mul(2)))
+        Ok((worth_it && possible).then(|| BlockSumsReader::bytes(blocks, columns).saturating_mul(2)))
     }
 
     /// Whether [`Self::take_summed`] needs no disk.
-    pub(super) fn has_sums_at_hand(&self) -> bool {
+    pub(crate) fn has_cached_sums(&self) -> bool {
         self.file.cache.blocks(self.file.number).is_some()
     }
 
     /// Takes the rows of blocks out of which nothing is wanted but what `summands` come to, and gives these blocks with
     /// their tables, each with the sums of `summands` in their order. For a source that is alone, and has said what it takes.
     /// Where each table's `newest` values are all that is asked for, what lies before a block that has them is left out.
-    pub(super) fn take_summed(&mut self, summands: &[Summand], newest: bool) -> Result<TakenBlocks> {
+    pub(crate) fn take_summed(&mut self, summands: &[Summand], newest: bool) -> Result<AggregatedBlocks> {
         let file = Arc::clone(&self.file);
         let blocks = file.blocks()?;
         // A column that the file does not have is NULL throughout.
         let places: Vec<Option<Option<usize>>> = summands
             .iter()
-            .map(|Summand { column: id, .. }| match blocks.columns.iter().position(|held| held == id) {
+            .map(|Summand { column: id, .. }| match blocks.columns.iter().position(|other| other == id) {
                 Some(place) => Some(Some(place)),
                 None if file.leaf(*id).is_none() => Some(None),
                 None => None,
             })
             .collect();
         let Some(places) = places.into_iter().collect::<Option<Vec<_>>>() else {
-            return Ok(TakenBlocks::default());
+            return Ok(AggregatedBlocks::default());
         };
-        let mut taken = TakenBlocks { sums: vec![Vec::new(); places.len()], ..TakenBlocks::default() };
+        let mut taken =
+            AggregatedBlocks { sums: vec![Vec::new(); places.len()], ..AggregatedBlocks::default() };
         let (mut sums, mut next, mut rest) = (Vec::with_capacity(places.len()), 0, VecDeque::new());
         let range = self.range.time;
         // Puts what a block comes to into `sums`; false if it is of no use.
-        let sum_up = |block: usize, wanted: &Range<u64>, sums: &mut Vec<BlockSum>| {
+        let sum_up = |block: usize, selected: &Range<u64>, sums: &mut Vec<BlockSum>| {
             let (rows, time) = (blocks.rows(block), blocks.time(block));
-            if rows.start < wanted.start || time.intersect(range) != time {
+            if rows.start < selected.start || time.intersect(range) != time {
                 return false;
             }
             sums.clear();
@@ -198,7 +199,7 @@ impl FileSource {
             };
             sums.iter().zip(summands).all(serves)
         };
-        for Wanted { table, rows } in std::mem::take(&mut self.wanted) {
+        for RowRange { table, rows } in std::mem::take(&mut self.selected) {
             let mut start = rows.start;
             let mut end = next;
             while end < blocks.len() && blocks.rows(end).end <= rows.end {
@@ -213,92 +214,94 @@ impl FileSource {
                 }
                 let of_block = blocks.rows(block);
                 if start < of_block.start {
-                    rest.push_back(Wanted { table, rows: start..of_block.start });
+                    rest.push_back(RowRange { table, rows: start..of_block.start });
                 }
                 start = of_block.end;
                 taken.push(table, of_block.end - of_block.start, blocks.time(block), &sums);
             }
             next = end;
             if start < rows.end {
-                rest.push_back(Wanted { table, rows: start..rows.end });
+                rest.push_back(RowRange { table, rows: start..rows.end });
             }
         }
-        self.wanted = rest;
+        self.selected = rest;
         Ok(taken)
     }
 
     /// Bytes of rows that are decoded and not yet given.
-    pub(super) fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         let times = self.times.as_ref().map_or(0, |times| times.len() * size_of::<i64>());
         self.current.as_ref().map_or(0, |(rows, _)| rows.owned_bytes()) + times
     }
 
     /// From here on pages that are read stay in the cache, unless they are too many.
-    pub(super) fn keep(&mut self) {
+    pub(crate) fn enable_page_cache(&mut self) {
         let leaves = self.leaves.all.iter();
         let row_bytes = leaves.map(|leaf| self.file.row_bytes(*leaf)).fold(0, u64::saturating_add);
-        self.reading.is_kept = self.file.cache.has_room(self.rows().saturating_mul(row_bytes));
+        self.read_options.use_cache = self.file.cache.admits(self.rows().saturating_mul(row_bytes));
     }
 
     /// Rows that it may give at most.
     fn rows(&self) -> u64 {
-        self.wanted.iter().chain(&self.unsifted).map(Wanted::len).fold(0, u64::saturating_add)
+        self.selected.iter().chain(&self.unfiltered).map(RowRange::len).fold(0, u64::saturating_add)
     }
 
     /// How many rows it has to look at, if these are no more than `rows_max` and all kept.
-    pub(super) fn rows_at_hand(&self, rows_max: u64) -> Option<u64> {
-        let count = Some(self.rows()).filter(|rows| self.reading.is_kept && *rows <= rows_max)?;
+    pub(crate) fn cached_rows(&self, rows_max: u64) -> Option<u64> {
+        let count = Some(self.rows()).filter(|rows| self.read_options.use_cache && *rows <= rows_max)?;
         let rows: Vec<_> =
-            self.wanted.iter().chain(&self.unsifted).map(|wanted| wanted.rows.clone()).collect();
-        let ticks = self.file.leaf(ColumnId::TIMESTAMP).filter(|_| self.cuts_time);
+            self.selected.iter().chain(&self.unfiltered).map(|range| range.rows.clone()).collect();
+        let ticks = self.file.leaf(ColumnId::TIMESTAMP).filter(|_| self.needs_time_filter);
         let mut leaves = self.leaves.all.iter().copied().chain(ticks);
-        leaves.all(|leaf| are_kept(&self.file, leaf, &rows)).then_some(count)
+        leaves.all(|leaf| are_cached(&self.file, leaf, &rows)).then_some(count)
     }
 
     /// From here on rows are only given if `filters` may say yes to them, where finding that out first saves reading the
     /// others. For a source that is alone: what is written over must not show through.
-    pub(super) fn sift(&mut self, filters: &[RowFilter]) {
+    pub(crate) fn push_down_filters(&mut self, filters: &[RowFilter]) {
         // In pages that are kept the time is looked up.
-        let time = (self.cuts_time && !self.reading.is_kept).then_some(self.range.time);
-        self.sieve = Sieve::new(&self.file, time, filters, &self.leaves.all, self.reading.is_kept);
-        if self.sieve.is_some() {
-            self.unsifted = std::mem::take(&mut self.wanted);
+        let time = (self.needs_time_filter && !self.read_options.use_cache).then_some(self.range.time);
+        self.row_filter =
+            RowFilterEvaluator::new(&self.file, time, filters, &self.leaves.all, self.read_options.use_cache);
+        if self.row_filter.is_some() {
+            self.unfiltered = std::mem::take(&mut self.selected);
         }
     }
 
     /// Looks at further rows once those that are wanted have been read.
-    fn sift_more(&mut self) -> Result<()> {
-        if self.cuts_time
-            && self.reading.is_kept
+    fn refill_ranges(&mut self) -> Result<()> {
+        if self.needs_time_filter
+            && self.read_options.use_cache
             && let Some(leaf) = self.file.leaf(ColumnId::TIMESTAMP)
         {
-            for rows in [&mut self.wanted, &mut self.unsifted] {
-                *rows = cut_time(&self.file, leaf, std::mem::take(rows), self.range.time)?;
+            for rows in [&mut self.selected, &mut self.unfiltered] {
+                *rows = trim_to_time(&self.file, leaf, std::mem::take(rows), self.range.time)?;
             }
-            self.cuts_time = false;
+            self.needs_time_filter = false;
         }
-        while self.wanted.is_empty() && !self.unsifted.is_empty() {
+        while self.selected.is_empty() && !self.unfiltered.is_empty() {
             (self.reader, self.current, self.times) = (None, None, None);
-            let Some(sieve) = &mut self.sieve else {
-                self.wanted = std::mem::take(&mut self.unsifted);
+            let Some(row_filter) = &mut self.row_filter else {
+                self.selected = std::mem::take(&mut self.unfiltered);
                 return Ok(());
             };
-            Sifted { rows: self.wanted, times: self.times } = sieve.next(&self.file, &mut self.unsifted)?;
-            if !sieve.is_worth_it() {
-                self.sieve = None;
+            FilteredRows { rows: self.selected, times: self.times } =
+                row_filter.next(&self.file, &mut self.unfiltered)?;
+            if !row_filter.is_effective() {
+                self.row_filter = None;
             }
         }
         Ok(())
     }
 
     /// The next table that may have rows.
-    pub(super) fn peek(&mut self) -> Result<Option<TableUid>> {
-        self.sift_more()?;
-        Ok(self.wanted.front().map(|wanted| wanted.table))
+    pub(crate) fn peek(&mut self) -> Result<Option<TableUid>> {
+        self.refill_ranges()?;
+        Ok(self.selected.front().map(|range| range.table))
     }
 
     /// The next rows of `table`; `None` once there are no more.
-    pub(super) fn next_segment(&mut self, table: TableUid) -> Result<Option<Segment>> {
+    pub(crate) fn next_segment(&mut self, table: TableUid) -> Result<Option<Segment>> {
         loop {
             if let Some(segment) = self.ready.pop_front() {
                 return Ok(Some(segment));
@@ -310,12 +313,12 @@ impl FileSource {
                 Some((rows, offset)) if offset < rows.len => (rows, offset),
                 _ => (Arc::new(self.next_set()?), 0),
             };
-            let Some(wanted) = self.wanted.front_mut() else { return Ok(None) };
-            let left = usize::try_from(wanted.rows.end - wanted.rows.start).unwrap_or(usize::MAX);
+            let Some(range) = self.selected.front_mut() else { return Ok(None) };
+            let left = usize::try_from(range.rows.end - range.rows.start).unwrap_or(usize::MAX);
             let end = rows.len.min(offset.saturating_add(left));
-            wanted.rows.start += (end - offset) as u64;
-            if wanted.rows.is_empty() {
-                self.wanted.pop_front();
+            range.rows.start += (end - offset) as u64;
+            if range.rows.is_empty() {
+                self.selected.pop_front();
             }
             self.current = Some((Arc::clone(&rows), end));
             let segment = Segment { rows, start: offset, end, rank: self.rank };
@@ -341,7 +344,7 @@ impl FileSource {
                 let has_times = self.times.is_some();
                 let is_left = |leaf: &usize| !has_times || Some(*leaf) != self.file.leaf(ColumnId::TIMESTAMP);
                 let leaves: Vec<usize> = self.leaves.all.iter().copied().filter(is_left).collect();
-                RowReader::new(&self.file, &leaves, self.wanted.make_contiguous(), self.reading)?
+                RowReader::new(&self.file, &leaves, self.selected.make_contiguous(), self.read_options)?
             }
         };
         let batch =
@@ -362,9 +365,9 @@ impl FileSource {
     /// Rows of which nothing but their number is asked.
     fn counted_set(&self) -> RowSet {
         let rows: u64 =
-            self.wanted.iter().take(self.reading.batch_rows).map(|w| w.rows.end - w.rows.start).sum();
+            self.selected.iter().take(self.read_options.batch_rows).map(|w| w.rows.end - w.rows.start).sum();
         RowSet {
-            len: usize::try_from(rows).unwrap_or(usize::MAX).min(self.reading.batch_rows),
+            len: usize::try_from(rows).unwrap_or(usize::MAX).min(self.read_options.batch_rows),
             ticks: ScalarBuffer::default(),
             keys: RowKeys::None,
             columns: vec![None; self.range.projection.columns.len()],
@@ -380,14 +383,14 @@ impl FileSource {
             read.get(at).cloned()
         };
         let mut columns = Vec::with_capacity(self.range.projection.columns.len());
-        for wanted in &self.range.projection.columns {
-            let array = self.file.leaf(wanted.id).and_then(column);
-            if let Some(array) = array.as_ref().filter(|array| *array.data_type() != wanted.data_type) {
+        for projected in &self.range.projection.columns {
+            let array = self.file.leaf(projected.id).and_then(column);
+            if let Some(array) = array.as_ref().filter(|array| *array.data_type() != projected.data_type) {
                 let what = format!(
                     "column id={} type={} expected={}",
-                    wanted.id,
+                    projected.id,
                     array.data_type(),
-                    wanted.data_type
+                    projected.data_type
                 );
                 return Err(damaged(&self.file.path, what));
             }
@@ -415,7 +418,7 @@ impl FileSource {
 
     fn presence(&self, array: &dyn Array) -> Presence {
         let Some(sets) = array.as_binary_opt::<i32>() else { return Presence::Complete };
-        let mut patterns: Vec<Option<Pattern>> = vec![None];
+        let mut patterns: Vec<Option<ColumnMask>> = vec![None];
         let mut numbers: HashMap<&[u8], u16> = HashMap::new();
         let index = (0..sets.len())
             .map(|row| {
@@ -434,12 +437,12 @@ impl FileSource {
     }
 
     /// What the bits of `_set` mean for the columns that are read.
-    fn pattern(&self, bytes: &[u8]) -> Pattern {
+    fn pattern(&self, bytes: &[u8]) -> ColumnMask {
         let columns = &self.range.projection.columns;
         columns
             .iter()
-            .map(|wanted| {
-                let bit = self.file.column_ids.iter().position(|id| *id == wanted.id);
+            .map(|projected| {
+                let bit = self.file.column_ids.iter().position(|id| *id == projected.id);
                 bit.is_some_and(|bit| bytes.get(bit / 8).is_some_and(|byte| byte >> (bit % 8) & 1 == 1))
             })
             .collect()
@@ -450,7 +453,7 @@ impl Leaves {
     fn of(file: &OpenFile, projection: &Projection, need_ticks: bool, need_presence: bool) -> Self {
         let ticks = need_ticks.then(|| file.leaf(ColumnId::TIMESTAMP)).flatten();
         let presence = if need_presence { file.presence_leaf } else { None };
-        let columns = projection.columns.iter().filter_map(|wanted| file.leaf(wanted.id));
+        let columns = projection.columns.iter().filter_map(|projected| file.leaf(projected.id));
         let mut all: Vec<usize> = columns.chain(ticks).chain(presence).collect();
         all.sort_unstable();
         all.dedup();

@@ -8,92 +8,58 @@ use model::{ColumnId, Result, TableSchema, TableUid};
 use query::memory::QueryMemory;
 use query::source::{ScanColumn, ScanOrder, TimeRange};
 
-use super::super::Store;
-use super::super::output::Merged;
-use super::super::scan::{Scan, ScanPlan};
-use super::super::selection::Selection;
-use super::super::snapshot::StoreSnapshot;
-use super::Missing;
-use super::rows::LastRows;
+use super::plan::ScanPlan;
+use super::scanner::Scan;
+use super::snapshot::StoreSnapshot;
 use crate::block::{BlockRun, RowBlock};
+use crate::store::cache::{LoadRequest, LoadedRows};
+use crate::store::rows::{MergedBatch, Selection};
 
 /// The first stretch of time that is looked through is this part of all, and each further one twice as long.
-const FIRST_PART: u64 = 64;
+const FIRST_WINDOW_DIVISOR: u64 = 64;
 /// Once so many rows are read, values that last rows do not have are not looked for any more: a column that is never
 /// written would have every row read.
 const VALUE_ROWS_MAX: usize = 4 << 20;
 
 /// Tables whose last rows are to be found. Needs nothing from the store: writes and reads go on beside it.
 #[derive(Debug)]
-pub struct LastLoad {
-    owner: TableUid,
-    schema: Arc<TableSchema>,
-    snapshot: StoreSnapshot,
-    missing: Missing,
+pub struct LastCacheLoad {
+    pub(crate) owner: TableUid,
+    pub(crate) schema: Arc<TableSchema>,
+    pub(crate) snapshot: StoreSnapshot,
+    pub(crate) request: LoadRequest,
 }
 
-/// What was found, as of the moment that the load began.
-#[derive(Debug)]
-pub struct LoadedRows {
-    pub(super) number: u64,
-    pub(super) rows: LastRows,
-    /// There was no room for some.
-    pub(super) left_out: bool,
-}
-
-impl Store {
-    /// Begins to load the last rows of those of `tables` that the cache does not hold: all that `owner` has. `None` where
-    /// there is nothing to do, or no room.
-    pub fn load_last(
-        &mut self,
-        owner: TableUid,
-        schema: &Arc<TableSchema>,
-        tables: Vec<TableUid>,
-    ) -> Option<LastLoad> {
-        let missing = self.last.begin_load(owner, schema, tables)?;
-        Some(LastLoad { owner, schema: Arc::clone(schema), snapshot: self.snapshot(), missing })
-    }
-
-    /// From now on the cache holds what was loaded, with all that was written meanwhile. `None` for a load that failed: it
-    /// is not tried again before something has changed.
-    pub fn install_last(&mut self, loaded: Option<LoadedRows>) {
-        match loaded {
-            Some(loaded) => self.last.finish_load(loaded),
-            None => self.last.fail_load(),
-        }
-    }
-}
-
-impl LastLoad {
+impl LastCacheLoad {
     /// Reads. Blocks for long: for a thread that may. `None` if `go_on` said no.
     ///
     /// # Errors
     /// The disk's, or `Damaged` with the file's name.
-    pub fn run(self, go_on: impl Fn() -> bool) -> Result<Option<LoadedRows>> {
-        let Self { owner, schema, snapshot, missing } = self;
-        let Missing { number, tables, held, room, mut rows } = missing;
-        let mut left: Vec<TableUid> = tables.into_iter().filter(|table| !held.holds(*table)).collect();
+    pub fn run(self, should_continue: impl Fn() -> bool) -> Result<Option<LoadedRows>> {
+        let Self { owner, schema, snapshot, request } = self;
+        let LoadRequest { number, tables, cached, available_bytes, mut rows } = request;
+        let mut left: Vec<TableUid> = tables.into_iter().filter(|table| !cached.holds(*table)).collect();
         // Writes copy what somebody holds.
-        drop(held);
-        let wanted = left.len();
+        drop(cached);
+        let requested = left.len();
         left.retain(|table| {
-            let fits = rows.bytes() + rows.table_bytes() <= room;
+            let fits = rows.bytes() + rows.table_bytes() <= available_bytes;
             if fits {
                 rows.add(*table);
             }
             fits
         });
-        let left_out = left.len() < wanted;
+        let is_partial = left.len() < requested;
         let search = Search { owner, schema, snapshot };
         let (mut read, time) = (0, search.snapshot.time(owner));
-        let mut length = time.last_inclusive.abs_diff(time.first) / FIRST_PART + 1;
+        let mut length = time.last_inclusive.abs_diff(time.first) / FIRST_WINDOW_DIVISOR + 1;
         let mut last_inclusive = time.last_inclusive;
         while last_inclusive >= time.first && !left.is_empty() {
             let first = last_inclusive.saturating_sub_unsigned(length - 1).max(time.first);
             let plan = search.plan(TimeRange { first, last_inclusive }, &left);
             let mut scan = Scan::new(plan.clone(), search.snapshot.inputs(&plan));
             while let Some(merged) = scan.next_rows()? {
-                if !go_on() {
+                if !should_continue() {
                     return Ok(None);
                 }
                 read += merged.rows;
@@ -105,7 +71,7 @@ impl LastLoad {
             left.retain(|table| rows.misses(*table, read < VALUE_ROWS_MAX, first));
             (last_inclusive, length) = (first - 1, length.saturating_mul(2));
         }
-        Ok(Some(LoadedRows { number, rows, left_out }))
+        Ok(Some(LoadedRows { number, rows, is_partial }))
     }
 }
 
@@ -119,7 +85,7 @@ struct Search {
 impl Search {
     fn plan(&self, time: TimeRange, tables: &[TableUid]) -> ScanPlan {
         let columns = || self.schema.columns.iter();
-        let precision = self.snapshot.options.precision;
+        let precision = self.snapshot.precision;
         let field = |column: &model::ColumnDef| Field::new("", column.data_type.arrow(precision), true);
         ScanPlan {
             owner: self.owner,
@@ -136,7 +102,7 @@ impl Search {
     }
 
     /// Rows of a scan as a write of them.
-    fn block(&self, merged: Merged) -> RowBlock {
+    fn block(&self, merged: MergedBatch) -> RowBlock {
         let runs = merged.runs.iter();
         let runs =
             runs.map(|run| BlockRun { table: run.table, end: u32::try_from(run.end).unwrap_or(u32::MAX) });

@@ -7,23 +7,23 @@ use model::TableUid;
 use proto::keys::RowKeys;
 use query::source::TimeRange;
 
-use super::deletions::OwnerDeletions;
-use super::memtable::{MemBlock, Memtable, Stretch, TableStretches};
-use super::output::{Merged, Output, Run};
-use super::projection::{KeyKind, Projection};
-use super::row_key::{RowKey, TextKey};
-use super::rows::{Presence, Rank, RowSet, Segment, Widths};
-use super::selection::Selection;
+use super::plan::SourceRange;
+use crate::store::deletions::OwnerDeletions;
+use crate::store::memtable::{BlockSlice, MemBlock, Memtable, TableSlices};
+use crate::store::rows::{
+    BatchBuilder, KeyKind, MergedBatch, Presence, Projection, Rank, RowKey, RowSet, Run, Segment, Selection,
+    TextKey, Widths,
+};
 
 /// Index entries taken from a memtable under one hold of its lock.
-const STRETCHES_PER_LOOK: usize = 16 * 1024;
+const SLICES_PER_LOCK: usize = 16 * 1024;
 
 /// Segments of one table that follow each other in time. Several of them overlap.
-pub(super) type Chain = VecDeque<Segment>;
+pub(crate) type Chain = VecDeque<Segment>;
 
 /// Walks the selected tables of one owner in uid order.
 #[derive(Debug)]
-pub(super) struct MemSource {
+pub(crate) struct MemtableSource {
     memtable: Arc<Memtable>,
     owner: TableUid,
     seq_end: u64,
@@ -37,19 +37,9 @@ pub(super) struct MemSource {
     sets: HashMap<u64, Arc<RowSet>>,
 }
 
-/// What a source reads.
-#[derive(Clone, Debug)]
-pub(super) struct SourceRange {
-    pub(super) owner: TableUid,
-    pub(super) time: TimeRange,
-    pub(super) selection: Selection,
-    pub(super) projection: Arc<Projection>,
-    pub(super) deletions: Arc<OwnerDeletions>,
-}
-
-impl MemSource {
+impl MemtableSource {
     /// Rows applied before `seq_end`.
-    pub(super) fn new(memtable: Arc<Memtable>, seq_end: u64, range: SourceRange) -> Self {
+    pub(crate) fn new(memtable: Arc<Memtable>, seq_end: u64, range: SourceRange) -> Self {
         Self {
             memtable,
             owner: range.owner,
@@ -65,14 +55,14 @@ impl MemSource {
     }
 
     /// The next table with rows.
-    pub(super) fn peek(&mut self) -> Option<TableUid> {
+    pub(crate) fn peek(&mut self) -> Option<TableUid> {
         while self.ready.is_empty() {
             let from = self.from?;
-            let (found, next) = self.look(from);
+            let (found, next) = self.read_index(from);
             self.from = next;
-            let mut regrouped = self.regroup(&found).into_iter().peekable();
+            let mut coalesced = self.coalesce(&found).into_iter().peekable();
             for table in found {
-                if let Some((_, rows)) = regrouped.next_if(|(regrouped, _)| *regrouped == table.table) {
+                if let Some((_, rows)) = coalesced.next_if(|(coalesced, _)| *coalesced == table.table) {
                     self.ready.push_back((table.table, vec![Chain::from([rows])]));
                     continue;
                 }
@@ -90,32 +80,32 @@ impl MemSource {
     }
 
     /// That table's rows.
-    pub(super) fn take(&mut self) -> Vec<Chain> {
+    pub(crate) fn take(&mut self) -> Vec<Chain> {
         self.ready.pop_front().map(|(_, chains)| chains).unwrap_or_default()
     }
 
-    fn look(&self, from: TableUid) -> (Vec<TableStretches>, Option<TableUid>) {
+    fn read_index(&self, from: TableUid) -> (Vec<TableSlices>, Option<TableUid>) {
         let Some(listed) = self.selection.listed_from(from) else {
-            return self.memtable.tables_from(self.owner, from, self.seq_end, STRETCHES_PER_LOOK);
+            return self.memtable.tables_from(self.owner, from, self.seq_end, SLICES_PER_LOCK);
         };
         let uids = listed.iter().copied();
-        let (found, seen) = self.memtable.tables_of(self.owner, uids, self.seq_end, STRETCHES_PER_LOOK);
+        let (found, seen) = self.memtable.tables_of(self.owner, uids, self.seq_end, SLICES_PER_LOCK);
         (found, listed.get(seen).copied())
     }
 
     /// Lays the table's stretches one after the other where they ascend, beside each other where they do not: each goes
     /// behind the latest chain end that is before it, so that rows in order make one chain and a merge compares
     /// nothing.
-    fn chains<K: RowKey>(&mut self, table: &TableStretches) -> Vec<Chain> {
+    fn chains<K: RowKey>(&mut self, table: &TableSlices) -> Vec<Chain> {
         if self.deletions.is_dropped(table.table) {
             return Vec::new();
         }
         let mut chains: Vec<Chain> = Vec::new();
         let mut ends: BTreeMap<(i64, K), usize> = BTreeMap::new();
         let mut kept = Vec::new();
-        for stretch in &table.stretches {
-            let Some(segment) = self.segment(stretch) else { continue };
-            self.deletions.cut(table.table, stretch.block.version, segment, &mut kept);
+        for slice in &table.slices {
+            let Some(segment) = self.segment(slice) else { continue };
+            self.deletions.cut(table.table, slice.block.version, segment, &mut kept);
             for segment in kept.drain(..) {
                 let first = (segment.first_tick(), K::of(&segment.rows, segment.start));
                 let last = (segment.last_tick(), K::of(&segment.rows, segment.end - 1));
@@ -140,15 +130,15 @@ impl MemSource {
         chains
     }
 
-    fn segment(&mut self, stretch: &Stretch) -> Option<Segment> {
-        let block = &stretch.block;
-        let ticks = block.ticks.get(stretch.start..stretch.end)?;
+    fn segment(&mut self, slice: &BlockSlice) -> Option<Segment> {
+        let block = &slice.block;
+        let ticks = block.ticks.get(slice.start..slice.end)?;
         if *ticks.first()? > self.time.last_inclusive || *ticks.last()? < self.time.first {
             return None;
         }
         let rows = self.rows_of(block);
         let rank = Rank { generation: self.memtable.generation, seq: block.seq };
-        Segment { rows, start: stretch.start, end: stretch.end, rank }
+        Segment { rows, start: slice.start, end: slice.end, rank }
             .clip(self.time.first, self.time.last_inclusive)
     }
 
@@ -163,19 +153,19 @@ const SHORT_ROWS: usize = 8;
 /// Of wider rows the copy costs more than it saves.
 const COPIED_ROW_BYTES_MAX: usize = 256;
 
-impl MemSource {
+impl MemtableSource {
     /// Copies the rows of tables that have short stretches to lie one behind the other: one segment each, in the order of
     /// `found`. So they are where rows come in the order of time, and a merge has more to do for a stretch than it takes to
     /// copy its few rows. Tables are left out whose rows did not come in order, or are hidden in part.
-    fn regroup(&mut self, found: &[TableStretches]) -> Vec<(TableUid, Segment)> {
-        let mut output = Output::default();
+    fn coalesce(&mut self, found: &[TableSlices]) -> Vec<(TableUid, Segment)> {
+        let mut output = BatchBuilder::default();
         let mut ticks: Vec<i64> = Vec::new();
         let mut numbers: Vec<Option<u32>> = Vec::new();
         for table in found {
-            if !self.is_regrouped(table) {
+            if !self.should_coalesce(table) {
                 continue;
             }
-            for Stretch { block, number, start, end } in &table.stretches {
+            for BlockSlice { block, number, start, end } in &table.slices {
                 if numbers.len() <= *number {
                     numbers.resize(number + 1, None);
                 }
@@ -189,7 +179,7 @@ impl MemSource {
             return Vec::new();
         }
         // What cannot be copied is merged.
-        let Ok(Merged { columns, runs, rows: len }) = output.finish(&self.projection) else {
+        let Ok(MergedBatch { columns, runs, rows: len }) = output.finish(&self.projection) else {
             return Vec::new();
         };
         let widths = Widths::of(columns.iter(), true);
@@ -207,11 +197,11 @@ impl MemSource {
     }
 
     /// Whether its rows are few in each stretch, whole, and ascend as they came.
-    fn is_regrouped(&mut self, table: &TableStretches) -> bool {
-        let stretches = &table.stretches;
-        let rows: usize = stretches.iter().map(|stretch| stretch.end - stretch.start).sum();
-        let Some(oldest) = stretches.first().filter(|_| stretches.len() > 1) else { return false };
-        if rows > stretches.len() * SHORT_ROWS
+    fn should_coalesce(&mut self, table: &TableSlices) -> bool {
+        let slices = &table.slices;
+        let rows: usize = slices.iter().map(|slice| slice.end - slice.start).sum();
+        let Some(oldest) = slices.first().filter(|_| slices.len() > 1) else { return false };
+        if rows > slices.len() * SHORT_ROWS
             || self.projection.key != KeyKind::None
             || self.deletions.is_dropped(table.table)
             || !self.deletions.none_after(oldest.block.version)
@@ -219,7 +209,7 @@ impl MemSource {
             return false;
         }
         let mut last = None;
-        stretches.iter().all(|Stretch { block, start, end, .. }| {
+        slices.iter().all(|BlockSlice { block, start, end, .. }| {
             let ticks = block.ticks.get(*start..*end).unwrap_or_default();
             let (Some(first), Some(end)) = (ticks.first(), ticks.last()) else { return false };
             let follows = last.replace(*end).is_none_or(|last| last < *first);
@@ -230,12 +220,12 @@ impl MemSource {
 }
 
 /// The columns of a block that are read.
-pub(super) fn project(block: &MemBlock, projection: &Projection) -> RowSet {
+pub(crate) fn project(block: &MemBlock, projection: &Projection) -> RowSet {
     let columns: Vec<_> = projection
         .columns
         .iter()
-        .map(|wanted| {
-            let found = block.columns.iter().find(|(id, _)| *id == wanted.id);
+        .map(|requested| {
+            let found = block.columns.iter().find(|(id, _)| *id == requested.id);
             found.map(|(_, array)| Arc::clone(array))
         })
         .collect();

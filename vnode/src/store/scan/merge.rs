@@ -10,16 +10,15 @@ use std::sync::Arc;
 use model::{Result, TableUid};
 
 use super::file_source::FileSource;
-use super::mem_source::{Chain, MemSource};
-use super::output::{FillLimit, Output};
-use super::projection::{KeyKind, Projection};
-use super::row_key::{RowKey, TextKey};
-use super::rows::{RowSet, Segment};
+use super::memtable_source::{Chain, MemtableSource};
+use crate::store::rows::{
+    BatchBuilder, BatchLimit, KeyKind, Projection, Rank, RowKey, RowSet, Segment, TextKey,
+};
 
 /// One input.
 #[derive(Debug)]
-pub(super) enum Source {
-    Mem(MemSource),
+pub(crate) enum Source {
+    Mem(MemtableSource),
     File(Box<FileSource>),
 }
 
@@ -33,17 +32,17 @@ impl Source {
     }
 
     /// Rows of a file that it has to look at; `None` where these are more than `rows_max` or have to be decoded first.
-    pub(super) fn rows_at_hand(&self, rows_max: u64) -> Option<u64> {
+    pub(crate) fn cached_rows(&self, rows_max: u64) -> Option<u64> {
         match self {
             Self::Mem(_) => Some(0),
-            Self::File(source) => source.rows_at_hand(rows_max),
+            Self::File(source) => source.cached_rows(rows_max),
         }
     }
 }
 
 /// Where a lane's further segments come from.
 #[derive(Debug)]
-enum Feed {
+enum CursorInput {
     Chain(Chain),
     /// The file source with this number, read as it is needed.
     File(usize),
@@ -51,12 +50,12 @@ enum Feed {
 
 /// Rows of the current table that ascend strictly.
 #[derive(Debug)]
-struct Lane {
+struct Cursor {
     current: Segment,
-    feed: Feed,
+    feed: CursorInput,
 }
 
-impl Lane {
+impl Cursor {
     fn head<K: RowKey>(&self, number: usize) -> Reverse<(i64, K, usize)> {
         Reverse((self.current.first_tick(), K::of(&self.current.rows, self.current.start), number))
     }
@@ -64,7 +63,7 @@ impl Lane {
 
 /// A merge under way.
 #[derive(Debug)]
-pub(super) enum Merge {
+pub(crate) enum Merge {
     Times(MergeBy<()>),
     Numbers(MergeBy<i64>),
     Texts(MergeBy<TextKey>),
@@ -72,7 +71,7 @@ pub(super) enum Merge {
 
 impl Merge {
     /// `projection` is that of the sources.
-    pub(super) fn new(sources: Vec<Source>, projection: &Projection) -> Self {
+    pub(crate) fn new(sources: Vec<Source>, projection: &Projection) -> Self {
         let columns = projection.columns.len();
         match projection.key {
             KeyKind::None => Self::Times(MergeBy::new(sources, columns)),
@@ -83,7 +82,7 @@ impl Merge {
 
     /// Fills `output` up to the limit, or rather less where a boundary of the input saves copying. False once nothing is
     /// left.
-    pub(super) fn fill(&mut self, output: &mut Output, limit: FillLimit) -> Result<bool> {
+    pub(crate) fn fill(&mut self, output: &mut BatchBuilder, limit: BatchLimit) -> Result<bool> {
         match self {
             Self::Times(merge) => merge.fill(output, limit),
             Self::Numbers(merge) => merge.fill(output, limit),
@@ -92,7 +91,7 @@ impl Merge {
     }
 
     /// Bytes of rows that the inputs hold decoded.
-    pub(super) fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         match self {
             Self::Times(merge) => merge.held_bytes(),
             Self::Numbers(merge) => merge.held_bytes(),
@@ -103,11 +102,11 @@ impl Merge {
 
 /// A merge over rows that are told apart by time and a key of this kind.
 #[derive(Debug)]
-pub(super) struct MergeBy<K> {
+pub(crate) struct MergeBy<K> {
     sources: Vec<Source>,
     columns: usize,
     table: TableUid,
-    lanes: Vec<Lane>,
+    cursors: Vec<Cursor>,
     /// Lanes by time and key of their first row.
     heads: BinaryHeap<Reverse<(i64, K, usize)>>,
 }
@@ -117,10 +116,10 @@ const _: () = assert!(size_of::<(i64, (), usize)>() == size_of::<(i64, usize)>()
 
 impl<K: RowKey> MergeBy<K> {
     fn new(sources: Vec<Source>, columns: usize) -> Self {
-        Self { sources, columns, table: TableUid(0), lanes: Vec::new(), heads: BinaryHeap::new() }
+        Self { sources, columns, table: TableUid(0), cursors: Vec::new(), heads: BinaryHeap::new() }
     }
 
-    fn fill(&mut self, output: &mut Output, limit: FillLimit) -> Result<bool> {
+    fn fill(&mut self, output: &mut BatchBuilder, limit: BatchLimit) -> Result<bool> {
         while !output.is_full(limit) {
             if self.heads.is_empty() && !self.open_table()? {
                 return Ok(false);
@@ -142,15 +141,15 @@ impl<K: RowKey> MergeBy<K> {
     }
 
     /// Whether going on would mix in rows of another set although the input is alone.
-    fn at_boundary(&self, output: &Output) -> bool {
-        match self.lanes.as_slice() {
-            [lane] => !output.continues(&lane.current),
+    fn at_boundary(&self, output: &BatchBuilder) -> bool {
+        match self.cursors.as_slice() {
+            [cursor] => !output.continues(&cursor.current),
             _ => false,
         }
     }
 
     /// Moves one stretch or one row.
-    fn step(&mut self, output: &mut Output, room: FillLimit) -> Result<()> {
+    fn step(&mut self, output: &mut BatchBuilder, room: BatchLimit) -> Result<()> {
         let Some(Reverse((tick, key, number))) = self.heads.pop() else { return Ok(()) };
         let same = |Reverse((next, other, _)): &Reverse<(i64, K, usize)>| *next == tick && *other == key;
         if self.heads.peek().is_some_and(|next| same(next) && !self.is_alone()) {
@@ -158,8 +157,8 @@ impl<K: RowKey> MergeBy<K> {
         }
         let limit = self.heads.peek();
         let room = room.less(output);
-        let Some(lane) = self.lanes.get(number) else { return Ok(()) };
-        let mut piece = lane.current.clone();
+        let Some(cursor) = self.cursors.get(number) else { return Ok(()) };
+        let mut piece = cursor.current.clone();
         if let Some(Reverse((limit, limit_key, _))) = limit
             && piece.last_tick() >= *limit
         {
@@ -172,12 +171,12 @@ impl<K: RowKey> MergeBy<K> {
     }
 
     fn is_alone(&self) -> bool {
-        self.lanes.len() == 1
+        self.cursors.len() == 1
     }
 
     /// Starts the next table. False if there is none.
     fn open_table(&mut self) -> Result<bool> {
-        self.lanes.clear();
+        self.cursors.clear();
         loop {
             let mut next: Option<TableUid> = None;
             for source in &mut self.sources {
@@ -196,19 +195,20 @@ impl<K: RowKey> MergeBy<K> {
                     Source::Mem(source) => {
                         for mut chain in source.take() {
                             if let Some(current) = chain.pop_front() {
-                                self.lanes.push(Lane { current, feed: Feed::Chain(chain) });
+                                self.cursors.push(Cursor { current, feed: CursorInput::Chain(chain) });
                             }
                         }
                     }
                     Source::File(source) => {
                         if let Some(current) = source.next_segment(table)? {
-                            self.lanes.push(Lane { current, feed: Feed::File(number) });
+                            self.cursors.push(Cursor { current, feed: CursorInput::File(number) });
                         }
                     }
                 }
             }
-            if !self.lanes.is_empty() {
-                self.heads = self.lanes.iter().enumerate().map(|(number, lane)| lane.head(number)).collect();
+            if !self.cursors.is_empty() {
+                self.heads =
+                    self.cursors.iter().enumerate().map(|(number, cursor)| cursor.head(number)).collect();
                 return Ok(true);
             }
         }
@@ -216,26 +216,26 @@ impl<K: RowKey> MergeBy<K> {
 
     /// Takes `rows` rows off a lane whose head is not in the heap, and puts its next head there.
     fn advance(&mut self, number: usize, rows: usize) -> Result<()> {
-        let Some(lane) = self.lanes.get_mut(number) else { return Ok(()) };
-        lane.current.start += rows;
-        if lane.current.start >= lane.current.end {
-            let next = match &mut lane.feed {
-                Feed::Chain(chain) => chain.pop_front(),
-                Feed::File(source) => match self.sources.get_mut(*source) {
+        let Some(cursor) = self.cursors.get_mut(number) else { return Ok(()) };
+        cursor.current.start += rows;
+        if cursor.current.start >= cursor.current.end {
+            let next = match &mut cursor.feed {
+                CursorInput::Chain(chain) => chain.pop_front(),
+                CursorInput::File(source) => match self.sources.get_mut(*source) {
                     Some(Source::File(source)) => source.next_segment(self.table)?,
                     _ => None,
                 },
             };
             let Some(next) = next else { return Ok(()) };
-            lane.current = next;
+            cursor.current = next;
         }
-        let head = lane.head(number);
+        let head = cursor.head(number);
         self.heads.push(head);
         Ok(())
     }
 
     /// Puts together the rows that several lanes hold for this time and key; `first` is one of them.
-    fn merge_row(&mut self, tick: i64, key: &K, first: usize, output: &mut Output) -> Result<()> {
+    fn merge_row(&mut self, tick: i64, key: &K, first: usize, output: &mut BatchBuilder) -> Result<()> {
         let mut numbers = vec![first];
         while let Some(Reverse((next, other, number))) = self.heads.peek()
             && *next == tick
@@ -246,15 +246,15 @@ impl<K: RowKey> MergeBy<K> {
         }
         let mut rows: Vec<_> = numbers
             .iter()
-            .filter_map(|number| self.lanes.get(*number))
-            .map(|lane| (lane.current.rank, Arc::clone(&lane.current.rows), lane.current.start))
+            .filter_map(|number| self.cursors.get(*number))
+            .map(|cursor| (cursor.current.rank, Arc::clone(&cursor.current.rows), cursor.current.start))
             .collect();
         rows.sort_by_key(|(rank, ..)| Reverse(*rank));
         let newest_first: Vec<(Arc<RowSet>, usize)> =
             rows.into_iter().map(|(_, set, row)| (set, row)).collect();
         match newest_first.first() {
             Some((set, row)) if set.presence.pattern(*row).is_none() => {
-                let rank = super::rows::Rank { generation: 0, seq: 0 };
+                let rank = Rank { generation: 0, seq: 0 };
                 output.push(self.table, &Segment { rows: Arc::clone(set), start: *row, end: row + 1, rank });
             }
             _ => output.push_merged(self.table, &newest_first, self.columns),

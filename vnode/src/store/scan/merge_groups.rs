@@ -6,38 +6,38 @@ use std::sync::Arc;
 use model::Precision;
 use query::source::{ScanOrder, TimeRange};
 
-use super::deletions::OwnerDeletions;
-use super::file::DataFile;
-use super::memtable::{Memtable, OwnerSummary, bucket_range};
-use super::scan::ScanPlan;
-use super::selection::Selection;
-use crate::turns::AtWork;
+use super::plan::ScanPlan;
+use crate::store::deletions::OwnerDeletions;
+use crate::store::file::DataFile;
+use crate::store::foreground::ForegroundGuard;
+use crate::store::memtable::{Memtable, OwnerSummary};
+use crate::store::rows::{Selection, bucket_range};
 
 /// What a snapshot holds of one owner.
 #[derive(Debug)]
-pub(super) struct Inputs {
-    pub(super) precision: Precision,
-    pub(super) duration_ticks: i64,
-    pub(super) files: Vec<Arc<DataFile>>,
+pub(crate) struct Inputs {
+    pub(crate) precision: Precision,
+    pub(crate) duration_ticks: i64,
+    pub(crate) files: Vec<Arc<DataFile>>,
     /// With the sequence number that ends what is seen of each.
-    pub(super) memtables: Vec<(Arc<Memtable>, u64)>,
-    pub(super) deletions: Arc<OwnerDeletions>,
+    pub(crate) memtables: Vec<(Arc<Memtable>, u64)>,
+    pub(crate) deletions: Arc<OwnerDeletions>,
     /// Merges of files leave room to who reads.
-    pub(super) _at_work: AtWork,
+    pub(crate) _foreground: ForegroundGuard,
 }
 
 /// Inputs of one merge. Groups of one scan do not overlap in time and follow each other, unless the order by table over
 /// all times makes them one.
 #[derive(Clone, Debug)]
-pub(super) struct Group {
-    pub(super) time: TimeRange,
-    pub(super) files: Vec<Arc<DataFile>>,
-    pub(super) memtables: Vec<(Arc<Memtable>, u64)>,
+pub(crate) struct MergeGroup {
+    pub(crate) time: TimeRange,
+    pub(crate) files: Vec<Arc<DataFile>>,
+    pub(crate) memtables: Vec<(Arc<Memtable>, u64)>,
     /// Rows that the memtables of the group hold, of whatever time.
-    pub(super) memtable_rows: usize,
+    pub(crate) memtable_rows: usize,
 }
 
-impl Group {
+impl MergeGroup {
     fn at(time: TimeRange) -> Self {
         Self { time, files: Vec::new(), memtables: Vec::new(), memtable_rows: 0 }
     }
@@ -55,7 +55,7 @@ impl Group {
     }
 
     /// Cuts the time into parts of about `rows_max` rows each, supposing that rows lie evenly.
-    pub(super) fn split(self, rows_max: u64, tables: &Selection) -> Vec<Self> {
+    pub(crate) fn split(self, rows_max: u64, tables: &Selection) -> Vec<Self> {
         let listed = match tables {
             Selection::All(_) => u64::MAX,
             Selection::Listed(tables, _) => tables.len() as u64,
@@ -87,7 +87,7 @@ impl Group {
 }
 
 /// The groups of a scan in order of time.
-pub(super) fn groups(plan: &ScanPlan, inputs: &Inputs) -> VecDeque<Group> {
+pub(crate) fn groups(plan: &ScanPlan, inputs: &Inputs) -> VecDeque<MergeGroup> {
     if plan.time.is_empty() || plan.limit == Some(0) {
         return VecDeque::new();
     }
@@ -95,7 +95,7 @@ pub(super) fn groups(plan: &ScanPlan, inputs: &Inputs) -> VecDeque<Group> {
     for file in &inputs.files {
         let time = file.meta.time().intersect(plan.time);
         if !time.is_empty() && may_hold(file, &plan.tables) {
-            let mut item = Group::at(time);
+            let mut item = MergeGroup::at(time);
             item.files.push(Arc::clone(file));
             items.push(item);
         }
@@ -103,7 +103,7 @@ pub(super) fn groups(plan: &ScanPlan, inputs: &Inputs) -> VecDeque<Group> {
     for (memtable, seq_end) in &inputs.memtables {
         let Some(summary) = memtable.summary(plan.owner) else { continue };
         for time in memtable_times(&summary, plan.time, inputs.duration_ticks) {
-            let mut item = Group::at(time);
+            let mut item = MergeGroup::at(time);
             item.add_memtable(memtable, *seq_end, summary.rows);
             items.push(item);
         }
@@ -112,7 +112,7 @@ pub(super) fn groups(plan: &ScanPlan, inputs: &Inputs) -> VecDeque<Group> {
         return one_group(items);
     }
     items.sort_by_key(|item| item.time.first);
-    let mut groups: VecDeque<Group> = VecDeque::new();
+    let mut groups: VecDeque<MergeGroup> = VecDeque::new();
     for item in items {
         match groups.back_mut() {
             // Two stretches of memtable with no file between them need not be told apart.
@@ -128,14 +128,14 @@ pub(super) fn groups(plan: &ScanPlan, inputs: &Inputs) -> VecDeque<Group> {
     groups
 }
 
-fn one_group(items: Vec<Group>) -> VecDeque<Group> {
+fn one_group(items: Vec<MergeGroup>) -> VecDeque<MergeGroup> {
     let mut items = items.into_iter();
     let Some(mut all) = items.next() else { return VecDeque::new() };
     items.for_each(|item| join(&mut all, item));
     VecDeque::from([all])
 }
 
-fn join(group: &mut Group, item: Group) {
+fn join(group: &mut MergeGroup, item: MergeGroup) {
     group.time.first = group.time.first.min(item.time.first);
     group.time.last_inclusive = group.time.last_inclusive.max(item.time.last_inclusive);
     group.files.extend(item.files);
@@ -147,10 +147,10 @@ fn join(group: &mut Group, item: Group) {
 /// The buckets in which a memtable has rows, cut to what is wanted.
 fn memtable_times(
     summary: &OwnerSummary,
-    wanted: TimeRange,
+    requested: TimeRange,
     duration_ticks: i64,
 ) -> impl Iterator<Item = TimeRange> {
-    let within = summary.time.intersect(wanted);
+    let within = summary.time.intersect(requested);
     let buckets = summary.buckets.iter();
     buckets
         .map(move |bucket| bucket_range(*bucket, duration_ticks).intersect(within))

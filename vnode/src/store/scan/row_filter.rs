@@ -12,18 +12,15 @@ use arrow_buffer::BooleanBuffer;
 use model::{ColumnId, Error, Result};
 use query::source::{RowFilter, TimeRange};
 
-use super::error::damaged;
-use super::file::OpenFile;
-use super::reader::{Decoded, Reading, RowReader};
-use super::rows::ticks_of;
-use super::scan::{BATCH_BYTES, BATCH_ROWS};
-use super::wanted::Wanted;
-use crate::state::verdict;
+use super::plan::{BATCH_BYTES, BATCH_ROWS};
+use crate::arrays::evaluate_predicate;
+use crate::store::file::{Decoded, OpenFile, ReadOptions, RowRange, RowReader, damaged};
+use crate::store::rows::ticks_of;
 
 // These four are estimates.
 
 /// For each column that is read twice there have to be so many others.
-const OTHERS_MIN: usize = 2;
+const OTHER_COLUMNS_MIN: usize = 2;
 /// Fewer rows between others that pass are read too, and not jumped over.
 const GAP_MIN: u64 = 64;
 /// Rows that are looked at in one go; their times are held meanwhile.
@@ -33,7 +30,7 @@ const ROWS_PER_START: u64 = 8;
 
 /// The conditions, and what became of the rows that they were asked about last.
 #[derive(Debug)]
-pub(super) struct Sieve {
+pub(crate) struct RowFilterEvaluator {
     time: Option<TimeRange>,
     filters: Vec<RowFilter>,
     /// Columns that are read for it, ascending.
@@ -41,29 +38,29 @@ pub(super) struct Sieve {
     /// The place of the timestamps among them.
     ticks_at: Option<usize>,
     /// Number of columns that are read for rows that pass.
-    others: usize,
-    reading: Reading,
-    asked: u64,
-    passed: u64,
+    other_columns: usize,
+    read_options: ReadOptions,
+    evaluated: u64,
+    matched: u64,
 }
 
 /// Rows that pass, and some beside them.
 #[derive(Debug)]
-pub(super) struct Sifted {
-    pub(super) rows: VecDeque<Wanted>,
+pub(crate) struct FilteredRows {
+    pub(crate) rows: VecDeque<RowRange>,
     /// Their times, if these were read.
-    pub(super) times: Option<ArrayRef>,
+    pub(crate) times: Option<ArrayRef>,
 }
 
-impl Sieve {
+impl RowFilterEvaluator {
     /// Of the conditions on columns that the file has. `read` are the leaf columns that are read; `None` where looking at
     /// some of them first saves little.
-    pub(super) fn new(
+    pub(crate) fn new(
         file: &OpenFile,
         time: Option<TimeRange>,
         filters: &[RowFilter],
         read: &[usize],
-        is_kept: bool,
+        use_cache: bool,
     ) -> Option<Self> {
         let has_columns = |filter: &&RowFilter| filter.columns.iter().all(|id| file.leaf(*id).is_some());
         let filters: Vec<RowFilter> = filters.iter().filter(has_columns).cloned().collect();
@@ -75,52 +72,56 @@ impl Sieve {
         // Only who reads times can be given them.
         let ticks = file.leaf(ColumnId::TIMESTAMP).filter(|leaf| read.contains(leaf));
         let ticks_at = ticks.and_then(|leaf| leaves.binary_search(&leaf).ok());
-        let others = read.iter().filter(|leaf| !leaves.contains(leaf)).count();
+        let other_columns = read.iter().filter(|leaf| !leaves.contains(leaf)).count();
         let read_twice = leaves.len() - usize::from(ticks_at.is_some());
-        if leaves.is_empty() || others < (OTHERS_MIN * read_twice).max(1) {
+        if leaves.is_empty() || other_columns < (OTHER_COLUMNS_MIN * read_twice).max(1) {
             // Time alone may be worth it still.
-            return if filters.is_empty() { None } else { Self::new(file, time, &[], read, is_kept) };
+            return if filters.is_empty() { None } else { Self::new(file, time, &[], read, use_cache) };
         }
         let row_bytes = leaves.iter().map(|leaf| file.row_bytes(*leaf)).fold(1, u64::saturating_add);
         let fitting = usize::try_from(BATCH_BYTES as u64 / row_bytes).unwrap_or(BATCH_ROWS);
-        let reading = Reading { batch_rows: fitting.clamp(1, BATCH_ROWS), is_kept };
-        Some(Self { time, filters, leaves, ticks_at, others, reading, asked: 0, passed: 0 })
+        let read_options = ReadOptions { batch_rows: fitting.clamp(1, BATCH_ROWS), use_cache };
+        Some(Self { time, filters, leaves, ticks_at, other_columns, read_options, evaluated: 0, matched: 0 })
     }
 
     /// Whether it saved more than it took for the last rows.
-    pub(super) fn is_worth_it(&self) -> bool {
+    pub(crate) fn is_effective(&self) -> bool {
         let read_twice = self.leaves.len() as u64 - u64::from(self.ticks_at.is_some());
-        let cost = self.asked * read_twice + self.asked / ROWS_PER_START;
-        cost <= self.asked.saturating_sub(self.passed) * self.others as u64
+        let cost = self.evaluated * read_twice + self.evaluated / ROWS_PER_START;
+        cost <= self.evaluated.saturating_sub(self.matched) * self.other_columns as u64
     }
 
     /// Takes the next rows, and gives those of them that pass.
-    pub(super) fn next(&mut self, file: &Arc<OpenFile>, rows: &mut VecDeque<Wanted>) -> Result<Sifted> {
-        let asked = first(rows, ROWS_MAX);
-        let mut passed = Passed::new(&asked);
+    pub(crate) fn next(
+        &mut self,
+        file: &Arc<OpenFile>,
+        rows: &mut VecDeque<RowRange>,
+    ) -> Result<FilteredRows> {
+        let evaluated = take_rows(rows, ROWS_MAX);
+        let mut matched = Matches::new(&evaluated);
         let (mut times, mut ticks) = (None, Vec::new());
-        for batch in RowReader::new(file, &self.leaves, &asked, self.reading)? {
+        for batch in RowReader::new(file, &self.leaves, &evaluated, self.read_options)? {
             let batch = batch?;
             if let Some(column) = self.ticks_at.and_then(|at| batch.columns.get(at)) {
                 let read = ticks_of(column).ok_or_else(|| damaged(&file.path, "no timestamps"))?;
                 ticks.extend_from_slice(&read);
                 times = Some(column.data_type().clone());
             }
-            passed.add(&self.passing(file, &batch));
+            matched.add(&self.mask(file, &batch));
         }
-        (self.asked, self.passed) = (asked.iter().map(Wanted::len).sum(), passed.count());
-        let times = times.map(|data_type| cast(&passed.ticks(&ticks), &data_type)).transpose();
+        (self.evaluated, self.matched) = (evaluated.iter().map(RowRange::len).sum(), matched.count());
+        let times = times.map(|data_type| cast(&matched.ticks(&ticks), &data_type)).transpose();
         let times = times.map_err(|e| Error::internal("times of rows").caused_by(e))?;
-        Ok(Sifted { rows: passed.rows.into(), times })
+        Ok(FilteredRows { rows: matched.rows.into(), times })
     }
 
-    fn passing(&self, file: &OpenFile, batch: &Decoded) -> BooleanBuffer {
+    fn mask(&self, file: &OpenFile, batch: &Decoded) -> BooleanBuffer {
         let column = |id: &ColumnId| -> Option<ArrayRef> {
             let at = self.leaves.binary_search(&file.leaf(*id)?).ok()?;
             batch.columns.get(at).cloned()
         };
         let ticks = self.time.zip(column(&ColumnId::TIMESTAMP).and_then(|ticks| ticks_of(&ticks)));
-        let mut passing = match ticks {
+        let mut mask = match ticks {
             Some((time, ticks)) => BooleanBuffer::collect_bool(ticks.len(), |row| {
                 ticks.get(row).is_some_and(|t| time.contains(*t))
             }),
@@ -130,24 +131,24 @@ impl Sieve {
             let columns = filter.columns.iter().filter_map(column).collect();
             let batch = RecordBatch::try_new(filter.schema.clone(), columns).ok();
             // What fails may be about rows that nobody wants, deleted ones or those of another time: the plan will say.
-            let holds = batch.and_then(|batch| verdict(filter.predicate.as_ref(), &batch).ok());
-            let Some(holds) = holds else { continue };
-            passing = &passing & holds.values();
-            if let Some(nulls) = holds.nulls() {
-                passing = &passing & nulls.inner();
+            let result = batch.and_then(|batch| evaluate_predicate(filter.predicate.as_ref(), &batch).ok());
+            let Some(result) = result else { continue };
+            mask = &mask & result.values();
+            if let Some(nulls) = result.nulls() {
+                mask = &mask & nulls.inner();
             }
         }
-        passing
+        mask
     }
 }
 
 /// Takes the first rows away, at least one piece or a part of it.
-fn first(rows: &mut VecDeque<Wanted>, rows_max: u64) -> Vec<Wanted> {
-    let (mut taken, mut room) = (Vec::new(), rows_max);
-    while let Some(next) = rows.front_mut().filter(|_| room > 0) {
-        let end = next.rows.end.min(next.rows.start.saturating_add(room));
-        room -= end - next.rows.start;
-        taken.push(Wanted { table: next.table, rows: next.rows.start..end });
+fn take_rows(rows: &mut VecDeque<RowRange>, rows_max: u64) -> Vec<RowRange> {
+    let (mut taken, mut remaining) = (Vec::new(), rows_max);
+    while let Some(next) = rows.front_mut().filter(|_| remaining > 0) {
+        let end = next.rows.end.min(next.rows.start.saturating_add(remaining));
+        remaining -= end - next.rows.start;
+        taken.push(RowRange { table: next.table, rows: next.rows.start..end });
         next.rows.start = end;
         if next.rows.is_empty() {
             rows.pop_front();
@@ -157,23 +158,23 @@ fn first(rows: &mut VecDeque<Wanted>, rows_max: u64) -> Vec<Wanted> {
 }
 
 /// Rows that pass, as they are found among those that were asked about.
-struct Passed<'a> {
-    asked: std::slice::Iter<'a, Wanted>,
+struct Matches<'a> {
+    evaluated: std::slice::Iter<'a, RowRange>,
     /// The piece that is looked at, and how many rows were before it.
-    piece: Option<&'a Wanted>,
+    current: Option<&'a RowRange>,
     before: u64,
     /// Rows that were looked at.
     seen: u64,
-    rows: Vec<Wanted>,
+    rows: Vec<RowRange>,
     /// For each of these the number of its first row among those that were asked about.
     starts: Vec<u64>,
 }
 
-impl<'a> Passed<'a> {
-    fn new(asked: &'a [Wanted]) -> Self {
-        let mut asked = asked.iter();
-        let piece = asked.next();
-        Self { asked, piece, before: 0, seen: 0, rows: Vec::new(), starts: Vec::new() }
+impl<'a> Matches<'a> {
+    fn new(evaluated: &'a [RowRange]) -> Self {
+        let mut evaluated = evaluated.iter();
+        let current = evaluated.next();
+        Self { evaluated, current, before: 0, seen: 0, rows: Vec::new(), starts: Vec::new() }
     }
 
     /// Of the rows, out of what was read of all that were asked about.
@@ -187,43 +188,43 @@ impl<'a> Passed<'a> {
     }
 
     fn count(&self) -> u64 {
-        self.rows.iter().map(Wanted::len).sum()
+        self.rows.iter().map(RowRange::len).sum()
     }
 
     /// The verdict on the next rows.
-    fn add(&mut self, passing: &BooleanBuffer) {
-        for (start, end) in passing.set_slices() {
+    fn add(&mut self, mask: &BooleanBuffer) {
+        for (start, end) in mask.set_slices() {
             let (mut start, end) = (self.seen + start as u64, self.seen + end as u64);
             while start < end
-                && let Some(piece) = self.piece
+                && let Some(current) = self.current
             {
-                let piece_end = self.before + piece.len();
-                if start >= piece_end {
-                    (self.before, self.piece) = (piece_end, self.asked.next());
+                let current_end = self.before + current.len();
+                if start >= current_end {
+                    (self.before, self.current) = (current_end, self.evaluated.next());
                     continue;
                 }
-                let to = end.min(piece_end);
-                let row = |at: u64| piece.rows.start + (at - self.before);
+                let to = end.min(current_end);
+                let row = |at: u64| current.rows.start + (at - self.before);
                 let rows = row(start)..row(to);
-                self.rows_pass(piece, rows, start);
+                self.push_range(current, rows, start);
                 start = to;
             }
         }
-        self.seen += passing.len() as u64;
+        self.seen += mask.len() as u64;
     }
 
-    fn rows_pass(&mut self, piece: &Wanted, rows: std::ops::Range<u64>, start: u64) {
+    fn push_range(&mut self, current: &RowRange, rows: std::ops::Range<u64>, start: u64) {
         match self.rows.last_mut() {
             // Of one piece: there is nothing unwanted between them.
             Some(last)
-                if last.rows.start >= piece.rows.start
+                if last.rows.start >= current.rows.start
                     && last.rows.end <= rows.start
                     && rows.start - last.rows.end < GAP_MIN =>
             {
                 last.rows.end = rows.end;
             }
             _ => {
-                self.rows.push(Wanted { table: piece.table, rows });
+                self.rows.push(RowRange { table: current.table, rows });
                 self.starts.push(start);
             }
         }
@@ -236,41 +237,41 @@ mod tests {
 
     use super::*;
 
-    fn wanted(table: u64, rows: std::ops::Range<u64>) -> Wanted {
-        Wanted { table: TableUid(table), rows }
+    fn range(table: u64, rows: std::ops::Range<u64>) -> RowRange {
+        RowRange { table: TableUid(table), rows }
     }
 
     #[test]
-    fn rows_that_pass_are_told_by_their_place_in_the_file() {
-        let asked = [wanted(1, 100..300), wanted(1, 1_000..1_010), wanted(2, 1_010..1_500)];
-        let mut passed = Passed::new(&asked);
+    fn matches_map_to_file_row_ranges() {
+        let evaluated = [range(1, 100..300), range(1, 1_000..1_010), range(2, 1_010..1_500)];
+        let mut matched = Matches::new(&evaluated);
         // Row by row over the pieces as they follow each other, in batches that end anywhere.
         let passes = |row: u64| matches!(row, 105 | 107 | 290..300 | 1_009..1_012 | 1_300 | 1_499);
-        let rows: Vec<u64> = asked.iter().flat_map(|piece| piece.rows.clone()).collect();
+        let rows: Vec<u64> = evaluated.iter().flat_map(|current| current.rows.clone()).collect();
         for batch in rows.chunks(37) {
-            passed.add(&BooleanBuffer::collect_bool(batch.len(), |at| passes(batch[at])));
+            matched.add(&BooleanBuffer::collect_bool(batch.len(), |at| passes(batch[at])));
         }
         let expected = [
-            wanted(1, 105..108),
-            wanted(1, 290..300),
-            wanted(1, 1_009..1_010),
-            wanted(2, 1_010..1_012),
-            wanted(2, 1_300..1_301),
-            wanted(2, 1_499..1_500),
+            range(1, 105..108),
+            range(1, 290..300),
+            range(1, 1_009..1_010),
+            range(2, 1_010..1_012),
+            range(2, 1_300..1_301),
+            range(2, 1_499..1_500),
         ];
-        assert_eq!(passed.rows, expected);
-        assert_eq!(passed.count(), 3 + 10 + 1 + 2 + 1 + 1);
+        assert_eq!(matched.rows, expected);
+        assert_eq!(matched.count(), 3 + 10 + 1 + 2 + 1 + 1);
         // What was read of them has their order: here each row's number in the file.
         let numbers: Vec<i64> = rows.iter().map(|row| i64::try_from(*row).unwrap()).collect();
-        let of_passed = expected.iter().flat_map(|piece| piece.rows.clone());
-        assert!(passed.ticks(&numbers).values().iter().map(|row| row.cast_unsigned()).eq(of_passed));
+        let of_passed = expected.iter().flat_map(|current| current.rows.clone());
+        assert!(matched.ticks(&numbers).values().iter().map(|row| row.cast_unsigned()).eq(of_passed));
     }
 
     #[test]
-    fn rows_are_taken_some_at_a_time() {
-        let mut rows = VecDeque::from([wanted(1, 0..10), wanted(2, 10..30)]);
-        assert_eq!(first(&mut rows, 15), [wanted(1, 0..10), wanted(2, 10..15)]);
-        assert_eq!(first(&mut rows, 15), [wanted(2, 15..30)]);
-        assert!(first(&mut rows, 15).is_empty());
+    fn ranges_are_split_at_the_row_limit() {
+        let mut rows = VecDeque::from([range(1, 0..10), range(2, 10..30)]);
+        assert_eq!(take_rows(&mut rows, 15), [range(1, 0..10), range(2, 10..15)]);
+        assert_eq!(take_rows(&mut rows, 15), [range(2, 15..30)]);
+        assert!(take_rows(&mut rows, 15).is_empty());
     }
 }

@@ -6,32 +6,28 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions, StringArray, new_null_array};
 use arrow_buffer::ScalarBuffer;
 use arrow_schema::{ArrowError, Schema, SchemaRef};
-use model::{ColumnId, Error, Precision, Result, TableSchema, TableUid};
+use model::{ColumnId, Error, Precision, Result, TableUid};
 use parking_lot::Mutex;
 use proto::size::batch_bytes;
-use query::memory::{QueryMemory, Reservation, SCAN_ROWS};
-use query::source::{LatestRows, RowFilter, ScanColumn, ScanOrder, Summand, SummedBlocks, TimeRange};
+use query::memory::{Reservation, SCAN_ROWS};
+use query::source::{LatestRows, ScanColumn, ScanOrder, Summand, SummedBlocks};
 
-use super::as_came::{Label, Part, RowsAsCame};
-use super::file_source::{Chunk, FileSource, TakenBlocks};
-use super::labels::{Labelled, Labels, tags_bytes, value_array};
-use super::last::Answer;
-use super::mem_source::{MemSource, SourceRange, project};
-use super::memtable::PlainRows;
+use super::file_source::{AggregatedBlocks, DecodeLimit, FileSource};
+use super::memtable_source::{MemtableSource, project};
 use super::merge::{Merge, Source};
-use super::output::{FillLimit, Merged, Output, Run};
-use super::projection::{KeyKind, Projection};
-use super::rows::{Rank, Segment, ticks_of};
-use super::scan_groups::{Group, Inputs, groups};
-use super::selection::{SelectedTable, Selection};
+use super::merge_groups::{Inputs, MergeGroup, groups};
+use super::plan::{BATCH_BYTES, BATCH_ROWS, ScanPlan, SourceRange};
 use super::sort::sort_by_time;
+use super::tag_columns::{TableBatch, TagColumns, tags_bytes};
+use super::unordered_scan::{PendingBlock, TableValues, UnorderedScan};
+use crate::arrays::value_array;
+use crate::store::cache::CacheHits;
+use crate::store::memtable::DisjointBlocks;
+use crate::store::rows::{
+    BatchBuilder, BatchLimit, KeyKind, MergedBatch, Projection, Rank, Run, Segment, SelectedTable, Selection,
+    ticks_of,
+};
 
-/// Rows of an output batch.
-pub(super) const BATCH_ROWS: usize = 8_192;
-/// Bytes of an output batch, its labels apart, which are as many again at most: 128 bytes a row. Wider rows come in
-/// smaller batches; 8,192 of the widest would be half a gigabyte, and a query holds several, also while its client reads
-/// nothing.
-pub(super) const BATCH_BYTES: usize = 1 << 20;
 /// Batches that the inputs of a merge may hold decoded at once, taken together.
 const INPUT_BATCHES: usize = 16;
 /// And their bytes.
@@ -40,34 +36,9 @@ const INPUT_BYTES: usize = 4 * BATCH_BYTES;
 const INPUT_ROWS_MIN: usize = 256;
 /// Names and tags of no more tables than this are held for rows that are given as they came: each batch counts all names as
 /// its own, and a million tables may have written.
-const LABELLED_TABLES_MAX: usize = 2 * BATCH_ROWS;
+const UNORDERED_TABLES_MAX: usize = 2 * BATCH_ROWS;
 /// Rows that are sorted at once where a scan is to be in order of time.
 const SORT_ROWS: u64 = 1 << 20;
-
-/// What to read of the store.
-#[derive(Clone, Debug)]
-pub struct ScanPlan {
-    /// The super table, or the normal table.
-    pub owner: TableUid,
-    /// Its columns and tags now.
-    pub schema: Arc<TableSchema>,
-    /// Which tables.
-    pub tables: Selection,
-    /// Output columns in order; a column that `schema` does not know is NULL.
-    pub columns: Vec<ScanColumn>,
-    /// Their names and types.
-    pub output: SchemaRef,
-    /// Timestamps wanted, both ends included, not before what KEEP still shows.
-    pub time: TimeRange,
-    /// Rows that one of these says no to may be left out.
-    pub filters: Vec<RowFilter>,
-    /// Order that the caller relies on.
-    pub order: ScanOrder,
-    /// No more rows than this.
-    pub limit: Option<usize>,
-    /// Where rows that are held are reserved.
-    pub memory: QueryMemory,
-}
 
 /// Where an output column comes from.
 #[derive(Clone, Copy, Debug)]
@@ -82,18 +53,18 @@ enum Origin {
 
 /// A scan under way: batches come out one by one, each when it is asked for. Blocks on the disk.
 #[derive(Debug)]
-pub(super) struct Scan {
+pub(crate) struct Scan {
     plan: ScanPlan,
     inputs: Inputs,
-    groups: VecDeque<Group>,
+    groups: VecDeque<MergeGroup>,
     projection: Arc<Projection>,
     origins: Vec<Origin>,
     /// Place of the timestamps in the projection, where rows have to be sorted.
     ticks_at: Option<usize>,
     merge: Option<Merge>,
-    as_came: RowsAsCame,
+    unordered: UnorderedScan,
     /// Merged rows that still want their labels.
-    unlabelled: VecDeque<Labelled>,
+    untagged: VecDeque<TableBatch>,
     sorted: VecDeque<RecordBatch>,
     /// For the batch that it makes, what its inputs hold decoded, and rows that are being sorted.
     held: Reservation,
@@ -102,7 +73,7 @@ pub(super) struct Scan {
     /// What `held` has for the inputs.
     input_bytes: usize,
     /// Rows that the limit still allows.
-    left: usize,
+    remaining: usize,
     summing: Option<Summing>,
     latest: Option<Latest>,
 }
@@ -119,12 +90,12 @@ struct Summing {
 /// Last rows that are still to be given.
 #[derive(Debug)]
 struct Latest {
-    answer: Answer,
+    hits: CacheHits,
     rows: Arc<Mutex<Vec<LatestRows>>>,
 }
 
 impl Scan {
-    pub(super) fn new(plan: ScanPlan, inputs: Inputs) -> Self {
+    pub(crate) fn new(plan: ScanPlan, inputs: Inputs) -> Self {
         let mut projection = Projection::none(&plan.schema);
         let origins = plan
             .columns
@@ -149,7 +120,7 @@ impl Scan {
         if sorts {
             groups = groups.into_iter().flat_map(|group| group.split(SORT_ROWS, &plan.tables)).collect();
         }
-        let left = plan.limit.unwrap_or(usize::MAX);
+        let remaining = plan.limit.unwrap_or(usize::MAX);
         let projection = Arc::new(projection);
         let held = plan.memory.reservation(SCAN_ROWS);
         Self {
@@ -160,37 +131,42 @@ impl Scan {
             origins,
             ticks_at,
             merge: None,
-            as_came: RowsAsCame::default(),
-            unlabelled: VecDeque::new(),
+            unordered: UnorderedScan::default(),
+            untagged: VecDeque::new(),
             sorted: VecDeque::new(),
             held,
             batch_bytes: None,
             input_bytes: 0,
-            left,
+            remaining,
             summing: None,
             latest: None,
         }
     }
 
     /// Of its batches.
-    pub(super) fn schema(&self) -> SchemaRef {
+    pub(crate) fn schema(&self) -> SchemaRef {
         Arc::clone(&self.plan.output)
     }
 
     /// From now on blocks of rows of which `summands` are known go there, and not among the rows. With `newest`, older rows
     /// of a table than such a block's may be left out.
-    pub(super) fn sum(&mut self, summands: &[Summand], newest: bool, blocks: Arc<Mutex<Vec<SummedBlocks>>>) {
+    pub(crate) fn use_block_sums(
+        &mut self,
+        summands: &[Summand],
+        newest: bool,
+        blocks: Arc<Mutex<Vec<SummedBlocks>>>,
+    ) {
         self.summing = Some(Summing { summands: summands.to_vec(), newest, blocks });
     }
 
     /// Gives these there, before its first row.
-    pub(super) fn answer(&mut self, answer: Answer, rows: Arc<Mutex<Vec<LatestRows>>>) {
-        self.latest = Some(Latest { answer, rows });
+    pub(crate) fn set_cached_rows(&mut self, hits: CacheHits, rows: Arc<Mutex<Vec<LatestRows>>>) {
+        self.latest = Some(Latest { hits, rows });
     }
 
     /// Whether all that it reads is in memory, and no more than this many rows. To find out it may begin.
-    pub(super) fn is_at_hand(&mut self, rows_max: usize) -> bool {
-        let latest = self.latest.as_ref().map_or(0, |latest| latest.answer.len());
+    pub(crate) fn can_run_inline(&mut self, rows_max: usize) -> bool {
+        let latest = self.latest.as_ref().map_or(0, |latest| latest.hits.len());
         let rows = self.groups.iter().map(|group| group.memtable_rows).sum::<usize>() + latest;
         if rows > rows_max || self.groups.iter().skip(1).any(|group| !group.files.is_empty()) {
             return false;
@@ -202,18 +178,19 @@ impl Scan {
             return false;
         }
         // What is wrong is told by whoever reads the group.
-        let Ok(Some(sources)) = self.sources_if(&group, FileSource::has_sums_at_hand) else { return false };
+        let Ok(Some(sources)) = self.sources_if(&group, FileSource::has_cached_sums) else { return false };
         let room = (rows_max - rows) as u64;
-        let left = sources.iter().try_fold(room, |room, source| room.checked_sub(source.rows_at_hand(room)?));
+        let remaining =
+            sources.iter().try_fold(room, |room, source| room.checked_sub(source.cached_rows(room)?));
         self.merge = Some(Merge::new(sources, &self.projection));
         self.groups.pop_front();
-        left.is_some()
+        remaining.is_some()
     }
 
     /// Reserves what a batch that it has made holds until somebody takes it. `None` where there is no room: then this is
     /// the last for now, and it lies in what the scan has reserved for itself with its first batch. So a scan is refused
     /// at its start or not at all, and goes on batch by batch whatever others take meanwhile.
-    pub(super) fn reserve(&mut self, bytes: usize) -> Result<Option<Reservation>> {
+    pub(crate) fn reserve(&mut self, bytes: usize) -> Result<Option<Reservation>> {
         if self.batch_bytes.is_some() {
             return Ok(self.held.another(bytes).ok());
         }
@@ -224,7 +201,7 @@ impl Scan {
     }
 
     /// Reserves what its inputs hold decoded, under the same rule; what it has it keeps.
-    fn hold(&mut self, bytes: usize) -> Result<()> {
+    fn reserve_inputs(&mut self, bytes: usize) -> Result<()> {
         if bytes <= self.input_bytes {
             return Ok(());
         }
@@ -237,24 +214,25 @@ impl Scan {
     }
 
     /// Whether it is known that no batch is left.
-    pub(super) fn is_over(&self) -> bool {
-        let is_read = self.groups.is_empty() && self.merge.is_none() && self.as_came.is_over();
-        self.left == 0 || (is_read && self.unlabelled.is_empty() && self.sorted.is_empty())
+    pub(crate) fn is_finished(&self) -> bool {
+        let is_read = self.groups.is_empty() && self.merge.is_none() && self.unordered.is_finished();
+        self.remaining == 0 || (is_read && self.untagged.is_empty() && self.sorted.is_empty())
     }
 
     /// The next batch, never an empty one; `None` at the end.
-    pub(super) fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
+    pub(crate) fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
         if let Some(latest) = self.latest.take() {
-            self.give(&latest)?;
+            self.emit_cached_rows(&latest)?;
         }
-        while self.left > 0 {
+        while self.remaining > 0 {
             let batch = match self.ticks_at {
                 None => self.next_merged()?,
                 Some(ticks_at) => self.next_sorted(ticks_at)?,
             };
             let Some(batch) = batch else { return Ok(None) };
-            let batch = if batch.num_rows() > self.left { batch.slice(0, self.left) } else { batch };
-            self.left -= batch.num_rows();
+            let batch =
+                if batch.num_rows() > self.remaining { batch.slice(0, self.remaining) } else { batch };
+            self.remaining -= batch.num_rows();
             if batch.num_rows() > 0 {
                 return Ok(Some(batch));
             }
@@ -264,27 +242,27 @@ impl Scan {
 
     fn next_merged(&mut self) -> Result<Option<RecordBatch>> {
         loop {
-            if let Some(rows) = self.unlabelled.pop_front() {
-                return Ok(Some(self.label(&self.plan.output, &rows)?));
+            if let Some(rows) = self.untagged.pop_front() {
+                return Ok(Some(self.attach_tags(&self.plan.output, &rows)?));
             }
-            if let Some((rows, labels)) = self.as_came.next(&self.projection, self.limit())? {
-                return Ok(Some(self.labelled(&self.plan.output, &rows, &labels)?));
+            if let Some((rows, tag_columns)) = self.unordered.next(&self.projection, self.limit())? {
+                return Ok(Some(self.record_batch(&self.plan.output, &rows, &tag_columns)?));
             }
             if self.merge.is_none() {
                 let Some(group) = self.groups.pop_front() else { return Ok(None) };
-                match self.as_came(&group) {
-                    Some(rows) => self.as_came = rows,
+                match self.unordered(&group) {
+                    Some(rows) => self.unordered = rows,
                     None => self.merge = Some(Merge::new(self.sources(&group)?, &self.projection)),
                 }
             }
             let Some(merged) = self.next_of_group()? else { continue };
-            let rows = self.known(merged, &self.plan.tables)?;
-            self.unlabelled.extend(rows.split(&self.tags(), BATCH_BYTES));
+            let rows = self.resolve_tables(merged, &self.plan.tables)?;
+            self.untagged.extend(rows.split(&self.tags(), BATCH_BYTES));
         }
     }
 
     /// The next rows as they are merged, in no order but that of the inputs; `None` at the end.
-    pub(super) fn next_rows(&mut self) -> Result<Option<Merged>> {
+    pub(crate) fn next_rows(&mut self) -> Result<Option<MergedBatch>> {
         loop {
             if self.merge.is_none() {
                 let Some(group) = self.groups.pop_front() else { return Ok(None) };
@@ -297,16 +275,16 @@ impl Scan {
     }
 
     /// The next rows of the merge under way; `None` once it has ended.
-    fn next_of_group(&mut self) -> Result<Option<Merged>> {
+    fn next_of_group(&mut self) -> Result<Option<MergedBatch>> {
         let limit = self.limit();
         while let Some(merge) = &mut self.merge {
-            let mut output = Output::default();
+            let mut output = BatchBuilder::default();
             let more = merge.fill(&mut output, limit)?;
             let held_bytes = merge.held_bytes();
             if !more {
                 self.merge = None;
             }
-            self.hold(held_bytes)?;
+            self.reserve_inputs(held_bytes)?;
             if output.rows() > 0 {
                 return output.finish(&self.projection).map(Some);
             }
@@ -315,8 +293,8 @@ impl Scan {
     }
 
     /// Of the next batch.
-    fn limit(&self) -> FillLimit {
-        FillLimit { rows: BATCH_ROWS.min(self.left).max(1), bytes: BATCH_BYTES }
+    fn limit(&self) -> BatchLimit {
+        BatchLimit { rows: BATCH_ROWS.min(self.remaining).max(1), bytes: BATCH_BYTES }
     }
 
     /// Batches of one group after the other, each group sorted as a whole. Groups follow each other in time.
@@ -328,11 +306,11 @@ impl Scan {
                 (Vec::new(), Vec::new());
             let (mut more, mut bytes) = (true, 0);
             while more {
-                let mut output = Output::default();
-                more = merge.fill(&mut output, FillLimit { rows: BATCH_ROWS, bytes: BATCH_BYTES })?;
+                let mut output = BatchBuilder::default();
+                more = merge.fill(&mut output, BatchLimit { rows: BATCH_ROWS, bytes: BATCH_BYTES })?;
                 let merged = output.finish(&self.projection)?;
-                for rows in self.known(merged, &self.plan.tables)?.split(&self.tags(), BATCH_BYTES) {
-                    let batch = self.label(&self.plan.output, &rows)?;
+                for rows in self.resolve_tables(merged, &self.plan.tables)?.split(&self.tags(), BATCH_BYTES) {
+                    let batch = self.attach_tags(&self.plan.output, &rows)?;
                     bytes += batch_bytes(&batch);
                     // Sorting holds all of it three times: as it came, in one piece, and in order.
                     self.held
@@ -351,39 +329,39 @@ impl Scan {
 
     /// The rows of a group that need no merge: of memtables that follow each other in time, none of them hidden, where nobody
     /// asks in which order they come.
-    fn as_came(&self, group: &Group) -> Option<RowsAsCame> {
-        let anyhow = self.plan.order == ScanOrder::Any
+    fn unordered(&self, group: &MergeGroup) -> Option<UnorderedScan> {
+        let is_unordered = self.plan.order == ScanOrder::Any
             && matches!(self.plan.tables, Selection::All(_))
             && self.projection.key == KeyKind::None;
-        if !anyhow || !group.files.is_empty() || !self.inputs.deletions.is_empty() {
+        if !is_unordered || !group.files.is_empty() || !self.inputs.deletions.is_empty() {
             return None;
         }
         let (mut parts, mut times) = (VecDeque::new(), Vec::new());
         for (memtable, seq_end) in &group.memtables {
             times.push(memtable.summary(self.plan.owner)?.time);
-            let PlainRows { blocks, tables } =
-                memtable.plain_blocks(self.plan.owner, *seq_end, group.time)?;
-            let labels = self.labels_of(&tables)?;
+            let DisjointBlocks { blocks, tables } =
+                memtable.disjoint_blocks(self.plan.owner, *seq_end, group.time)?;
+            let tag_columns = self.table_values(&tables)?;
             parts.extend(blocks.into_iter().map(|block| {
                 let rank = Rank { generation: memtable.generation, seq: block.seq };
                 let set = project(&block, &self.projection);
                 let rows = Segment { start: 0, end: set.len, rows: Arc::new(set), rank };
-                Part { rows, block, labels: Arc::clone(&labels) }
+                PendingBlock { rows, block, tag_columns: Arc::clone(&tag_columns) }
             }));
         }
         times.sort_by_key(|time| time.first);
         let follow = times.is_sorted_by(|one, next| one.last_inclusive < next.first);
-        follow.then(|| RowsAsCame::new(parts))
+        follow.then(|| UnorderedScan::new(parts))
     }
 
     /// Names and tags of tables by their number, by output column. `None` where a table is hidden, or they would take more room
     /// than rows do.
-    fn labels_of(&self, tables: &[Option<TableUid>]) -> Option<Arc<[Option<Label>]>> {
+    fn table_values(&self, tables: &[Option<TableUid>]) -> Option<Arc<[Option<TableValues>]>> {
         if matches!(self.plan.tables, Selection::All(None)) {
             return Some(self.origins.iter().map(|_| None).collect());
         }
         let (tags, uids): (_, Vec<TableUid>) = (self.tags(), tables.iter().copied().flatten().collect());
-        if uids.len() > LABELLED_TABLES_MAX {
+        if uids.len() > UNORDERED_TABLES_MAX {
             return None;
         }
         let found = self.plan.tables.lookup(&uids, !tags.is_empty());
@@ -395,28 +373,29 @@ impl Scan {
         let mut found = found.iter();
         let tables: Vec<Option<&SelectedTable>> =
             tables.iter().map(|table| table.and_then(|_| found.next())).collect();
-        let labels = self.origins.iter().zip(self.plan.output.fields()).map(|(origin, field)| match origin {
-            Origin::Tag(at) => {
-                let values = tables.iter().map(|table| table.and_then(|table| table.tags.get(*at)));
-                Some(Label::Tags(value_array(field.data_type(), values)))
-            }
-            Origin::Tbname => {
-                let names = tables.iter().map(|table| table.map_or("", |table| &*table.name));
-                Some(Label::Names(Arc::new(StringArray::from_iter_values(names))))
-            }
-            Origin::Column(_) | Origin::Null => None,
-        });
-        Some(labels.collect())
+        let tag_columns =
+            self.origins.iter().zip(self.plan.output.fields()).map(|(origin, field)| match origin {
+                Origin::Tag(at) => {
+                    let values = tables.iter().map(|table| table.and_then(|table| table.tags.get(*at)));
+                    Some(TableValues::Tags(value_array(field.data_type(), values)))
+                }
+                Origin::Tbname => {
+                    let names = tables.iter().map(|table| table.map_or("", |table| &*table.name));
+                    Some(TableValues::Names(Arc::new(StringArray::from_iter_values(names))))
+                }
+                Origin::Column(_) | Origin::Null => None,
+            });
+        Some(tag_columns.collect())
     }
 
-    fn sources(&self, group: &Group) -> Result<Vec<Source>> {
+    fn sources(&self, group: &MergeGroup) -> Result<Vec<Source>> {
         Ok(self.sources_if(group, |_| true)?.unwrap_or_default())
     }
 
     /// `None` where block sums would be read that `may_sum` says no to; nothing is done then.
     fn sources_if(
         &self,
-        group: &Group,
+        group: &MergeGroup,
         may_sum: impl Fn(&FileSource) -> bool,
     ) -> Result<Option<Vec<Source>>> {
         let range = SourceRange {
@@ -428,8 +407,8 @@ impl Scan {
         };
         let count = group.files.len() + group.memtables.len();
         let input_rows = (BATCH_ROWS * INPUT_BATCHES / count.max(1)).clamp(INPUT_ROWS_MIN, BATCH_ROWS);
-        let input_rows = input_rows.min(self.left.max(INPUT_ROWS_MIN));
-        let chunk = Chunk { rows: input_rows, bytes: (INPUT_BYTES / count.max(1)).min(BATCH_BYTES) };
+        let input_rows = input_rows.min(self.remaining.max(INPUT_ROWS_MIN));
+        let chunk = DecodeLimit { rows: input_rows, bytes: (INPUT_BYTES / count.max(1)).min(BATCH_BYTES) };
         let mut sources = Vec::with_capacity(count);
         for file in &group.files {
             let Some(mut source) = FileSource::open(file, range.clone(), count == 1, chunk)? else {
@@ -446,45 +425,45 @@ impl Scan {
                 let blocks = source.take_summed(&summing.summands, summing.newest)?;
                 summing.blocks.lock().extend(self.summed(blocks, held)?);
             }
-            source.keep();
+            source.enable_page_cache();
             if count == 1 {
-                source.sift(&self.plan.filters);
+                source.push_down_filters(&self.plan.filters);
             }
             sources.push(Source::File(Box::new(source)));
         }
         for (memtable, seq_end) in &group.memtables {
-            sources.push(Source::Mem(MemSource::new(Arc::clone(memtable), *seq_end, range.clone())));
+            sources.push(Source::Mem(MemtableSource::new(Arc::clone(memtable), *seq_end, range.clone())));
         }
         Ok(Some(sources))
     }
 
     /// Adds names and tags to blocks.
-    fn summed(&self, mut blocks: TakenBlocks, held: Reservation) -> Result<Option<SummedBlocks>> {
+    fn summed(&self, mut blocks: AggregatedBlocks, held: Reservation) -> Result<Option<SummedBlocks>> {
         let count = blocks.tables.len();
         if count == 0 {
             return Ok(None);
         }
         let runs = blocks.tables.iter().zip(1..).map(|(table, end)| Run { table: *table, end }).collect();
         let nulls = self.projection.columns.iter().map(|c| new_null_array(&c.data_type, count));
-        let merged = Merged { columns: nulls.collect(), runs, rows: count };
+        let merged = MergedBatch { columns: nulls.collect(), runs, rows: count };
         // A block has no time of its own.
-        let rows = self.known(merged, &self.plan.tables)?;
-        let labels = self.label(&self.nullable(), &rows)?;
-        if labels.num_rows() < count {
+        let rows = self.resolve_tables(merged, &self.plan.tables)?;
+        let tag_columns = self.attach_tags(&self.nullable(), &rows)?;
+        if tag_columns.num_rows() < count {
             // Runs that are left name the blocks that are left.
             let known: BTreeSet<TableUid> = rows.merged.runs.iter().map(|run| run.table).collect();
             blocks.retain(|table| known.contains(&table));
         }
-        let TakenBlocks { rows, times, sums, .. } = blocks;
-        Ok(Some(SummedBlocks { labels, rows, times, sums, held }))
+        let AggregatedBlocks { rows, times, sums, .. } = blocks;
+        Ok(Some(SummedBlocks { labels: tag_columns, rows, times, sums, held }))
     }
 
     /// Gives last rows with names and tags.
-    fn give(&self, Latest { answer, rows }: &Latest) -> Result<()> {
+    fn emit_cached_rows(&self, Latest { hits, rows }: &Latest) -> Result<()> {
         let schema = self.nullable();
-        for start in (0..answer.len()).step_by(BATCH_ROWS) {
-            let merged = answer.rows(start..answer.len().min(start + BATCH_ROWS), &self.projection)?;
-            let batch = self.label(&schema, &self.known(merged, &answer.tables)?)?;
+        for start in (0..hits.len()).step_by(BATCH_ROWS) {
+            let merged = hits.rows(start..hits.len().min(start + BATCH_ROWS), &self.projection)?;
+            let batch = self.attach_tags(&schema, &self.resolve_tables(merged, &hits.tables)?)?;
             let held = self.held.another(batch_bytes(&batch))?;
             rows.lock().push(LatestRows { rows: batch, held });
         }
@@ -498,39 +477,40 @@ impl Scan {
     }
 
     /// Adds names and tags.
-    fn label(&self, schema: &SchemaRef, rows: &Labelled) -> Result<RecordBatch> {
-        let Labelled { merged, tables } = rows;
-        let of_runs = self.is_labelled().then(|| Labels::new(tables, &merged.runs));
-        let labels =
+    fn attach_tags(&self, schema: &SchemaRef, rows: &TableBatch) -> Result<RecordBatch> {
+        let TableBatch { merged, tables } = rows;
+        let of_runs = self.reads_tags().then(|| TagColumns::new(tables, &merged.runs));
+        let tag_columns =
             self.origins.iter().zip(schema.fields()).map(|(origin, field)| match (origin, &of_runs) {
-                (Origin::Tag(at), Some(labels)) => labels.tag(*at, field.data_type()).map(Some),
-                (Origin::Tbname, Some(labels)) => labels.tbname().map(Some),
+                (Origin::Tag(at), Some(tag_columns)) => tag_columns.tag(*at, field.data_type()).map(Some),
+                (Origin::Tbname, Some(tag_columns)) => tag_columns.tbname().map(Some),
                 _ => Ok(None),
             });
-        let labels: Vec<_> = labels.collect::<Result<_, ArrowError>>().map_err(labels_error)?;
-        self.labelled(schema, merged, &labels)
+        let tag_columns: Vec<_> = tag_columns.collect::<Result<_, ArrowError>>().map_err(tag_error)?;
+        self.record_batch(schema, merged, &tag_columns)
     }
 
     /// Rows with these labels by output column.
-    fn labelled(
+    fn record_batch(
         &self,
         schema: &SchemaRef,
-        rows: &Merged,
-        labels: &[Option<ArrayRef>],
+        rows: &MergedBatch,
+        tag_columns: &[Option<ArrayRef>],
     ) -> Result<RecordBatch> {
-        let columns = self.origins.iter().zip(labels).zip(schema.fields()).map(|((origin, label), field)| {
-            let column = match origin {
-                Origin::Column(at) => rows.columns.get(*at),
-                _ => label.as_ref(),
-            };
-            column.cloned().unwrap_or_else(|| new_null_array(field.data_type(), rows.rows))
-        });
+        let columns =
+            self.origins.iter().zip(tag_columns).zip(schema.fields()).map(|((origin, tag_column), field)| {
+                let column = match origin {
+                    Origin::Column(at) => rows.columns.get(*at),
+                    _ => tag_column.as_ref(),
+                };
+                column.cloned().unwrap_or_else(|| new_null_array(field.data_type(), rows.rows))
+            });
         let options = RecordBatchOptions::new().with_row_count(Some(rows.rows));
         let batch = RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect(), &options);
         batch.map_err(|e| Error::internal("rows of a scan do not fit its schema").caused_by(e))
     }
 
-    fn is_labelled(&self) -> bool {
+    fn reads_tags(&self) -> bool {
         self.origins.iter().any(|origin| matches!(origin, Origin::Tag(_) | Origin::Tbname))
     }
 
@@ -544,9 +524,9 @@ impl Scan {
     }
 
     /// Finds the tables of rows, and leaves out those that the directory does not know.
-    fn known(&self, merged: Merged, tables: &Selection) -> Result<Labelled> {
-        if !self.is_labelled() && !matches!(tables, Selection::All(Some(_))) {
-            return Ok(Labelled { merged, tables: Vec::new() });
+    fn resolve_tables(&self, merged: MergedBatch, tables: &Selection) -> Result<TableBatch> {
+        if !self.reads_tags() && !matches!(tables, Selection::All(Some(_))) {
+            return Ok(TableBatch { merged, tables: Vec::new() });
         }
         let uids: Vec<TableUid> = merged.runs.iter().map(|run| run.table).collect();
         let found: Vec<Option<SelectedTable>> = tables.lookup(&uids, !self.tags().is_empty());
@@ -558,11 +538,11 @@ impl Scan {
             .map(|(run, _)| run.table)
             .collect();
         let merged = merged.retain(|table| !unknown.contains(&table))?;
-        Ok(Labelled { merged, tables: found.into_iter().flatten().collect() })
+        Ok(TableBatch { merged, tables: found.into_iter().flatten().collect() })
     }
 }
 
-fn labels_error(error: ArrowError) -> Error {
+fn tag_error(error: ArrowError) -> Error {
     Error::internal("names and tags of rows").caused_by(error)
 }
 

@@ -3,35 +3,38 @@
 use std::sync::Arc;
 
 use datafusion::physical_plan::SendableRecordBatchStream;
-use model::{Error, TableUid};
+use model::{Error, Precision, TableUid};
 use parking_lot::Mutex;
 use query::source::{LatestRows, Summary, SummedBlocks, SummedScan, TimeRange};
 
-use super::StoreOptions;
-use super::deletions::Deletions;
-use super::file::DataFile;
-use super::last::LastRows;
-use super::manifest::FileMeta;
-use super::memtable::Memtable;
-use super::scan::{Scan, ScanPlan};
-use super::scan_groups::Inputs;
-use super::selection::Selection;
+use super::merge_groups::Inputs;
+use super::plan::ScanPlan;
+use super::scanner::Scan;
 use super::stream::stream;
+use crate::store::cache::LastRows;
+use crate::store::deletions::Deletions;
+use crate::store::file::DataFile;
+use crate::store::foreground::ForegroundLoad;
+use crate::store::manifest::FileMeta;
+use crate::store::memtable::Memtable;
+use crate::store::rows::Selection;
 
 /// Filled while a scan goes on.
-pub(super) type Shared<T> = Arc<Mutex<Vec<T>>>;
+pub(crate) type Shared<T> = Arc<Mutex<Vec<T>>>;
 
 /// The rows of one moment: later writes, deletions and flushes do not show, and no file that it reads is removed under
 /// it.
 #[derive(Clone, Debug)]
 pub struct StoreSnapshot {
-    pub(super) options: Arc<StoreOptions>,
+    pub(crate) precision: Precision,
+    pub(crate) duration_ticks: i64,
+    pub(crate) foreground: Arc<ForegroundLoad>,
     /// Oldest first.
-    pub(super) memtables: Vec<Arc<Memtable>>,
+    pub(crate) memtables: Vec<Arc<Memtable>>,
     /// Blocks from this number on came later.
-    pub(super) seq_end: u64,
-    pub(super) files: Arc<Vec<Arc<DataFile>>>,
-    pub(super) deletions: Arc<Deletions>,
+    pub(crate) seq_end: u64,
+    pub(crate) files: Arc<Vec<Arc<DataFile>>>,
+    pub(crate) deletions: Arc<Deletions>,
 }
 
 impl StoreSnapshot {
@@ -53,31 +56,32 @@ impl StoreSnapshot {
     }
 
     /// The scan itself, which puts there what is not among its rows.
-    pub(super) fn summing(
+    pub(crate) fn summing(
         &self,
         mut plan: ScanPlan,
         summary: &Summary,
         last: Option<LastRows>,
         (blocks, latest): (&Shared<SummedBlocks>, &Shared<LatestRows>),
     ) -> Scan {
-        let wanted = summary.latest.as_deref().zip(last);
-        let answer = wanted.and_then(|(wanted, last)| last.answer(wanted, plan.time, &mut plan.tables));
-        if answer.is_some() && matches!(&plan.tables, Selection::Listed(tables, _) if tables.is_empty()) {
+        let requested = summary.latest.as_deref().zip(last);
+        let hits =
+            requested.and_then(|(requested, last)| last.lookup(requested, plan.time, &mut plan.tables));
+        if hits.is_some() && matches!(&plan.tables, Selection::Listed(tables, _) if tables.is_empty()) {
             plan.limit = Some(0);
         }
         let inputs = self.inputs(&plan);
         let mut scan = Scan::new(plan, inputs);
         if let Some(summands) = &summary.summands {
-            scan.sum(summands, summary.latest.is_some(), Arc::clone(blocks));
+            scan.use_block_sums(summands, summary.latest.is_some(), Arc::clone(blocks));
         }
-        if let Some(answer) = answer {
-            scan.answer(answer, Arc::clone(latest));
+        if let Some(hits) = hits {
+            scan.set_cached_rows(hits, Arc::clone(latest));
         }
         scan
     }
 
     /// From the earliest to the latest timestamp that an owner's rows may have; empty if it has none.
-    pub(super) fn time(&self, owner: TableUid) -> TimeRange {
+    pub(crate) fn time(&self, owner: TableUid) -> TimeRange {
         let files = self.files.iter().map(|file| &file.meta);
         let in_files = files.filter(|meta| meta.owner == owner).map(FileMeta::time);
         let in_memory = self.memtables.iter().filter_map(|memtable| memtable.summary(owner));
@@ -94,7 +98,7 @@ impl StoreSnapshot {
         self.files.iter().filter_map(|file| file.verify().err()).collect()
     }
 
-    pub(super) fn inputs(&self, plan: &ScanPlan) -> Inputs {
+    pub(crate) fn inputs(&self, plan: &ScanPlan) -> Inputs {
         let dropped = self.deletions.dropped_owners.contains_key(&plan.owner);
         let (files, memtables) = if dropped {
             (Vec::new(), Vec::new())
@@ -103,12 +107,12 @@ impl StoreSnapshot {
             (files, self.memtables.iter().map(|memtable| (Arc::clone(memtable), self.seq_end)).collect())
         };
         Inputs {
-            precision: self.options.precision,
-            duration_ticks: self.options.duration_ticks,
+            precision: self.precision,
+            duration_ticks: self.duration_ticks,
             files,
             memtables,
             deletions: Arc::new(self.deletions.of(plan.owner, plan.time)),
-            _at_work: self.options.memory.turns.others(),
+            _foreground: self.foreground.enter(),
         }
     }
 }

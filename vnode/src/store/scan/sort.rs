@@ -9,7 +9,7 @@ use model::{Error, Result};
 
 /// One sequence of batches in order of time; rows of one instant keep their order, which is that of tables. `ticks` are
 /// the timestamps of each batch.
-pub(super) fn sort_by_time(
+pub(crate) fn sort_by_time(
     schema: &SchemaRef,
     batches: &[RecordBatch],
     ticks: &[ScalarBuffer<i64>],

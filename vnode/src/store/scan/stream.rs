@@ -12,23 +12,23 @@ use arrow_array::RecordBatch;
 use datafusion::error::DataFusionError;
 use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use futures::stream;
 use model::{Error, Result};
 use proto::size::batch_bytes;
 use query::memory::Reservation;
 use tokio::task::JoinHandle;
 
-use super::scan::{BATCH_BYTES, BATCH_ROWS, Scan};
+use super::plan::{BATCH_BYTES, BATCH_ROWS};
+use super::scanner::Scan;
 
 /// Batches of one trip at most. Twice as many may be held: those handed out and those being made.
-const TRIP_BATCHES_MAX: usize = 8;
+const PREFETCH_BATCHES_MAX: usize = 8;
 /// And their bytes: a trip ends with the batch that passes this.
-const TRIP_BYTES_MAX: usize = 2 * BATCH_BYTES;
+const PREFETCH_BYTES_MAX: usize = 2 * BATCH_BYTES;
 /// A scan of no more than this many rows, all in memory or kept there, costs less than the way to another thread.
 const INLINE_ROWS_MAX: usize = 2 * BATCH_ROWS;
 
 /// What a trip brings back: the scan, unless it is over.
-struct Trip {
+struct Prefetch {
     scan: Option<Box<Scan>>,
     batches: Batches,
     /// There was no room for another batch.
@@ -37,18 +37,18 @@ struct Trip {
 
 /// Where the batches after those at hand come from.
 enum Next {
-    Trip(JoinHandle<Trip>),
+    Prefetch(JoinHandle<Prefetch>),
     /// Sets out when there is nothing left at hand.
     Scan(Box<Scan>),
-    Over,
+    Finished,
 }
 
-impl Trip {
+impl Prefetch {
     fn next(scan: Option<Box<Scan>>, is_full: bool, batches_max: usize) -> Next {
         match scan {
             Some(scan) if is_full => Next::Scan(scan),
-            Some(scan) => Next::Trip(depart(scan, batches_max)),
-            None => Next::Over,
+            Some(scan) => Next::Prefetch(spawn_prefetch(scan, batches_max)),
+            None => Next::Finished,
         }
     }
 }
@@ -60,14 +60,14 @@ enum State {
     /// Not started.
     Ready(Box<Scan>),
     /// Batches to hand out, and what follows.
-    Running { batches: Batches, next: Next, trip_batches: usize },
+    Running { batches: Batches, next: Next, prefetch_batches: usize },
 }
 
 /// Starts when it is first polled.
-pub(super) fn stream(scan: Scan) -> SendableRecordBatchStream {
+pub(crate) fn stream(scan: Scan) -> SendableRecordBatchStream {
     let schema = scan.schema();
     let scan = Box::new(scan);
-    let batches = stream::unfold(State::Ready(scan), |state| async move {
+    let batches = futures::stream::unfold(State::Ready(scan), |state| async move {
         let (item, state) = next(state).await?;
         Some((item.map_err(|e| DataFusionError::External(Box::new(e))), state))
     });
@@ -75,44 +75,44 @@ pub(super) fn stream(scan: Scan) -> SendableRecordBatchStream {
 }
 
 async fn next(state: State) -> Option<(Result<RecordBatch>, State)> {
-    let (mut batches, mut next, mut trip_batches) = match state {
-        State::Running { batches, next, trip_batches } => (batches, next, trip_batches),
+    let (mut batches, mut next, mut prefetch_batches) = match state {
+        State::Running { batches, next, prefetch_batches } => (batches, next, prefetch_batches),
         State::Ready(mut scan) => {
-            if scan.is_at_hand(INLINE_ROWS_MAX) {
-                let Trip { scan, batches, is_full } = travel(scan, usize::MAX);
-                (batches, Trip::next(scan, is_full, 2), 2)
+            if scan.can_run_inline(INLINE_ROWS_MAX) {
+                let Prefetch { scan, batches, is_full } = read_batches(scan, usize::MAX);
+                (batches, Prefetch::next(scan, is_full, 2), 2)
             } else {
-                (VecDeque::new(), Next::Trip(depart(scan, 1)), 2)
+                (VecDeque::new(), Next::Prefetch(spawn_prefetch(scan, 1)), 2)
             }
         }
     };
     while batches.is_empty() {
-        let trip = match next {
-            Next::Trip(trip) => trip,
-            Next::Scan(scan) => depart(scan, trip_batches),
-            Next::Over => return None,
+        let prefetch = match next {
+            Next::Prefetch(prefetch) => prefetch,
+            Next::Scan(scan) => spawn_prefetch(scan, prefetch_batches),
+            Next::Finished => return None,
         };
-        next = Next::Over;
-        match trip.await {
-            Ok(trip) => {
-                next = Trip::next(trip.scan, trip.is_full, trip_batches);
-                trip_batches = (trip_batches * 2).min(TRIP_BATCHES_MAX);
-                batches = trip.batches;
+        next = Next::Finished;
+        match prefetch.await {
+            Ok(prefetch) => {
+                next = Prefetch::next(prefetch.scan, prefetch.is_full, prefetch_batches);
+                prefetch_batches = (prefetch_batches * 2).min(PREFETCH_BATCHES_MAX);
+                batches = prefetch.batches;
             }
             Err(error) => batches.push_back(Err(Error::internal("a scan broke off").caused_by(error))),
         }
     }
     let item = batches.pop_front()?.map(|(batch, _)| batch);
-    Some((item, State::Running { batches, next, trip_batches }))
+    Some((item, State::Running { batches, next, prefetch_batches }))
 }
 
-fn depart(scan: Box<Scan>, batches_max: usize) -> JoinHandle<Trip> {
-    tokio::task::spawn_blocking(move || travel(scan, batches_max))
+fn spawn_prefetch(scan: Box<Scan>, batches_max: usize) -> JoinHandle<Prefetch> {
+    tokio::task::spawn_blocking(move || read_batches(scan, batches_max))
 }
 
-fn travel(mut scan: Box<Scan>, batches_max: usize) -> Trip {
+fn read_batches(mut scan: Box<Scan>, batches_max: usize) -> Prefetch {
     let (mut batches, mut bytes, mut is_full) = (VecDeque::new(), 0, false);
-    while batches.len() < batches_max && bytes < TRIP_BYTES_MAX && !is_full {
+    while batches.len() < batches_max && bytes < PREFETCH_BYTES_MAX && !is_full {
         let made = scan.next_batch().and_then(|batch| {
             let Some(batch) = batch else { return Ok(None) };
             let size = batch_bytes(&batch);
@@ -125,16 +125,16 @@ fn travel(mut scan: Box<Scan>, batches_max: usize) -> Trip {
             Ok(Some(batch)) => {
                 batches.push_back(Ok(batch));
                 // No trip for nothing. What found no room lies in what the scan has reserved.
-                if scan.is_over() && !is_full {
-                    return Trip { scan: None, batches, is_full };
+                if scan.is_finished() && !is_full {
+                    return Prefetch { scan: None, batches, is_full };
                 }
             }
-            Ok(None) => return Trip { scan: None, batches, is_full },
+            Ok(None) => return Prefetch { scan: None, batches, is_full },
             Err(error) => {
                 batches.push_back(Err(error));
-                return Trip { scan: None, batches, is_full };
+                return Prefetch { scan: None, batches, is_full };
             }
         }
     }
-    Trip { scan: Some(scan), batches, is_full }
+    Prefetch { scan: Some(scan), batches, is_full }
 }

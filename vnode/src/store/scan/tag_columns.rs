@@ -2,30 +2,26 @@
 
 use std::sync::Arc;
 
-use arrow_array::builder::{BinaryBuilder, BooleanBuilder, StringBuilder};
-use arrow_array::types::*;
-use arrow_array::{
-    Array as _, ArrayRef, ArrowPrimitiveType, DictionaryArray, Int32Array, PrimitiveArray, StringArray,
-    new_null_array,
-};
-use arrow_schema::{ArrowError, DataType, TimeUnit};
+use arrow_array::types::Int32Type;
+use arrow_array::{ArrayRef, DictionaryArray, Int32Array, StringArray};
+use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
 use model::{TableUid, Value};
 
-use super::output::{Merged, Run};
-use super::selection::SelectedTable;
+use crate::arrays::value_array;
+use crate::store::rows::{MergedBatch, Run, SelectedTable};
 
 /// Rows with the tables that they are of, one for each run where labels are wanted.
 #[derive(Debug)]
-pub(super) struct Labelled {
-    pub(super) merged: Merged,
-    pub(super) tables: Vec<SelectedTable>,
+pub(crate) struct TableBatch {
+    pub(crate) merged: MergedBatch,
+    pub(crate) tables: Vec<SelectedTable>,
 }
 
-impl Labelled {
+impl TableBatch {
     /// In parts whose tags, those at these places, take no more than `bytes`, spread over the rows; a row whose tags
     /// take more is a part of its own.
-    pub(super) fn split(self, tags: &[usize], bytes: usize) -> Vec<Self> {
+    pub(crate) fn split(self, tags: &[usize], bytes: usize) -> Vec<Self> {
         let width = |table: &SelectedTable| tags_bytes(table, tags).max(1);
         let (mut parts, mut part) = (Vec::new(), Part::default());
         let mut start = 0;
@@ -53,7 +49,7 @@ impl Labelled {
             let columns = self.merged.columns.iter().map(|column| column.slice(start, part.rows)).collect();
             start += part.rows;
             let tables = part.numbers.iter().filter_map(|number| self.tables.get(*number).cloned()).collect();
-            Self { merged: Merged { columns, runs: part.runs, rows: part.rows }, tables }
+            Self { merged: MergedBatch { columns, runs: part.runs, rows: part.rows }, tables }
         });
         cut.collect()
     }
@@ -83,7 +79,7 @@ impl Part {
 }
 
 /// Bytes that the tags at these places take in a row.
-pub(super) fn tags_bytes(table: &SelectedTable, tags: &[usize]) -> usize {
+pub(crate) fn tags_bytes(table: &SelectedTable, tags: &[usize]) -> usize {
     tags.iter().map(|at| table.tags.get(*at).map_or(0, value_bytes)).sum()
 }
 
@@ -97,14 +93,14 @@ fn value_bytes(value: &Value) -> usize {
 }
 
 /// Tables of a batch, one for each run, ready to be spread over the rows.
-pub(super) struct Labels<'a> {
+pub(crate) struct TagColumns<'a> {
     tables: &'a [SelectedTable],
     /// For each row the number of its run.
     keys: Int32Array,
 }
 
-impl<'a> Labels<'a> {
-    pub(super) fn new(tables: &'a [SelectedTable], runs: &[Run]) -> Self {
+impl<'a> TagColumns<'a> {
+    pub(crate) fn new(tables: &'a [SelectedTable], runs: &[Run]) -> Self {
         let mut keys = Vec::with_capacity(runs.last().map_or(0, |run| run.end));
         for (number, run) in (0i32..).zip(runs) {
             keys.resize(run.end, number);
@@ -113,105 +109,16 @@ impl<'a> Labels<'a> {
     }
 
     /// `tbname`: a dictionary with one entry a table.
-    pub(super) fn tbname(&self) -> Result<ArrayRef, ArrowError> {
+    pub(crate) fn tbname(&self) -> Result<ArrayRef, ArrowError> {
         let names = StringArray::from_iter_values(self.tables.iter().map(|table| &*table.name));
         Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(self.keys.clone(), Arc::new(names))?))
     }
 
     /// The tag at this place among the tags.
-    pub(super) fn tag(&self, at: usize, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
+    pub(crate) fn tag(&self, at: usize, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
         let values = value_array(data_type, self.tables.iter().map(|table| table.tags.get(at)));
         take(&values, &self.keys, None)
     }
-}
-
-/// Values as an array of `data_type`; NULL where there is none and where one does not fit the type.
-pub(crate) fn value_array<'a>(
-    data_type: &DataType,
-    values: impl Iterator<Item = Option<&'a Value>> + Clone,
-) -> ArrayRef {
-    match data_type {
-        DataType::Boolean => {
-            let mut builder = BooleanBuilder::new();
-            for value in values {
-                builder.append_option(match value {
-                    Some(Value::Bool(v)) => Some(*v),
-                    _ => None,
-                });
-            }
-            Arc::new(builder.finish())
-        }
-        DataType::Utf8 => {
-            let mut builder = StringBuilder::new();
-            for value in values {
-                builder.append_option(match value {
-                    Some(Value::Text(v)) => Some(v),
-                    _ => None,
-                });
-            }
-            Arc::new(builder.finish())
-        }
-        DataType::Binary => {
-            let mut builder = BinaryBuilder::new();
-            for value in values {
-                builder.append_option(match value {
-                    Some(Value::Bytes(v)) => Some(v),
-                    _ => None,
-                });
-            }
-            Arc::new(builder.finish())
-        }
-        DataType::Int8 => integers::<Int8Type>(data_type, values),
-        DataType::Int16 => integers::<Int16Type>(data_type, values),
-        DataType::Int32 => integers::<Int32Type>(data_type, values),
-        DataType::Int64 => integers::<Int64Type>(data_type, values),
-        DataType::UInt8 => integers::<UInt8Type>(data_type, values),
-        DataType::UInt16 => integers::<UInt16Type>(data_type, values),
-        DataType::UInt32 => integers::<UInt32Type>(data_type, values),
-        DataType::UInt64 => integers::<UInt64Type>(data_type, values),
-        DataType::Timestamp(TimeUnit::Millisecond, _) => {
-            integers::<TimestampMillisecondType>(data_type, values)
-        }
-        DataType::Timestamp(TimeUnit::Microsecond, _) => {
-            integers::<TimestampMicrosecondType>(data_type, values)
-        }
-        DataType::Timestamp(TimeUnit::Nanosecond, _) => {
-            integers::<TimestampNanosecondType>(data_type, values)
-        }
-        DataType::Float32 => primitive::<Float32Type>(data_type, values, |value| match value {
-            Value::Float(v) => Some(*v),
-            _ => None,
-        }),
-        DataType::Float64 => primitive::<Float64Type>(data_type, values, |value| match value {
-            Value::Double(v) => Some(*v),
-            Value::Float(v) => Some(f64::from(*v)),
-            _ => None,
-        }),
-        other => new_null_array(other, values.count()),
-    }
-}
-
-fn integers<'a, T: ArrowPrimitiveType>(
-    data_type: &DataType,
-    values: impl Iterator<Item = Option<&'a Value>>,
-) -> ArrayRef
-where
-    T::Native: TryFrom<i64> + TryFrom<u64>,
-{
-    primitive::<T>(data_type, values, |value| match value {
-        Value::Int(v) | Value::Timestamp(v) => T::Native::try_from(*v).ok(),
-        Value::UInt(v) => T::Native::try_from(*v).ok(),
-        _ => None,
-    })
-}
-
-fn primitive<'a, T: ArrowPrimitiveType>(
-    data_type: &DataType,
-    values: impl Iterator<Item = Option<&'a Value>>,
-    convert: impl Fn(&Value) -> Option<T::Native>,
-) -> ArrayRef {
-    let array: PrimitiveArray<T> = values.map(|value| value.and_then(&convert)).collect();
-    Arc::new(array.with_data_type(data_type.clone()))
 }
 
 #[cfg(test)]
@@ -226,16 +133,16 @@ mod tests {
     }
 
     #[test]
-    fn wide_tags_make_parts_of_few_rows() {
+    fn wide_tags_split_a_batch() {
         let runs = [(1, 10), (2, 11), (3, 100)].map(|(table, end)| Run { table: TableUid(table), end });
         let ticks: ArrayRef = Arc::new(Int64Array::from_iter_values(0..100));
-        let merged = || Merged { columns: vec![Arc::clone(&ticks)], runs: runs.to_vec(), rows: 100 };
+        let merged = || MergedBatch { columns: vec![Arc::clone(&ticks)], runs: runs.to_vec(), rows: 100 };
         let tables = || vec![table(1, 96), table(2, 5_000), table(3, 1)];
-        let whole = Labelled { merged: merged(), tables: tables() }.split(&[0], 1_000);
+        let whole = TableBatch { merged: merged(), tables: tables() }.split(&[0], 1_000);
         assert_eq!(whole.len(), 1, "numbers are narrow");
-        let parts = Labelled { merged: merged(), tables: tables() }.split(&[1], 500);
+        let parts = TableBatch { merged: merged(), tables: tables() }.split(&[1], 500);
         let mut row = 0;
-        for Labelled { merged, tables } in &parts {
+        for TableBatch { merged, tables } in &parts {
             assert_eq!((merged.columns[0].len(), merged.runs.len()), (merged.rows, tables.len()));
             assert_eq!(merged.runs.last().map(|run| run.end), Some(merged.rows));
             let mut start = 0;

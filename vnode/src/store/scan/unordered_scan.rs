@@ -10,50 +10,51 @@ use arrow_schema::ArrowError;
 use arrow_select::take::take;
 use model::{Error, Result, TableUid};
 
-use super::memtable::MemBlock;
-use super::output::{FillLimit, Merged, Output};
-use super::projection::Projection;
-use super::rows::Segment;
+use crate::store::memtable::MemBlock;
+use crate::store::rows::{BatchBuilder, BatchLimit, MergedBatch, Projection, Segment};
 
 /// What all rows of a table share: a value for each number that a memtable gives a table.
 #[derive(Debug)]
-pub(super) enum Label {
+pub(crate) enum TableValues {
     Names(ArrayRef),
     Tags(ArrayRef),
 }
 
 /// What is still to be given.
 #[derive(Debug, Default)]
-pub(super) struct RowsAsCame(VecDeque<Part>);
+pub(crate) struct UnorderedScan(VecDeque<PendingBlock>);
 
 /// Rows of a block that are left.
 #[derive(Debug)]
-pub(super) struct Part {
-    pub(super) rows: Segment,
-    pub(super) block: Arc<MemBlock>,
+pub(crate) struct PendingBlock {
+    pub(crate) rows: Segment,
+    pub(crate) block: Arc<MemBlock>,
     /// By output column; `None` for those of the rows themselves.
-    pub(super) labels: Arc<[Option<Label>]>,
+    pub(crate) tag_columns: Arc<[Option<TableValues>]>,
 }
 
-impl RowsAsCame {
-    pub(super) fn new(parts: VecDeque<Part>) -> Self {
+impl UnorderedScan {
+    pub(crate) fn new(parts: VecDeque<PendingBlock>) -> Self {
         Self(parts)
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         self.0.is_empty()
     }
 
     /// The next rows, and their labels by output column. Few rows go together, many by themselves: a batch of one block is a
     /// slice of it.
-    pub(super) fn next(
+    pub(crate) fn next(
         &mut self,
         projection: &Projection,
-        limit: FillLimit,
-    ) -> Result<Option<(Merged, Vec<Option<ArrayRef>>)>> {
-        let Some(labels) = self.0.front().map(|part| Arc::clone(&part.labels)) else { return Ok(None) };
-        let (mut output, mut tables) = (Output::default(), Vec::new());
-        while let Some(next) = self.0.front_mut().filter(|next| Arc::ptr_eq(&next.labels, &labels)) {
+        limit: BatchLimit,
+    ) -> Result<Option<(MergedBatch, Vec<Option<ArrayRef>>)>> {
+        let Some(tag_columns) = self.0.front().map(|part| Arc::clone(&part.tag_columns)) else {
+            return Ok(None);
+        };
+        let (mut output, mut tables) = (BatchBuilder::default(), Vec::new());
+        while let Some(next) = self.0.front_mut().filter(|next| Arc::ptr_eq(&next.tag_columns, &tag_columns))
+        {
             let is_begun = output.rows() > 0;
             if output.is_full(limit) || (is_begun && output.rows().max(next.rows.len()) >= limit.rows / 2) {
                 break;
@@ -62,7 +63,7 @@ impl RowsAsCame {
             let mut piece = next.rows.clone();
             piece.end = piece.end.min(piece.start.saturating_add(room.rows));
             piece.end = piece.rows.widths.within(piece.start..piece.end, room.bytes).end;
-            if labels.iter().any(Option::is_some) {
+            if tag_columns.iter().any(Option::is_some) {
                 next.block.add_tables(piece.start..piece.end, &mut tables);
             }
             next.rows.start = piece.end;
@@ -72,17 +73,19 @@ impl RowsAsCame {
             output.push(TableUid(0), &piece);
         }
         let tables = Int32Array::from(tables);
-        let labels = labels.iter().map(|label| label.as_ref().map(|label| label.spread(&tables)).transpose());
-        let labels = labels
+        let tag_columns = tag_columns
+            .iter()
+            .map(|tag_column| tag_column.as_ref().map(|tag_column| tag_column.expand(&tables)).transpose());
+        let tag_columns = tag_columns
             .collect::<Result<_, _>>()
             .map_err(|e| Error::internal("names and tags of rows").caused_by(e))?;
-        Ok(Some((output.finish(projection)?, labels)))
+        Ok(Some((output.finish(projection)?, tag_columns)))
     }
 }
 
-impl Label {
+impl TableValues {
     /// To rows of the tables with these numbers.
-    fn spread(&self, tables: &Int32Array) -> Result<ArrayRef, ArrowError> {
+    fn expand(&self, tables: &Int32Array) -> Result<ArrayRef, ArrowError> {
         match self {
             Self::Names(names) => {
                 Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(tables.clone(), Arc::clone(names))?))

@@ -69,7 +69,7 @@ fn a_bucket_that_is_deleted_whole_leaves_no_file() {
     fixture.flush();
     let version = fixture.next_version();
     fixture.store.delete(version, OWNER, DeleteScope::All, TimeRange { first: 0, last_inclusive: 999 });
-    fixture.compact(CompactionScope::Worthwhile);
+    fixture.compact(CompactionScope::Automatic);
     assert_eq!(fixture.file_names().len(), 1);
     assert_eq!(fixture.all(&[]).len(), 1);
 }
@@ -94,7 +94,7 @@ fn presence_outlives_a_merge_of_the_younger_files_and_ends_with_the_oldest() {
     let before = fixture.all(&[f, i]);
     assert_eq!(before[3].2, [Cell::Null, Cell::Int(7)]);
     assert_eq!(before[0].2, [Cell::Float(-1.0), Cell::Int(7)]);
-    assert_eq!(fixture.compact(CompactionScope::Worthwhile), 1);
+    assert_eq!(fixture.compact(CompactionScope::Automatic), 1);
     let partial: Vec<bool> = fixture.store.manifest().files.iter().map(|file| file.partial).collect();
     assert_eq!(partial, [true, true], "{:?}", fixture.store.manifest().files);
     assert_eq!(fixture.all(&[f, i]), before);
@@ -195,7 +195,7 @@ fn rows_are_written_again_a_bounded_number_of_times() {
         fixture.flush();
         flushed += 900;
         let checkpoint = Version(fixture.version);
-        while let Some(job) = fixture.store.compaction(checkpoint, CompactionScope::Worthwhile, None) {
+        while let Some(job) = fixture.store.compaction(checkpoint, CompactionScope::Automatic, None) {
             merged += job.rows();
             let outcome = job.run(&fixture.catalogue, &CompactionProgress::default(), |_| {}).unwrap();
             assert!(fixture.store.install_compaction(outcome.unwrap()));

@@ -106,7 +106,7 @@ impl World {
     fn compact(&mut self) -> Result<()> {
         let mut from = None;
         while let Some(job) = self.fixture.store.compaction(self.saved.1, ALL, from) {
-            from = job.place();
+            from = job.bucket_key();
             let outcome = job.run(&self.fixture.catalogue, &CompactionProgress::default(), |_| {})?;
             assert!(self.fixture.store.install_compaction(outcome.unwrap()));
             let manifest = self.fixture.store.manifest_at(self.saved.1, self.saved.0.clone());

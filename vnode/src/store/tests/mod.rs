@@ -7,7 +7,7 @@ mod descriptors;
 mod files;
 mod pages;
 mod property;
-mod sieve;
+mod row_filter;
 mod time_order;
 mod wide;
 
@@ -16,8 +16,10 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float32Type, Int32Type, TimestampMillisecondType};
-use arrow_array::{Array, ArrayRef, BooleanArray, Float32Array, Int32Array, RecordBatch, StringArray};
-use arrow_array::{TimestampMillisecondArray, new_null_array};
+use arrow_array::{
+    Array, ArrayRef, BooleanArray, Float32Array, Int32Array, RecordBatch, StringArray,
+    TimestampMillisecondArray, new_null_array,
+};
 use arrow_schema::{DataType as Arrow, Field, Schema};
 use model::{ColumnDef, ColumnId, DataType, Precision, SchemaVersion, TableSchema, TableUid, Value, Version};
 use query::memory::QueryMemory;
@@ -263,7 +265,7 @@ impl Fixture {
     pub(super) fn compact(&mut self, scope: CompactionScope) -> usize {
         let (checkpoint, mut from, mut merges) = (Version(self.version), None, 0);
         while let Some(job) = self.store.compaction(checkpoint, scope, from) {
-            from = job.place();
+            from = job.bucket_key();
             let outcome = job.run(&self.catalogue, &CompactionProgress::default(), |_| {}).unwrap();
             assert!(self.store.install_compaction(outcome.unwrap()));
             let manifest = self.store.manifest_at(checkpoint, self.store.manifest());

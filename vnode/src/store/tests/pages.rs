@@ -4,9 +4,8 @@ use arrow_select::concat::concat;
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::reader::{Decoded, Reading, RowReader};
-use super::super::wanted::Wanted;
 use super::*;
+use crate::store::file::{Decoded, ReadOptions, RowRange, RowReader};
 
 /// So many that their rows need more than one row group.
 const TABLES: u64 = 1_100;
@@ -68,19 +67,19 @@ fn kept_pages_hold_the_rows_that_the_file_holds() {
             (0..2 * rng.random_range(1..6)).map(|_| rng.random_range(0..=rows)).collect();
         ends.sort_unstable();
         ends.dedup();
-        let wanted: Vec<Wanted> = ends
+        let selected: Vec<RowRange> = ends
             .as_chunks::<2>()
             .0
             .iter()
-            .map(|[start, end]| Wanted { table: TableUid(1), rows: *start..*end })
+            .map(|[start, end]| RowRange { table: TableUid(1), rows: *start..*end })
             .collect();
         let leaves: Vec<usize> = leaves.iter().copied().filter(|_| rng.random_bool(0.5)).collect();
         let batch_rows = [100, 3_000, 8_192, 50_000][round % 4];
-        let [anew, kept] = [false, true].map(|is_kept| {
-            let reading = Reading { batch_rows, is_kept };
-            read(RowReader::new(&file, &leaves, &wanted, reading).unwrap(), batch_rows)
+        let [anew, kept] = [false, true].map(|use_cache| {
+            let read_options = ReadOptions { batch_rows, use_cache };
+            read(RowReader::new(&file, &leaves, &selected, read_options).unwrap(), batch_rows)
         });
-        assert_eq!(anew, kept, "round {round}: {wanted:?} of {leaves:?}");
+        assert_eq!(anew, kept, "round {round}: {selected:?} of {leaves:?}");
     }
     assert!(memory.page_cache_bytes() > 0);
 }

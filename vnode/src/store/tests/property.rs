@@ -36,7 +36,7 @@ struct World {
     alive: Vec<TableUid>,
     next_table: u64,
     options: DatabaseOptions,
-    load: Option<LastLoad>,
+    load: Option<LastCacheLoad>,
     /// Tables for which the cache has answered, of those that were asked for.
     cached: (usize, usize),
 }
@@ -128,13 +128,13 @@ impl World {
     /// Has the last rows loaded that the cache does not hold, as of now.
     fn begin_load(&mut self) {
         let schema = Arc::clone(&self.fixture.catalogue.schema);
-        let load = self.fixture.store.load_last(OWNER, &schema, self.alive.clone());
+        let load = self.fixture.store.begin_cache_load(OWNER, &schema, self.alive.clone());
         self.load = load.or(self.load.take());
     }
 
     fn finish_load(&mut self) {
         if let Some(load) = self.load.take() {
-            self.fixture.store.install_last(load.run(|| true).unwrap());
+            self.fixture.store.finish_cache_load(load.run(|| true).unwrap());
         }
     }
 
@@ -290,13 +290,13 @@ impl World {
     /// Merges some files of what is durable; the process may end at each step, and the log goes on meanwhile.
     fn compact(&mut self) {
         let scope = match self.rng.random_range(0..3) {
-            0 => CompactionScope::Worthwhile,
+            0 => CompactionScope::Automatic,
             1 => CompactionScope::All(self.range()),
             _ => CompactionScope::All(TimeRange::ALL),
         };
         let mut from = None;
         while let Some(job) = self.fixture.store.compaction(self.saved.1, scope, from) {
-            from = job.place();
+            from = job.bucket_key();
             let outcome = job.run(&self.fixture.catalogue, &CompactionProgress::default(), |_| {}).unwrap();
             match self.rng.random_range(0..10) {
                 0 => return self.restart(),
@@ -457,7 +457,11 @@ impl World {
         let snapshot = self.fixture.store.snapshot();
         let mut scan = Scan::new(plan.clone(), snapshot.inputs(&plan));
         let blocks = Arc::default();
-        scan.sum(&[Summand { column: column.id, in_every_row: false }], false, Arc::clone(&blocks));
+        scan.use_block_sums(
+            &[Summand { column: column.id, in_every_row: false }],
+            false,
+            Arc::clone(&blocks),
+        );
         while let Some(batch) = scan.next_batch().unwrap() {
             for (name, _, cells) in rows(&[batch]) {
                 let sum = found.entry(name).or_default();
@@ -496,7 +500,7 @@ impl World {
         let snapshot = self.fixture.store.snapshot();
         let mut scan = Scan::new(plan.clone(), snapshot.inputs(&plan));
         let blocks = Arc::default();
-        scan.sum(&[Summand { column: column.id, in_every_row: true }], true, Arc::clone(&blocks));
+        scan.use_block_sums(&[Summand { column: column.id, in_every_row: true }], true, Arc::clone(&blocks));
         let mut found: BTreeMap<String, (i64, i32)> = BTreeMap::new();
         let mut see = |name: String, ts: i64, v: i32| {
             let newest = found.entry(name).or_insert((ts, v));

@@ -44,7 +44,7 @@ fn is_high(column: ColumnId) -> RowFilter {
 }
 
 /// Scans with the condition and without. Gives the number of rows that came with it, once those that meet it are the same.
-fn sifted(fixture: &Fixture, columns: &[ColumnId], time: TimeRange) -> usize {
+fn filtered(fixture: &Fixture, columns: &[ColumnId], time: TimeRange) -> usize {
     let i = fixture.catalogue.id("i");
     let at = columns.iter().position(|id| *id == i).unwrap();
     let all = fixture.scan(ScanPlan { time, ..fixture.plan(columns) });
@@ -59,37 +59,37 @@ fn sifted(fixture: &Fixture, columns: &[ColumnId], time: TimeRange) -> usize {
 }
 
 #[test]
-fn rows_that_do_not_pass_are_left_out() {
+fn non_matching_rows_are_skipped() {
     let (mut fixture, columns) = fixture();
     let tables = usize::try_from(TABLES).unwrap();
-    assert_eq!(sifted(&fixture, &columns, TimeRange::ALL), 9 * tables);
+    assert_eq!(filtered(&fixture, &columns, TimeRange::ALL), 9 * tables);
     // Of the time, too, as what is wanted and what is not lie in one page.
-    assert_eq!(sifted(&fixture, &columns, TimeRange { first: 305, last_inclusive: 720 }), 4 * tables);
+    assert_eq!(filtered(&fixture, &columns, TimeRange { first: 305, last_inclusive: 720 }), 4 * tables);
     fixture.delete(&[2], 300, 303);
-    assert_eq!(sifted(&fixture, &columns, TimeRange::ALL), 9 * tables - 4);
+    assert_eq!(filtered(&fixture, &columns, TimeRange::ALL), 9 * tables - 4);
     // What is read of few columns is read at once.
     let i = fixture.catalogue.id("i");
     let all = usize::try_from(DURATION).unwrap() * tables - 4;
-    assert_eq!(sifted(&fixture, &[i], TimeRange::ALL), all);
+    assert_eq!(filtered(&fixture, &[i], TimeRange::ALL), all);
 }
 
 #[test]
-fn rows_that_are_written_over_are_looked_at_when_they_are_whole() {
+fn overwritten_rows_are_not_filtered_before_merging() {
     let (mut fixture, columns) = fixture();
     let (i, f) = (fixture.catalogue.id("i"), fixture.catalogue.id("f"));
     // One keeps the old value, one has another.
     fixture.write(&Write::one(1, &[f], &[(301, &[Cell::Float(1.0)])]));
     fixture.write(&Write::one(1, &[i], &[(302, &[Cell::Int(1)]), (500, &[Cell::Int(HIGH + 5)])]));
-    sifted(&fixture, &columns, TimeRange::ALL);
+    filtered(&fixture, &columns, TimeRange::ALL);
     fixture.flush();
-    sifted(&fixture, &columns, TimeRange::ALL);
+    filtered(&fixture, &columns, TimeRange::ALL);
     fixture.compact(CompactionScope::All(TimeRange::ALL));
     // The one that was high lies between others that are: it is not worth a jump.
-    assert_eq!(sifted(&fixture, &columns, TimeRange::ALL), 9 * usize::try_from(TABLES).unwrap() + 1);
+    assert_eq!(filtered(&fixture, &columns, TimeRange::ALL), 9 * usize::try_from(TABLES).unwrap() + 1);
 }
 
 #[test]
-fn a_column_that_the_file_does_not_have_keeps_nothing_out() {
+fn filter_on_a_missing_column_skips_nothing() {
     let (mut fixture, columns) = fixture();
     let new = fixture.catalogue.add_column("n", DataType::Int);
     let all = fixture.all(&columns);

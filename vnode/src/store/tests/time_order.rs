@@ -1,12 +1,12 @@
 //! Rows that came in the order of time: with each write one of each table.
 
-use super::super::mem_source::{Chain, MemSource, SourceRange};
-use super::super::memtable::Memtable;
-use super::super::projection::Projection;
 use super::*;
+use crate::store::memtable::Memtable;
+use crate::store::rows::Projection;
+use crate::store::scan::{Chain, MemtableSource, SourceRange};
 
 /// A memtable that took a block for each of `writes`, whose rows are table and time, read as a flush reads it.
-fn source(writes: &[&[(u64, i64)]]) -> MemSource {
+fn source(writes: &[&[(u64, i64)]]) -> MemtableSource {
     let memtable = Memtable::new(1);
     for (seq, rows) in (0..).zip(writes) {
         let runs = (1..).zip(*rows).map(|(end, (table, _))| BlockRun { table: TableUid(*table), end });
@@ -31,10 +31,10 @@ fn source(writes: &[&[(u64, i64)]]) -> MemSource {
         projection: Arc::new(projection),
         deletions: Arc::default(),
     };
-    MemSource::new(Arc::new(memtable), u64::MAX, range)
+    MemtableSource::new(Arc::new(memtable), u64::MAX, range)
 }
 
-fn next(source: &mut MemSource) -> Option<(u64, Vec<Chain>)> {
+fn next(source: &mut MemtableSource) -> Option<(u64, Vec<Chain>)> {
     let table = source.peek()?;
     Some((table.0, source.take()))
 }

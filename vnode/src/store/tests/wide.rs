@@ -4,8 +4,8 @@ use datafusion::execution::memory_pool::GreedyMemoryPool;
 use futures::StreamExt as _;
 use proto::size::batch_bytes;
 
-use super::super::scan::{BATCH_BYTES, BATCH_ROWS};
 use super::*;
+use crate::store::scan::{BATCH_BYTES, BATCH_ROWS};
 
 /// Of one value.
 const WIDTH: usize = 16 << 10;
@@ -83,7 +83,7 @@ async fn a_scan_past_the_budget_ends_in_an_error() {
                 None => panic!("{name}: no error"),
             }
         };
-        let error = crate::scan::of_datafusion(error);
+        let error = crate::arrays::of_datafusion(error);
         assert_eq!(error.code(), model::Code::OutOfMemory, "{name}: {error}");
     }
 }

@@ -15,17 +15,17 @@ use arrow_buffer::{
 use arrow_schema::{ArrowError, DataType};
 use model::{ColumnId, Precision, TableSchema};
 
-use super::super::rows::ticks_of;
 use crate::block::RowBlock;
+use crate::store::rows::ticks_of;
 
 /// A text's place in a row: where it begins in the texts of its page, and its length, 32 bits each.
-pub(super) const TEXT_PLACE_BYTES: usize = 8;
+pub(super) const TEXT_SLOT_BYTES: usize = 8;
 
 /// A row as it is held: a bit for each column that has a value, then the values, each at a place of its own.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Layout {
     /// All columns but the primary timestamp, which lies beside the rows.
-    pub(super) places: Vec<Place>,
+    pub(super) slots: Vec<Slot>,
     pub(super) row_bytes: usize,
     /// Number of the column that makes a key composite.
     pub(super) key: Option<usize>,
@@ -36,7 +36,7 @@ pub(super) struct Layout {
 
 /// The place of one column.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Place {
+pub(super) struct Slot {
     pub(super) id: ColumnId,
     pub(super) data_type: DataType,
     /// Its first byte in the row.
@@ -44,7 +44,7 @@ pub(super) struct Place {
     pub(super) width: usize,
 }
 
-impl Place {
+impl Slot {
     pub(super) fn is_text(&self) -> bool {
         matches!(self.data_type, DataType::Utf8 | DataType::Binary)
     }
@@ -54,24 +54,24 @@ impl Layout {
     pub(super) fn new(schema: &TableSchema, precision: Precision, keeps_values: bool) -> Self {
         let columns = schema.columns.iter().filter(|column| column.id != ColumnId::TIMESTAMP);
         let mut at = columns.clone().count().div_ceil(8);
-        let places = columns.clone().map(|column| {
+        let slots = columns.clone().map(|column| {
             let data_type = column.data_type.arrow(precision);
             let width = match data_type {
-                DataType::Utf8 | DataType::Binary => TEXT_PLACE_BYTES,
+                DataType::Utf8 | DataType::Binary => TEXT_SLOT_BYTES,
                 // A boolean takes a byte.
                 _ => data_type.primitive_width().unwrap_or(1),
             };
             at += width;
-            Place { id: column.id, data_type, at: at - width, width }
+            Slot { id: column.id, data_type, at: at - width, width }
         });
-        let places = places.collect();
+        let slots = slots.collect();
         let key = schema.key().and_then(|key| columns.clone().position(|column| column.id == key.id));
-        Self { places, row_bytes: at, key, keeps_values: keeps_values && key.is_none() }
+        Self { slots, row_bytes: at, key, keeps_values: keeps_values && key.is_none() }
     }
 
     /// Number of a column.
     pub(super) fn column(&self, id: ColumnId) -> Option<usize> {
-        self.places.iter().position(|place| place.id == id)
+        self.slots.iter().position(|slot| slot.id == id)
     }
 
     /// Bytes that a table takes at least, its time and uid included.
@@ -82,24 +82,24 @@ impl Layout {
 
 /// Rows on their way in.
 #[derive(Debug)]
-pub(super) struct Incoming {
+pub(super) struct IncomingRows {
     pub(super) ticks: ScalarBuffer<i64>,
     /// By number of the column; `None` where the rows do not supply it.
-    pub(super) columns: Vec<Option<Cells>>,
+    pub(super) columns: Vec<Option<ColumnValues>>,
     /// Whether that means NULL, and not that an older value stays.
     pub(super) complete: bool,
     never_null: bool,
 }
 
-impl Incoming {
+impl IncomingRows {
     /// `None` for rows that do not fit the layout.
     pub(super) fn new(block: &RowBlock, layout: &Layout) -> Option<Self> {
         let ticks = ticks_of(&block.columns.first()?.1)?;
-        let mut columns = Vec::with_capacity(layout.places.len());
-        for place in &layout.places {
-            let supplied = block.columns.iter().find(|(id, _)| *id == place.id);
+        let mut columns = Vec::with_capacity(layout.slots.len());
+        for slot in &layout.slots {
+            let supplied = block.columns.iter().find(|(id, _)| *id == slot.id);
             columns.push(match supplied {
-                Some((_, array)) => Some(Cells::new(array, place, ticks.len())?),
+                Some((_, array)) => Some(ColumnValues::new(array, slot, ticks.len())?),
                 None => None,
             });
         }
@@ -110,14 +110,15 @@ impl Incoming {
 
     /// Whether a row has a value of every column.
     pub(super) fn is_whole(&self, row: usize) -> bool {
-        let has_value = |cells: &Option<Cells>| cells.as_ref().is_some_and(|cells| !cells.is_null(row));
+        let has_value =
+            |cells: &Option<ColumnValues>| cells.as_ref().is_some_and(|cells| !cells.is_null(row));
         self.never_null || self.columns.iter().all(has_value)
     }
 }
 
 /// The values of one column as bytes.
 #[derive(Debug)]
-pub(super) struct Cells {
+pub(super) struct ColumnValues {
     values: Values,
     nulls: Option<NullBuffer>,
 }
@@ -129,10 +130,10 @@ enum Values {
     Texts { offsets: OffsetBuffer<i32>, bytes: Buffer },
 }
 
-impl Cells {
+impl ColumnValues {
     /// `None` if these are not `rows` values of the type that the place is for.
-    fn new(array: &ArrayRef, place: &Place, rows: usize) -> Option<Self> {
-        if *array.data_type() != place.data_type || array.len() != rows {
+    fn new(array: &ArrayRef, slot: &Slot, rows: usize) -> Option<Self> {
+        if *array.data_type() != slot.data_type || array.len() != rows {
             return None;
         }
         let values = match array.data_type() {
@@ -147,9 +148,9 @@ impl Cells {
             }
             _ => {
                 let data = array.to_data();
-                let (start, len) = (data.offset() * place.width, data.len() * place.width);
+                let (start, len) = (data.offset() * slot.width, data.len() * slot.width);
                 let bytes = data.buffers().first().filter(|bytes| start + len <= bytes.len())?;
-                Values::Numbers { bytes: bytes.slice_with_length(start, len), width: place.width }
+                Values::Numbers { bytes: bytes.slice_with_length(start, len), width: slot.width }
             }
         };
         Some(Self { values, nulls: array.nulls().cloned() })

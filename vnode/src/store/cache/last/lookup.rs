@@ -8,22 +8,20 @@ use arrow_schema::ArrowError;
 use model::{ColumnId, Error, Result, TableUid};
 use query::source::{LatestRow, TimeRange};
 
-use super::super::output::{Merged, Run};
-use super::super::projection::{Projection, ReadColumn};
-use super::super::selection::Selection;
 use super::layout::{Layout, array};
 use super::page::{NEVER, PAGE_BITS, Page};
-use super::rows::{LastRows, place_of};
+use super::rows::{LastRows, locate};
+use crate::store::rows::{MergedBatch, Projection, ReadColumn, Run, Selection};
 
 /// Rows of the tables that need no scan.
 #[derive(Debug)]
-pub(in crate::store) struct Answer {
+pub(crate) struct CacheHits {
     layout: Arc<Layout>,
     pages: Vec<(u64, Arc<Page>)>,
     /// Those of one table lie together.
     rows: Vec<Row>,
     /// Where their names and tags are.
-    pub(in crate::store) tables: Selection,
+    pub(crate) tables: Selection,
 }
 
 /// A table's last row, or of an older one the value of one column: nothing more is known of it.
@@ -45,13 +43,13 @@ struct Choice {
 impl LastRows {
     /// Answers for those of `tables` that it can, and leaves the others there. All means that none is missing here.
     /// `None` if there is nothing that it can answer.
-    pub(in crate::store) fn answer(
+    pub(crate) fn lookup(
         self,
-        wanted: &[LatestRow],
+        requested: &[LatestRow],
         time: TimeRange,
         tables: &mut Selection,
-    ) -> Option<Answer> {
-        let choices: Option<Vec<Choice>> = wanted.iter().map(|row| self.choice(row)).collect();
+    ) -> Option<CacheHits> {
+        let choices: Option<Vec<Choice>> = requested.iter().map(|row| self.choice(row)).collect();
         let choices = choices?;
         let pages: Vec<(u64, Arc<Page>)> = self.pages.into_iter().collect();
         let (mut rows, mut answered, mut rest) = (Vec::new(), 0, Vec::new());
@@ -81,7 +79,7 @@ impl LastRows {
             Selection::Listed(listed, _) => {
                 let mut number = 0;
                 for table in listed.iter() {
-                    let (page, low) = place_of(*table);
+                    let (page, low) = locate(*table);
                     if pages.get(number).is_none_or(|(held, _)| *held != page) {
                         number = pages.partition_point(|(held, _)| *held < page);
                     }
@@ -99,16 +97,16 @@ impl LastRows {
         let (Selection::All(directory) | Selection::Listed(_, directory)) = &*tables;
         let rest = Selection::listed(rest, directory.clone());
         let tables = std::mem::replace(tables, rest);
-        Some(Answer { layout: self.layout, pages, rows, tables })
+        Some(CacheHits { layout: self.layout, pages, rows, tables })
     }
 
-    fn choice(&self, wanted: &LatestRow) -> Option<Choice> {
-        let column = match wanted.with_value_of {
+    fn choice(&self, requested: &LatestRow) -> Option<Choice> {
+        let column = match requested.with_value_of {
             None | Some(ColumnId::TIMESTAMP) => None,
             Some(id) => Some(self.layout.column(id)?),
         };
-        let known = |id: &ColumnId| *id == ColumnId::TIMESTAMP || Some(*id) == wanted.with_value_of;
-        Some(Choice { column, alone: wanted.columns.iter().all(known) })
+        let known = |id: &ColumnId| *id == ColumnId::TIMESTAMP || Some(*id) == requested.with_value_of;
+        Some(Choice { column, alone: requested.columns.iter().all(known) })
     }
 }
 
@@ -153,13 +151,13 @@ fn find(
     true
 }
 
-impl Answer {
-    pub(in crate::store) fn len(&self) -> usize {
+impl CacheHits {
+    pub(crate) fn len(&self) -> usize {
         self.rows.len()
     }
 
     /// Some of its rows, with the columns that a scan reads.
-    pub(in crate::store) fn rows(&self, range: Range<usize>, projection: &Projection) -> Result<Merged> {
+    pub(crate) fn rows(&self, range: Range<usize>, projection: &Projection) -> Result<MergedBatch> {
         let rows = self.rows.get(range).unwrap_or_default();
         let mut runs: Vec<Run> = Vec::new();
         for (end, row) in (1..).zip(rows) {
@@ -174,12 +172,12 @@ impl Answer {
         let columns = projection.columns.iter().map(|column| self.column(rows, column));
         let columns = columns.collect::<Result<_, ArrowError>>();
         let columns = columns.map_err(|e| Error::internal("rows of the last cache").caused_by(e))?;
-        Ok(Merged { columns, runs, rows: rows.len() })
+        Ok(MergedBatch { columns, runs, rows: rows.len() })
     }
 
-    fn column(&self, rows: &[Row], wanted: &ReadColumn) -> Result<ArrayRef, ArrowError> {
+    fn column(&self, rows: &[Row], requested: &ReadColumn) -> Result<ArrayRef, ArrowError> {
         let page = |row: &Row| self.pages.get(row.page as usize).map(|(_, page)| page);
-        if wanted.id == ColumnId::TIMESTAMP {
+        if requested.id == ColumnId::TIMESTAMP {
             let ticks = rows.iter().map(|row| {
                 let (page, at) = (page(row)?, usize::from(row.at));
                 Some(match row.column {
@@ -187,10 +185,10 @@ impl Answer {
                     Some(column) => page.last_value(&self.layout, at, usize::from(column)).time,
                 })
             });
-            return arrow::compute::cast(&ticks.collect::<Int64Array>(), &wanted.data_type);
+            return arrow::compute::cast(&ticks.collect::<Int64Array>(), &requested.data_type);
         }
-        let Some(column) = self.layout.column(wanted.id) else {
-            return Ok(new_null_array(&wanted.data_type, rows.len()));
+        let Some(column) = self.layout.column(requested.id) else {
+            return Ok(new_null_array(&requested.data_type, rows.len()));
         };
         let values = rows.iter().map(|row| {
             let (page, at) = (page(row)?, usize::from(row.at));
@@ -200,6 +198,6 @@ impl Answer {
             };
             page.value(&self.layout, at, column).filter(|_| is_of_row)
         });
-        array(&wanted.data_type, rows.len(), values)
+        array(&requested.data_type, rows.len(), values)
     }
 }

@@ -6,9 +6,8 @@
 //! when a query misses them ([`LastLoad`]). All together take no more than CACHESIZE, and
 //! those of all shards no more than their share of the server's memory: tables without room stay out.
 
-mod answer;
 mod layout;
-mod load;
+mod lookup;
 mod page;
 mod rows;
 
@@ -18,13 +17,12 @@ use std::sync::Arc;
 use model::{CacheModel, DatabaseOptions, Precision, TableSchema, TableUid};
 use query::source::TimeRange;
 
-use super::manifest::DeleteScope;
+use self::layout::Layout;
 use crate::block::RowBlock;
-use crate::memory::{Charge, Holder, ShardMemory};
-use layout::Layout;
+use crate::store::budget::{Charge, Holder, MemoryBudget};
+use crate::store::manifest::DeleteScope;
 
-pub(super) use answer::Answer;
-pub use load::{LastLoad, LoadedRows};
+pub(crate) use lookup::CacheHits;
 pub use rows::LastRows;
 
 /// Changes that may come while rows are being loaded. They keep blocks of rows that no memtable may hold any more.
@@ -32,7 +30,7 @@ const CHANGES_MAX: usize = 64 * 1_024;
 
 /// The last rows of a vnode's tables.
 #[derive(Debug)]
-pub(super) struct LastCache {
+pub(crate) struct LastCache {
     precision: Precision,
     model: CacheModel,
     bytes_max: usize,
@@ -40,7 +38,7 @@ pub(super) struct LastCache {
     /// Of all owners.
     bytes: Charge,
     /// Some table was left out, for want of room or because it cannot be read, and nothing has gone since: no load begins.
-    gave_up: bool,
+    loads_suspended: bool,
     loading: Option<Loading>,
     loads: u64,
 }
@@ -62,56 +60,56 @@ enum Change {
 
 /// Tables to be loaded, once it is known which of `tables` are missing in `held`.
 #[derive(Debug)]
-struct Missing {
-    number: u64,
-    tables: Vec<TableUid>,
-    held: LastRows,
+pub(crate) struct LoadRequest {
+    pub(crate) number: u64,
+    pub(crate) tables: Vec<TableUid>,
+    pub(crate) cached: LastRows,
     /// Bytes that are free.
-    room: usize,
+    pub(crate) available_bytes: usize,
     /// None yet, in the layout that they are to have.
-    rows: LastRows,
+    pub(crate) rows: LastRows,
 }
 
 impl LastCache {
     /// Holds nothing before it is told options.
-    pub(super) fn new(precision: Precision, memory: &Arc<ShardMemory>) -> Self {
+    pub(crate) fn new(precision: Precision, budget: &Arc<MemoryBudget>) -> Self {
         Self {
             precision,
             model: CacheModel::None,
             bytes_max: 0,
             owners: BTreeMap::new(),
-            bytes: memory.charge(Holder::LastCaches),
-            gave_up: false,
+            bytes: budget.charge(Holder::LastCaches),
+            loads_suspended: false,
             loading: None,
             loads: 0,
         }
     }
 
     /// Takes over CACHEMODEL and CACHESIZE.
-    pub(super) fn set_options(&mut self, options: &DatabaseOptions) {
+    pub(crate) fn set_options(&mut self, options: &DatabaseOptions) {
         if self.model != options.cache_model {
             (self.owners, self.loading) = (BTreeMap::new(), None);
             self.bytes.set(0);
         }
         self.model = options.cache_model;
         self.bytes_max = usize::try_from(u64::from(options.cachesize_mib) << 20).unwrap_or(usize::MAX);
-        self.gave_up = false;
+        self.loads_suspended = false;
         self.shrink();
     }
 
     /// Bytes that are free, here and for all shards together.
-    fn room(&self) -> usize {
+    fn available_bytes(&self) -> usize {
         let here = self.bytes_max.saturating_sub(self.bytes.bytes());
-        here.min(self.bytes.memory().last_cache_room())
+        here.min(self.bytes.budget().last_cache_available())
     }
 
     /// Bytes and tables that it holds.
-    pub(super) fn size(&self) -> (usize, usize) {
+    pub(crate) fn size(&self) -> (usize, usize) {
         (self.bytes.bytes(), self.owners.values().map(LastRows::len).sum())
     }
 
     /// What is held of an owner; `None` if there is no cache.
-    pub(super) fn rows(&self, owner: TableUid) -> Option<LastRows> {
+    pub(crate) fn rows(&self, owner: TableUid) -> Option<LastRows> {
         let nothing = || LastRows::new(Arc::default());
         (self.model != CacheModel::None).then(|| self.owners.get(&owner).cloned().unwrap_or_else(nothing))
     }
@@ -122,15 +120,15 @@ impl LastCache {
     }
 
     /// A table was made: it has no rows.
-    pub(super) fn create_table(&mut self, owner: TableUid, table: TableUid, schema: &TableSchema) {
+    pub(crate) fn create_table(&mut self, owner: TableUid, table: TableUid, schema: &TableSchema) {
         if self.model == CacheModel::None {
             return;
         }
         let new = (!self.owners.contains_key(&owner)).then(|| LastRows::new(self.layout(schema)));
         let more = new.as_ref().map_or(0, LastRows::bytes);
         let Some(rows) = new.as_ref().or_else(|| self.owners.get(&owner)) else { return };
-        if more + rows.table_bytes() > self.room() {
-            self.gave_up = true;
+        if more + rows.table_bytes() > self.available_bytes() {
+            self.loads_suspended = true;
             return;
         }
         if let Some(new) = new {
@@ -145,26 +143,26 @@ impl LastCache {
     }
 
     /// Columns have come, gone or got another name.
-    pub(super) fn set_schema(&mut self, owner: TableUid, schema: &TableSchema) {
+    pub(crate) fn set_schema(&mut self, owner: TableUid, schema: &TableSchema) {
         self.loading.take_if(|loading| loading.owner == owner);
         let layout = self.layout(schema);
         self.change(owner, |rows| rows.set_layout(layout));
     }
 
     /// Takes in rows, whose tables may be held or not.
-    pub(super) fn write(&mut self, block: &RowBlock) {
-        self.note(block.owner, || Change::Rows(block.clone()));
+    pub(crate) fn write(&mut self, block: &RowBlock) {
+        self.record_change(block.owner, || Change::Rows(block.clone()));
         self.change(block.owner, |rows| rows.write(block));
     }
 
-    pub(super) fn delete(&mut self, owner: TableUid, scope: &DeleteScope, range: TimeRange) {
-        self.note(owner, || Change::Delete(scope.clone(), range));
+    pub(crate) fn delete(&mut self, owner: TableUid, scope: &DeleteScope, range: TimeRange) {
+        self.record_change(owner, || Change::Delete(scope.clone(), range));
         self.change(owner, |rows| rows.delete(scope, range));
-        self.gave_up = false;
+        self.loads_suspended = false;
     }
 
     /// Rows before `first_kept` may be gone.
-    pub(super) fn expire(&mut self, first_kept: i64) {
+    pub(crate) fn expire(&mut self, first_kept: i64) {
         let range = TimeRange { first: i64::MIN, last_inclusive: first_kept.saturating_sub(1) };
         let loading = self.loading.as_ref().map(|loading| loading.owner);
         let owners: BTreeSet<TableUid> = self.owners.keys().copied().chain(loading).collect();
@@ -173,21 +171,21 @@ impl LastCache {
         }
     }
 
-    pub(super) fn drop_table(&mut self, owner: TableUid, table: TableUid) {
-        self.note(owner, || Change::Drop(table));
+    pub(crate) fn drop_table(&mut self, owner: TableUid, table: TableUid) {
+        self.record_change(owner, || Change::Drop(table));
         self.change(owner, |rows| rows.remove(table));
-        self.gave_up = false;
+        self.loads_suspended = false;
     }
 
-    pub(super) fn drop_owner(&mut self, owner: TableUid) {
+    pub(crate) fn drop_owner(&mut self, owner: TableUid) {
         self.loading.take_if(|loading| loading.owner == owner);
         if let Some(rows) = self.owners.remove(&owner) {
             self.bytes.set(self.bytes.bytes() - rows.bytes());
-            self.gave_up = false;
+            self.loads_suspended = false;
         }
     }
 
-    fn note(&mut self, owner: TableUid, change: impl FnOnce() -> Change) {
+    fn record_change(&mut self, owner: TableUid, change: impl FnOnce() -> Change) {
         let Some(loading) = self.loading.as_mut().filter(|loading| loading.owner == owner) else { return };
         loading.changes.push(change());
         if loading.changes.len() > CHANGES_MAX {
@@ -213,37 +211,43 @@ impl LastCache {
             if is_empty {
                 self.bytes.set(self.bytes.bytes() - last.remove().bytes());
             }
-            self.gave_up = true;
+            self.loads_suspended = true;
         }
     }
 
     /// Begins to load those of `tables` that are not held. `None` where there is none, or no room was left the last time.
-    fn begin_load(
+    pub(crate) fn begin_load(
         &mut self,
         owner: TableUid,
         schema: &TableSchema,
         tables: Vec<TableUid>,
-    ) -> Option<Missing> {
-        let held = if self.gave_up { None } else { self.rows(owner) }?;
-        if held.len() >= tables.len() {
+    ) -> Option<LoadRequest> {
+        let cached = if self.loads_suspended { None } else { self.rows(owner) }?;
+        if cached.len() >= tables.len() {
             return None;
         }
         self.loads += 1;
         self.loading = Some(Loading { number: self.loads, owner, changes: Vec::new() });
-        let room = self.room();
-        Some(Missing { number: self.loads, tables, held, room, rows: LastRows::new(self.layout(schema)) })
+        let available_bytes = self.available_bytes();
+        Some(LoadRequest {
+            number: self.loads,
+            tables,
+            cached,
+            available_bytes,
+            rows: LastRows::new(self.layout(schema)),
+        })
     }
 
     /// A load has failed.
-    fn fail_load(&mut self) {
-        (self.loading, self.gave_up) = (None, true);
+    pub(crate) fn fail_load(&mut self) {
+        (self.loading, self.loads_suspended) = (None, true);
     }
 
     /// Holds what was loaded, with all that has happened since the load began. Nothing, if that is not known.
-    fn finish_load(&mut self, loaded: LoadedRows) {
-        let LoadedRows { number, rows: mut loaded, left_out } = loaded;
+    pub(crate) fn finish_load(&mut self, loaded: LoadedRows) {
+        let LoadedRows { number, rows: mut loaded, is_partial } = loaded;
         let Some(loading) = self.loading.take_if(|loading| loading.number == number) else { return };
-        self.gave_up |= left_out;
+        self.loads_suspended |= is_partial;
         for change in loading.changes {
             match change {
                 Change::Rows(block) => loaded.write(&block),
@@ -258,4 +262,13 @@ impl LastCache {
             self.shrink();
         }
     }
+}
+
+/// What was found, as of the moment that the load began.
+#[derive(Debug)]
+pub struct LoadedRows {
+    pub(crate) number: u64,
+    pub(crate) rows: LastRows,
+    /// There was no room for some.
+    pub(crate) is_partial: bool,
 }

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use query::source::TimeRange;
 
-use super::layout::{Incoming, Layout, Place, TEXT_PLACE_BYTES, key_order};
+use super::layout::{IncomingRows, Layout, Slot, TEXT_SLOT_BYTES, key_order};
 
 /// Bits of a uid that tell the tables of a page apart.
 pub(super) const PAGE_BITS: u32 = 8;
@@ -66,10 +66,10 @@ impl Page {
 
     /// Where a table is.
     pub(super) fn find(&self, table: u8) -> Option<usize> {
-        self.place_of(table).ok()
+        self.locate(table).ok()
     }
 
-    fn place_of(&self, table: u8) -> Result<usize, usize> {
+    fn locate(&self, table: u8) -> Result<usize, usize> {
         // A page that is full needs no search, and most are.
         if self.tables.get(usize::from(table)) == Some(&table) {
             return Ok(usize::from(table));
@@ -79,10 +79,10 @@ impl Page {
 
     /// Adds a table without rows, if it is not there.
     pub(super) fn add(&mut self, layout: &Layout, table: u8) {
-        let Err(at) = self.place_of(table) else { return };
+        let Err(at) = self.locate(table) else { return };
         self.tables.insert(at, table);
         self.ticks.insert(at, NEVER);
-        let (row, columns) = (at * layout.row_bytes, layout.places.len());
+        let (row, columns) = (at * layout.row_bytes, layout.slots.len());
         self.rows.splice(row..row, std::iter::repeat_n(0, layout.row_bytes));
         if !self.times.is_empty() {
             self.times.splice(at * columns..at * columns, std::iter::repeat_n(NEVER, columns));
@@ -93,14 +93,14 @@ impl Page {
         if at >= self.tables.len() {
             return;
         }
-        for column in 0..layout.places.len() {
+        for column in 0..layout.slots.len() {
             self.set(layout, at, column, None);
         }
         self.tables.remove(at);
         self.ticks.remove(at);
         self.rows.drain(at * layout.row_bytes..(at + 1) * layout.row_bytes);
         if !self.times.is_empty() {
-            let columns = layout.places.len();
+            let columns = layout.slots.len();
             self.times.drain(at * columns..(at + 1) * columns);
         }
     }
@@ -120,18 +120,18 @@ impl Page {
 
     /// The value that is held of a column, whatever its time.
     pub(super) fn value(&self, layout: &Layout, at: usize, column: usize) -> Option<&[u8]> {
-        let place = layout.places.get(column).filter(|_| self.has_value(layout, at, column))?;
-        let bytes = self.row(layout, at).get(place.at..place.at + place.width)?;
-        if !place.is_text() {
+        let slot = layout.slots.get(column).filter(|_| self.has_value(layout, at, column))?;
+        let bytes = self.row(layout, at).get(slot.at..slot.at + slot.width)?;
+        if !slot.is_text() {
             return Some(bytes);
         }
-        let (start, len) = text_place(bytes);
+        let (start, len) = text_slot(bytes);
         self.texts.get(start..start + len)
     }
 
     pub(super) fn last_value(&self, layout: &Layout, at: usize, column: usize) -> LastValue {
         let exists = self.has_value(layout, at, column);
-        let time = match self.times.get(at * layout.places.len() + column) {
+        let time = match self.times.get(at * layout.slots.len() + column) {
             Some(time) => *time,
             None if exists || !layout.keeps_values => self.last_tick(at),
             None => NEVER,
@@ -140,7 +140,7 @@ impl Page {
     }
 
     /// Takes in a table's next write: rows of one run, which ascend.
-    pub(super) fn take(&mut self, layout: &Layout, at: usize, rows: &Incoming, run: Range<usize>) {
+    pub(super) fn update(&mut self, layout: &Layout, at: usize, rows: &IncomingRows, run: Range<usize>) {
         let Some(last) = run.end.checked_sub(1) else { return };
         let Some(tick) = rows.ticks.get(last).copied() else { return };
         if tick > self.last_tick(at) && rows.is_whole(last) {
@@ -148,24 +148,24 @@ impl Page {
             for (column, cells) in rows.columns.iter().enumerate() {
                 self.set(layout, at, column, cells.as_ref().and_then(|cells| cells.value(last)));
             }
-            let columns = layout.places.len();
+            let columns = layout.slots.len();
             if let Some(times) = self.times.get_mut(at * columns..(at + 1) * columns) {
                 times.fill(tick);
             }
             self.set_last_tick(at, tick);
         } else if layout.keeps_values {
-            self.take_values(layout, at, rows, run, tick);
+            self.update_values(layout, at, rows, run, tick);
         } else {
-            self.take_row(layout, at, rows, last, tick);
+            self.update_row(layout, at, rows, last, tick);
         }
     }
 
     /// Where nothing but the last row is held.
-    fn take_row(&mut self, layout: &Layout, at: usize, rows: &Incoming, row: usize, tick: i64) {
+    fn update_row(&mut self, layout: &Layout, at: usize, rows: &IncomingRows, row: usize, tick: i64) {
         let same_time = || {
             let key = layout.key?;
             let (held, new) = (self.value(layout, at, key)?, rows.columns.get(key)?.as_ref()?.value(row)?);
-            Some(key_order(&layout.places.get(key)?.data_type, new, held))
+            Some(key_order(&layout.slots.get(key)?.data_type, new, held))
         };
         let order = tick.cmp(&self.last_tick(at)).then_with(|| same_time().unwrap_or(Ordering::Equal));
         if order.is_lt() {
@@ -184,7 +184,14 @@ impl Page {
     }
 
     /// Where last values are held too: each column by itself.
-    fn take_values(&mut self, layout: &Layout, at: usize, rows: &Incoming, run: Range<usize>, tick: i64) {
+    fn update_values(
+        &mut self,
+        layout: &Layout,
+        at: usize,
+        rows: &IncomingRows,
+        run: Range<usize>,
+        tick: i64,
+    ) {
         let newest = tick.max(self.last_tick(at));
         let times = rows.ticks.get(run.clone()).unwrap_or_default();
         for (column, cells) in rows.columns.iter().enumerate() {
@@ -225,7 +232,7 @@ impl Page {
             return false;
         }
         // Without times all values are the last row's.
-        for column in 0..if self.times.is_empty() { 0 } else { layout.places.len() } {
+        for column in 0..if self.times.is_empty() { 0 } else { layout.slots.len() } {
             let held = self.last_value(layout, at, column);
             if held.exists && range.contains(held.time) {
                 self.set(layout, at, column, None);
@@ -236,13 +243,13 @@ impl Page {
 
     /// Whether a column that keeps its last value has none.
     pub(super) fn misses_value(&self, layout: &Layout, at: usize) -> bool {
-        layout.keeps_values && (0..layout.places.len()).any(|column| !self.has_value(layout, at, column))
+        layout.keeps_values && (0..layout.slots.len()).any(|column| !self.has_value(layout, at, column))
     }
 
     /// Says of columns without a value that nothing is known of the time before `first`.
     pub(super) fn forget_before(&mut self, layout: &Layout, at: usize, first: i64) {
         let last = self.last_tick(at);
-        for column in 0..if layout.keeps_values { layout.places.len() } else { 0 } {
+        for column in 0..if layout.keeps_values { layout.slots.len() } else { 0 } {
             let held = self.last_value(layout, at, column);
             if !held.exists {
                 self.set_time(layout, at, column, LastValue { time: held.time.max(first), ..held }, last);
@@ -256,8 +263,8 @@ impl Page {
         let (Some(at), (old, old_at)) = (self.find(table), from) else { return };
         let last = other.last_tick(old_at);
         self.set_last_tick(at, last);
-        for (column, place) in layout.places.iter().enumerate() {
-            let Some(old_column) = old.column(place.id) else { continue };
+        for (column, slot) in layout.slots.iter().enumerate() {
+            let Some(old_column) = old.column(slot.id) else { continue };
             self.set(layout, at, column, other.value(old, old_at, old_column));
             self.set_time(layout, at, column, other.last_value(old, old_at, old_column), last);
         }
@@ -279,7 +286,7 @@ impl Page {
             if value.time == if value.exists { newest } else { NEVER } {
                 return;
             }
-            let columns = layout.places.len();
+            let columns = layout.slots.len();
             let times = (0..self.len()).flat_map(|table| (0..columns).map(move |column| (table, column)));
             let times = times.map(|(table, of)| match self.last_value(layout, table, of) {
                 // Done before this one.
@@ -288,27 +295,27 @@ impl Page {
             });
             self.times = times.collect();
         }
-        if let Some(time) = self.times.get_mut(at * layout.places.len() + column) {
+        if let Some(time) = self.times.get_mut(at * layout.slots.len() + column) {
             *time = value.time;
         }
     }
 
     fn set(&mut self, layout: &Layout, at: usize, column: usize, value: Option<&[u8]>) {
-        let Some(place) = layout.places.get(column) else { return };
+        let Some(slot) = layout.slots.get(column) else { return };
         let start = at * layout.row_bytes;
         let Some(row) = self.rows.get_mut(start..start + layout.row_bytes) else { return };
         if let Some(bits) = row.get_mut(column / 8) {
             let bit = 1 << (column % 8);
             *bits = if value.is_some() { *bits | bit } else { *bits & !bit };
         }
-        let Some(cell) = row.get_mut(place.at..place.at + place.width) else { return };
-        if !place.is_text() {
+        let Some(cell) = row.get_mut(slot.at..slot.at + slot.width) else { return };
+        if !slot.is_text() {
             if let Some(value) = value.filter(|value| value.len() == cell.len()) {
                 cell.copy_from_slice(value);
             }
             return;
         }
-        let (mut begin, room) = text_place(cell);
+        let (mut begin, room) = text_slot(cell);
         let value = value.unwrap_or_default();
         if value.len() <= room {
             self.unused_texts += room - value.len();
@@ -320,7 +327,7 @@ impl Page {
             begin = self.texts.len();
             self.texts.extend_from_slice(value);
         }
-        cell.copy_from_slice(&text_place_bytes(begin, value.len()));
+        cell.copy_from_slice(&text_slot_bytes(begin, value.len()));
         if self.unused_texts > UNUSED_TEXTS_MIN.max(self.texts.len() / 2) {
             self.compact_texts(layout);
         }
@@ -328,14 +335,14 @@ impl Page {
 
     fn compact_texts(&mut self, layout: &Layout) {
         let mut kept = Vec::with_capacity(self.texts.len().saturating_sub(self.unused_texts));
-        let places: Vec<&Place> = layout.places.iter().filter(|place| place.is_text()).collect();
+        let slots: Vec<&Slot> = layout.slots.iter().filter(|slot| slot.is_text()).collect();
         for row in self.rows.chunks_exact_mut(layout.row_bytes.max(1)) {
-            for place in &places {
-                let Some(cell) = row.get_mut(place.at..place.at + place.width) else { continue };
-                let (start, len) = text_place(cell);
+            for slot in &slots {
+                let Some(cell) = row.get_mut(slot.at..slot.at + slot.width) else { continue };
+                let (start, len) = text_slot(cell);
                 let begin = kept.len();
                 kept.extend_from_slice(self.texts.get(start..start + len).unwrap_or_default());
-                cell.copy_from_slice(&text_place_bytes(begin, len));
+                cell.copy_from_slice(&text_slot_bytes(begin, len));
             }
         }
         self.texts = kept;
@@ -344,12 +351,12 @@ impl Page {
 }
 
 /// Where a text begins and how long it is.
-fn text_place(cell: &[u8]) -> (usize, usize) {
-    let place = cell.try_into().map(u64::from_ne_bytes).unwrap_or_default();
+fn text_slot(cell: &[u8]) -> (usize, usize) {
+    let slot = cell.try_into().map(u64::from_ne_bytes).unwrap_or_default();
     let half = |bits: u64| usize::try_from(bits & u64::from(u32::MAX)).unwrap_or_default();
-    (half(place >> 32), half(place))
+    (half(slot >> 32), half(slot))
 }
 
-fn text_place_bytes(start: usize, len: usize) -> [u8; TEXT_PLACE_BYTES] {
+fn text_slot_bytes(start: usize, len: usize) -> [u8; TEXT_SLOT_BYTES] {
     ((start as u64) << 32 | len as u64).to_ne_bytes()
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use model::TableUid;
 use query::source::TimeRange;
 
-use super::super::manifest::DeleteScope;
-use super::layout::{Incoming, Layout, Place};
+use super::layout::{IncomingRows, Layout, Slot};
 use super::page::{NEVER, PAGE_BITS, Page, TEXTS_MAX};
 use crate::block::RowBlock;
+use crate::store::manifest::DeleteScope;
 
 /// Last rows, in pages by uid. A clone costs a reference for each page and stays as it is.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct LastRows {
 }
 
 /// The page of a table, and which of its tables it is.
-pub(super) fn place_of(table: TableUid) -> (u64, u8) {
+pub(super) fn locate(table: TableUid) -> (u64, u8) {
     let [low, ..] = table.0.to_le_bytes();
     (table.0 >> PAGE_BITS, low)
 }
@@ -43,22 +43,22 @@ impl LastRows {
         self.tables == 0
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        size_of::<Self>() + self.layout.places.len() * size_of::<Place>() + self.page_bytes
+    pub(crate) fn bytes(&self) -> usize {
+        size_of::<Self>() + self.layout.slots.len() * size_of::<Slot>() + self.page_bytes
     }
 
     /// Bytes that another table takes at least.
-    pub(super) fn table_bytes(&self) -> usize {
+    pub(crate) fn table_bytes(&self) -> usize {
         self.layout.table_bytes()
     }
 
-    pub(super) fn holds(&self, table: TableUid) -> bool {
-        let (number, low) = place_of(table);
+    pub(crate) fn holds(&self, table: TableUid) -> bool {
+        let (number, low) = locate(table);
         self.pages.get(&number).is_some_and(|page| page.find(low).is_some())
     }
 
-    pub(super) fn add(&mut self, table: TableUid) {
-        let (number, low) = place_of(table);
+    pub(crate) fn add(&mut self, table: TableUid) {
+        let (number, low) = locate(table);
         if !self.pages.contains_key(&number) {
             let page = Page::default();
             self.page_bytes += page.bytes();
@@ -68,7 +68,7 @@ impl LastRows {
     }
 
     pub(super) fn remove(&mut self, table: TableUid) {
-        let (number, low) = place_of(table);
+        let (number, low) = locate(table);
         self.edit(number, |page, layout| {
             if let Some(at) = page.find(low) {
                 page.remove(layout, at);
@@ -78,8 +78,8 @@ impl LastRows {
 
     /// Whether a table has no last row yet, or, where `values` are to be looked for, some column has no last value. Where
     /// they are not, nothing is known of them from before `first`.
-    pub(super) fn misses(&mut self, table: TableUid, values: bool, first: i64) -> bool {
-        let (number, low) = place_of(table);
+    pub(crate) fn misses(&mut self, table: TableUid, values: bool, first: i64) -> bool {
+        let (number, low) = locate(table);
         let mut misses = false;
         self.edit(number, |page, layout| {
             let Some(at) = page.find(low) else { return };
@@ -99,26 +99,26 @@ impl LastRows {
         true
     }
 
-    pub(super) fn write(&mut self, block: &RowBlock) {
+    pub(crate) fn write(&mut self, block: &RowBlock) {
         if self.is_empty() {
             return;
         }
-        let Some(rows) = Incoming::new(block, &self.layout) else {
+        let Some(rows) = IncomingRows::new(block, &self.layout) else {
             // Blocks are checked before they are proposed.
             tracing::error!(owner = %block.owner, "rows that do not fit their table's columns");
             while self.shrink() {}
             return;
         };
         let (mut start, mut rest) = (0, block.runs.as_slice());
-        while let Some((number, _)) = rest.first().map(|run| place_of(run.table)) {
-            let len = rest.iter().position(|run| place_of(run.table).0 != number).unwrap_or(rest.len());
+        while let Some((number, _)) = rest.first().map(|run| locate(run.table)) {
+            let len = rest.iter().position(|run| locate(run.table).0 != number).unwrap_or(rest.len());
             let (runs, others) = rest.split_at(len);
             self.edit(number, |page, layout| {
                 let mut start = start;
                 for run in runs {
                     let end = (run.end as usize).min(rows.ticks.len());
-                    if let Some(at) = page.find(place_of(run.table).1).filter(|_| start < end) {
-                        page.take(layout, at, &rows, start..end);
+                    if let Some(at) = page.find(locate(run.table).1).filter(|_| start < end) {
+                        page.update(layout, at, &rows, start..end);
                     }
                     start = end;
                 }
@@ -144,7 +144,7 @@ impl LastRows {
                 }
             }
             DeleteScope::Tables(tables) => {
-                for (number, low) in tables.iter().copied().map(place_of) {
+                for (number, low) in tables.iter().copied().map(locate) {
                     self.edit(number, |page, layout| {
                         if let Some(at) = page.find(low) {
                             delete(page, layout, at);

@@ -1,0 +1,135 @@
+//! Arrow and DataFusion helpers shared by scans, the tag index and subscriptions.
+
+use std::sync::Arc;
+
+use arrow_array::builder::{BinaryBuilder, BooleanBuilder, StringBuilder};
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::*;
+use arrow_array::{
+    Array as _, ArrayRef, ArrowPrimitiveType, BooleanArray, DictionaryArray, Int32Array, PrimitiveArray,
+    RecordBatch, StringArray, new_null_array,
+};
+use arrow_schema::{DataType, TimeUnit};
+use datafusion::error::Result as DfResult;
+use datafusion::physical_plan::PhysicalExpr;
+use model::{Error, Result, Value};
+
+/// Values as an array of `data_type`; NULL where there is none and where one does not fit the type.
+pub(crate) fn value_array<'a>(
+    data_type: &DataType,
+    values: impl Iterator<Item = Option<&'a Value>> + Clone,
+) -> ArrayRef {
+    match data_type {
+        DataType::Boolean => {
+            let mut builder = BooleanBuilder::new();
+            for value in values {
+                builder.append_option(match value {
+                    Some(Value::Bool(v)) => Some(*v),
+                    _ => None,
+                });
+            }
+            Arc::new(builder.finish())
+        }
+        DataType::Utf8 => {
+            let mut builder = StringBuilder::new();
+            for value in values {
+                builder.append_option(match value {
+                    Some(Value::Text(v)) => Some(v),
+                    _ => None,
+                });
+            }
+            Arc::new(builder.finish())
+        }
+        DataType::Binary => {
+            let mut builder = BinaryBuilder::new();
+            for value in values {
+                builder.append_option(match value {
+                    Some(Value::Bytes(v)) => Some(v),
+                    _ => None,
+                });
+            }
+            Arc::new(builder.finish())
+        }
+        DataType::Int8 => integers::<Int8Type>(data_type, values),
+        DataType::Int16 => integers::<Int16Type>(data_type, values),
+        DataType::Int32 => integers::<Int32Type>(data_type, values),
+        DataType::Int64 => integers::<Int64Type>(data_type, values),
+        DataType::UInt8 => integers::<UInt8Type>(data_type, values),
+        DataType::UInt16 => integers::<UInt16Type>(data_type, values),
+        DataType::UInt32 => integers::<UInt32Type>(data_type, values),
+        DataType::UInt64 => integers::<UInt64Type>(data_type, values),
+        DataType::Timestamp(TimeUnit::Millisecond, _) => {
+            integers::<TimestampMillisecondType>(data_type, values)
+        }
+        DataType::Timestamp(TimeUnit::Microsecond, _) => {
+            integers::<TimestampMicrosecondType>(data_type, values)
+        }
+        DataType::Timestamp(TimeUnit::Nanosecond, _) => {
+            integers::<TimestampNanosecondType>(data_type, values)
+        }
+        DataType::Float32 => primitive::<Float32Type>(data_type, values, |value| match value {
+            Value::Float(v) => Some(*v),
+            _ => None,
+        }),
+        DataType::Float64 => primitive::<Float64Type>(data_type, values, |value| match value {
+            Value::Double(v) => Some(*v),
+            Value::Float(v) => Some(f64::from(*v)),
+            _ => None,
+        }),
+        other => new_null_array(other, values.count()),
+    }
+}
+
+fn integers<'a, T: ArrowPrimitiveType>(
+    data_type: &DataType,
+    values: impl Iterator<Item = Option<&'a Value>>,
+) -> ArrayRef
+where
+    T::Native: TryFrom<i64> + TryFrom<u64>,
+{
+    primitive::<T>(data_type, values, |value| match value {
+        Value::Int(v) | Value::Timestamp(v) => T::Native::try_from(*v).ok(),
+        Value::UInt(v) => T::Native::try_from(*v).ok(),
+        _ => None,
+    })
+}
+
+fn primitive<'a, T: ArrowPrimitiveType>(
+    data_type: &DataType,
+    values: impl Iterator<Item = Option<&'a Value>>,
+    convert: impl Fn(&Value) -> Option<T::Native>,
+) -> ArrayRef {
+    let array: PrimitiveArray<T> = values.map(|value| value.and_then(&convert)).collect();
+    Arc::new(array.with_data_type(data_type.clone()))
+}
+
+/// Names as text, or as a dictionary where the schema says so.
+pub(crate) fn names<'a>(names: impl Iterator<Item = &'a str>, data_type: &DataType) -> Result<ArrayRef> {
+    let values: ArrayRef = Arc::new(StringArray::from_iter_values(names));
+    if !matches!(data_type, DataType::Dictionary(..)) {
+        return Ok(values);
+    }
+    let keys: Int32Array = (0_i32..).take(values.len()).collect();
+    let dictionary = DictionaryArray::<Int32Type>::try_new(keys, values);
+    Ok(Arc::new(dictionary.map_err(|e| Error::internal("names of tables").caused_by(e))?))
+}
+
+/// Unwraps a Tidemark error that passed through DataFusion. Any other error is internal.
+pub(crate) fn of_datafusion(e: datafusion::error::DataFusionError) -> Error {
+    if let datafusion::error::DataFusionError::External(inner) = &e
+        && let Some(ours) = inner.downcast_ref::<Error>()
+    {
+        return ours.clone();
+    }
+    Error::internal(&e).caused_by(e)
+}
+
+/// Evaluates a boolean expression for each row of `batch`.
+pub(crate) fn evaluate_predicate(
+    predicate: &dyn PhysicalExpr,
+    batch: &RecordBatch,
+) -> DfResult<BooleanArray> {
+    let mask = predicate.evaluate(batch)?.into_array(batch.num_rows())?;
+    let mask = mask.as_boolean_opt().cloned();
+    mask.ok_or_else(|| datafusion::error::DataFusionError::Internal("a condition that is not boolean".into()))
+}

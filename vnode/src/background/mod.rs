@@ -1,0 +1,13 @@
+//! The background tasks of a vnode.
+//!
+//! An idle task holds only a weak reference to its service, so it also ends if the vnode is dropped without being closed.
+
+mod cache_loader;
+mod compaction;
+mod keep_version;
+mod maintenance;
+mod task;
+
+pub(crate) use cache_loader::LastCacheLoader;
+pub(crate) use compaction::Compactor;
+pub(crate) use maintenance::Maintenance;

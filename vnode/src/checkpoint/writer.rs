@@ -1,0 +1,85 @@
+//! Serializes writes to the checkpoint file.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use model::{Code, Error, Result, Version};
+use parking_lot::Mutex;
+use tokio::sync::MutexGuard;
+
+use super::{CheckpointFile, Header, Snapshot};
+use crate::blocking::blocking;
+use crate::store::FlushJob;
+
+/// Stores checkpoints, one after the other.
+#[derive(Debug)]
+pub(crate) struct Checkpoints {
+    file: CheckpointFile,
+    /// Header of the file if it can be updated in place. `None` if the file is missing, damaged or of an earlier format:
+    /// the next checkpoint then replaces it.
+    base: Mutex<Option<Arc<Header>>>,
+    pub(super) last: Mutex<Option<Version>>,
+    /// Held through a flush. Memtables that were frozen but could not be written wait in it for the next.
+    flushing: tokio::sync::Mutex<Vec<FlushJob>>,
+    /// The shard's folder is about to be removed.
+    is_closed: AtomicBool,
+}
+
+impl Checkpoints {
+    pub(super) fn new(file: CheckpointFile, base: Option<Header>, last: Option<Version>) -> Self {
+        Self {
+            file,
+            base: Mutex::new(base.map(Arc::new)),
+            last: Mutex::new(last),
+            flushing: tokio::sync::Mutex::default(),
+            is_closed: AtomicBool::new(false),
+        }
+    }
+
+    /// From when this answers on nothing is written any more.
+    pub(crate) async fn close(&self) {
+        self.is_closed.store(true, Ordering::Release);
+        let _last = self.flushing.lock().await;
+    }
+
+    /// The turn to write. Who writes to files that the stored checkpoint names, or in its place, has it.
+    pub(super) async fn lock(&self) -> Result<MutexGuard<'_, Vec<FlushJob>>> {
+        let lock = self.flushing.lock().await;
+        match self.is_closed.load(Ordering::Acquire) {
+            true => Err(Error::of(Code::DatabaseDropping)),
+            false => Ok(lock),
+        }
+    }
+
+    pub(super) fn base(&self) -> Option<Arc<Header>> {
+        self.base.lock().clone()
+    }
+
+    /// Writes a checkpoint. `snapshot` must be complete if there is no base. The caller has the turn.
+    pub(super) async fn save(&self, header: Header, snapshot: Snapshot) -> Result<Arc<Header>> {
+        let (file, base) = (self.file.clone(), self.base());
+        let saved = blocking(move || {
+            match base {
+                Some(base) => file.update(&base, &header, &snapshot)?,
+                None => file.replace(&header, &snapshot)?,
+            }
+            Ok(Arc::new(header))
+        })
+        .await;
+        match &saved {
+            Ok(header) => *self.base.lock() = Some(Arc::clone(header)),
+            Err(error) if error.code() == Code::Damaged => {
+                tracing::error!(%error, "checkpoint is unusable and will be rewritten from memory");
+                *self.base.lock() = None;
+                *self.last.lock() = None;
+            }
+            Err(_) => {}
+        }
+        saved
+    }
+
+    /// Last version that the stored checkpoint holds.
+    pub(crate) fn last(&self) -> Option<Version> {
+        *self.last.lock()
+    }
+}

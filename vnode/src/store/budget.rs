@@ -1,0 +1,102 @@
+//! Accounts for the memory that the memtables, last caches and compactions of all vnodes use.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use metrics::Gauge;
+use query::memory::MEMORY_BYTES;
+
+/// Last caches take this part of the whole at most, so that they leave room to rows that come.
+const LAST_CACHE_DIVISOR: usize = 2;
+
+/// The server-wide memory limit of vnodes and the current usage.
+#[derive(Debug)]
+pub(crate) struct MemoryBudget {
+    pub(super) bytes_max: usize,
+    memtables: Usage,
+    last_caches: Usage,
+    compactions: Usage,
+}
+
+impl MemoryBudget {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        let usage = |holder: &'static str| Usage {
+            bytes: AtomicUsize::new(0),
+            gauge: metrics::gauge!(MEMORY_BYTES, "holder" => holder),
+        };
+        Self {
+            bytes_max,
+            memtables: usage("memtables"),
+            last_caches: usage("last_caches"),
+            compactions: usage("merges"),
+        }
+    }
+
+    pub(super) fn memtable_bytes(&self) -> usize {
+        self.memtables.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn last_cache_bytes(&self) -> usize {
+        self.last_caches.bytes.load(Ordering::Relaxed)
+    }
+
+    /// By how much last caches may still grow.
+    pub(crate) fn last_cache_available(&self) -> usize {
+        (self.bytes_max / LAST_CACHE_DIVISOR).saturating_sub(self.last_cache_bytes())
+    }
+
+    pub(crate) fn charge(self: &Arc<Self>, holder: Holder) -> Charge {
+        Charge { budget: Arc::clone(self), holder, bytes: 0 }
+    }
+}
+
+#[derive(Debug)]
+struct Usage {
+    bytes: AtomicUsize,
+    gauge: Gauge,
+}
+
+/// Whose bytes they are.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Holder {
+    Memtables,
+    LastCaches,
+    Compactions,
+}
+
+/// Bytes of one holder. Dropped, they are free.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    budget: Arc<MemoryBudget>,
+    holder: Holder,
+    bytes: usize,
+}
+
+impl Charge {
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn set(&mut self, bytes: usize) {
+        let usage = match self.holder {
+            Holder::Memtables => &self.budget.memtables,
+            Holder::LastCaches => &self.budget.last_caches,
+            Holder::Compactions => &self.budget.compactions,
+        };
+        // Wrapping, as the sum of all changes is right whatever their order.
+        usage.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
+        #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
+        usage.gauge.increment(bytes as f64 - self.bytes as f64);
+        self.bytes = bytes;
+    }
+
+    pub(crate) fn budget(&self) -> &Arc<MemoryBudget> {
+        &self.budget
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}

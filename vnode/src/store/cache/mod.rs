@@ -1,0 +1,8 @@
+//! Caches: decoded pages of data files, and the last row of each table.
+
+mod last;
+mod page_cache;
+
+pub(crate) use last::{CacheHits, LastCache, LoadRequest};
+pub use last::{LastRows, LoadedRows};
+pub(crate) use page_cache::{FileNumber, PageCache};

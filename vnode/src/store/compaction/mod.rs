@@ -1,0 +1,12 @@
+//! Compaction: the `picker` chooses files, the `scheduler` limits concurrency and speed, and a `job` merges the files.
+
+mod job;
+mod picker;
+mod progress;
+mod scheduler;
+
+pub use job::{CompactionJob, CompactionOutcome};
+pub(crate) use picker::Picker;
+pub use picker::{BucketKey, CompactionScope};
+pub use progress::{CompactionProgress, CompactionSize};
+pub(crate) use scheduler::{CompactionPermit, CompactionScheduler};

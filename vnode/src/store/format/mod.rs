@@ -1,0 +1,11 @@
+//! The layout of a data file: Parquet with a table index and block sums before the footer. Does no I/O.
+//!
+//! `docs/internals/data-files.md` describes the format.
+
+pub(super) mod block_sums;
+pub(super) mod block_sums_reader;
+pub(super) mod encoding;
+pub(super) mod page_prune;
+pub(super) mod page_width;
+pub(super) mod schema;
+pub(super) mod table_index;

@@ -1,0 +1,207 @@
+//! One owner's blocks in a memtable, indexed by table.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::TableUid;
+use query::source::TimeRange;
+
+use super::block::{BlockSlice, MemBlock};
+use crate::store::rows::{bucket_of, bucket_range};
+
+/// Slots on a page of the table index: small enough for owners whose tables lie scattered, large enough that a block of
+/// many tables in uid order finds its page once for many of them.
+pub(super) const PAGE_BITS: u32 = 6;
+
+const PAGE_SLOTS: usize = 1 << PAGE_BITS;
+
+/// A table's slot in its page.
+fn slot_in_page(table: TableUid) -> usize {
+    usize::try_from(table.0 % PAGE_SLOTS as u64).unwrap_or(0)
+}
+
+/// A stretch as the index keeps it, chained to the table's stretch before it. It ends where the next entry of its block
+/// begins. Where each row is another table's there is one a row: three numbers and no more.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Entry {
+    block: u32,
+    start: u32,
+    /// Number of the previous entry counted from one; 0 for the first.
+    previous: u32,
+}
+
+/// Entries by number, in pieces: as one vector they would be copied, and their memory taken twice, each time they double.
+#[derive(Debug, Default)]
+struct Entries(Vec<Vec<Entry>>);
+
+impl Entries {
+    const PIECE: usize = 1 << 16;
+
+    fn len(&self) -> usize {
+        self.0.last().map_or(0, |last| (self.0.len() - 1) * Self::PIECE + last.len())
+    }
+
+    fn get(&self, number: usize) -> Option<&Entry> {
+        self.0.get(number / Self::PIECE)?.get(number % Self::PIECE)
+    }
+
+    fn push(&mut self, entry: Entry) {
+        match self.0.last_mut() {
+            Some(last) if last.len() < Self::PIECE => last.push(entry),
+            Some(_) => {
+                let mut piece = Vec::with_capacity(Self::PIECE);
+                piece.push(entry);
+                self.0.push(piece);
+            }
+            None => self.0.push(vec![entry]),
+        }
+    }
+}
+
+/// Rows of one owner.
+#[derive(Debug)]
+pub(super) struct OwnerRows {
+    pub(super) blocks: Vec<Arc<MemBlock>>,
+    entries: Entries,
+    pub(super) pages: Vec<TablePage>,
+    /// Where the page for a uid's upper bits is. Uids are counters, so pages fill, and walking them gives tables in order
+    /// without sorting.
+    pub(super) page_indexes: BTreeMap<u64, usize>,
+    /// Of the last stretch, whose page the next one most often shares.
+    recent_page: Option<(u64, usize)>,
+    pub(super) time: TimeRange,
+    pub(super) buckets: BTreeSet<i64>,
+    /// Ticks of the bucket that the last stretch fell into, which the next one most often shares.
+    recent_bucket: TimeRange,
+    pub(super) rows: usize,
+    pub(super) partial: bool,
+    /// Whether each table's rows came in the order of time, none of them twice.
+    pub(super) is_sorted: bool,
+}
+
+/// What is known of tables whose uids share their upper bits. A table's number is its place on all pages.
+#[derive(Debug)]
+pub(super) struct TablePage {
+    /// The upper bits.
+    number: u64,
+    /// For each table its newest entry, counted from one, 0 for none.
+    pub(super) heads: [u32; PAGE_SLOTS],
+    /// And its latest timestamp.
+    latest: [i64; PAGE_SLOTS],
+}
+
+impl Default for OwnerRows {
+    fn default() -> Self {
+        let nothing = TimeRange { first: i64::MAX, last_inclusive: i64::MIN };
+        Self {
+            blocks: Vec::new(),
+            entries: Entries::default(),
+            pages: Vec::new(),
+            page_indexes: BTreeMap::new(),
+            recent_page: None,
+            time: nothing,
+            buckets: BTreeSet::new(),
+            recent_bucket: nothing,
+            rows: 0,
+            partial: false,
+            is_sorted: true,
+        }
+    }
+}
+
+impl OwnerRows {
+    pub(super) fn insert(&mut self, block: Arc<MemBlock>, duration_ticks: i64) {
+        let number = u32::try_from(self.blocks.len()).unwrap_or(u32::MAX);
+        self.rows += block.ticks.len();
+        self.partial |= !block.complete;
+        let mut start = 0;
+        for (table, end) in block.runs() {
+            let Some(ticks) = block.ticks.get(start..end).filter(|ticks| !ticks.is_empty()) else { continue };
+            self.note_time(ticks, duration_ticks);
+            let table = usize::try_from(table).unwrap_or(usize::MAX);
+            let (page, place) = (self.pages.get_mut(table / PAGE_SLOTS), table % PAGE_SLOTS);
+            if let Some(TablePage { heads, latest, .. }) = page
+                && let (Some(head), Some(latest)) = (heads.get_mut(place), latest.get_mut(place))
+                && let (Some(first), Some(last)) = (ticks.first(), ticks.last())
+            {
+                let narrow = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+                self.entries.push(Entry { block: number, start: narrow(start), previous: *head });
+                *head = narrow(self.entries.len());
+                self.is_sorted &= *first > *latest;
+                *latest = *last;
+            }
+            start = end;
+        }
+        self.blocks.push(block);
+    }
+
+    fn note_time(&mut self, ticks: &[i64], duration_ticks: i64) {
+        let (Some(first), Some(last)) = (ticks.first(), ticks.last()) else { return };
+        self.time.first = self.time.first.min(*first);
+        self.time.last_inclusive = self.time.last_inclusive.max(*last);
+        if self.recent_bucket.contains(*first) && self.recent_bucket.contains(*last) {
+            return;
+        }
+        for tick in ticks {
+            if !self.recent_bucket.contains(*tick) {
+                let bucket = bucket_of(*tick, duration_ticks);
+                self.buckets.insert(bucket);
+                self.recent_bucket = bucket_range(bucket, duration_ticks);
+            }
+        }
+    }
+
+    /// The number of a table, which has one from now on.
+    pub(super) fn number(&mut self, table: TableUid) -> i32 {
+        i32::try_from(self.page_for(table) * PAGE_SLOTS + slot_in_page(table)).unwrap_or(i32::MAX)
+    }
+
+    /// Tables with rows by their number.
+    pub(super) fn tables(&self) -> Vec<Option<TableUid>> {
+        let of_page = |page: &TablePage| {
+            let number = page.number;
+            let table = move |(place, head): (usize, u32)| {
+                (head != 0).then_some(TableUid(number << PAGE_BITS | place as u64))
+            };
+            page.heads.into_iter().enumerate().map(table)
+        };
+        self.pages.iter().flat_map(of_page).collect()
+    }
+
+    /// Where the page for a table is, which is made if there is none.
+    fn page_for(&mut self, table: TableUid) -> usize {
+        let number = table.0 >> PAGE_BITS;
+        if let Some((recent, at)) = self.recent_page
+            && recent == number
+        {
+            return at;
+        }
+        let at = *self.page_indexes.entry(number).or_insert_with(|| {
+            self.pages.push(TablePage { number, heads: [0; PAGE_SLOTS], latest: [i64::MIN; PAGE_SLOTS] });
+            self.pages.len() - 1
+        });
+        self.recent_page = Some((number, at));
+        at
+    }
+
+    pub(super) fn head(&self, table: TableUid) -> Option<u32> {
+        let page = self.pages.get(*self.page_indexes.get(&(table.0 >> PAGE_BITS))?)?;
+        page.heads.get(slot_in_page(table)).copied().filter(|head| *head != 0)
+    }
+
+    pub(super) fn slices(&self, head: u32, seq_end: u64) -> Vec<BlockSlice> {
+        let mut found = Vec::new();
+        let mut at = head;
+        while let Some(entry) = at.checked_sub(1).and_then(|at| self.entries.get(at as usize)) {
+            if let Some(block) = self.blocks.get(entry.block as usize).filter(|block| block.seq < seq_end) {
+                let (number, start) = (entry.block as usize, entry.start as usize);
+                let next = self.entries.get(at as usize).filter(|next| next.block == entry.block);
+                let end = next.map_or(block.ticks.len(), |next| next.start as usize);
+                found.push(BlockSlice { block: Arc::clone(block), number, start, end });
+            }
+            at = entry.previous;
+        }
+        found.reverse();
+        found
+    }
+}

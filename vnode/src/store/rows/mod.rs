@@ -1,0 +1,15 @@
+//! In-memory row types shared by all layers of the store.
+
+mod batch;
+mod bucket;
+mod key;
+mod projection;
+mod row_set;
+mod selection;
+
+pub(crate) use batch::{BatchBuilder, BatchLimit, MergedBatch, Run};
+pub(crate) use bucket::{bucket_of, bucket_range};
+pub(crate) use key::{RowKey, TextKey};
+pub(crate) use projection::{KeyKind, Projection, ReadColumn};
+pub(crate) use row_set::{ColumnMask, Presence, Rank, RowSet, Segment, Widths, ticks_of};
+pub use selection::{SelectedTable, Selection, TableDirectory};
