@@ -14,7 +14,7 @@ use datafusion::error::Result as DfResult;
 use datafusion::physical_plan::PhysicalExpr;
 use model::{Error, Result, Value};
 
-/// Values as an array of `data_type`; NULL where there is none and where one does not fit the type.
+/// Builds an array of `data_type`. Missing values and values that do not fit the type become NULL.
 pub(crate) fn value_array<'a>(
     data_type: &DataType,
     values: impl Iterator<Item = Option<&'a Value>> + Clone,
@@ -103,7 +103,7 @@ fn primitive<'a, T: ArrowPrimitiveType>(
     Arc::new(array.with_data_type(data_type.clone()))
 }
 
-/// Names as text, or as a dictionary where the schema says so.
+/// Builds a `tbname` array, dictionary-encoded if `data_type` is a dictionary.
 pub(crate) fn names<'a>(names: impl Iterator<Item = &'a str>, data_type: &DataType) -> Result<ArrayRef> {
     let values: ArrayRef = Arc::new(StringArray::from_iter_values(names));
     if !matches!(data_type, DataType::Dictionary(..)) {

@@ -2,7 +2,7 @@
 
 use model::Result;
 
-/// Runs what blocks on a thread that may.
+/// Runs `work` on the blocking thread pool.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

@@ -7,15 +7,15 @@ use model::{DatabaseInfo, VgroupId};
 
 use crate::store::VnodeMemory;
 
-/// Which shard, and where it lives.
+/// The identity and location of a vnode.
 #[derive(Clone, Debug)]
 pub struct VnodeOptions {
     /// The vgroup; one of `database.vgroups`.
     pub vgroup: VgroupId,
-    /// Its database, with the options in force.
+    /// The database, with its current options.
     pub database: Arc<DatabaseInfo>,
-    /// Its directory, made if it is missing. Nothing else may use it.
+    /// The vnode's own directory, created if missing.
     pub dir: PathBuf,
-    /// What it shares with the other shards of the server.
+    /// The memory shared with the server's other vnodes.
     pub memory: Arc<VnodeMemory>,
 }

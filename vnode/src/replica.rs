@@ -34,20 +34,20 @@ impl Replica {
         Schemas(Arc::clone(&self.state))
     }
 
-    /// What of a time range KEEP still shows.
+    /// Removes the expired part of a time range.
     pub(crate) fn clamp_to_keep(&self, time: TimeRange) -> TimeRange {
         let first = self.first_kept();
         time.intersect(TimeRange { first, last_inclusive: i64::MAX })
     }
 
-    /// First tick that KEEP still shows.
+    /// The oldest timestamp within KEEP.
     pub(crate) fn first_kept(&self) -> i64 {
         let options = &self.database().options;
         options.precision.ticks_from_ns(self.clock.now_ns()).saturating_sub(options.keep_ticks())
     }
 }
 
-/// Names and schemas as they are while files are written.
+/// Reads current schemas and table names from the state.
 pub(crate) struct Schemas(Arc<RwLock<VnodeState>>);
 
 impl SchemaSource for Schemas {

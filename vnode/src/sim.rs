@@ -1,6 +1,6 @@
-//! One shard without a runtime, driven call by call: for simulations that join it to others on virtual time.
+//! One vnode without a runtime, driven call by call: for simulations that join it to others on virtual time.
 //!
-//! What decides is the shard's own: the proposer's checks, the records and their bytes, a log (over a disk in memory), the
+//! What decides is the vnode's own: the proposer's checks, the records and their bytes, a log (over a disk in memory), the
 //! state machine, the reader of subscriptions. Modelled are the queue before the log and, instead of Raft, the moment at
 //! which a queued record is agreed upon: [`SimVnode::apply_next`].
 
@@ -28,11 +28,11 @@ use crate::subscribe::{
 /// A queued record, to ask after.
 pub type Ticket = u64;
 
-const DIR: &str = "shard";
+const DIR: &str = "vnode";
 /// As in a Raft group's log.
 const FIRST: Version = Version(1);
 
-/// The shard.
+/// The vnode.
 pub struct SimVnode {
     vgroup: VgroupId,
     database: Arc<DatabaseInfo>,
@@ -40,7 +40,7 @@ pub struct SimVnode {
     disk: SimDisk,
     wal: Wal,
     state: Arc<RwLock<VnodeState>>,
-    /// Compiled once for all shards of a simulation: they key it alike.
+    /// Compiled once for all vnodes of a simulation: they key it alike.
     topics: Arc<TopicCache>,
     findings: Arc<Findings>,
     overlay: Overlay,
@@ -49,7 +49,7 @@ pub struct SimVnode {
     tickets: Ticket,
 }
 
-/// Compiled topics, shared by the shards of one simulation.
+/// Compiled topics, shared by the vnodes of one simulation.
 #[derive(Clone, Debug, Default)]
 pub struct SimTopics(Arc<TopicCache>);
 

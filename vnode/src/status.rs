@@ -2,7 +2,7 @@
 
 use model::Version;
 
-/// Positions of a shard in its log; `docs/internals/positions.md` defines each. `retained <= checkpoint + 1`,
+/// Positions of a vnode in its log; `docs/internals/positions.md` defines each. `retained <= checkpoint + 1`,
 /// `checkpoint <= applied <= committed <= appended`, `durable <= appended`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VnodePositions {
@@ -10,20 +10,20 @@ pub struct VnodePositions {
     pub retained: Version,
     /// Last version that the checkpoint holds; `None` before the first checkpoint.
     pub checkpoint: Option<Version>,
-    /// Last version that Raft has given up; `None` before the first checkpoint.
+    /// Last version purged from Raft's view of the log; `None` before the first checkpoint.
     pub floor: Option<Version>,
-    /// Last version that is on disk for certain.
+    /// Last version that is synced to disk.
     pub durable: Option<Version>,
-    /// Last version that scans and subscriptions show.
+    /// Last version visible to scans and subscriptions.
     pub applied: Version,
-    /// Last version that is agreed upon.
+    /// Last version committed by Raft.
     pub committed: Version,
     /// Last version in the log.
     pub appended: Version,
 }
 
 impl VnodePositions {
-    /// Whether they stand in the order that `docs/internals/positions.md` draws.
+    /// Whether the positions satisfy their ordering invariants.
     #[must_use]
     pub fn check(&self) -> bool {
         let checkpoint = self.checkpoint.unwrap_or_default();
@@ -35,14 +35,14 @@ impl VnodePositions {
             && self.durable.is_none_or(|durable| durable <= self.appended)
     }
 
-    /// Version after the last one that consumers can read: what they call the end of the log.
+    /// The log end offset: the version after the last one that consumers can read.
     #[must_use]
     pub fn end(&self) -> Version {
         self.applied.next()
     }
 }
 
-/// How much a shard holds.
+/// Table counts and storage sizes of a vnode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VnodeCounts {
     /// Super tables.
@@ -57,15 +57,15 @@ pub struct VnodeCounts {
     pub files: usize,
     /// Bytes of data files.
     pub file_bytes: u64,
-    /// Rows in data files, those that are overwritten or deleted included.
+    /// Rows in data files, including overwritten and deleted ones.
     pub file_rows: u64,
     /// Bytes of the last cache.
     pub cache_bytes: usize,
-    /// Tables whose last rows it holds.
+    /// Tables in the last cache.
     pub cached_tables: usize,
 }
 
-/// What a group has on one topic here.
+/// A consumer group's offsets for one topic on one vnode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupOffsets {
     /// Committed offset: next version to deliver.

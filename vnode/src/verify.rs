@@ -1,4 +1,4 @@
-//! Checks a shard's checkpoint and data files without opening the shard: also of a bare copy, and beside a server that uses them.
+//! Checks a vnode's checkpoint and data files without opening the vnode: also of a bare copy, and beside a server that uses them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub struct FileReport {
     pub fault: Option<Error>,
 }
 
-/// Reads every data file that the checkpoint of the shard in `dir` names, and compares it with its checksum. Empty where
+/// Reads every data file that the checkpoint of the vnode in `dir` names, and compares it with its checksum. Empty where
 /// no checkpoint was stored yet. Writes nothing. Blocks for long.
 ///
 /// # Errors

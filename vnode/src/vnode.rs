@@ -1,5 +1,5 @@
-//! The shard as its server holds it: a thin asynchronous shell around the state machine, the proposer, the checkpoint
-//! and the subscription reader.
+//! The public handle of a vnode: an async facade over the state machine, proposer, background tasks and
+//! subscriptions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ use crate::subscribe::{Behind, Findings, SubscribeRequest, Subscription, TopicCa
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
 
-/// One shard.
+/// One partition of a database.
 pub struct Vnode {
     vgroup: VgroupId,
     pub(crate) replica: Arc<Replica>,
@@ -50,11 +50,11 @@ pub struct Vnode {
 }
 
 impl Vnode {
-    /// Opens the shard in `options.dir`, or makes one there: reads the checkpoint and replays the rest of the log. Runs
-    /// on a tokio runtime with timers enabled.
+    /// Opens or creates the vnode in `options.dir`: reads the checkpoint and replays the WAL after it. Requires a
+    /// tokio runtime with timers.
     ///
     /// # Errors
-    /// I/O errors; [`Code::Damaged`](model::Code::Damaged) with the file and the cure if stored data is;
+    /// I/O errors; [`Code::Damaged`](model::Code::Damaged) if stored data is corrupt;
     /// [`Code::NewerFormat`](model::Code::NewerFormat) if a later release wrote it.
     pub async fn open(
         options: VnodeOptions,
@@ -114,19 +114,19 @@ impl Vnode {
         }))
     }
 
-    /// Its number.
+    /// The vgroup that this vnode belongs to.
     #[must_use]
     pub const fn vgroup(&self) -> VgroupId {
         self.vgroup
     }
 
-    /// Its database, with the options in force.
+    /// The database, with its current options.
     #[must_use]
     pub fn database(&self) -> Arc<DatabaseInfo> {
         self.replica.database()
     }
 
-    /// Takes over altered options: KEEP, BUFFER, CACHEMODEL, CACHESIZE and all of WAL_* count from now on.
+    /// Applies changes to KEEP, BUFFER, CACHEMODEL, CACHESIZE and the WAL_* options.
     pub fn alter(&self, database: Arc<DatabaseInfo>) {
         self.replica.state.write().store.set_options(&database.options);
         self.replica.group.alter(&database.options.wal);
@@ -136,21 +136,19 @@ impl Vnode {
 
     // ------------------------------------------------------------------------------------------------ changes
 
-    /// Writes rows; answers once they are applied and as durable as the database's WAL level says. All of the request
-    /// is written, or nothing.
+    /// Writes rows atomically. Returns once they are applied and as durable as the database's WAL level requires.
     ///
     /// # Errors
-    /// As [`Vnode::begin_write`] and [`PendingWrite::finish`].
+    /// See [`Vnode::begin_write`] and [`PendingWrite::finish`].
     pub async fn write(self: &Arc<Self>, request: WriteRequest) -> Result<WriteOutcome> {
         self.begin_write(request).await?.finish().await
     }
 
-    /// Queues a write: from when this answers its place in the log is fixed, before whatever is queued later. Waits
-    /// while memory is full.
+    /// Queues a write. Once this returns, the write precedes all later requests in the WAL. Waits while memory is
+    /// full.
     ///
     /// # Errors
-    /// What is wrong with the rows; retryable codes where the shard is overloaded or its disk is full. Nothing is
-    /// written then.
+    /// Invalid rows, or a retryable error if the vnode is overloaded or the disk is full. Nothing is written.
     pub async fn begin_write(self: &Arc<Self>, request: WriteRequest) -> Result<PendingWrite> {
         self.maintenance.wait_for_memory().await?;
         let _foreground = self.replica.memory.scheduler.foreground().enter();
@@ -158,10 +156,10 @@ impl Vnode {
         Ok(PendingWrite { vnode: Arc::clone(self), flight, affected_rows })
     }
 
-    /// CREATE TABLE, DROP TABLE, ALTER TABLE of tables that live here. `None` where nothing was left to do.
+    /// Creates, drops or alters tables of this vnode. Returns `None` if nothing changed.
     ///
     /// # Errors
-    /// Those of each kind of [`TableDdl`].
+    /// See the variants of [`TableDdl`].
     pub async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {
         let must_sync = ddl.assigns_column_ids();
         let check = |state: &VnodeState, context: &propose::Context, overlay: &mut propose::Overlay| {
@@ -179,10 +177,10 @@ impl Vnode {
         }
     }
 
-    /// DELETE. Counts the rows first, then narrows the range to them, as consumers of events see it.
+    /// Deletes rows. The range is first narrowed to the existing rows, and consumers see the narrowed range.
     ///
     /// # Errors
-    /// No such table.
+    /// The table does not exist.
     pub async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
         let plan = propose::delete::plan(&self.replica.state.read(), request.target)?;
         let found = self.planner.count_rows(&plan, request.range).await?;
@@ -192,10 +190,10 @@ impl Vnode {
         Ok(DeleteOutcome { version, affected_rows: found.rows })
     }
 
-    /// A change of a super table, told by the mnode. Idempotent: `None` if it was applied already.
+    /// Applies a super table change from the mnode. Idempotent: returns `None` if it was already applied.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub async fn apply_stable(&self, ddl: StableDdl, origin: Origin) -> Result<Option<Version>> {
         let check = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
             let checked = propose::ddl::stable(state, ddl)?;
@@ -204,10 +202,10 @@ impl Vnode {
         self.replica.proposer.durable(check).await
     }
 
-    /// Brings a super table up to its definition in the catalog, if the WAL has lost records of it. Does nothing otherwise.
+    /// Updates a super table to its catalog definition if the WAL has lost records of it.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub async fn restore_stable(&self, stable: &StableInfo) -> Result<()> {
         let known = self.replica.state.read().stables.named(&stable.name).cloned();
         match known {
@@ -228,10 +226,10 @@ impl Vnode {
         }
     }
 
-    /// A change of a topic, told by the mnode. Idempotent: `None` if it was applied already.
+    /// Applies a topic change from the mnode. Idempotent: returns `None` if it was already applied.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub async fn apply_topic(&self, ddl: TopicDdl) -> Result<Option<Version>> {
         let (id, is_drop) = ddl.topic();
         let applied =
@@ -241,37 +239,37 @@ impl Vnode {
         Ok(applied)
     }
 
-    /// Switches the owner of this vgroup for a (topic, group), told by the mnode. From when this answers, reads and
-    /// commits of the old owner are refused, reads under way included. Idempotent: `None` if the epoch is not news.
+    /// Sets the consumer that owns this vgroup for a topic and group. Once this returns, the previous owner's reads
+    /// and commits are rejected, including running reads. Idempotent: returns `None` unless the epoch is newer.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub async fn set_owner(&self, change: OwnerChange) -> Result<Option<Version>> {
         self.replica.proposer.durable(|state, _, _| propose::control::owner(state, change)).await
     }
 
-    /// Commits an offset; answers once it is as durable as the database's WAL level says. Success also where it is stored
-    /// already or a later commit of the same consumer is.
+    /// Commits an offset, as durably as the database's WAL level requires. Also succeeds if this commit, or a later
+    /// one by the same consumer, is already stored.
     ///
     /// # Errors
-    /// [`Code::ConsumerMismatch`](model::Code::ConsumerMismatch) if the consumer does not own the vgroup under this
-    /// epoch; [`Code::OffsetOutOfRange`](model::Code::OffsetOutOfRange) for an offset beyond the log's end.
+    /// [`Code::ConsumerMismatch`](model::Code::ConsumerMismatch) if the consumer does not own the vgroup in this
+    /// epoch; [`Code::OffsetOutOfRange`](model::Code::OffsetOutOfRange) if the offset is past the end of the WAL.
     pub async fn commit(&self, request: CommitRequest) -> Result<()> {
         let CommitRequest { offset, keep, .. } = request;
         let commit =
             |state: &VnodeState, _: &propose::Context, quiet| propose::control::commit(state, request, quiet);
         let committed = self.replica.proposer.pipelined(commit).await?;
-        // A retry that came late says nothing of what is needed now.
+        // A late retry must not move the keep version.
         if keep && committed.is_some() {
             self.maintenance.keep_from(offset);
         }
         Ok(())
     }
 
-    /// Forgets a group's offset, owner and start on one topic. Idempotent.
+    /// Removes a group's offset, owner and start position for one topic. Idempotent.
     ///
     /// # Errors
-    /// Of the log.
+    /// WAL errors.
     pub async fn drop_group(&self, topic: TopicId, group: &str) -> Result<Option<Version>> {
         let drop = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
             propose::control::drop_group(state, topic, group)
@@ -283,15 +281,15 @@ impl Vnode {
 
     // ------------------------------------------------------------------------------------------------ look-ups
 
-    /// A child or normal table that exists, its tags in the order of its super table's current schema.
+    /// Looks up a child or normal table. Its tags follow the super table's current schema.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<TableInfo>> {
         let state = self.replica.state.read();
         state.tables.named(name).map(|entry| state.table_info(&entry))
     }
 
-    /// The name of a table that is `name` but for its case, for the error of one that is not there. Looks no further
-    /// than the oldest hundred thousand.
+    /// Finds a table whose name differs from `name` only in case, for error hints. Checks only the oldest 100,000
+    /// tables.
     #[must_use]
     pub fn table_name_but_for_case(&self, name: &str) -> Option<String> {
         const LOOKED_AT_MAX: usize = 100_000;
@@ -300,13 +298,13 @@ impl Vnode {
         names.find(|known| *known != name && known.eq_ignore_ascii_case(name)).map(str::to_owned)
     }
 
-    /// The first of these names that a table has.
+    /// The first of `names` that an existing table uses.
     pub fn first_taken<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
         let state = self.replica.state.read();
         names.into_iter().find(|name| state.tables.find(name).is_some())
     }
 
-    /// Child and normal tables in uid order: `tables_max` of them from the first one that is not below `first`.
+    /// Up to `tables_max` child and normal tables in uid order, starting at `first`.
     #[must_use]
     pub fn tables_from(&self, first: TableUid, tables_max: usize) -> Vec<Arc<TableInfo>> {
         let state = self.replica.state.read();
@@ -319,7 +317,7 @@ impl Vnode {
         self.replica.state.read().tables.normal().map(|entry| Arc::clone(&entry.info)).collect()
     }
 
-    /// A super table as this shard has it.
+    /// A super table as this vnode has it.
     #[must_use]
     pub fn stable(&self, uid: TableUid) -> Option<Arc<StableInfo>> {
         self.replica.state.read().stables.get(uid).cloned()
@@ -343,7 +341,7 @@ impl Vnode {
         self.replica.state.read().tables.child_count(stable)
     }
 
-    /// How much it holds.
+    /// Table counts and storage sizes.
     #[must_use]
     pub fn counts(&self) -> VnodeCounts {
         let state = self.replica.state.read();
@@ -368,7 +366,7 @@ impl Vnode {
         self.replica.state.read().keep_version()
     }
 
-    /// Where it stands in its log.
+    /// The current WAL positions.
     #[must_use]
     pub fn positions(&self) -> VnodePositions {
         let checkpoint = self.checkpoints.last();
@@ -384,13 +382,13 @@ impl Vnode {
         }
     }
 
-    /// The last version that scans and subscriptions show, with a wake-up when it moves.
+    /// The last version visible to scans and subscriptions, which callers can wait on.
     #[must_use]
     pub fn applied(&self) -> Arc<Watermark> {
         self.replica.group.applied()
     }
 
-    /// What a group has on one topic here, and the range of the log.
+    /// A group's offsets for one topic, and the range of the WAL.
     #[must_use]
     pub fn offsets(&self, topic: TopicId, group: &str) -> GroupOffsets {
         let (committed, start) = {
@@ -402,7 +400,7 @@ impl Vnode {
         GroupOffsets { committed, start, log_first: positions.retained, log_end: positions.end() }
     }
 
-    /// How far a group is behind that goes on at `position`.
+    /// The lag of a group that resumes at `position`.
     #[must_use]
     pub fn behind(&self, topic: TopicId, group: &str, position: Option<Version>) -> Behind {
         let key = (topic, group.to_owned());
@@ -414,15 +412,15 @@ impl Vnode {
         self.findings.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
     }
 
-    /// Whether the table that a topic reads is in this shard; also for topics that read all tables of some kind, or that
-    /// are not known here.
+    /// Whether this vnode has the table that a topic reads. Also true for topics over many tables and for unknown
+    /// topics.
     #[must_use]
     pub fn has_table_of(&self, topic: TopicId) -> bool {
         let state = self.replica.state.read();
         state.topics.get(topic).is_none_or(|definition| self.topics.has_table(definition, &state))
     }
 
-    /// Names of the columns and tags that a topic reads and its table no longer has: they are NULL to it.
+    /// Names of dropped columns and tags that a topic still refers to. The topic reads them as NULL.
     #[must_use]
     pub fn dropped_columns_of(&self, topic: TopicId) -> Vec<String> {
         let state = self.replica.state.read();
@@ -430,8 +428,8 @@ impl Vnode {
         found.unwrap_or_default()
     }
 
-    /// Damage that a reader has come upon, for as long as the log reaches back to it. Consumers do not get past it; writes
-    /// and scans, which live in memory and in data files, are not concerned.
+    /// WAL corruption that a reader found, until retention deletes it. It blocks consumers, but not writes or
+    /// scans, which use memtables and data files.
     #[must_use]
     pub fn log_damage(&self) -> Option<Error> {
         self.findings.damage(self.replica.group.positions().first)
@@ -439,12 +437,12 @@ impl Vnode {
 
     // -------------------------------------------------------------------------------------------- subscription
 
-    /// Starts reading a topic for the owner of the vgroup. Resolves the position: the one given, else the committed
-    /// offset, else what `reset` says, of which `latest` is remembered through the log.
+    /// Starts reading a topic as the vgroup's owner. Starts at the given position, or else the committed offset, or
+    /// else according to `reset`. A resolved `latest` is recorded in the WAL.
     ///
     /// # Errors
-    /// [`Code::ConsumerMismatch`](model::Code::ConsumerMismatch) for a consumer that is not the owner under this epoch,
-    /// [`Code::TopicNotExist`](model::Code::TopicNotExist), and
+    /// [`Code::ConsumerMismatch`](model::Code::ConsumerMismatch) if the consumer is not the owner in this epoch;
+    /// [`Code::TopicNotExist`](model::Code::TopicNotExist);
     /// [`Code::NoCommittedOffset`](model::Code::NoCommittedOffset) for `none` without an offset.
     pub async fn subscribe(self: &Arc<Self>, request: SubscribeRequest) -> Result<Subscription> {
         Subscription::open(
@@ -458,48 +456,46 @@ impl Vnode {
 
     // ---------------------------------------------------------------------------------------------- maintenance
 
-    /// Writes everything in memory to files, stores a checkpoint, closes the log's segment and deletes what is past its
-    /// retention. Answers when that is done.
+    /// Flushes the memtables, saves a checkpoint, rolls the WAL segment and applies retention.
     ///
     /// # Errors
-    /// Of the disk; nothing is lost then, and the next flush tries again.
+    /// I/O errors. Nothing is lost, and the next flush retries.
     pub async fn flush(&self) -> Result<()> {
         self.maintenance.flush().await
     }
 
-    /// COMPACT: flushes, then merges every bucket's files into one and leaves out what is deleted, of the buckets that
-    /// have files within `time`. Answers when that is done, or at once after [`CompactionProgress::stop`] or a close.
+    /// Flushes, then compacts each bucket that overlaps `time` into one file without deleted rows. Returns early
+    /// after [`CompactionProgress::stop`] or a close.
     ///
     /// # Errors
-    /// Of the disk, or `Damaged` with the file's name. What is merged by then stays.
+    /// I/O errors, or `Damaged` with the file name. Finished buckets stay compacted.
     pub async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
         self.flush().await?;
         self.compactor.compact_scope(CompactionScope::All(time), progress).await
     }
 
-    /// Closes segments that are due and deletes those past their retention, hides files past KEEP. Flushes where segments
-    /// past their retention wait for nothing else: a log that grows faster than memory fills up, one of commits say. A
-    /// timer does this by itself; here for tests and after options changed.
+    /// Rolls and deletes WAL segments that are due, and removes files older than KEEP. Flushes if expired segments
+    /// are waiting for a checkpoint, as when commits grow the WAL without filling the memtable. A timer does the
+    /// same; call it in tests or after changing options.
     ///
     /// # Errors
-    /// Of the disk.
+    /// I/O errors.
     pub async fn tick(&self) -> Result<()> {
         self.maintenance.tick().await
     }
 
-    /// TRIM DATABASE .. WAL: deletes the segments past their retention, also those that the keep version holds back.
+    /// TRIM DATABASE .. WAL: deletes expired segments, including those that the keep version retains.
     ///
     /// # Errors
-    /// Of the disk.
+    /// I/O errors.
     pub async fn trim_wal(&self) -> Result<()> {
         self.checkpoints.trim_log(&self.replica).await
     }
 
-    /// Closes in order: ends waiting readers, finishes what is in flight, flushes, makes the log durable. A second call
-    /// does nothing more.
+    /// Ends waiting readers, finishes in-flight requests, flushes and syncs the WAL. Idempotent.
     ///
     /// # Errors
-    /// Of the disk. It is closed all the same, and what was acknowledged is in the log.
+    /// I/O errors. The vnode is closed regardless, and acknowledged writes are in the WAL.
     pub async fn close(&self) -> Result<()> {
         self.stop_tasks().await;
         let flushed = if self.replica.group.failure().is_none() { self.flush().await } else { Ok(()) };
@@ -507,15 +503,14 @@ impl Vnode {
         flushed.and(closed)
     }
 
-    /// Closes a shard whose files are about to be removed: as [`Vnode::close`], without writing anything more than what
-    /// is in flight.
+    /// Like [`Vnode::close`], but without a flush. For a vnode whose files are about to be deleted.
     pub async fn discard(&self) {
         self.replica.proposer.dropped();
         self.stop_tasks().await;
         self.checkpoints.close().await;
         self.replica.state.read().store.discard();
         if let Err(error) = self.replica.group.close().await {
-            tracing::debug!(vgroup = %self.vgroup, %error, "a dropped shard did not close cleanly");
+            tracing::debug!(vgroup = %self.vgroup, %error, "a dropped vnode did not close cleanly");
         }
     }
 
@@ -543,7 +538,7 @@ impl VnodeSource for Vnode {
     }
 }
 
-/// A write that stands in the shard's queue.
+/// A queued write.
 pub struct PendingWrite {
     vnode: Arc<Vnode>,
     flight: Flight,
@@ -551,10 +546,10 @@ pub struct PendingWrite {
 }
 
 impl PendingWrite {
-    /// Waits until it is applied and as durable as the database's WAL level says.
+    /// Waits until the write is applied and as durable as the database's WAL level requires.
     ///
     /// # Errors
-    /// Of the log. After such an error it is unknown whether the rows are there; writing them again is safe.
+    /// WAL errors. The rows may or may not have been written; retrying is safe.
     pub async fn finish(self) -> Result<WriteOutcome> {
         let version = self.flight.landed().await?;
         self.vnode.maintenance.check_memory();

@@ -1,5 +1,5 @@
-//! Bringing tables back into the last cache that queries missed there: one load at a time a shard, on a thread that may
-//! block. Queries do not wait for it, they read what they miss.
+//! Loads tables into the last cache after a miss. Each vnode runs one load at a time on a blocking thread. Queries
+//! do not wait for it; they scan the missing tables.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -45,8 +45,7 @@ impl LastCacheLoader {
         self.task.join().await;
     }
 
-    /// Loads the last rows of those tables of `owner` that the cache does not hold, as far as there is room. Answers when
-    /// queries find them there.
+    /// Loads as many uncached tables of `owner` as fit, and returns once queries can see them.
     pub(crate) async fn load_last_rows(&self, owner: TableUid) -> Result<()> {
         let load = {
             let mut state = self.replica.state.write();

@@ -1,5 +1,5 @@
-//! Merging data files: by itself after flushes, and where COMPACT asks for it. One merge at a time a shard, on a thread
-//! that may block; writes, flushes and reads go on beside it, and [`crate::turns`] leaves them the room.
+//! Runs compaction after flushes and for COMPACT. Each vnode runs one job at a time on a blocking thread. Writes,
+//! flushes and reads continue meanwhile, and the server's compaction scheduler throttles the job in their favour.
 
 use std::sync::{Arc, Weak};
 
@@ -68,7 +68,7 @@ impl Compactor {
         let _guard = self.exclusive.lock().await;
     }
 
-    /// Merges in turn with others.
+    /// Compacts `scope` after any running compaction of this vnode has finished.
     pub(crate) async fn compact_scope(
         &self,
         scope: CompactionScope,
@@ -82,7 +82,7 @@ impl Compactor {
     }
 
     async fn run_jobs(&self, scope: CompactionScope, progress: &Arc<CompactionProgress>) -> Result<()> {
-        // One checkpoint for all of it: files that flushes make meanwhile are for the next time, so that it ends.
+        // All jobs use one checkpoint. Files flushed later are left for the next run, so this one terminates.
         let Some(checkpoint) = self.checkpoints.last() else { return Ok(()) };
         progress.begin(self.replica.state.read().store.compaction_size(checkpoint, scope));
         let mut from: Option<BucketKey> = None;
@@ -142,18 +142,18 @@ async fn run(compactor: Weak<Compactor>, wake: Arc<Notify>, mut closing: watch::
     }
 }
 
-/// The pace of one merge, which has its turn until this is dropped.
+/// Throttles one job. Holds its permit and its memory charge until dropped.
 struct Throttle {
     permit: CompactionPermit,
     charge: Charge,
     progress: Arc<CompactionProgress>,
     runtime: Handle,
-    /// The end of the last rest.
+    /// The end of the last pause.
     since: Instant,
 }
 
 impl Throttle {
-    /// Waits for the turn to merge so many files; `None` if it is told to end first.
+    /// Waits for a permit for a job with `files` inputs; `None` if it is cancelled first.
     async fn acquire(memory: &VnodeMemory, files: usize, progress: &Arc<CompactionProgress>) -> Option<Self> {
         let permit = tokio::select! {
             biased;
@@ -164,7 +164,7 @@ impl Throttle {
         Some(Self { permit, charge, progress: Arc::clone(progress), runtime, since: Instant::now() })
     }
 
-    /// After a piece of the merge, which holds so many bytes. Blocks for as long as it is to rest.
+    /// Called after each batch. Records the memory in use and blocks for the pause that the scheduler asks for.
     fn pause(&mut self, held_bytes: usize) {
         self.charge.set(held_bytes);
         let pause = self.permit.pause(self.since.elapsed());

@@ -1,7 +1,7 @@
-//! The keep version: a consumer's wish, with each commit, that the log be kept from its offset on.
+//! Persists the keep version: with a commit, a consumer can ask that the WAL be retained from its offset on.
 //!
-//! A commit is answered before the wish is in the log, and whatever becomes of the wish. Wishes that come while one is
-//! being logged replace each other: the last one counts.
+//! The commit is acknowledged without waiting for the keep version, and even if writing it fails. Requests that
+//! arrive during a write are coalesced, and the last one wins.
 
 use model::Version;
 use parking_lot::Mutex;
@@ -10,11 +10,11 @@ use tokio::sync::Notify;
 use crate::propose;
 use crate::replica::Replica;
 
-/// What consumers wished and the log does not have yet.
+/// A requested keep version that is not in the WAL yet.
 #[derive(Debug, Default)]
 pub(crate) struct PendingKeepVersion {
     from: Mutex<Option<Version>>,
-    /// Held while a wish is being logged, so that an earlier one cannot be logged after it.
+    /// Serializes writes, so that an older request cannot overwrite a newer one.
     logging: tokio::sync::Mutex<()>,
     changed: Notify,
 }
@@ -25,12 +25,13 @@ impl PendingKeepVersion {
         self.changed.notify_one();
     }
 
-    /// Returns when there is one to log.
+    /// Waits for a new request.
     pub(crate) async fn changed(&self) {
         self.changed.notified().await;
     }
 
-    /// Logs what was wished last. One that fails is tried again with the next call, unless there is a later one by then.
+    /// Writes the latest request to the WAL. After a failure, the next call retries it unless a newer one has
+    /// arrived.
     pub(crate) async fn persist(&self, replica: &Replica) {
         let _one_at_a_time = self.logging.lock().await;
         let Some(from) = self.from.lock().take() else { return };

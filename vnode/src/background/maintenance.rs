@@ -1,5 +1,5 @@
-//! What a shard does by itself: flushing when memory or the disk fills up, log retention on a timer, and slowing writers
-//! down where flushing does not keep up.
+//! Flushes when memory or the disk fills up, applies retention on a timer, and stalls writers when flushing falls
+//! behind.
 
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::flush_trigger::FlushTrigger;
 use crate::replica::Replica;
 use crate::store::Registration;
 
-/// Upper bound between two looks at retention and roll period.
+/// The longest interval between checks of retention and segment roll periods.
 const TICK: Duration = Duration::from_secs(2);
-/// Into how many parts of a tick shards are spread. Those of one part wake together: a thousand idle shards whose timers
-/// end one by one cost twice the CPU, for switching to a thread and back each time.
+/// Vnodes are spread over this many slots per tick, and those in one slot wake together. With separate timers, a
+/// thousand idle vnodes use twice the CPU because of thread switches.
 const SLOTS: u32 = 10;
 /// How long a write waits for memory before it is refused.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
-/// Writers wait once memtables take this many times the budget: one is filled while another is written.
+/// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.
 const BUFFERS_MAX: usize = 2;
 
 /// Runs the flushes and retention of one vnode.
@@ -125,7 +125,7 @@ impl Maintenance {
     }
 }
 
-/// The ticks of a shard, which fall on the same instants as those of the other shards in its slot.
+/// A timer that is aligned with those of the other vnodes in the same slot.
 fn ticks(vgroup: VgroupId) -> Interval {
     static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
     let slot = TICK / SLOTS * (vgroup.0 % SLOTS);
@@ -141,7 +141,7 @@ fn next_multiple(now: Duration, offset: Duration) -> Duration {
     offset + TICK * u32::try_from(passed).unwrap_or(u32::MAX)
 }
 
-/// Runs until the shard closes or is gone.
+/// Runs until the vnode is closed or dropped.
 async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_keep: Arc<PendingKeepVersion>) {
     let Some(mut ticks) = service.upgrade().map(|service| ticks(service.replica.vgroup)) else { return };
     loop {
@@ -155,21 +155,21 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
         if *service.replica.closing.borrow() {
             return;
         }
-        // Often, where a consumer commits each message: the rest of a tick would let a busy log rest each time.
+        // This is frequent if a consumer commits every message. A full tick would stall a busy WAL each time.
         if only_keep_version {
             pending_keep.persist(&service.replica).await;
             continue;
         }
         let disk_was_full = trigger.take_disk_full();
-        // Others may be in need of the memory of a shard that nobody writes to.
+        // An idle vnode may hold memory that others need.
         service.check_memory();
         let done = if trigger.is_requested() { service.flush().await } else { service.tick().await };
         if let Err(error) = &done {
-            tracing::warn!(vgroup = %service.replica.vgroup, %error, "maintenance of a shard failed, will be tried again");
+            tracing::warn!(vgroup = %service.replica.vgroup, %error, "maintenance of a vnode failed, will be tried again");
             trigger.note_failure(error);
         }
-        // A full disk stays full for a while, also where a flush succeeds and frees nothing: writers ask for another
-        // with each write that is refused.
+        // Back off. The disk may stay full even after a successful flush, and every rejected write requests another
+        // one.
         if done.is_err() || disk_was_full {
             let mut closing = service.replica.closing.subscribe();
             drop(service);
@@ -183,20 +183,20 @@ mod tests {
     use super::*;
     use crate::tests::{on_a_small_disk, rows};
 
-    /// The log takes space in steps of this.
+    /// The WAL's preallocation step.
     const RESERVE_BYTES: u64 = 1 << 20;
 
-    /// All in one open segment and a small memtable: neither retention nor BUFFER asks for a flush.
+    /// With one open segment and a small memtable, neither retention nor BUFFER triggers a flush.
     #[tokio::test]
     async fn write_to_a_full_disk_requests_a_flush() {
         let dir = tempfile::tempdir().unwrap();
         let (vnode, disk) = on_a_small_disk(dir.path()).await;
-        // Less than the log takes ahead twice.
+        // Too small for a second preallocation.
         disk.set_capacity(Some(RESERVE_BYTES * 3 / 2));
         let mut flushes = vnode.replica.memory.flushes.subscribe();
         let mut accepted = 0;
         let refused = loop {
-            // Of values that do not compress well.
+            // Values that compress poorly.
             let value = |tick: i64| i32::try_from(tick * 7_919_313 % 9_999_991).unwrap();
             let batch: Vec<_> = (accepted..accepted + 1_000).map(|tick| ("a", tick, value(tick))).collect();
             match vnode.write(rows(&batch, Some(1))).await {
@@ -206,7 +206,7 @@ mod tests {
         };
         assert_eq!(refused.code(), Code::NoDiskSpace, "after {accepted} rows");
         flushes.changed().await.unwrap();
-        // Where that found no room either, it is tried again, also if nobody writes.
+        // If the flush also ran out of space, it is retried without further writes.
         disk.set_capacity(None);
         while vnode.positions().checkpoint.is_none() {
             flushes.changed().await.unwrap();

@@ -16,9 +16,9 @@ use super::memory_file::MemoryFile;
 use super::tables::{self, Contents, Reader, of_redb};
 use super::{Header, Snapshot};
 
-/// Name of the file in a shard's directory.
+/// Name of the checkpoint file in a vnode's directory.
 pub(crate) const FILE: &str = "checkpoint.redb";
-/// Directory of the data files in a shard's directory.
+/// Directory of the data files in a vnode's directory.
 pub(crate) const DATA_DIR: &str = "data";
 
 /// Verification reads every page, which redb would otherwise cache up to 1 GiB.

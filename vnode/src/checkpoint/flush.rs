@@ -1,4 +1,4 @@
-//! Flush: rows to files, then one checkpoint that names them, then the log may go.
+//! A flush writes memtables to files, saves a checkpoint that lists them, and then applies WAL retention.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use crate::replica::{Replica, Schemas};
 use crate::state::Dirty;
 use crate::store::{CompactionOutcome, FlushJob, FlushOutcome};
 
-/// How often taking a checkpoint is tried while the group applies records of its own beside ours.
+/// Attempts to capture a checkpoint while Raft applies its own records.
 const CAPTURE_ATTEMPTS_MAX: usize = 100;
 
-/// What was taken at one version.
+/// The state captured at one version.
 struct Captured {
     header: Header,
     snapshot: Snapshot,
@@ -28,7 +28,7 @@ impl Checkpoints {
             Err(error) if error.code() == Code::Damaged && self.base().is_none() => self.store(replica).await,
             stored => stored,
         };
-        // Also where there was no room to store anything: what is past its time makes some.
+        // Apply retention even if the disk was too full to flush, because it frees space.
         stored.and(self.tick(replica).await)
     }
 
@@ -75,7 +75,7 @@ impl Checkpoints {
         if let Some(error) = error {
             return Err(error);
         }
-        // The log on disk must not end before a checkpoint that is on disk.
+        // The durable WAL must never end before the durable checkpoint.
         replica.group.sync().await?;
         let header = self.save(header, snapshot).await?;
         replica.state.write().store.manifest_saved(&header.manifest);
@@ -100,7 +100,7 @@ impl Checkpoints {
         }
     }
 
-    /// Log and data past their time.
+    /// Applies retention to the WAL and to data files.
     pub(crate) async fn tick(&self, replica: &Replica) -> Result<()> {
         let keep = replica.state.read().keep_version();
         replica.group.set_keep_version(keep.map(|keep| keep.from));
@@ -113,7 +113,7 @@ impl Checkpoints {
         if !replica.group.needs_upkeep(retention(replica)) || self.is_behind_floor(replica) {
             return Ok(());
         }
-        // A new segment takes space, and a full disk has none before retention has made some.
+        // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
         let rolled = replica.group.roll_if_due().await;
         let retained = replica.group.retain(retention(replica)).await;
         rolled.and(retained.map(|retained| note_deleted(replica, retained)))
@@ -127,7 +127,7 @@ impl Checkpoints {
             || replica.group.awaits_checkpoint(retention(replica))
     }
 
-    /// Log past its time, whatever the keep version.
+    /// Deletes expired WAL segments, ignoring the keep version.
     pub(crate) async fn trim_log(&self, replica: &Replica) -> Result<()> {
         if self.is_behind_floor(replica) {
             self.store(replica).await?;
@@ -137,7 +137,7 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Takes out files past KEEP. The caller holds `flushing`.
+    /// Removes files older than KEEP. The caller holds the lock.
     async fn expire(&self, replica: &Replica) -> Result<()> {
         let first_kept = replica.first_kept();
         replica.state.write().store.expire(first_kept);
@@ -159,8 +159,7 @@ impl Checkpoints {
         Ok(installed)
     }
 
-    /// Stores the checkpoint again with the files of now, where some of those that it names are not wanted any more. The
-    /// caller holds `flushing`.
+    /// Saves the checkpoint with an updated manifest if some of its files are obsolete. The caller holds the lock.
     async fn swap_manifest(&self, replica: &Replica) -> Result<()> {
         if !replica.state.read().store.has_obsolete() {
             return Ok(());
@@ -168,7 +167,7 @@ impl Checkpoints {
         // Without a base the files stay until the next flush has replaced the checkpoint.
         let Some(base) = self.base() else { return Ok(()) };
         let Some(applied) = base.applied() else { return Ok(()) };
-        // What made files obsolete may be a record that is not on disk yet, such as a table's end.
+        // The record that made the files obsolete, such as DROP TABLE, may not be durable yet.
         replica.group.sync().await?;
         let mut header = Header::clone(&base);
         header.manifest = replica.state.read().store.manifest_at(applied, header.manifest);
@@ -178,7 +177,7 @@ impl Checkpoints {
     }
 }
 
-/// As the database's options say now.
+/// The database's current WAL retention.
 fn retention(replica: &Replica) -> Retention {
     let wal = replica.database().options.wal;
     Retention { period_s: wal.retention_period_s, size_kb: wal.retention_size_kib }
@@ -192,8 +191,8 @@ fn note_deleted(replica: &Replica, deleted: RetainOutcome) {
     }
 }
 
-/// Takes the state of this moment. Nothing of ours is in flight; records of the group's own may still come between the
-/// two looks, hence the loop.
+/// Captures the current state. No proposal is in flight, but Raft may apply its own records between the two reads,
+/// which requires a retry.
 fn capture(replica: &Replica, jobs: &mut Vec<FlushJob>, has_base: bool) -> Result<Captured> {
     for _ in 0..CAPTURE_ATTEMPTS_MAX {
         let raft = replica.group.checkpoint()?;
@@ -224,7 +223,7 @@ struct Written {
     error: Option<Error>,
 }
 
-/// Runs the jobs in order; those from the first that fails on stay.
+/// Runs the jobs in order. A failed job and those after it stay in `jobs`.
 fn run(jobs: &mut Vec<FlushJob>, schemas: &Schemas) -> Written {
     let mut outcomes = Vec::new();
     while let Some(job) = jobs.first() {

@@ -58,7 +58,7 @@ pub(crate) fn inspect(
 fn check_owner(file: &CheckpointFile, header: &Header, vgroup: Option<VgroupId>) -> Result<()> {
     let Some(wanted) = vgroup.filter(|wanted| *wanted != header.vgroup) else { return Ok(()) };
     let error = Error::text(Code::InvalidConfig, format!("vgroup={} wanted={wanted}", header.vgroup));
-    Err(file.named(&error).hint("this directory belongs to another shard"))
+    Err(file.named(&error).hint("this directory belongs to another vnode"))
 }
 
 /// Checksums do not reveal an older copy of the file, or an older commit in it. The log and the data files do.

@@ -13,7 +13,7 @@ use crate::options::VnodeOptions;
 use crate::state::VnodeState;
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
 
-/// What opening a shard's files takes.
+/// What opening a vnode's files takes.
 #[derive(Debug)]
 pub(crate) struct Loading {
     vgroup: VgroupId,

@@ -1,7 +1,8 @@
-//! The state on disk: one file, one transaction a checkpoint. A restart reads it and replays the log behind it.
+//! Checkpoints store the state in one file, with one transaction each. Recovery reads the checkpoint and replays
+//! the WAL after it.
 //!
-//! What a checkpoint holds belongs to one version: everything is taken while nothing is being applied, and stored
-//! together with the names of the data files that hold the rows up to that version.
+//! A checkpoint is consistent as of one version. It is captured while nothing is being applied, and includes the
+//! manifest of the data files with the rows up to that version.
 
 mod file;
 mod flush;

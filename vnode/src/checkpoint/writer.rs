@@ -11,7 +11,7 @@ use super::{CheckpointFile, Header, Snapshot};
 use crate::blocking::blocking;
 use crate::store::FlushJob;
 
-/// Stores checkpoints, one after the other.
+/// Writes checkpoints, one at a time.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
     file: CheckpointFile,
@@ -19,9 +19,9 @@ pub(crate) struct Checkpoints {
     /// the next checkpoint then replaces it.
     base: Mutex<Option<Arc<Header>>>,
     pub(super) last: Mutex<Option<Version>>,
-    /// Held through a flush. Memtables that were frozen but could not be written wait in it for the next.
+    /// Held during a flush. Holds the frozen memtables that failed to flush, for the next attempt.
     flushing: tokio::sync::Mutex<Vec<FlushJob>>,
-    /// The shard's folder is about to be removed.
+    /// The vnode's folder is about to be removed.
     is_closed: AtomicBool,
 }
 
@@ -36,13 +36,13 @@ impl Checkpoints {
         }
     }
 
-    /// From when this answers on nothing is written any more.
+    /// Waits for the running write and rejects all later ones.
     pub(crate) async fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
         let _last = self.flushing.lock().await;
     }
 
-    /// The turn to write. Who writes to files that the stored checkpoint names, or in its place, has it.
+    /// Takes the lock that is required to change the checkpoint or its set of data files.
     pub(super) async fn lock(&self) -> Result<MutexGuard<'_, Vec<FlushJob>>> {
         let lock = self.flushing.lock().await;
         match self.is_closed.load(Ordering::Acquire) {
@@ -55,7 +55,7 @@ impl Checkpoints {
         self.base.lock().clone()
     }
 
-    /// Writes a checkpoint. `snapshot` must be complete if there is no base. The caller has the turn.
+    /// Writes a checkpoint. `snapshot` must be complete if there is no base. The caller holds the lock.
     pub(super) async fn save(&self, header: Header, snapshot: Snapshot) -> Result<Arc<Header>> {
         let (file, base) = (self.file.clone(), self.base());
         let saved = blocking(move || {

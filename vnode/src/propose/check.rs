@@ -8,14 +8,13 @@ use wal::{Kind, SchemaBlock};
 
 use crate::record::{REPLICATED, RecordError};
 
-/// What checks depend on beside the state: nothing of it changes while one request is checked.
+/// The inputs of validation other than the state. Constant during one request.
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
-    /// This shard.
     pub(crate) vgroup: VgroupId,
-    /// Its database, with the options in force.
+    /// The database, with its current options.
     pub(crate) database: Arc<DatabaseInfo>,
-    /// Receive time: now, and never below that of the request before.
+    /// Receive time; never earlier than that of the previous request.
     pub(crate) now_ns: i64,
 }
 
@@ -24,13 +23,13 @@ impl Context {
         self.database.options.precision
     }
 
-    /// Whether a table of this name lives in this shard. One that does not would never be found again.
+    /// Whether `name` hashes to this vnode. A table created on another vnode could never be found.
     pub(crate) fn is_placed_here(&self, name: &str) -> bool {
         let slot = model::vgroup_slot(name, self.database.vgroups.len());
         slot.and_then(|slot| self.database.vgroups.get(slot)) == Some(&self.vgroup)
     }
 
-    /// The uid that goes with a number of this shard.
+    /// The uid for a value of this vnode's table counter.
     pub(crate) fn uid(&self, counter: u64) -> Result<TableUid> {
         TableUid::issued(self.vgroup.0, counter)
             .ok_or_else(|| model::Error::internal("table numbers are used up"))
@@ -51,7 +50,7 @@ impl Checked {
         Ok(Self { kind, flags: 0, body: body?, schemas: Vec::new() })
     }
 
-    /// Marked as what replication brought, where it did.
+    /// Flags the record if it came from replication.
     pub(crate) fn brought_by(self, origin: Origin) -> Self {
         Self { flags: if origin.is_replication() { REPLICATED } else { 0 }, ..self }
     }
@@ -61,7 +60,7 @@ impl Checked {
     }
 }
 
-/// A super table that the caller still knew and this shard does not: dropped in between.
+/// The error for a super table that was dropped after the caller resolved it.
 pub(crate) fn no_stable(stable: TableUid) -> Error {
     Error::with(Code::StableNotExist, format_args!("uid={stable}, dropped in the meantime"))
 }

@@ -1,4 +1,4 @@
-//! What may enter the log: one proposer per shard. It checks a request against the applied state and against its own
+//! What may enter the log: one proposer per vnode. It checks a request against the applied state and against its own
 //! proposals in flight, fixes what must be the same on every replica (table ids, schema version, receive time), and
 //! queues the record. Applying can then be total.
 //!

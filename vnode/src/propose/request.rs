@@ -1,4 +1,4 @@
-//! What a shard is asked to change. Names are resolved by the shard itself, since only it knows which tables exist at
+//! What a vnode is asked to change. Names are resolved by the vnode itself, since only it knows which tables exist at
 //! the moment of the change.
 
 use model::{
@@ -18,7 +18,7 @@ pub struct WriteRequest {
     /// Written by a replication from another cluster, so that consumers may leave it out.
     pub replicated: bool,
     /// The instant, in nanoseconds since the epoch, as of which times are checked against KEEP: one for all parts of a
-    /// statement, so that a row at the edge is not old for one shard and young enough for another. `None`: the shard's
+    /// statement, so that a row at the edge is not old for one vnode and young enough for another. `None`: the vnode's
     /// own now, which is the receive time of the record in either case.
     pub as_of_ns: Option<i64>,
 }

@@ -33,7 +33,7 @@ const ALONE_BYTES: usize = 64 << 10;
 
 type Guard = OwnedMutexGuard<Order>;
 
-/// The proposer of one shard.
+/// The proposer of one vnode.
 pub(crate) struct Proposer {
     vgroup: VgroupId,
     group: Arc<Group<VnodeState>>,
@@ -43,7 +43,7 @@ pub(crate) struct Proposer {
     order: Arc<Mutex<Order>>,
     doubts: Arc<Doubts>,
     flush_trigger: Arc<FlushTrigger>,
-    /// The shard is being removed.
+    /// The vnode is being removed.
     is_dropped: AtomicBool,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Proposer {
 struct Order {
     overlay: Overlay,
     schemas: SchemaBlocks,
-    /// Records queued since the shard was opened, counted as the state counts those applied.
+    /// Records queued since the vnode was opened, counted as the state counts those applied.
     queued: u64,
     received_ns: i64,
     /// Set while the order is being mended: found set, whoever did so went away in the middle.
@@ -206,7 +206,7 @@ impl Proposer {
         Arc::clone(&self.database.read())
     }
 
-    /// The shard goes, and does not come back.
+    /// The vnode goes, and does not come back.
     pub(crate) fn dropped(&self) {
         self.is_dropped.store(true, Ordering::Release);
     }

@@ -64,7 +64,7 @@ impl ShapedWrite {
 pub(crate) struct SchemaBlocks(HashMap<SchemaKey, SchemaBlock>);
 
 impl SchemaBlocks {
-    /// More than this are not kept: a shard of many normal tables would keep them all.
+    /// More than this are not kept: a vnode of many normal tables would keep them all.
     const MAX: usize = 1_024;
 
     fn get(&mut self, owner: TableUid, name: &str, schema: &TableSchema) -> Result<SchemaBlock> {

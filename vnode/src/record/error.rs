@@ -1,13 +1,13 @@
 //! Errors in encoding and decoding record bodies.
 
-/// Why bytes are not the body they should be, or a body cannot be written.
+/// A record body cannot be encoded or decoded.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecordError {
     /// The bytes end too early.
     #[error("record body is cut short: at={at} have={have}")]
     Truncated {
-        /// Where more was needed.
+        /// Offset of the failed read.
         at: usize,
         /// Length of the body.
         have: usize,
@@ -15,13 +15,13 @@ pub enum RecordError {
     /// A format number that this version does not know.
     #[error("record body has an unknown format: format={0}")]
     Format(u8),
-    /// Numbers that contradict each other.
+    /// Inconsistent or out-of-range fields.
     #[error("record body is not valid: {0}")]
     Invalid(&'static str),
-    /// Columns that are no frame.
+    /// An invalid columnar frame.
     #[error("rows of a record body: {0}")]
     Frame(#[from] proto::frame::FrameError),
-    /// A small body that does not decode.
+    /// An invalid postcard body.
     #[error("record body does not decode: {0}")]
     Small(#[from] postcard::Error),
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{RecordError, small};
 
-/// A topic as a shard knows it.
+/// A topic as a vnode knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicDefinition {
     /// Never reused.

@@ -1,4 +1,4 @@
-//! Scans: which tables, then the store's rows of them.
+//! Resolves the tables of a scan request and takes the store snapshot to read.
 
 use std::sync::Arc;
 
@@ -39,14 +39,14 @@ impl ScanPlanner {
         Ok(Box::new(candidates.passing(request.filter)))
     }
 
-    /// With what the last cache holds, where the `latest` rows are wanted and it is of use.
+    /// Plans a scan. If `latest` is set and the last cache can help, also returns the cached rows.
     pub(crate) fn plan_scan(
         &self,
         request: ScanRequest,
         latest: bool,
     ) -> Result<(StoreSnapshot, ScanPlan, Option<LastRows>)> {
         Candidates::prepare(&self.replica.state, request.relation, request.table_filter.as_ref());
-        // Rows and tables of one moment; conditions on tags are evaluated when writers may go on.
+        // Rows and tables are captured under one lock. Tag filters are evaluated after it is released.
         let (snapshot, schema, tables, directory, last) = {
             let state = self.replica.state.read();
             if request.as_of.is_some_and(|wanted| wanted != state.applied()) {
@@ -87,8 +87,8 @@ impl ScanPlanner {
         Ok((snapshot, plan, last))
     }
 
-    /// What the last cache holds of an owner's tables, and has missing ones loaded. Where all are read and some are missing,
-    /// `tables` names them from now on.
+    /// Returns the owner's cached last rows and requests a load of the missing ones. If some are missing,
+    /// [`Tables::All`] is replaced by an explicit list.
     fn last_rows(
         &self,
         state: &VnodeState,
@@ -101,7 +101,7 @@ impl ScanPlanner {
         if last.len() < count {
             self.cache_loader.request(owner);
             if matches!(tables, Tables::All) {
-                // To name all tables for the sake of a few costs more than these save.
+                // With few hits, listing all tables costs more than the cache saves.
                 if last.len() < count / 2 {
                     return Ok(None);
                 }
@@ -111,7 +111,7 @@ impl ScanPlanner {
         Ok((!last.is_empty()).then_some(last))
     }
 
-    /// Rows of a DELETE that are there, and from when to when.
+    /// Counts the rows that a DELETE matches and finds their time range.
     pub(crate) async fn count_rows(&self, plan: &DeletePlan, time: TimeRange) -> Result<RowCount> {
         let (snapshot, scan) = {
             let state = self.replica.state.read();
@@ -151,7 +151,7 @@ impl ScanPlanner {
     }
 }
 
-/// Rows that a DELETE will take.
+/// The number and time range of the rows that a DELETE matches.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RowCount {
     pub(crate) rows: u64,
@@ -176,7 +176,7 @@ enum Tables {
     All,
     /// A child or normal table.
     One(TableUid),
-    /// Those of them that pass the request's filter.
+    /// The candidates that pass the request's filter.
     Candidates(Candidates),
 }
 
@@ -196,7 +196,7 @@ fn select(state: &VnodeState, request: &ScanRequest, directory: &Directory) -> R
     }
 }
 
-/// A table that the plan still knew.
+/// The error for a table that was dropped after the query was planned.
 fn table_dropped(table: TableUid) -> Error {
     Error::with(Code::TableNotExist, format_args!("uid={table}, dropped in the meantime"))
 }

@@ -1,7 +1,7 @@
-//! Which children of a super table a condition lets pass.
+//! Finds the children of a super table that match a filter.
 //!
-//! The state is locked for a look at a time: who writes waits for a few thousand tables at most, and what a scan sees is
-//! of one moment all the same, since tables keep their history.
+//! The state is locked for a few thousand tables at a time, which bounds the delay for writers. The result is still
+//! consistent, because tables keep their history.
 
 use std::sync::Arc;
 
@@ -15,20 +15,20 @@ use crate::propose::no_stable;
 use crate::state::{Matching, VnodeState, Zone};
 use crate::store::{SelectedTable, TableDirectory};
 
-/// Children that are looked at in one go.
+/// Tables read per acquisition of the state lock.
 const TABLES_PER_LOCK: usize = 4_096;
 
-/// Tables as they were at one moment.
+/// Looks up tables as of one version.
 #[derive(Clone, Debug)]
 pub(crate) struct Directory {
     state: Arc<RwLock<VnodeState>>,
     version: Version,
-    /// Of the super table.
+    /// Schema version of the super table.
     schema: SchemaVersion,
 }
 
 impl Directory {
-    /// Of this moment; `current` is what `state` holds.
+    /// A directory as of the applied version. `current` is the locked content of `state`.
     pub(crate) fn new(state: &Arc<RwLock<VnodeState>>, current: &VnodeState, stable: TableUid) -> Self {
         let schema =
             current.current_schema(stable).map_or_else(SchemaVersion::default, |schema| schema.version);
@@ -58,23 +58,23 @@ impl TableDirectory for Directory {
     }
 }
 
-/// Children that a filter is still to be asked about.
+/// Tables that may match a filter.
 pub(crate) struct Candidates {
     directory: Directory,
     tables: Tables,
-    /// Which tag stands where.
+    /// Tag ids in schema order.
     tags: Vec<ColumnId>,
 }
 
 enum Tables {
-    /// These, in uid order.
+    /// An explicit list, in uid order.
     Named(Vec<TableUid>),
-    /// What tags do not rule out of these.
+    /// Zones of the tag index, to be searched with the filter's tag conditions.
     Zones(Vec<Arc<Zone>>),
 }
 
 impl Candidates {
-    /// Has the tags of a filter looked up before the state is locked for a scan.
+    /// Builds the tag index for a filter zone by zone, before the scan takes the state lock.
     pub(crate) fn prepare(state: &RwLock<VnodeState>, stable: TableUid, filter: Option<&TableFilter>) {
         let conditions = conditions(filter);
         if conditions.is_empty() || filter.is_some_and(|filter| filter.names.is_some()) {
@@ -87,8 +87,8 @@ impl Candidates {
         }
     }
 
-    /// The children of a super table that a filter's names do not rule out, as they are in `state`, whose directory
-    /// `directory` is.
+    /// The children of a super table, narrowed to the filter's table names if it has any. `directory` must be as of
+    /// `state`.
     pub(crate) fn of(
         directory: Directory,
         state: &VnodeState,
@@ -124,7 +124,8 @@ impl Candidates {
         Ok(Self { directory, tables: Tables::Named(vec![table]), tags })
     }
 
-    /// Those for which the predicate of `filter`, which they were found with, is true: in uid order, some at a time.
+    /// Yields the matching tables in chunks, in uid order. `filter` must be the one that the candidates were built
+    /// with.
     pub(crate) fn passing(
         self,
         filter: Option<TableFilter>,
@@ -141,7 +142,7 @@ impl Candidates {
         })
     }
 
-    /// The same without what is known of them.
+    /// Like [`Self::passing`], but returns only uids.
     pub(crate) fn matching_uids(self, filter: Option<TableFilter>) -> Result<Vec<TableUid>> {
         let Matching { tables, is_exact } = self.matching(filter.as_ref());
         if is_exact {
@@ -154,7 +155,7 @@ impl Candidates {
         Ok(uids)
     }
 
-    /// What is left to be asked the predicate, unless that is known to hold.
+    /// Applies the tag index. Unless the result is exact, the predicate must still be evaluated.
     fn matching(&self, filter: Option<&TableFilter>) -> Matching {
         let mut matching = Matching { tables: Vec::new(), is_exact: filter.is_none_or(|f| f.tags_suffice) };
         match &self.tables {

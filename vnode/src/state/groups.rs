@@ -1,4 +1,4 @@
-//! Consumer groups as this shard knows them: who reads, what was committed, where `latest` was.
+//! Consumer groups as this vnode knows them: who reads, what was committed, where `latest` was.
 
 use std::collections::{BTreeMap, BTreeSet};
 

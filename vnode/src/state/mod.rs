@@ -1,7 +1,7 @@
 //! What the log amounts to: a deterministic state machine over its records.
 //!
 //! Applying is total. What could be wrong with a request was settled before it was proposed; a record that does not
-//! fit all the same changes nothing, and one that does not decode is kept as a fault that stops the shard from taking
+//! fit all the same changes nothing, and one that does not decode is kept as a fault that stops the vnode from taking
 //! writes.
 
 mod dirty;
@@ -33,7 +33,7 @@ pub(crate) use tables::{Matching, Packed, Zone};
 pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
 pub use topics::Topics;
 
-/// From where on a shard's log survives retention, whoever asked for it last.
+/// The version from which the WAL is exempt from retention. The latest request of any consumer wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeepVersion {
     /// Segments with versions from here on are kept until TRIM DATABASE .. WAL.
@@ -42,7 +42,7 @@ pub struct KeepVersion {
     pub set_ns: i64,
 }
 
-/// One shard's state.
+/// One vnode's state.
 #[derive(Debug)]
 pub struct VnodeState {
     /// Super tables and schemas.
@@ -60,7 +60,7 @@ pub struct VnodeState {
     shown_end: Version,
     received_ns: i64,
     next_table: u64,
-    /// Records of our own kinds applied since the shard was opened: how the proposer learns that all it has queued is
+    /// Records of our own kinds applied since the vnode was opened: how the proposer learns that all it has queued is
     /// here.
     own_records: u64,
     keep: Option<KeepVersion>,

@@ -1,4 +1,4 @@
-//! Topics over this shard.
+//! Topics over this vnode.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use metrics::Gauge;
 use query::memory::MEMORY_BYTES;
 
-/// Last caches take this part of the whole at most, so that they leave room to rows that come.
+/// Last caches may use 1/n of the limit, which leaves room for memtables.
 const LAST_CACHE_DIVISOR: usize = 2;
 
 /// The server-wide memory limit of vnodes and the current usage.
@@ -56,7 +56,7 @@ struct Usage {
     gauge: Gauge,
 }
 
-/// Whose bytes they are.
+/// The category that memory is charged to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Holder {
     Memtables,
@@ -64,7 +64,7 @@ pub(crate) enum Holder {
     Compactions,
 }
 
-/// Bytes of one holder. Dropped, they are free.
+/// Bytes charged to the budget, released on drop.
 #[derive(Debug)]
 pub(crate) struct Charge {
     budget: Arc<MemoryBudget>,
@@ -83,7 +83,7 @@ impl Charge {
             Holder::LastCaches => &self.budget.last_caches,
             Holder::Compactions => &self.budget.compactions,
         };
-        // Wrapping, as the sum of all changes is right whatever their order.
+        // A negative change wraps around, which gives the right total in any order.
         usage.bytes.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
         #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
         usage.gauge.increment(bytes as f64 - self.bytes as f64);

@@ -1,4 +1,4 @@
-//! Rows that are gone although a memtable or a file still holds them.
+//! Deletions whose rows are still present in memtables or files.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use query::source::TimeRange;
 use super::manifest::{DeleteScope, FileMeta, Tombstone};
 use super::rows::Segment;
 
-/// All deletions of a vnode. Shared with readers, copied when it changes under them.
+/// All deletions of a vnode. Shared with readers and copied on write.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deletions {
     /// DELETE statements in log order.
@@ -21,7 +21,7 @@ pub(crate) struct Deletions {
 }
 
 impl Deletions {
-    /// Forgets what no file needs and no memtable, as all of their rows came after version `since`.
+    /// Removes deletions that no longer affect any file or memtable. All memtable rows are newer than `since`.
     pub(crate) fn prune<'a>(&mut self, since: Version, files: impl Iterator<Item = &'a FileMeta> + Clone) {
         let metas = || files.clone();
         self.tombstones.retain(|t| t.version > since || metas().any(|meta| t.affects(meta)));
@@ -37,7 +37,7 @@ impl Deletions {
         self.dropped.retain(|_, tables| !tables.is_empty());
     }
 
-    /// Those up to a version.
+    /// The deletions up to and including `version`.
     pub(crate) fn until(&self, version: Version) -> Self {
         let dropped = self.dropped.iter().map(|(owner, tables)| {
             let before = tables.iter().filter(|(_, at)| **at <= version).map(|(table, at)| (*table, *at));
@@ -50,12 +50,12 @@ impl Deletions {
         }
     }
 
-    /// Whether some row of the file may be hidden.
+    /// Whether any row of the file may be deleted.
     pub(crate) fn affect(&self, file: &FileMeta) -> bool {
         self.tombstones.iter().any(|t| t.affects(file)) || self.dropped_within(file) > 0
     }
 
-    /// Whether all rows of the file are hidden for certain.
+    /// Whether one tombstone deletes every row of the file.
     pub(crate) fn cover(&self, file: &FileMeta) -> bool {
         self.tombstones.iter().any(|t| {
             t.scope == DeleteScope::All && t.affects(file) && t.time().intersect(file.time()) == file.time()
@@ -68,7 +68,7 @@ impl Deletions {
         tables.filter(|(table, version)| may_hold(file, file.owner, **table, **version)).count() as u64
     }
 
-    /// What concerns one owner within a time range.
+    /// The deletions of one owner within a time range.
     pub(crate) fn of(&self, owner: TableUid, time: TimeRange) -> OwnerDeletions {
         let mut found = OwnerDeletions::default();
         for tombstone in self.tombstones.iter().filter(|t| t.owner == owner) {
@@ -92,21 +92,21 @@ impl Deletions {
     }
 }
 
-/// Whether a file may hold rows of a table that was dropped at `version`. What is written later leaves them out.
+/// Whether a file may contain rows of a table dropped at `version`. Files written after the drop omit them.
 fn may_hold(file: &FileMeta, owner: TableUid, table: TableUid, version: Version) -> bool {
     file.owner == owner
         && version > file.last_version
         && (file.first_table..=file.last_table).contains(&table)
 }
 
-/// A range that hides what is older than `version`.
+/// A time range in which rows older than `version` are deleted.
 #[derive(Clone, Copy, Debug)]
 struct DeletedRange {
     version: Version,
     range: TimeRange,
 }
 
-/// Deletions of one owner, made ready for lookups by table.
+/// The deletions of one owner, indexed by table.
 #[derive(Debug, Default)]
 pub(crate) struct OwnerDeletions {
     all: Vec<DeletedRange>,
@@ -116,22 +116,20 @@ pub(crate) struct OwnerDeletions {
 }
 
 impl OwnerDeletions {
-    /// Whether the table is gone altogether.
     pub(crate) fn is_dropped(&self, table: TableUid) -> bool {
         self.dropped.contains_key(&table)
     }
 
-    /// Whether there are none at all.
     pub(crate) fn is_empty(&self) -> bool {
         self.all.is_empty() && self.by_table.is_empty() && self.dropped.is_empty()
     }
 
-    /// Whether no range is hidden in rows that reflect the log up to `version`.
+    /// Whether no tombstone is newer than `version`.
     pub(crate) fn none_after(&self, version: Version) -> bool {
         self.newest <= version
     }
 
-    /// Pushes what remains of `segment`, whose rows came with (or reflect the log up to) `version`.
+    /// Appends the undeleted parts of `segment`, whose rows reflect the WAL up to `version`.
     pub(crate) fn cut(&self, table: TableUid, version: Version, segment: Segment, into: &mut Vec<Segment>) {
         if self.none_after(version) {
             into.push(segment);

@@ -15,7 +15,7 @@ use super::manifest::Manifest;
 use super::scan::LastCacheLoad;
 
 impl Store {
-    /// The next files to be merged, at place `from` or behind it, and as far as `checkpoint` holds them.
+    /// The next compaction job at or after bucket `from`, over files that `checkpoint` covers.
     pub fn compaction(
         &mut self,
         checkpoint: Version,
@@ -30,7 +30,7 @@ impl Store {
         Some(CompactionJob { options, pick, deletions, number, checkpoint })
     }
 
-    /// How many files the next merge takes that [`compaction`](Self::compaction) would give.
+    /// Number of input files of the job that [`compaction`](Self::compaction) would return.
     #[must_use]
     pub fn compaction_files(
         &self,
@@ -42,15 +42,15 @@ impl Store {
         Some(Picker::new(&self.files, &deletions, checkpoint).pick(scope, from)?.files.len())
     }
 
-    /// How much a compaction of everything in `scope` has to do.
+    /// The amount of work needed to compact `scope`.
     #[must_use]
     pub fn compaction_size(&self, checkpoint: Version, scope: CompactionScope) -> CompactionSize {
         let deletions = self.deletions.until(checkpoint);
         Picker::new(&self.files, &deletions, checkpoint).size(scope)
     }
 
-    /// Shows the result of a compaction in place of its inputs, in one step. To be followed by a durable manifest. False
-    /// if an input has gone meanwhile, with its table or past KEEP: then the result goes too.
+    /// Atomically replaces a job's inputs by its output. The caller must then save the manifest. Returns false and
+    /// discards the output if an input was dropped or expired in the meantime.
     pub fn install_compaction(&mut self, outcome: CompactionOutcome) -> bool {
         let CompactionOutcome { inputs, output } = outcome;
         let made = output.map(|meta| {
@@ -71,8 +71,8 @@ impl Store {
         true
     }
 
-    /// `durable`, the manifest of the checkpoint, with the files of now: those that compaction and KEEP left of what the
-    /// checkpoint holds, and none that a flush has made since.
+    /// Updates `durable`, the checkpoint's manifest, for compaction and expiry. Files flushed after the checkpoint
+    /// are excluded.
     #[must_use]
     pub fn manifest_at(&self, checkpoint: Version, durable: Manifest) -> Manifest {
         let held: Vec<_> =
@@ -88,14 +88,14 @@ impl Store {
         }
     }
 
-    /// Whether files wait for a manifest that does not name them.
+    /// Whether obsolete files are waiting for the manifest to be saved.
     #[must_use]
     pub fn has_obsolete(&self) -> bool {
         !self.obsolete.is_empty()
     }
 
-    /// Begins to load the last rows of those of `tables` that the cache does not hold: all that `owner` has. `None` where
-    /// there is nothing to do, or no room.
+    /// Starts loading uncached last rows. `tables` must list all tables of `owner`. Returns `None` if nothing is
+    /// missing or the cache is full.
     pub fn begin_cache_load(
         &mut self,
         owner: TableUid,
@@ -106,8 +106,8 @@ impl Store {
         Some(LastCacheLoad { owner, schema: Arc::clone(schema), snapshot: self.snapshot(), request })
     }
 
-    /// From now on the cache holds what was loaded, with all that was written meanwhile. `None` for a load that failed: it
-    /// is not tried again before something has changed.
+    /// Caches the loaded rows, updated with concurrent writes. Pass `None` after a failed load, which suspends
+    /// retries until something changes.
     pub fn finish_cache_load(&mut self, loaded: Option<LoadedRows>) {
         match loaded {
             Some(loaded) => self.last.finish_load(loaded),

@@ -1,4 +1,4 @@
-//! What has to be remembered of the data files: the part of a checkpoint that this module owns.
+//! The manifest: the store's part of a checkpoint.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,17 +6,17 @@ use std::sync::Arc;
 use model::{TableUid, Version};
 use query::source::TimeRange;
 
-/// Files, deletions that they do not yet reflect, and the next number. Swapped as a whole: a file exists for readers
-/// from the moment a manifest names it.
+/// The data files and the deletions not yet applied to them. A manifest is replaced atomically, and a file is
+/// visible once a manifest lists it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
     /// Data files, oldest generation first.
     pub files: Vec<FileMeta>,
     /// DELETEs that at least one file predates.
     pub tombstones: Vec<Tombstone>,
-    /// Tables dropped since a file with rows of theirs was written, by owner, with the version that dropped them.
+    /// Dropped tables that still have rows in files, by owner, with the version of the drop.
     pub dropped: BTreeMap<TableUid, Arc<BTreeMap<TableUid, Version>>>,
-    /// The generation that the next memtable gets. Never reused by a file that a manifest names.
+    /// The generation of the next memtable. Generations of listed files are never reused.
     pub next_generation: u64,
 }
 
@@ -29,8 +29,8 @@ pub struct FileMeta {
     pub owner: TableUid,
     /// Which bucket: timestamps divided by DURATION, rounded down.
     pub bucket: i64,
-    /// The file's age among its owner's rows: the generation of the memtable that it was flushed from, or of the youngest
-    /// of the files that it was merged from.
+    /// The generation of the flushed memtable, or of the newest compaction input. Higher generations take
+    /// precedence.
     pub generation: u64,
     /// Number of rows.
     pub rows: u64,
@@ -40,9 +40,9 @@ pub struct FileMeta {
     pub first_table: TableUid,
     /// Highest uid of a table in it.
     pub last_table: TableUid,
-    /// Lowest log version that brought a row.
+    /// Lowest WAL version that wrote a row.
     pub first_version: Version,
-    /// Every write and every DELETE up to this log version that concerns its rows is reflected in it.
+    /// The file reflects all writes and DELETEs of its rows up to this WAL version.
     pub last_version: Version,
     /// Earliest timestamp, in ticks.
     pub first_tick: i64,
@@ -56,24 +56,24 @@ pub struct FileMeta {
     pub checksum: u32,
     /// Size in bytes of the Parquet footer, its length and magic included.
     pub footer_bytes: u32,
-    /// CRC-32 of the footer: checked whenever a vnode opens, where the whole file would take too long.
+    /// CRC-32 of the footer. Checked at startup, when verifying whole files would take too long.
     pub footer_checksum: u32,
 }
 
 impl FileMeta {
-    /// From its first to its last timestamp.
+    /// The time range of the file's rows.
     #[must_use]
     pub const fn time(&self) -> TimeRange {
         TimeRange { first: self.first_tick, last_inclusive: self.last_tick_inclusive }
     }
 }
 
-/// Whose rows a DELETE hides.
+/// The tables that a DELETE applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeleteScope {
-    /// Of all tables of the owner.
+    /// All tables of the owner.
     All,
-    /// Of these, ascending.
+    /// The listed tables, sorted by uid.
     Tables(Arc<[TableUid]>),
 }
 
@@ -84,7 +84,7 @@ pub struct Tombstone {
     pub owner: TableUid,
     /// Log version of the DELETE.
     pub version: Version,
-    /// Whose rows.
+    /// The affected tables.
     pub scope: DeleteScope,
     /// First hidden timestamp, in ticks.
     pub first_tick: i64,
@@ -93,7 +93,7 @@ pub struct Tombstone {
 }
 
 impl Tombstone {
-    /// Whether a file may hold rows that it hides.
+    /// Whether the file may contain rows that this tombstone deletes.
     pub(super) fn affects(&self, file: &FileMeta) -> bool {
         self.owner == file.owner
             && self.version > file.last_version
@@ -102,12 +102,12 @@ impl Tombstone {
             && self.tables_within(file) > 0
     }
 
-    /// From its first to its last hidden timestamp.
+    /// The deleted time range.
     pub(super) const fn time(&self) -> TimeRange {
         TimeRange { first: self.first_tick, last_inclusive: self.last_tick_inclusive }
     }
 
-    /// Number of tables that it hides rows of and that lie between a file's first and last, as far as it names them.
+    /// Number of affected tables within the file's uid range.
     pub(super) fn tables_within(&self, file: &FileMeta) -> u64 {
         match &self.scope {
             DeleteScope::All => file.tables,

@@ -1,7 +1,7 @@
-//! The memory that all shards of a server share: rows in memtables, last caches, and what merges of data files hold.
+//! The memory that all vnodes of a server share: memtables, caches and compaction buffers.
 //!
-//! Each shard has bounds of its own, BUFFER and CACHESIZE; a server may have hundreds of shards. So what they take together
-//! is bounded too: where it is too much, shards that hold more than most write their rows to files, and writers wait for that.
+//! BUFFER and CACHESIZE limit each vnode, but a server may have hundreds of vnodes, so the total is limited too.
+//! Under memory pressure, vnodes with above-average memtables flush, and writers wait for them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,38 +12,38 @@ use super::budget::MemoryBudget;
 use super::cache::PageCache;
 use super::compaction::CompactionScheduler;
 
-/// Rows are written to files from this part of their share on: one half is filled while the other is written.
+/// Flushing starts at 1/n of the memtable limit, so that one half fills while the other is written.
 const FLUSH_DIVISOR: usize = 2;
-/// Pages of data files take this part of the whole at most.
+/// The page cache may use 1/n of the limit.
 const PAGE_CACHE_DIVISOR: usize = 8;
-/// And no more than this where there is no bound.
+/// The largest page cache, also without a memory limit.
 const PAGE_CACHE_BYTES_MAX: usize = 1 << 30;
 
-/// What the shards of a server hold together, and may hold.
+/// The memory limit, page cache and compaction scheduler shared by all vnodes of a server.
 #[derive(Debug)]
 pub struct VnodeMemory {
     pub(crate) budget: Arc<MemoryBudget>,
     pages: Arc<PageCache>,
     vnodes: AtomicUsize,
-    /// Counts flushes of all shards.
+    /// Counts flushes of all vnodes.
     pub(crate) flushes: watch::Sender<u64>,
-    /// Of merges, which hold memory while they go on: what bounds that is how many do at once.
+    /// Bounds compaction memory by limiting the number of concurrent jobs.
     pub(crate) scheduler: CompactionScheduler,
 }
 
-/// A shard that serves.
+/// Counts a vnode as open until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Registration(Arc<VnodeMemory>);
 
 impl Default for VnodeMemory {
-    /// Without a bound.
+    /// No memory limit.
     fn default() -> Self {
         Self::new(usize::MAX)
     }
 }
 
 impl VnodeMemory {
-    /// Shards that may hold so many bytes together.
+    /// Limits all vnodes together to `bytes_max`.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         Self {
@@ -67,7 +67,7 @@ impl VnodeMemory {
         self.budget.last_cache_bytes()
     }
 
-    /// Bytes of pages of data files that are kept decoded.
+    /// Bytes in the page cache.
     #[must_use]
     pub fn page_cache_bytes(&self) -> usize {
         self.pages.bytes()
@@ -81,15 +81,15 @@ impl VnodeMemory {
         self.budget.bytes_max.saturating_sub(self.last_cache_bytes() + self.page_cache_bytes())
     }
 
-    /// Whether a shard whose memtable holds so many bytes is to write it to files: there are too many in all, and it has no
-    /// fewer than the shards have on average. The largest has not.
+    /// Whether a vnode with a memtable of `own` bytes should flush: the total is over the threshold and this
+    /// memtable is at least average, as the largest one always is.
     pub(crate) fn should_flush(&self, own: usize) -> bool {
         let all = self.memtable_bytes();
         let vnodes = self.vnodes.load(Ordering::Relaxed).max(1);
         own > 0 && all > self.rows_bytes_max() / FLUSH_DIVISOR && own >= all / vnodes
     }
 
-    /// Whether no more rows should come before some are written to files.
+    /// Whether writes must wait for a flush.
     pub(crate) fn is_full(&self) -> bool {
         self.memtable_bytes() > self.rows_bytes_max()
     }

@@ -73,30 +73,30 @@ pub use memory::VnodeMemory;
 pub use rows::{SelectedTable, Selection, TableDirectory};
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
-/// Settings of a store. They stay as they are for the life of the database.
+/// Settings of a store, fixed for the life of the database.
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
-    /// Directory of the data files, of this vnode alone.
+    /// This vnode's directory for data files.
     pub dir: PathBuf,
-    /// Of the database's timestamps.
+    /// Timestamp precision of the database.
     pub precision: Precision,
     /// Ticks that one data file covers (DURATION).
     pub duration_ticks: i64,
-    /// Of data files.
+    /// Compression levels of data files.
     pub levels: CompressionLevels,
-    /// What counts the bytes of its rows in memory.
+    /// The memory shared with other vnodes.
     pub memory: Arc<VnodeMemory>,
 }
 
-/// Rows of one vnode. Synchronous: applying costs no I/O, and the holder's lock keeps calls apart.
+/// The rows of one vnode. Synchronous: applying a record does no I/O, and the caller provides locking.
 pub struct Store {
     options: StoreOptions,
     disk: Arc<dyn Disk>,
     active: TrackedMemtable,
-    /// Oldest first: written or about to be, still read.
+    /// Immutable memtables that are waiting to be flushed, oldest first.
     frozen: Vec<TrackedMemtable>,
     files: Arc<Vec<Arc<DataFile>>>,
-    /// Not read by new scans, but named by the manifest that is durable.
+    /// Files that new scans ignore but the durable manifest still lists.
     obsolete: Vec<Arc<DataFile>>,
     deletions: Arc<Deletions>,
     last: LastCache,
@@ -105,12 +105,12 @@ pub struct Store {
     last_version: Version,
 }
 
-/// A memtable with what its writer counts.
+/// A memtable with its row count and memory charge.
 struct TrackedMemtable {
     memtable: Arc<Memtable>,
     rows: usize,
     bytes: Charge,
-    /// All its rows came after this version.
+    /// All its rows are newer than this version.
     since: Version,
 }
 
@@ -133,12 +133,11 @@ impl fmt::Debug for Store {
 }
 
 impl Store {
-    /// Opens the files of a manifest: of each the length and the footer's checksum are checked, the rest is read when
-    /// it is needed. Removes nothing: see [`remove_orphans`](Self::remove_orphans).
+    /// Opens the files of a manifest. Checks each file's length and footer; the rest is read on demand. Deletes
+    /// nothing; see [`remove_orphans`](Self::remove_orphans).
     ///
     /// # Errors
-    /// The disk's. A file that is missing or is not the one that was written is no reason: reads of its time range get
-    /// an error that names it.
+    /// I/O errors. A missing or corrupt file does not fail here, but fails reads of its time range.
     pub fn new(options: StoreOptions, disk: Arc<dyn Disk>, manifest: Manifest) -> Result<Self> {
         let dir = &options.dir;
         disk.create_dir_all(dir).map_err(|e| io_error("creating the directory of", dir, e))?;
@@ -157,7 +156,7 @@ impl Store {
             Deletions { tombstones: manifest.tombstones, dropped: manifest.dropped, ..Deletions::default() };
         Ok(Self {
             last: LastCache::new(options.precision, &options.memory.budget),
-            // Of the replayed tail any version may come: the log says which, not the files.
+            // Replay may start at any version, so the files give no lower bound.
             active: TrackedMemtable::new(manifest.next_generation, Version(0), &options.memory),
             options,
             disk,
@@ -171,22 +170,22 @@ impl Store {
         })
     }
 
-    /// Takes over the options that concern the last cache: CACHEMODEL and CACHESIZE. Before that there is none.
+    /// Applies CACHEMODEL and CACHESIZE. The last cache is disabled until the first call.
     pub fn set_options(&mut self, options: &DatabaseOptions) {
         self.last.set_options(options);
     }
 
-    /// A table of `owner` was made, with these columns: it has no rows. To be called before any come.
+    /// Registers a new table. Must be called before its first write.
     pub fn create_table(&mut self, owner: TableUid, table: TableUid, schema: &TableSchema) {
         self.last.create_table(owner, table, schema);
     }
 
-    /// An owner's columns are these from now on.
+    /// Applies a schema change.
     pub fn set_schema(&mut self, owner: TableUid, schema: &TableSchema) {
         self.last.set_schema(owner, schema);
     }
 
-    /// What the last cache holds of an owner's tables; `None` where there is no cache.
+    /// The cached last rows of an owner's tables; `None` if the cache is disabled.
     #[must_use]
     pub fn last_rows(&self, owner: TableUid) -> Option<LastRows> {
         self.last.rows(owner)
@@ -198,8 +197,8 @@ impl Store {
         self.last.size()
     }
 
-    /// Takes in the rows that the log brought at `version`. Total: what is wrong with a block was found before it was
-    /// proposed. Costs no copy of the rows.
+    /// Applies a block written at `version`, without copying its rows. Cannot fail, because blocks are validated
+    /// before they are proposed.
     pub fn apply(&mut self, version: Version, block: RowBlock) {
         self.advance_version(version);
         self.last.write(&block);
@@ -234,13 +233,13 @@ impl Store {
             first_tick: range.first,
             last_tick_inclusive: range.last_inclusive,
         };
-        // A replayed DELETE may stand in the manifest already.
+        // A replayed DELETE may already be in the manifest.
         if !self.deletions.tombstones.contains(&tombstone) {
             Arc::make_mut(&mut self.deletions).tombstones.push(tombstone);
         }
     }
 
-    /// A child table of `owner` is gone, with all its rows.
+    /// Drops a child table of `owner` and its rows.
     pub fn drop_table(&mut self, owner: TableUid, table: TableUid, version: Version) {
         self.advance_version(version);
         self.last.drop_table(owner, table);
@@ -256,7 +255,7 @@ impl Store {
         }
     }
 
-    /// A super table or a normal table is gone, with all its rows.
+    /// Drops a super table or normal table and its rows.
     pub fn drop_owner(&mut self, owner: TableUid, version: Version) {
         self.advance_version(version);
         self.last.drop_owner(owner);
@@ -267,7 +266,7 @@ impl Store {
         self.retire(|meta| meta.owner == owner);
     }
 
-    /// Takes whole files out whose rows are all before `first_kept`. Gives their number.
+    /// Removes the files whose rows are all before `first_kept`, and returns their number.
     pub fn expire(&mut self, first_kept: i64) -> usize {
         let gone = self.retire(|meta| meta.last_tick_inclusive < first_kept);
         if gone > 0 {
@@ -276,13 +275,13 @@ impl Store {
         gone
     }
 
-    /// Bytes that the memtable being written holds, index included.
+    /// Size of the active memtable, including its index.
     #[must_use]
     pub fn memtable_bytes(&self) -> usize {
         self.active.bytes.bytes()
     }
 
-    /// Rows that the memtable being written holds.
+    /// Rows in the active memtable.
     #[must_use]
     pub fn memtable_rows(&self) -> usize {
         self.active.rows
@@ -294,8 +293,8 @@ impl Store {
         self.frozen.iter().map(|frozen| frozen.bytes.bytes()).sum()
     }
 
-    /// Begins a new memtable and hands out the old one to be written; it stays readable until the outcome is installed.
-    /// `None` if there are no rows. Not to be called between two blocks of one version.
+    /// Freezes the active memtable and returns the job that flushes it; `None` if it is empty. It stays readable
+    /// until the outcome is installed. Must not be called between two blocks of one version.
     pub fn freeze(&mut self) -> Option<FlushJob> {
         if self.active.rows == 0 {
             return None;
@@ -314,7 +313,7 @@ impl Store {
         })
     }
 
-    /// Shows the files of a flush in place of its memtable, in one step. To be followed by a durable manifest.
+    /// Atomically replaces a frozen memtable by its files. The caller must then save the manifest.
     pub fn install(&mut self, outcome: FlushOutcome) {
         let Some(at) = self.frozen.iter().position(|f| f.memtable.generation == outcome.generation) else {
             tracing::error!(generation = outcome.generation, "flush of a memtable that is not frozen");
@@ -327,7 +326,7 @@ impl Store {
             let StoreOptions { dir, memory, .. } = &self.options;
             let file = Arc::new(DataFile::new(Arc::clone(&self.disk), dir, meta, memory.pages()));
             if self.deletions.dropped_owners.contains_key(&owner) {
-                // Dropped while it was written, and named by no manifest.
+                // The owner was dropped during the flush, and no manifest lists the file.
                 file.mark_obsolete();
             } else {
                 files.push(file);
@@ -337,7 +336,7 @@ impl Store {
         self.prune_deletions();
     }
 
-    /// What has to be durable for the installed files to be found again.
+    /// The manifest of the installed files.
     #[must_use]
     pub fn manifest(&self) -> Manifest {
         Manifest {
@@ -348,7 +347,7 @@ impl Store {
         }
     }
 
-    /// `manifest` is durable: files that it no longer names go, each when its last reader is done.
+    /// Call once `manifest` is durable. Files that it no longer lists are deleted when their last reader is done.
     pub fn manifest_saved(&mut self, manifest: &Manifest) {
         let named: BTreeSet<&str> = manifest.files.iter().map(|file| file.name.as_str()).collect();
         for file in self.obsolete.extract_if(.., |file| !named.contains(file.meta.name.as_str())) {
@@ -356,12 +355,12 @@ impl Store {
         }
     }
 
-    /// The folder is about to be removed, whoever reads its files.
+    /// Announces that the directory will be deleted, even if its files are being read.
     pub fn discard(&self) {
         self.files.iter().chain(&self.obsolete).for_each(|file| file.mark_discarded());
     }
 
-    /// The rows of this moment. Cheap; it holds no writer up, and keeps the files that it reads.
+    /// Takes a snapshot. It is cheap, does not block writers, and pins its files.
     #[must_use]
     pub fn snapshot(&self) -> StoreSnapshot {
         StoreSnapshot {

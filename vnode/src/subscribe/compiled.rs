@@ -118,7 +118,7 @@ fn read(definition: &TopicDefinition) -> Result<query::topic::TopicDefinition> {
     })
 }
 
-/// Compiled topics of a shard.
+/// Compiled topics of a vnode.
 #[derive(Debug, Default)]
 pub(crate) struct TopicCache(Mutex<HashMap<TopicId, (u32, Arc<Compiled>)>>);
 

@@ -49,7 +49,7 @@ pub(crate) struct Core {
     _reading: Reading,
 }
 
-/// What a look at the shard finds under one lock.
+/// What a look at the vnode finds under one lock.
 struct Sight {
     topic: Arc<Compiled>,
     applied: Version,
@@ -369,7 +369,7 @@ mod tests {
     use crate::record::{TopicKind, TopicMeta};
     use crate::tests::{clock, open, request, rows, with_meter, with_topic};
 
-    /// tmq.md 16.9: where applying lags behind the log, a reader waits and skips nothing. The log of one shard, the state
+    /// Where applying lags behind the log, a reader waits and skips nothing. The log of one vnode, the state
     /// of another that has taken the same steps and is behind.
     #[tokio::test]
     async fn rule_09_what_is_not_applied_is_waited_for() {

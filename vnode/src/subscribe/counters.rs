@@ -2,26 +2,26 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What was done for readers, counted for tests.
+/// Counters that let tests check how much work readers did.
 #[derive(Debug, Default)]
 pub(super) struct ReadCounters {
-    /// Data records of which it was worked out what a topic shows.
+    /// Data records for which a topic was evaluated.
     pub(super) evaluated: AtomicU64,
-    /// Those of which another reader had done so.
+    /// Data records for which another reader's result was reused.
     pub(super) shared: AtomicU64,
-    /// Blocks of rows that were passed over by what their header says.
+    /// Blocks skipped based on their header.
     pub(super) passed: AtomicU64,
     /// Columns that were decoded.
     pub(super) columns: AtomicU64,
 }
 
 impl ReadCounters {
-    /// A block was passed over by what its header says.
+    /// Counts a skipped block.
     pub(super) fn passed(&self) {
         self.passed.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// So many columns of a block were decoded.
+    /// Counts decoded columns.
     pub(super) fn decoded(&self, columns: usize) {
         self.columns.fetch_add(columns as u64, Ordering::Relaxed);
     }

@@ -1,5 +1,5 @@
 //! What readers have found out and nothing in the log says: where a topic shows nothing, what retention took from a
-//! group, damage. In memory: it begins anew with the shard.
+//! group, damage. In memory: it begins anew with the vnode.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::together::Together;
 use crate::state::GroupKey;
 
-/// Versions that retention took from groups before they read them, all shards and groups of this process together: those of
+/// Versions that retention took from groups before they read them, all vnodes and groups of this process together: those of
 /// the gaps that readers met. Counted through the `metrics` facade, for whatever recorder the process has.
 pub const SKIPPED_VERSIONS: &str = "tidemark_subscribe_skipped_versions_total";
 /// Gaps that readers met.
@@ -50,7 +50,7 @@ impl Reach {
     }
 }
 
-/// Of one shard.
+/// Of one vnode.
 #[derive(Debug)]
 pub(crate) struct Findings {
     vgroup: VgroupId,

@@ -1,4 +1,4 @@
-//! Collects what one batch carries, and says when it is full (tmq.md 2.4).
+//! Collects what one batch carries, and says when it is full.
 
 use arrow_array::RecordBatch;
 use model::{Error, Result, Version};

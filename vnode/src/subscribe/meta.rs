@@ -1,4 +1,4 @@
-//! Events of WITH META and ONLY META topics as JSON (tmq.md 2.5). Member order and number format are part of the
+//! Events of WITH META and ONLY META topics as JSON. Member order and number format are part of the
 //! interface: clients and replication tools compare text.
 
 use model::{ColumnDef, DataType, StableInfo, TableSchema, Value};

@@ -1,11 +1,12 @@
-//! What consumers read: one loop over the log, from a position to the applied end.
+//! Subscriptions read the WAL from a position up to the last applied record.
 //!
-//! [`Subscription::read`] is synchronous and, but for the clock it is given, a function of the log; waiting for more is
-//! [`Subscription::ready`]. A reader is woken by every applied record. A change of owner, a dropped topic and a dropped
-//! group are records too, so that a parked reader learns of them in the same way, in the order of the log.
+//! [`Subscription::read`] is synchronous and depends only on the WAL and the clock. [`Subscription::ready`] waits
+//! for the next applied record. Owner changes and dropped topics or groups are records too, so a waiting reader
+//! sees them in WAL order.
 //!
-//! `start` finds where to begin, `core` reads, `evaluate` says what a topic shows of a record (`rows` for its expressions, `blocks` for rows as they are, `meta` and `json` for
-//! events), `together` spares groups that read in step the same work, `gather` makes batches of it; `findings` keeps what comes to light on the way.
+//! `start` resolves the first position and `core` reads. `evaluate` applies a topic to a record, using `rows` for
+//! expressions, `blocks` for unchanged rows, and `meta` and `json` for events. `together` shares the results
+//! between groups, `gather` builds batches, and `findings` tracks lag, gaps and corruption.
 
 mod blocks;
 mod compiled;
@@ -44,7 +45,7 @@ pub use types::{
 pub(crate) use self::core::{Core, Log};
 pub(crate) use start::{Resolved, known, remember, resolve};
 
-/// One consumer's reading of one topic in this shard.
+/// One consumer's reader of one topic on this vnode.
 pub struct Subscription {
     replica: Arc<Replica>,
     topics: Arc<TopicCache>,
@@ -82,18 +83,18 @@ impl Subscription {
         self.core.position()
     }
 
-    /// Goes to another version. What was read and not yet handed out is forgotten.
+    /// Moves to another version and discards buffered data.
     pub fn seek(&mut self, position: Version) {
         self.core.seek(position);
     }
 
-    /// Looks at the log from the position on: up to the next batch, the end of what is applied, or until the shard's
-    /// clock shows `deadline_ns`. Reads files: at the tail they are in memory, a backlog may come from the disk.
+    /// Reads until a batch is complete, the last applied record is reached, or the vnode's clock reaches
+    /// `deadline_ns`. The tail of the WAL is in memory, but a backlog may need disk reads.
     ///
     /// # Errors
-    /// [`Code::ConsumerMismatch`] as soon as the vgroup belongs to somebody else, also when that happens while this
-    /// reads; [`Code::TopicNotExist`] once the topic is dropped; [`Code::ShuttingDown`]; I/O errors and damage of the
-    /// log. The position is then where it was.
+    /// [`Code::ConsumerMismatch`] if the vgroup has another owner, even if it changes during the read;
+    /// [`Code::TopicNotExist`] if the topic was dropped; [`Code::ShuttingDown`]; I/O errors and WAL corruption. The
+    /// position is unchanged after an error.
     pub fn read(&mut self, deadline_ns: i64) -> Result<Read> {
         if *self.closing.borrow() {
             return Err(Error::of(Code::ShuttingDown));
@@ -101,8 +102,8 @@ impl Subscription {
         self.core.read(&self.topics, deadline_ns)
     }
 
-    /// Waits until [`read`](Self::read) may find something new: a record applied since it last looked (a change of owner
-    /// is one), or the end of the shard. Cannot miss a wake-up: see [`Watermark`]. Safe to drop and call again.
+    /// Waits until a record is applied after the last [`read`](Self::read), or the vnode closes. Wake-ups cannot be
+    /// missed; see [`Watermark`]. Cancel-safe.
     pub async fn ready(&mut self) {
         if *self.closing.borrow_and_update() {
             return;
@@ -124,8 +125,8 @@ impl fmt::Debug for Subscription {
     }
 }
 
-/// Writes to the log that the group starts here. Whoever takes the vgroup over before the first commit, or after a
-/// restart, goes on from there and not from a later "latest".
+/// Records the resolved `latest` position in the WAL. After a rebalance or restart before the first commit, the
+/// next owner resumes there instead of at a newer `latest`.
 async fn remember_latest(replica: &Replica, request: &SubscribeRequest) -> Result<Version> {
     let mut here = Version(0);
     let start = |state: &crate::state::VnodeState, _: &propose::Context, _| {

@@ -35,7 +35,7 @@ impl RunTable {
     }
 }
 
-/// The tables as they were at `version`; `None` for one that the shard has forgotten, whose rows are then skipped.
+/// The tables as they were at `version`; `None` for one that the vnode has forgotten, whose rows are then skipped.
 pub(super) fn tables_at(state: &VnodeState, version: Version, uids: &[TableUid]) -> Vec<Option<RunTable>> {
     let find = |uid: &TableUid| {
         let TableAt { name, stable, tags, .. } = state.tables.at(*uid, version)?;

@@ -1,4 +1,4 @@
-//! Where a reader starts (tmq.md 3.2).
+//! Resolves the position at which a reader starts.
 
 use model::{Code, Error, Result, Version};
 

@@ -83,7 +83,7 @@ impl Topic {
     }
 }
 
-/// The readers of a shard, by topic.
+/// The readers of a vnode, by topic.
 #[derive(Debug, Default)]
 pub(super) struct Together {
     topics: Mutex<BTreeMap<TopicId, Topic>>,

@@ -95,7 +95,7 @@ pub struct Batch {
     pub next: Version,
     /// Rows.
     pub blocks: Vec<Block>,
-    /// Events as JSON text (tmq.md 2.5); empty for [`BatchKind::Data`].
+    /// Events as JSON text; empty for [`BatchKind::Data`].
     pub json: String,
     /// Versions that retention took before this batch, the second not included; `None` where there are none. For a group
     /// that starts at the earliest record this counts from the log's very first.

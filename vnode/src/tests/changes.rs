@@ -89,7 +89,7 @@ async fn what_does_not_fit_is_refused_whole() {
     vnode.close().await.unwrap();
 }
 
-/// Each write is a part of one statement that another shard might have got earlier.
+/// Each write is a part of one statement that another vnode might have got earlier.
 #[tokio::test]
 async fn the_parts_of_a_statement_are_judged_at_one_instant() {
     let (dir, time) = (tempfile::tempdir().unwrap(), clock());

@@ -1,4 +1,4 @@
-//! Compaction and KEEP of a whole shard: what the checkpoint says of files must be what lies there.
+//! Compaction and KEEP of a whole vnode: what the checkpoint says of files must be what lies there.
 
 use futures::FutureExt as _;
 
@@ -51,7 +51,7 @@ async fn flushes_merge_what_they_pile_up() {
     for round in 0..20 {
         vnode.write(rows(&[("a", i64::from(round), round)], Some(1))).await.unwrap();
         vnode.flush().await.unwrap();
-        // What the shard's own task does after a flush, in turn with it.
+        // What the vnode's own task does after a flush, in turn with it.
         vnode.compactor.compact_scope(CompactionScope::Automatic, &Arc::default()).await.unwrap();
         assert!(vnode.counts().files <= 8, "{:?}", vnode.counts());
     }
@@ -155,7 +155,7 @@ async fn a_damaged_file_takes_its_time_out_and_no_more() {
 }
 
 #[tokio::test]
-async fn files_are_merged_beside_a_scan_and_the_wait_for_a_turn_ends_with_the_shard() {
+async fn files_are_merged_beside_a_scan_and_the_wait_for_a_turn_ends_with_the_vnode() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;

@@ -1,4 +1,4 @@
-//! Tables with a composite key, through a shard's whole life.
+//! Tables with a composite key, through a vnode's whole life.
 
 use model::Code;
 

@@ -1,4 +1,4 @@
-//! The last cache of a whole shard: what it answers, and from when on.
+//! The last cache of a whole vnode: what it answers, and from when on.
 
 use model::CacheModel;
 use query::source::{LatestRow, Summary};

@@ -6,7 +6,7 @@ use super::*;
 const BYTES_MAX: usize = 1 << 20;
 const ROWS: i64 = 1_000;
 
-/// Writes rows until all shards together hold so many bytes.
+/// Writes rows until all vnodes together hold so many bytes.
 async fn fill(vnode: &Arc<Vnode>, memory: &VnodeMemory, bytes: usize) {
     for batch in 0.. {
         if memory.memtable_bytes() > bytes {
@@ -18,7 +18,7 @@ async fn fill(vnode: &Arc<Vnode>, memory: &VnodeMemory, bytes: usize) {
 }
 
 #[tokio::test]
-async fn the_shard_with_the_most_rows_makes_room_for_others() {
+async fn the_vnode_with_the_most_rows_makes_room_for_others() {
     let (dirs, clock, watched) =
         ([(); 2].map(|()| tempfile::tempdir().unwrap()), clock(), Watched::default());
     let memory = watched.watch(|| Arc::new(VnodeMemory::new(BYTES_MAX)));

@@ -1,4 +1,4 @@
-//! The whole shard over a temporary directory, on a clock that the test moves. A crash is a shard that ends without
+//! The whole vnode over a temporary directory, on a clock that the test moves. A crash is a vnode that ends without
 //! having been closed.
 
 mod aggregates;
@@ -72,13 +72,13 @@ pub(super) async fn try_open(
     Vnode::open(options(dir, database), Arc::new(StdDisk), Arc::clone(clock) as _).await
 }
 
-/// Of a shard that shares its memory with no other.
+/// Of a vnode that shares its memory with no other.
 pub(super) fn options(dir: &Path, database: DatabaseInfo) -> VnodeOptions {
     let (database, dir) = (Arc::new(database), dir.to_path_buf());
     VnodeOptions { vgroup: VgroupId(2), database, dir, memory: Arc::default() }
 }
 
-/// A shard with a super table on a disk that the test can fill.
+/// A vnode with a super table on a disk that the test can fill.
 pub(crate) async fn on_a_small_disk(dir: &Path) -> (Arc<Vnode>, wal::sim::SimDisk) {
     let disk = wal::sim::SimDisk::new();
     let vnode = Vnode::open(options(dir, database(1)), Arc::new(disk.clone()), clock()).await.unwrap();
@@ -90,13 +90,13 @@ pub(super) async fn open(dir: &Path, clock: &Arc<ManualClock>) -> Arc<Vnode> {
     try_open(dir, clock, database(1)).await.unwrap()
 }
 
-/// Ends the shard without flush or checkpoint: what a killed process leaves on disk. Waits until its tasks have let go of
+/// Ends the vnode without flush or checkpoint: what a killed process leaves on disk. Waits until its tasks have let go of
 /// the files, and demands that nothing else holds them, so that the directory can be opened again at once.
 pub(super) async fn crash(vnode: Arc<Vnode>) {
     vnode.discard().await;
     let replica = Arc::downgrade(&vnode.replica);
     drop(vnode);
-    assert_eq!(replica.strong_count(), 0, "drop readers before the crash: they hold the shard's files");
+    assert_eq!(replica.strong_count(), 0, "drop readers before the crash: they hold the vnode's files");
 }
 
 impl Vnode {

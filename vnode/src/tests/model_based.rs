@@ -99,7 +99,7 @@ async fn run(seed: u64) {
 }
 
 #[tokio::test]
-async fn a_shard_keeps_what_it_was_told() {
+async fn a_vnode_keeps_what_it_was_told() {
     for seed in 0..SEEDS {
         run(seed).await;
     }

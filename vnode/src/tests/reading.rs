@@ -357,7 +357,7 @@ async fn rule_07_closing_ends_a_reader_that_waits() {
     assert_eq!(waiting.await.unwrap(), Code::ShuttingDown);
 }
 
-/// C017, C019, spec 3.3: an offset that retention has overtaken moves up, and the gap is told.
+/// An offset that retention has overtaken moves up, and the gap is told.
 #[tokio::test]
 async fn rule_10_a_gap_is_told_with_the_batch_behind_it() {
     let dir = tempfile::tempdir().unwrap();
@@ -471,7 +471,7 @@ pub(super) fn select_topic(sql: &str, version: u32) -> crate::record::TopicDefin
 pub(super) fn texts(reader: &mut Subscription) -> Vec<Vec<String>> {
     let mut rows = Vec::new();
     while let Read::Batch(batch) = reader.read(i64::MAX).unwrap() {
-        assert_eq!(batch.blocks.len(), 1, "spec 2.4: all rows form one block");
+        assert_eq!(batch.blocks.len(), 1, "all rows form one block");
         let block = &batch.blocks[0];
         assert!(block.tables.is_empty());
         let text = |column: &ArrayRef| arrow::compute::cast(column, &Arrow::Utf8).unwrap();
@@ -597,7 +597,7 @@ async fn rule_07_a_dropped_topic_ends_its_readers() {
     vnode.close().await.unwrap();
 }
 
-/// tmq.md 16.20: a topic that cannot be evaluated holds up none of the others, nor what they read.
+/// A topic that cannot be evaluated holds up none of the others, nor what they read.
 #[tokio::test]
 async fn rule_20_a_broken_topic_is_a_fault_of_its_own() {
     let dir = tempfile::tempdir().unwrap();

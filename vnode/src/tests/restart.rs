@@ -8,7 +8,7 @@ async fn rows_survive_a_crash_a_flush_and_a_close() {
     let dir = tempfile::tempdir().unwrap();
     let time = clock();
     let mut expected = Vec::new();
-    // C079, C075: rows stay once each, the later value wins, whatever way the shard ended.
+    // C079, C075: rows stay once each, the later value wins, whatever way the vnode ended.
     for round in 0..6 {
         let vnode = open(dir.path(), &time).await;
         if round == 0 {
@@ -143,9 +143,9 @@ async fn receive_times_never_fall() {
     vnode.close().await.unwrap();
 }
 
-/// A statement that had found the shard before its database was dropped.
+/// A statement that had found the vnode before its database was dropped.
 #[tokio::test]
-async fn a_dropped_shard_says_so() {
+async fn a_dropped_vnode_says_so() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;
@@ -157,7 +157,7 @@ async fn a_dropped_shard_says_so() {
 
 /// COMPACT and TRIM that had found it, too: they would write into a folder that is being removed.
 #[tokio::test]
-async fn a_dropped_shard_writes_nothing_more() {
+async fn a_dropped_vnode_writes_nothing_more() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;

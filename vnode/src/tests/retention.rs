@@ -12,7 +12,7 @@ fn with_wal(wal: WalOptions) -> DatabaseInfo {
     database
 }
 
-/// The shard under a virtual clock. Every call of the maintenance timer between two steps of a test would find the same
+/// The vnode under a virtual clock. Every call of the maintenance timer between two steps of a test would find the same
 /// time, and nothing more to do than the step before.
 struct Timed {
     dir: tempfile::TempDir,
@@ -135,7 +135,6 @@ async fn altered_options_of_the_log_count_at_once() {
     log.vnode.close().await.unwrap();
 }
 
-/// tmq.md 11.4
 #[tokio::test]
 async fn a_marked_commit_keeps_the_log_from_its_offset_on_until_trim() {
     for (flushes, crashes) in [(true, true), (true, false), (false, true)] {
@@ -191,8 +190,7 @@ async fn trim_keeps_what_is_not_past_retention() {
     log.vnode.close().await.unwrap();
 }
 
-/// Segments close at a flush if they hold anything, and go at the end of a flush or at a tick, whichever is first: tmq.md
-/// 11.3.
+/// Segments close at a flush if they hold anything, and go at the end of a flush or at a tick, whichever is first.
 #[tokio::test]
 async fn segments_close_at_flushes_and_go_by_period_and_size() {
     #[derive(Debug)]
@@ -246,7 +244,7 @@ async fn segments_close_at_flushes_and_go_by_period_and_size() {
     }
 }
 
-/// Segments that close by their size, in a shard whose memory never fills up: one of rows, and one of commits alone.
+/// Segments that close by their size, in a vnode whose memory never fills up: one of rows, and one of commits alone.
 #[tokio::test]
 async fn a_checkpoint_comes_where_only_it_holds_the_log_back() {
     const PERIOD_S: i64 = 10;

@@ -1,7 +1,7 @@
-//! Pages of data files that stay decoded in memory, with the sums of their blocks: who asks about the same hours again
-//! and again, as dashboards do, has them decoded once.
+//! A cache of decoded pages and block sums. Repeated queries of one time range, such as dashboards, decode them
+//! once.
 //!
-//! Which ones stay is the cache's business: of pages that were wanted once, those of the longest ago go first.
+//! `quick_cache` handles eviction: among pages that were used only once, the oldest go first.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -14,12 +14,12 @@ use quick_cache::sync::Cache;
 
 use crate::store::format::block_sums_reader::BlockSumsReader;
 
-/// A read may fill this part of the cache at most; who reads more would drive out what others ask for again.
+/// One read may fill at most 1/n of the cache, so that large scans do not evict hot pages.
 const ADMISSION_DIVISOR: usize = 16;
-/// About what an entry takes: a page of 4,096 numbers.
+/// Typical entry size: a page of 4,096 numbers.
 const ENTRY_BYTES: usize = 32 << 10;
 
-/// What a server's shards keep of their data files.
+/// The page cache shared by all vnodes of a server.
 #[derive(Debug)]
 pub(crate) struct PageCache {
     entries: Cache<Key, Entry, Bytes>,
@@ -29,7 +29,7 @@ pub(crate) struct PageCache {
     next_file: AtomicU64,
 }
 
-/// An open file, which no other shares a number with.
+/// Uniquely identifies an open file in the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FileNumber(u64);
 
@@ -65,9 +65,8 @@ impl Weighter<Key, Entry> for Bytes {
 }
 
 impl PageCache {
-    /// Of so many bytes.
     pub(crate) fn new(bytes_max: usize) -> Self {
-        // An estimate that it grows from.
+        // Only an initial estimate; the cache grows as needed.
         let entries = (bytes_max / ENTRY_BYTES).min(1 << 10);
         Self {
             entries: Cache::with_weighter(entries, bytes_max as u64, Bytes),
@@ -78,12 +77,12 @@ impl PageCache {
         }
     }
 
-    /// What it holds.
+    /// Current size.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether what a read decodes is to be kept, if it takes so many bytes.
+    /// Whether a read that decodes `read_bytes` is small enough to be cached.
     pub(crate) fn admits(&self, read_bytes: u64) -> bool {
         read_bytes <= (self.bytes_max / ADMISSION_DIVISOR) as u64
     }
@@ -124,7 +123,7 @@ impl PageCache {
         self.update_usage();
     }
 
-    /// Nobody will read the file again.
+    /// Removes all entries of a closed file.
     pub(crate) fn evict_file(&self, file: FileNumber) {
         self.entries.retain(|key, _| key.file != file);
         self.update_usage();

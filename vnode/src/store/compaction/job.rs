@@ -1,9 +1,9 @@
-//! Merges files of one bucket into one: rows of one key become one, deleted rows go.
+//! Merges files of one bucket into one file, deduplicating keys and dropping deleted rows.
 //!
-//! Crash-safe by order alone: the new file is written under a name that never was, synced, renamed, its directory synced;
-//! then a durable manifest names it in place of those it was made from; then these are removed. Whatever is left over
-//! from an end in between is a file that no manifest names, and the next start removes it. Readers go on with the files
-//! that their snapshot holds.
+//! Crash safety comes from ordering. The output is written under a new name, synced and renamed, and its directory
+//! is synced. Then a manifest that lists it instead of the inputs becomes durable. Only then are the inputs
+//! deleted. A crash in between leaves orphans, which the next startup removes. Readers keep the files of their
+//! snapshot.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,27 +19,27 @@ use crate::store::manifest::FileMeta;
 use crate::store::rows::Selection;
 use crate::store::scan::{DecodeLimit, FileSource, Source, SourceRange};
 
-/// Rows that all inputs together hold decoded at once.
+/// Decoded rows that all inputs may buffer in total.
 const INPUT_ROWS: usize = 2 * BATCH_ROWS;
-/// And their bytes.
+/// Decoded bytes that all inputs may buffer in total.
 const INPUT_BYTES: usize = 2 * BATCH_BYTES;
 /// An input decodes at least this many rows at once.
 const INPUT_ROWS_MIN: usize = 512;
-/// And no more, so that rows of a batch can be numbered in 16 bits.
+/// An input decodes at most this many rows at once, so that row indexes fit in 16 bits.
 const INPUT_ROWS_MAX: usize = 8_192;
 
-/// Files to be merged. Needs nothing from the store while it runs.
+/// Merges a set of files. It does not borrow the store while it runs.
 pub struct CompactionJob {
     pub(crate) options: WriteOptions,
     pub(crate) pick: Pick,
-    /// Those up to the checkpoint.
+    /// Deletions up to the checkpoint.
     pub(crate) deletions: Deletions,
-    /// Part of the new file's name: never given twice.
+    /// Makes the output's file name unique.
     pub(crate) number: u64,
     pub(crate) checkpoint: Version,
 }
 
-/// What a compaction made: durable, but in no manifest yet.
+/// The result of a job: durable, but not in the manifest yet.
 #[derive(Debug)]
 pub struct CompactionOutcome {
     pub(crate) inputs: Vec<Arc<DataFile>>,
@@ -55,29 +55,29 @@ impl fmt::Debug for CompactionJob {
 }
 
 impl CompactionJob {
-    /// Number of files that become one.
+    /// Number of input files.
     #[must_use]
     pub fn files(&self) -> usize {
         self.pick.files.len()
     }
 
-    /// Rows that it reads.
+    /// Number of input rows.
     #[must_use]
     pub fn rows(&self) -> u64 {
         self.pick.files.iter().map(|file| file.meta.rows).sum()
     }
 
-    /// Whose files, and of which bucket. Places of one scope ascend.
+    /// The bucket being compacted. The jobs of one compaction run in ascending key order.
     #[must_use]
     pub fn bucket_key(&self) -> Option<BucketKey> {
         self.pick.files.first().map(|file| (file.meta.owner, file.meta.bucket))
     }
 
-    /// Reads, merges and writes. Blocks for long: for a thread that may. `None` if it was stopped, or the table is gone
-    /// meanwhile: nothing has changed then. `rest` is called after each piece, with the bytes that the work holds.
+    /// Merges the inputs into a new file. Blocks. Returns `None` if it was cancelled or the table was dropped.
+    /// `pause` is called after each batch with the bytes in use.
     ///
     /// # Errors
-    /// The disk's, full or broken, or `Damaged`, which name the file. Nothing has changed then.
+    /// I/O errors or `Damaged`, which name the file. The store is unchanged.
     pub fn run(
         &self,
         schemas: &dyn SchemaSource,
@@ -87,7 +87,7 @@ impl CompactionJob {
         let Some((owner, bucket)) = self.bucket_key() else { return Ok(None) };
         let Some(schema) = schemas.schema(owner) else { return Ok(None) };
         let files = &self.pick.files;
-        // With nothing older beneath, what a row does not supply is NULL: `_set` has nothing left to say.
+        // Without older files, missing columns are simply NULL and `_set` is not needed.
         let presence = !self.pick.includes_oldest && files.iter().any(|file| file.meta.partial);
         let rows = BucketWriter { options: &self.options, schemas, owner, schema, presence };
         let projection = rows.projection();
@@ -117,7 +117,7 @@ impl CompactionJob {
             !progress.is_stopped()
         });
         if written.as_ref().is_err_and(|error| error.code() == Code::Damaged) {
-            // One that was whole when it was opened: known for damaged, it bars its own bucket only.
+            // A file became corrupt after it was opened. Once identified, it blocks only its own bucket.
             files.iter().for_each(|file| file.reverify());
         }
         let written = written?;

@@ -1,9 +1,9 @@
-//! Which files are merged next. Decides from what the manifest knows of files, without reading one.
+//! Picks the files to compact, using only the manifest.
 //!
-//! Files of one owner and bucket overlap, files of two buckets never do: so a merge takes files of one bucket, and of
-//! these such as follow each other in age, as its result has the age of the youngest. The result reflects the log up to
-//! the checkpoint and no further, whatever is known by now: after a restart the replay begins there, and a file that
-//! claimed more would hide from DELETEs that have not come again yet.
+//! Files overlap only within an owner's time bucket, so a job takes files of one bucket. They must be consecutive
+//! by generation, because the output gets the newest input's generation. The output reflects the WAL only up to the
+//! checkpoint: recovery replays from there, and replayed DELETEs would not apply to a file that claimed a later
+//! version.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,57 +15,57 @@ use super::progress::CompactionSize;
 use crate::store::deletions::Deletions;
 use crate::store::file::DataFile;
 
-/// Files of one merge at most: a merge holds some batches of each.
+/// Maximum input files per job, since each input buffers a few batches.
 const FILES_MAX: usize = 32;
-/// Files of a bucket that is still being written to before they are merged.
+/// Files that an owner's newest bucket must have before it is compacted.
 const FILES_MIN: usize = 4;
-/// Bytes of one merge that nobody asked for. Larger files stay as they are until COMPACT.
+/// Maximum input bytes of an automatic compaction. Larger files are left to COMPACT.
 const BYTES_MAX: u64 = 4 << 30;
-/// One in this many of a file's rows may be hidden by DELETEs before it is written again.
+/// A file is rewritten once 1/n of its rows are deleted.
 const DELETED_RATIO: u64 = 4;
 
-/// What may be merged.
+/// Which files to compact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompactionScope {
-    /// What pays: many small files, and files of which much is deleted.
+    /// Runs of small files, and files with many deleted rows.
     Automatic,
-    /// Whatever is not one file a bucket, and every file with deleted rows, within this range of time (in ticks).
+    /// Every bucket in this time range that has several files or any deleted rows.
     All(TimeRange),
 }
 
-/// Files of one bucket that follow each other in age.
+/// Files of one bucket that are consecutive by generation.
 #[derive(Clone, Debug)]
 pub(crate) struct Pick {
     pub(crate) files: Vec<Arc<DataFile>>,
-    /// Whether no older file of the bucket is left out.
+    /// Whether the bucket's oldest file is included.
     pub(crate) includes_oldest: bool,
 }
 
-/// An owner's bucket.
+/// An owner and one of its time buckets.
 pub type BucketKey = (TableUid, i64);
 
-/// Files by place, those of a place by age.
+/// Picks from files grouped by bucket and sorted by generation.
 pub(crate) struct Picker<'a> {
     buckets: BTreeMap<BucketKey, Vec<&'a Arc<DataFile>>>,
-    /// Of each owner.
+    /// The newest bucket of each owner.
     newest: BTreeMap<TableUid, i64>,
     deletions: &'a Deletions,
     checkpoint: Version,
 }
 
 impl<'a> Picker<'a> {
-    /// `files` are ordered by age, `deletions` are those up to the checkpoint.
+    /// `files` must be sorted by generation, and `deletions` limited to the checkpoint.
     pub(crate) fn new(files: &'a [Arc<DataFile>], deletions: &'a Deletions, checkpoint: Version) -> Self {
         let mut buckets: BTreeMap<BucketKey, Vec<&Arc<DataFile>>> = BTreeMap::new();
         for file in files {
             buckets.entry((file.meta.owner, file.meta.bucket)).or_default().push(file);
         }
-        // Places ascend: the last one of an owner stays.
+        // Keys are sorted, so each owner's last bucket wins.
         let newest = buckets.keys().copied().collect();
         Self { buckets, newest, deletions, checkpoint }
     }
 
-    /// The next merge at `from` or a later place.
+    /// The next job at or after bucket `from`.
     pub(crate) fn pick(&self, scope: CompactionScope, from: Option<BucketKey>) -> Option<Pick> {
         let first = from.unwrap_or((TableUid(0), i64::MIN));
         self.buckets.range(first..).find_map(|(bucket_key, files)| self.pick_at(scope, *bucket_key, files))
@@ -77,10 +77,11 @@ impl<'a> Picker<'a> {
         bucket_key: BucketKey,
         files: &[&'a Arc<DataFile>],
     ) -> Option<Pick> {
-        // A file that the checkpoint does not hold yet is younger than all that it holds.
+        // Files that the checkpoint does not cover yet are always the newest.
         let usable = files.iter().take_while(|file| file.meta.last_version <= self.checkpoint).count();
         let files = files.get(..usable).unwrap_or_default();
-        // Files on both sides of a damaged one do not follow each other, and what is mended should be as it was.
+        // Files around a corrupt one are not consecutive, and the bucket must stay unchanged so that the file can
+        // be restored.
         if files.iter().any(|file| file.damage().is_some()) {
             return None;
         }
@@ -93,7 +94,7 @@ impl<'a> Picker<'a> {
         (!files.is_empty()).then_some(Pick { files, includes_oldest: start == 0 })
     }
 
-    /// The first merge at each place, taken together.
+    /// The total size of the first job in each bucket.
     pub(crate) fn size(&self, scope: CompactionScope) -> CompactionSize {
         let picks =
             self.buckets.iter().filter_map(|(bucket_key, files)| self.pick_at(scope, *bucket_key, files));
@@ -104,19 +105,19 @@ impl<'a> Picker<'a> {
     }
 }
 
-/// The youngest files as far as they are of like size; else a file with much deleted.
+/// Picks the newest files of similar size, or else one file with many deleted rows.
 fn pick_automatic(
     files: &[&Arc<DataFile>],
     deletions: &Deletions,
     is_newest: bool,
 ) -> Option<(usize, usize)> {
-    // A bucket that time has passed gets no more files as a rule: two are merged, where the newest waits for more.
+    // Older buckets rarely get more files, so two are enough there.
     let files_min = if is_newest { FILES_MIN } else { 2 };
     let (mut start, mut bytes, mut rows) = (files.len(), 0u64, 0u64);
     for (at, file) in files.iter().enumerate().rev() {
         bytes = bytes.saturating_add(file.meta.bytes);
-        // No more rows than are merged already: then rows are written again once for each time that their bucket doubles.
-        // Bytes would not tell, as small files have more of them than their rows need.
+        // Add a file only if it has no more rows than those already picked. A row is then rewritten once per
+        // doubling of its bucket. Byte sizes would mislead, because small files have more overhead per row.
         let is_similar = rows == 0 || file.meta.rows <= rows;
         if !is_similar || bytes > BYTES_MAX || files.len() - at > FILES_MAX {
             break;
@@ -133,7 +134,7 @@ fn pick_automatic(
     Some((at, at + 1))
 }
 
-/// The oldest files of the bucket, or one with something deleted.
+/// Picks the oldest files of the bucket, or its only file if that has deleted rows.
 fn pick_all(files: &[&Arc<DataFile>], deletions: &Deletions, time: TimeRange) -> Option<(usize, usize)> {
     if !files.iter().any(|file| !file.meta.time().intersect(time).is_empty()) {
         return None;
@@ -144,7 +145,7 @@ fn pick_all(files: &[&Arc<DataFile>], deletions: &Deletions, time: TimeRange) ->
     files.first().filter(|file| deletions.affect(&file.meta)).map(|_| (0, 1))
 }
 
-/// About how many of a file's rows are hidden, supposing that tables and times hold alike many.
+/// Estimates a file's deleted rows, assuming a uniform distribution over tables and time.
 fn deleted_rows(file: &DataFile, deletions: &Deletions) -> u64 {
     let meta = &file.meta;
     let share = |rows: u64, part: u128, whole: u128| {

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
-/// Told to those who wait, and asked whether to go on.
+/// The progress counters and cancellation flag of a compaction.
 #[derive(Debug, Default)]
 pub struct CompactionProgress {
     rows: AtomicU64,
@@ -15,40 +15,40 @@ pub struct CompactionProgress {
     stop: Notify,
 }
 
-/// How much there is to do.
+/// The amount of work in a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionSize {
-    /// Owners' buckets with something to merge.
+    /// Number of buckets to compact, over all owners.
     pub buckets: u64,
-    /// Rows that are read, about.
+    /// Approximate number of input rows.
     pub rows: u64,
 }
 
 impl CompactionProgress {
-    /// What is to be done, as far as is known.
+    /// Adds to the expected total.
     pub fn begin(&self, size: CompactionSize) {
         self.buckets_total.fetch_add(size.buckets, Ordering::Relaxed);
         self.rows_total.fetch_add(size.rows, Ordering::Relaxed);
     }
 
-    /// One more bucket is done.
+    /// Records a finished bucket.
     pub fn bucket_done(&self) {
         self.buckets.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Buckets that are done, and all of them.
+    /// The numbers of finished and total buckets.
     #[must_use]
     pub fn buckets(&self) -> (u64, u64) {
         (self.buckets.load(Ordering::Relaxed), self.buckets_total.load(Ordering::Relaxed))
     }
 
-    /// Ends the work at the next batch; what is merged by then stays.
+    /// Cancels the compaction at the next batch. Finished jobs are kept.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
         self.stop.notify_waiters();
     }
 
-    /// Returns once it was told to end.
+    /// Waits until the compaction is cancelled.
     pub(crate) async fn stopped(&self) {
         let stop = self.stop.notified();
         tokio::pin!(stop);
@@ -58,13 +58,13 @@ impl CompactionProgress {
         }
     }
 
-    /// Whether it was told to end.
+    /// Whether the compaction was cancelled.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.stopped.load(Ordering::Relaxed)
     }
 
-    /// Share of the rows that are done, in percent; 100 where there is nothing to do.
+    /// Percentage of rows processed; 100 if there is nothing to do.
     #[must_use]
     pub fn percent(&self) -> u8 {
         let (rows, total) = (self.rows.load(Ordering::Relaxed), self.rows_total.load(Ordering::Relaxed));

@@ -1,9 +1,9 @@
-//! Whose turn it is to merge data files, over all shards of a server, and when a merge rests.
+//! Limits the concurrency and speed of compaction across all vnodes of a server.
 //!
-//! A merge takes a core, memory and the disk, and nobody waits for it. So half of the cores merge at once, and while others
-//! write or ask, each merge rests as long as it works. Both end for buckets whose files pile up: their merges go on without a
-//! rest, and all cores may be taken. So no bucket falls behind for ever, and the more files wait the fewer times a row is
-//! written again.
+//! Compaction uses CPU, memory and disk bandwidth but is not urgent. It normally gets half of the cores, and while
+//! writes or queries run, each job pauses for as long as it worked. Buckets with a backlog of files are not
+//! throttled and may use all cores. No bucket thus falls behind indefinitely, and a delay only reduces write
+//! amplification.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,32 +13,32 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::store::foreground::ForegroundLoad;
 
-/// Milliseconds that merges of data files have rested for others. Through the `metrics` facade.
+/// Counter of the milliseconds for which compaction was throttled.
 const THROTTLED_MS: &str = "tidemark_compaction_rested_ms_total";
 
-/// From so many files on a merge is behind: flushes make them faster than merges take them.
+/// A job with this many input files has a backlog: flushes are outpacing compaction.
 const BACKLOG_FILES: usize = 12;
-/// A merge rests no longer than this at a time, however long a piece of it took.
+/// The longest single pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The turns of all shards.
+/// Grants permits to the compaction jobs of all vnodes.
 #[derive(Debug)]
 pub(crate) struct CompactionScheduler {
-    /// For every merge.
+    /// One permit per core, needed by every job.
     cores: Arc<Semaphore>,
-    /// Also for those that are not behind.
+    /// Half as many permits, also needed by jobs without a backlog.
     normal_slots: Arc<Semaphore>,
     foreground: Arc<ForegroundLoad>,
     throttled_ms: Counter,
 }
 
-/// The right to merge, until it is dropped.
+/// Allows one job to run until it is dropped.
 #[derive(Debug)]
 pub(crate) struct CompactionPermit {
     _permits: (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>),
     has_backlog: bool,
     foreground: Arc<ForegroundLoad>,
-    /// How many had begun when it rested last.
+    /// The value of [`ForegroundLoad::started`] at the last pause.
     seen: u64,
     throttled_ms: Counter,
 }
@@ -64,7 +64,8 @@ impl CompactionScheduler {
         &self.foreground
     }
 
-    /// Waits for the turn to merge so many files. `None` once nobody is to merge any more, which does not happen.
+    /// Waits for a permit for a job with `files` inputs. Returns `None` only if a semaphore is closed, which never
+    /// happens.
     pub(crate) async fn acquire(&self, files: usize) -> Option<CompactionPermit> {
         let has_backlog = files >= BACKLOG_FILES;
         let normal_slots = match has_backlog {
@@ -79,7 +80,7 @@ impl CompactionScheduler {
 }
 
 impl CompactionPermit {
-    /// How long to rest after a piece of the merge that took so long.
+    /// How long to pause after a batch that took `worked`.
     pub(crate) fn pause(&mut self, worked: Duration) -> Duration {
         let started = self.foreground.started();
         let is_idle = started == self.seen && self.foreground.is_idle();

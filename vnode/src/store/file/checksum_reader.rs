@@ -1,5 +1,5 @@
-//! The bytes of a data file, as Parquet's reader takes them. What is read is compared with the checksums that were taken
-//! when the whole file was compared with its own: a disk that gives other bytes later is noticed, by queries and by merges.
+//! Checksummed reads for the Parquet reader. Verifying a file records a checksum per piece, and every later read is
+//! checked against them. Queries and compaction thus detect corruption that appears after the file was opened.
 
 use std::io;
 use std::sync::Arc;
@@ -9,23 +9,25 @@ use parking_lot::Mutex;
 use parquet::file::reader::{ChunkReader, Length};
 use wal::disk::DiskFile;
 
-/// Bytes that have a checksum of their own. Small reads pay for whole pieces, and each open file holds four bytes a piece.
+/// Bytes per checksum. Reads are rounded out to whole pieces, and an open file keeps four bytes per piece in
+/// memory.
 const PIECE_BYTES: usize = 16 << 10;
-/// Pieces that are read at once where all are.
+/// Pieces per read when verifying a whole file.
 const PIECES_AT_ONCE: usize = 64;
 
-/// Reads by position: the reader that the Parquet crate has for files moves the one cursor that all readers of a file share.
+/// Uses positional reads, because the Parquet crate's file reader moves a cursor that all readers of the file
+/// share.
 #[derive(Clone, Debug)]
 pub(crate) struct ChecksumReader {
     file: Arc<dyn DiskFile>,
     len: u64,
     checksums: Arc<[u32]>,
-    /// The last error of the disk. The Parquet crate turns errors into text, which cannot be told from damage.
+    /// The last I/O error. The Parquet crate converts errors to text, which would make them look like corruption.
     disk_error: Arc<Mutex<Option<io::Error>>>,
 }
 
 impl ChecksumReader {
-    /// Reads all of a file, of which the length and the checksum are known; `None` if it has another one. Blocks for long.
+    /// Reads the whole file; returns `None` if it does not match `checksum`. Blocks.
     pub(crate) fn verified(file: Arc<dyn DiskFile>, len: u64, checksum: u32) -> io::Result<Option<Self>> {
         let mut whole = crc32fast::Hasher::new();
         let mut checksums = Vec::new();
@@ -47,18 +49,20 @@ impl ChecksumReader {
         Ok(is_whole.then(|| Self { file, len, checksums: checksums.into(), disk_error: Arc::default() }))
     }
 
-    /// The same file for one reader, whose disk errors are kept apart from those of others.
+    /// A handle to the same file that records its I/O errors separately.
     pub(crate) fn for_reader(&self) -> Self {
         Self { disk_error: Arc::default(), ..self.clone() }
     }
 
-    /// The disk's error, if that is why a read through this value or a clone of it failed.
+    /// The I/O error behind a failed read through this handle or a clone of it, if any.
     pub(crate) fn take_disk_error(&self) -> Option<io::Error> {
         self.disk_error.lock().take()
     }
 
+    /// Reads and verifies a byte range.
+    ///
     /// # Errors
-    /// `UnexpectedEof` behind the end, `InvalidData` where the bytes are not what they were.
+    /// `UnexpectedEof` past the end of the file; `InvalidData` on a checksum mismatch.
     pub(crate) fn bytes(&self, start: u64, length: usize) -> io::Result<Bytes> {
         let end = start.checked_add(length as u64).filter(|end| *end <= self.len);
         let end = end.ok_or(io::ErrorKind::UnexpectedEof)?;
@@ -100,7 +104,7 @@ impl ChunkReader for ChecksumReader {
     }
 }
 
-/// A cursor of its own over a file.
+/// An independent cursor over a file.
 #[derive(Debug)]
 pub(crate) struct ReadFrom {
     chunks: ChecksumReader,

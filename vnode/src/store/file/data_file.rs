@@ -1,4 +1,4 @@
-//! One data file: opened when it is first read, removed when nobody reads it any more.
+//! A data file handle. The file is opened on first use and, once obsolete, deleted when its last reader is done.
 
 use std::collections::HashMap;
 use std::io;
@@ -24,15 +24,15 @@ use crate::store::format::table_index::{self, TableIndex};
 use crate::store::format::{block_sums, page_width};
 use crate::store::manifest::FileMeta;
 
-/// Compares a file in `dir` with what a manifest says of it, length, footer and all of its content. Blocks for long.
+/// Verifies the length, footer and content of a file in `dir` against its manifest entry. Blocks.
 ///
 /// # Errors
-/// `Damaged` with what is wrong, or the disk's.
+/// `Damaged` with the mismatch, or an I/O error.
 pub fn verify_file(disk: &Arc<dyn Disk>, dir: &Path, meta: &FileMeta) -> Result<()> {
     DataFile::new(Arc::clone(disk), dir, meta.clone(), &Arc::new(PageCache::new(0))).verify().map(drop)
 }
 
-/// A file that the manifest names, or named until a moment ago.
+/// A file that is in the manifest, or was until recently.
 #[derive(Debug)]
 pub(crate) struct DataFile {
     pub(crate) meta: FileMeta,
@@ -40,15 +40,14 @@ pub(crate) struct DataFile {
     disk: Arc<dyn Disk>,
     cache: Arc<PageCache>,
     open: Mutex<Option<Arc<OpenFile>>>,
-    /// What is wrong with its content, once somebody found out. It does not get better: nobody reads it again.
+    /// Set when corruption is detected. Corruption is permanent, so the file is not opened again.
     damage: OnceLock<Error>,
     obsolete: AtomicBool,
-    /// Its shard is dropped, and the folder goes with all that is in it, whoever reads.
+    /// The vnode was dropped, and its directory is deleted regardless of readers.
     discarded: AtomicBool,
 }
 
 impl DataFile {
-    /// `cache` keeps what is read of it.
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, meta: FileMeta, cache: &Arc<PageCache>) -> Self {
         let path = dir.join(&meta.name);
         Self {
@@ -63,8 +62,7 @@ impl DataFile {
         }
     }
 
-    /// Looks whether the file is there, as long as it was, with the footer it had: what can be told without reading it
-    /// whole.
+    /// Checks existence, length and footer checksum without reading the whole file.
     pub(crate) fn check(&self) -> Result<()> {
         let file = self.disk.open(&self.path, Access::Read).map_err(|e| match e.kind() {
             io::ErrorKind::NotFound if self.discarded.load(Ordering::Relaxed) => {
@@ -88,12 +86,12 @@ impl DataFile {
         Ok(())
     }
 
-    /// As [`check`](Self::check), but damage is only noted: it takes out the file's time range and nothing else.
+    /// Like [`check`](Self::check), but only records corruption, so that it affects just this file's time range.
     pub(crate) fn check_at_start(&self) -> Result<()> {
         self.record_damage(self.check()).or_else(|e| if e.code() == Code::Damaged { Ok(()) } else { Err(e) })
     }
 
-    /// What is known to be wrong with it.
+    /// The corruption detected so far, if any.
     pub(crate) fn damage(&self) -> Option<&Error> {
         self.damage.get()
     }
@@ -123,14 +121,14 @@ impl DataFile {
         verified.ok_or_else(|| damaged(&self.path, "content fails its checksum"))
     }
 
-    /// Finds out whether it is still what was written, and remembers if not.
+    /// Verifies the file again and records any corruption.
     pub(crate) fn reverify(&self) {
-        // What is wrong is told by `damage`.
+        // Callers read the result from `damage`.
         let _ = self.record_damage(self.verify());
     }
 
-    /// The file with its footer, page index and table index read. Blocks on the disk the first time, when all of it is
-    /// compared with its checksum: a damaged file is named, and never read as if it were whole.
+    /// Returns the file with its footer, page index and table index loaded. The first call blocks to verify the
+    /// whole file, so that corrupt data is reported and never returned.
     pub(crate) fn open(&self) -> Result<Arc<OpenFile>> {
         let mut open = self.open.lock();
         if let Some(file) = &*open {
@@ -151,12 +149,12 @@ impl DataFile {
         self.open.try_lock().is_some_and(|open| open.is_some())
     }
 
-    /// The manifest that is now durable does not name it: it goes once the last reader has let go of it.
+    /// Marks the file for deletion after its last reader. The durable manifest must no longer list it.
     pub(crate) fn mark_obsolete(&self) {
         self.obsolete.store(true, Ordering::Relaxed);
     }
 
-    /// That it is missing is no damage from now on.
+    /// From now on, a missing file is not reported as corruption.
     pub(crate) fn mark_discarded(&self) {
         self.discarded.store(true, Ordering::Relaxed);
     }
@@ -164,23 +162,23 @@ impl DataFile {
 
 impl Drop for DataFile {
     fn drop(&mut self) {
-        // Closed first, or the disk would keep the removed file readable for this handle.
+        // Close the file first, because an open handle keeps a deleted file alive.
         self.open.get_mut().take();
         if self.obsolete.load(Ordering::Relaxed)
             && let Err(error) = self.disk.remove(&self.path)
             && !self.discarded.load(Ordering::Relaxed)
         {
-            // The next start removes what no manifest names.
+            // The next startup removes it as an orphan.
             tracing::warn!(path = %self.path.display(), %error, "cannot remove an obsolete data file");
         }
     }
 }
 
-/// What reading needs of a file.
+/// A verified data file with its metadata and indexes.
 #[derive(Debug)]
 pub(crate) struct OpenFile {
     pub(crate) path: PathBuf,
-    /// Keeps its pages under its number.
+    /// Caches this file's pages under `number`.
     pub(crate) cache: Arc<PageCache>,
     pub(crate) number: FileNumber,
     pub(crate) chunks: ChecksumReader,
@@ -189,9 +187,9 @@ pub(crate) struct OpenFile {
     /// Leaf column of the Parquet schema by column id.
     leaves: HashMap<ColumnId, usize>,
     pub(crate) presence_leaf: Option<usize>,
-    /// Data columns in file order: what the bits of `_set` stand for.
+    /// Data columns in file order, which is also the bit order of `_set`.
     pub(crate) column_ids: Vec<ColumnId>,
-    /// By leaf: bytes of a row where rows are widest, decoded.
+    /// Decoded bytes per row in the widest page, by leaf.
     row_bytes: Vec<u64>,
 }
 
@@ -236,8 +234,8 @@ impl OpenFile {
         })
     }
 
-    /// What blocks of rows come to. Blocks on the disk where the cache has not kept it: with many tables in the file it is
-    /// large.
+    /// Returns the block sums. Blocks on a cache miss. They are not pinned, because they are large for files with
+    /// many tables.
     pub(crate) fn blocks(&self) -> Result<Arc<BlockSumsReader>> {
         if let Some(blocks) = self.cache.blocks(self.number) {
             return Ok(blocks);
@@ -252,14 +250,14 @@ impl OpenFile {
         Ok(blocks)
     }
 
-    /// Blocks that are summed up, and columns of each.
+    /// The number of blocks and of columns per block.
     pub(crate) fn block_counts(&self) -> Result<(usize, usize)> {
         let section = section(&self.path, &self.metadata, block_sums::KEY)?;
         let count = |at: usize| section.extra.get(at).and_then(|n| usize::try_from(*n).ok());
         count(0).zip(count(1)).ok_or_else(|| damaged(&self.path, "number of blocks"))
     }
 
-    /// Bytes that a row of this leaf takes decoded, where rows are widest.
+    /// Decoded bytes per row in the widest page of a leaf.
     pub(crate) fn row_bytes(&self, leaf: usize) -> u64 {
         self.row_bytes.get(leaf).copied().unwrap_or_default()
     }
@@ -276,12 +274,12 @@ impl Drop for OpenFile {
     }
 }
 
-/// Where something lies behind the row groups, as the footer has it.
+/// The location of a section stored after the row groups.
 struct Section {
     offset: u64,
     length: u64,
     checksum: u64,
-    /// Numbers of its own.
+    /// Section-specific values.
     extra: Vec<u64>,
 }
 
@@ -299,7 +297,7 @@ fn section(path: &Path, metadata: &ArrowReaderMetadata, key: &str) -> Result<Sec
     }
 }
 
-/// What lies behind the row groups under `key`: its bytes, and the further numbers of its entry.
+/// Reads and verifies the section under `key`. Returns its bytes and its extra values.
 fn read_section(
     chunks: &ChecksumReader,
     path: &Path,
@@ -334,7 +332,7 @@ fn read_table_index(
     Ok(index)
 }
 
-/// An error of the Parquet crate on reading: the disk's or the content's.
+/// Classifies a Parquet read error as an I/O error or corruption.
 pub(crate) fn parquet_error(path: &Path, error: ParquetError) -> Error {
     match error {
         ParquetError::External(source) => match source.downcast::<io::Error>() {

@@ -1,5 +1,5 @@
-//! Orphans: data files that the manifest does not name. An interrupted flush or compaction leaves them behind, but they
-//! are also what a stale manifest makes of the only copy of some rows.
+//! Orphans are data files that the manifest does not list. An interrupted flush or compaction leaves them behind.
+//! With a stale manifest, however, an orphan may be the only copy of its rows.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! Decodes rows of a data file: all anew as they are asked for, or out of pages that the cache keeps.
+//! Decodes rows of a data file, either directly or through the page cache.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -18,10 +18,10 @@ use super::data_file::{OpenFile, parquet_error, read_error};
 use super::error::damaged;
 use crate::store::rows::ticks_of;
 
-/// Pages are decoded for so many batches ahead: each time costs as much as a page or two.
+/// Batches to read ahead. Setting up a decoder costs as much as decoding a page or two.
 const BATCHES_AHEAD: usize = 8;
 
-/// Rows of one table that will be read: a part of the file's rows.
+/// A range of file rows that belong to one table.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RowRange {
     pub(crate) table: TableUid,
@@ -34,23 +34,23 @@ impl RowRange {
     }
 }
 
-/// Rows as they are decoded: their leaf columns in the order of the file.
+/// A decoded batch, with leaf columns in file order.
 #[derive(Debug)]
 pub(crate) struct Decoded {
     pub(crate) columns: Vec<ArrayRef>,
     pub(crate) rows: usize,
 }
 
-/// Which rows, and how they are read.
+/// Options of a [`RowReader`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadOptions {
-    /// Rows that are given at once.
+    /// Rows per batch.
     pub(crate) batch_rows: usize,
-    /// Whether pages are kept.
+    /// Whether to read through the page cache.
     pub(crate) use_cache: bool,
 }
 
-/// Gives rows in their order.
+/// Yields batches in file order.
 pub(crate) enum RowReader {
     Direct(Arc<OpenFile>, ParquetReader),
     Cached(CachedReader),
@@ -58,13 +58,13 @@ pub(crate) enum RowReader {
 
 impl fmt::Debug for RowReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The Parquet crate's does not say what it is.
+        // The Parquet reader does not implement `Debug`.
         f.write_str("RowReader")
     }
 }
 
 impl RowReader {
-    /// Of these rows, which ascend, the leaf columns that are listed, ascending too.
+    /// Reads the `leaves` of the `selected` rows. Both must be sorted.
     pub(crate) fn new(
         file: &Arc<OpenFile>,
         leaves: &[usize],
@@ -93,7 +93,7 @@ impl Iterator for RowReader {
     }
 }
 
-/// Parquet's reader, with errors of the disk told apart from damage.
+/// A Parquet reader that distinguishes I/O errors from corruption.
 pub(crate) struct ParquetReader {
     batches: ParquetRecordBatchReader,
     chunks: ChecksumReader,
@@ -108,7 +108,7 @@ impl ParquetReader {
     }
 }
 
-/// Row groups without a wanted row are left out.
+/// Builds a reader that skips row groups without selected rows.
 fn parquet_reader(
     file: &OpenFile,
     leaves: &[usize],
@@ -119,7 +119,7 @@ fn parquet_reader(
     let mut builder =
         ParquetRecordBatchReaderBuilder::new_with_metadata(chunks.clone(), file.metadata.clone());
     let mask = ProjectionMask::leaves(builder.parquet_schema(), leaves.iter().copied());
-    // The selection speaks of the rows of those that are not left out.
+    // A `RowSelection` counts only the rows of the row groups that are read.
     let (mut groups, mut ranges, mut selectable) = (Vec::new(), Vec::<Range<usize>>::new(), 0usize);
     let mut selected = selected.peekable();
     let mut group_start = 0u64;
@@ -152,17 +152,17 @@ fn parquet_reader(
     Ok(ParquetReader { batches, chunks })
 }
 
-/// Rows out of pages that are kept, or will be.
+/// Reads rows from cached pages, and caches the pages that it has to decode.
 #[derive(Debug)]
 pub(crate) struct CachedReader {
     file: Arc<OpenFile>,
-    /// With the pages at hand of each.
+    /// Each leaf with its read-ahead pages.
     leaves: Vec<(usize, VecDeque<Page>)>,
     selected: VecDeque<Range<u64>>,
     batch_rows: usize,
 }
 
-/// A decoded page, and which rows of the file it has.
+/// A decoded page and its row range in the file.
 #[derive(Clone, Debug)]
 struct Page {
     rows: Range<u64>,
@@ -191,7 +191,7 @@ impl CachedReader {
             }
             columns.push(gather(&self.file, pages, &batch)?);
         }
-        // What was given is wanted no more.
+        // Remove the returned rows from the selection.
         while let Some(next) = self.selected.front_mut() {
             if next.end > last.end {
                 next.start = next.start.max(last.end);
@@ -207,7 +207,7 @@ fn len(rows: &Range<u64>) -> usize {
     usize::try_from(rows.end.saturating_sub(rows.start)).unwrap_or(usize::MAX)
 }
 
-/// The first of these rows, so many at most.
+/// The first `rows_max` selected rows.
 fn first_rows(selected: &VecDeque<Range<u64>>, rows_max: usize) -> Vec<Range<u64>> {
     let (mut first, mut remaining) = (Vec::new(), rows_max as u64);
     for rows in selected {
@@ -221,7 +221,7 @@ fn first_rows(selected: &VecDeque<Range<u64>>, rows_max: usize) -> Vec<Range<u64
     first
 }
 
-/// The values of `wanted`, all of which are on `pages`. Drops pages that lie before them.
+/// Copies the selected rows from `pages`, which must cover them. Drops the pages before them.
 fn gather(file: &OpenFile, pages: &mut VecDeque<Page>, selected: &[Range<u64>]) -> Result<ArrayRef> {
     let mut pieces = Vec::new();
     for rows in selected {
@@ -244,7 +244,7 @@ fn gather(file: &OpenFile, pages: &mut VecDeque<Page>, selected: &[Range<u64>]) 
     concat(&pieces).map_err(|e| Error::internal("joining pages").caused_by(e))
 }
 
-/// The pages of a leaf column with rows that are wanted: those that are kept, and the others, which are from now on.
+/// Returns the pages of a leaf that contain selected rows, decoding and caching the missing ones.
 fn pages_of(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> Result<VecDeque<Page>> {
     let rows = page_rows(file, leaf, selected)?;
     let cached: Vec<_> = rows.iter().map(|page| file.cache.page(file.number, leaf, page.start)).collect();
@@ -262,7 +262,7 @@ fn pages_of(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> Result<Vec
     Ok(pages.collect())
 }
 
-/// The values of these pages, which are decoded in one go.
+/// Decodes `pages` in one pass.
 fn decode(file: &OpenFile, leaf: usize, pages: Vec<Range<u64>>) -> Result<Vec<ArrayRef>> {
     let rows: usize = pages.iter().map(len).sum();
     if rows == 0 {
@@ -274,7 +274,7 @@ fn decode(file: &OpenFile, leaf: usize, pages: Vec<Range<u64>>) -> Result<Vec<Ar
     let values = values.ok_or_else(|| damaged(&file.path, "fewer rows than its index says"))?;
     let mut start = 0;
     let copies = pages.iter().map(|page| {
-        // Not a slice, which would keep the others in memory too.
+        // Copy, because a slice would pin the other pages too.
         let mut copy = MutableArrayData::new(vec![&values], false, len(page));
         copy.try_extend(0, start, start + len(page))
             .map_err(|e| Error::internal("taking a page out of others").caused_by(e))?;
@@ -284,13 +284,13 @@ fn decode(file: &OpenFile, leaf: usize, pages: Vec<Range<u64>>) -> Result<Vec<Ar
     copies.collect()
 }
 
-/// Whether all pages of a leaf column with rows that are wanted are in the cache.
+/// Whether all pages of a leaf that contain selected rows are cached.
 pub(crate) fn are_cached(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> bool {
     let use_cache = |page: &Range<u64>| file.cache.has_page(file.number, leaf, page.start);
     page_rows(file, leaf, selected).is_ok_and(|pages| pages.iter().all(use_cache))
 }
 
-/// Leaves out rows of other times than this, by what is kept of `leaf`, which has the timestamps. Those of each piece ascend.
+/// Trims ranges to `time` using cached pages of the timestamp column `leaf`. Timestamps ascend within each range.
 pub(crate) fn trim_to_time(
     file: &OpenFile,
     leaf: usize,
@@ -307,7 +307,7 @@ pub(crate) fn trim_to_time(
         while pages.get(next).is_some_and(|(page, _)| page.end <= rows.start) {
             next += 1;
         }
-        // Of the rows on one page after the other, those before the time and those that are not behind it.
+        // Page by page, count the rows before the start of `time` and the rows up to its end.
         let (mut start, mut end) = (rows.start, rows.start);
         for (page, ticks) in
             pages.get(next..).unwrap_or_default().iter().take_while(|(page, _)| page.start < rows.end)
@@ -322,7 +322,7 @@ pub(crate) fn trim_to_time(
     Ok(cut.collect())
 }
 
-/// The rows of each page that has some of the wanted ones.
+/// The row range of each page that contains selected rows.
 fn page_rows(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> Result<Vec<Range<u64>>> {
     let metadata = file.metadata.metadata();
     let no_index = || damaged(&file.path, "no page index");
@@ -339,7 +339,7 @@ fn page_rows(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> Result<Ve
         };
         let mut next = 0;
         while let Some(rows) = selected.peek().filter(|rows| rows.start < group_end) {
-            // The page that has the first of these rows, and those after it.
+            // Start at the page that contains the first row.
             let first = pages.partition_point(|page| {
                 group_start + u64::try_from(page.first_row_index).unwrap_or_default() <= rows.start
             });

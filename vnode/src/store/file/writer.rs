@@ -24,12 +24,12 @@ use crate::store::rows::Run;
 
 /// Rows after which a row group is closed.
 const ROW_GROUP_ROWS: usize = 1 << 20;
-/// Bytes, encoded, after which it is closed too: it lies in memory until then.
+/// Encoded bytes after which a row group is closed. It is buffered in memory until then.
 const ROW_GROUP_BYTES: usize = 128 << 20;
 /// The last bytes of a file: footer length and magic.
 const TAIL_BYTES: usize = 8;
 
-/// What is known of a file before it is written.
+/// The properties of a file that are known before it is written.
 #[derive(Clone, Debug)]
 pub(crate) struct FileSpec {
     pub(crate) name: String,
@@ -38,11 +38,11 @@ pub(crate) struct FileSpec {
     pub(crate) generation: u64,
     pub(crate) first_version: Version,
     pub(crate) last_version: Version,
-    /// Of zstd.
+    /// zstd level.
     pub(crate) level: i32,
 }
 
-/// A file being written, under a temporary name until it is whole.
+/// Writes a file under a temporary name and renames it when complete.
 pub(crate) struct FileWriter {
     disk: Arc<dyn Disk>,
     spec: FileSpec,
@@ -57,7 +57,7 @@ pub(crate) struct FileWriter {
     partial: bool,
 }
 
-/// The file's name while it is not whole. What is given up is removed: on a full disk it would be in the way.
+/// Deletes an unfinished file on drop, so that it does not use up a full disk.
 struct Temporary {
     disk: Arc<dyn Disk>,
     path: PathBuf,
@@ -75,7 +75,7 @@ impl Drop for Temporary {
     }
 }
 
-/// A row group under way: encoded column by column in memory.
+/// The open row group, encoded in memory.
 struct RowGroup {
     columns: Vec<ArrowColumnWriter>,
     rows: usize,
@@ -120,7 +120,7 @@ impl FileWriter {
         })
     }
 
-    /// Appends rows, which follow those before in order of table, then time. `columns` are those of the schema.
+    /// Appends rows, which must continue the order by table and time. `columns` must match the schema.
     pub(crate) fn write(
         &mut self,
         columns: &[ArrayRef],
@@ -142,7 +142,7 @@ impl FileWriter {
         self.write_columns(columns, ticks.len()).map_err(|e| self.error(e))
     }
 
-    /// Bytes that wait for their row group's end.
+    /// Bytes buffered for the open row group.
     pub(crate) fn held_bytes(&self) -> usize {
         self.group.as_ref().map_or(0, RowGroup::bytes)
     }
@@ -193,7 +193,8 @@ impl FileWriter {
         }
     }
 
-    /// Puts bytes behind the row groups; the footer says where under `key`: `offset,length,crc32` and what `more` says.
+    /// Appends a section after the row groups, and records `offset,length,crc32` followed by `more` under the
+    /// footer key `key`.
     fn append(&mut self, key: &str, bytes: &[u8], more: &str) -> Result<()> {
         let offset = self.file.bytes_written();
         self.file.write_all(bytes).map_err(|e| io_error("writing", &self.temporary.path, e))?;
@@ -202,7 +203,7 @@ impl FileWriter {
         Ok(())
     }
 
-    /// Completes the file, makes it durable and gives it its name. The directory is the caller's to sync.
+    /// Completes, syncs and renames the file. The caller must sync the directory.
     pub(crate) fn finish(mut self) -> Result<FileMeta> {
         if let Some(group) = self.group.take() {
             self.close_group(group).map_err(|e| self.error(e))?;
@@ -213,7 +214,7 @@ impl FileWriter {
         let counts = format!(",{},{}", blocks.blocks.len(), blocks.columns.len());
         self.append(block_sums::KEY, &blocks.encode()?, &counts)?;
         self.file.finish().map_err(|e| self.error(e))?;
-        // What was buffered has to reach the sink before it can be asked for its checksum.
+        // The sink's checksum is complete only after buffered bytes have reached it.
         self.file.flush().map_err(|e| io_error("writing", &self.temporary.path, e))?;
         let (bytes, checksum, footer) =
             self.file.inner_mut().complete().map_err(|e| io_error("writing", &self.temporary.path, e))?;
@@ -244,7 +245,7 @@ impl FileWriter {
     }
 }
 
-/// Bytes on their way to the disk, counted and summed up.
+/// A buffered writer that tracks the file's length and checksum.
 struct Sink {
     file: Arc<dyn DiskFile>,
     buffer: Vec<u8>,
@@ -254,7 +255,7 @@ struct Sink {
 }
 
 const SINK_BYTES: usize = 1 << 20;
-/// So much is left to be synced at most: a log's sync waits for what the disk has to write before it.
+/// Sync after this many bytes, because a WAL fsync waits for the writes queued before it.
 const UNSYNCED_BYTES: u64 = 32 << 20;
 
 impl Sink {
@@ -281,7 +282,7 @@ impl Sink {
         Ok(())
     }
 
-    /// Syncs. Gives length and checksum of the file, and of its footer.
+    /// Syncs, and returns the length and checksum of the file and of its footer.
     fn complete(&mut self) -> io::Result<(u64, u32, (u32, u32))> {
         self.drain()?;
         self.file.sync()?;

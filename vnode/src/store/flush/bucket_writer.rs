@@ -1,5 +1,4 @@
-//! Writes the rows of one owner and bucket, as a merge brings them, into one file: the way that a flush and a compaction
-//! share.
+//! Merges the rows of one owner and time bucket into one file. Used by both flush and compaction.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,9 +18,9 @@ use crate::store::manifest::FileMeta;
 use crate::store::rows::{BatchBuilder, BatchLimit, MergedBatch, Projection, Run, ticks_of};
 use crate::store::scan::{Merge, Source};
 
-/// Rows merged at a time: the unit that goes through the encoders.
+/// Rows merged and encoded at a time.
 pub(crate) const BATCH_ROWS: usize = 64 * 1024;
-/// And their bytes: 1 KiB a row. Wider rows go in smaller batches, or one of the widest would take 4 GiB.
+/// Bytes per batch: 1 KiB per row. Without this limit, a batch of the widest rows would take 4 GiB.
 pub(crate) const BATCH_BYTES: usize = 64 << 20;
 
 /// Where and how a job writes its data files.
@@ -36,40 +35,40 @@ pub(crate) struct WriteOptions {
 /// How writing ended.
 #[derive(Debug)]
 pub(crate) enum Written {
-    /// Durable, but for its name in the directory.
+    /// The file is synced, but its directory is not.
     File(Box<FileMeta>),
     /// No row was left.
     Nothing,
-    /// It was told to stop.
+    /// The write was cancelled.
     Stopped,
 }
 
-/// What was merged at a time.
+/// Statistics of one merged batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchStats {
     pub(crate) rows: usize,
-    /// Memory that the work holds about: rows as they were read and as they are merged, and what is encoded of the file.
+    /// Approximate memory in use: decoded inputs, the merged batch and the open row group.
     pub(crate) held_bytes: usize,
 }
 
-/// Whose rows, and under which schema they are written.
+/// Writes a data file for one owner.
 pub(crate) struct BucketWriter<'a> {
     pub(crate) options: &'a WriteOptions,
     pub(crate) schemas: &'a dyn SchemaSource,
     pub(crate) owner: TableUid,
     pub(crate) schema: Arc<TableSchema>,
-    /// Whether rows may be partial and something older may show through them: the file gets `_set` then.
+    /// Whether the file needs a `_set` column, because partial rows may have to be merged with older ones.
     pub(crate) presence: bool,
 }
 
 impl BucketWriter<'_> {
-    /// All columns, as the sources have to read them.
+    /// The projection that the sources must use: all columns.
     pub(crate) fn projection(&self) -> Arc<Projection> {
         Arc::new(Projection::all(&self.schema, self.options.precision))
     }
 
-    /// Merges the sources into a file. `go_on` is told of each piece and may end the work; what is written by then is
-    /// removed.
+    /// Merges the sources into a file. `should_continue` is called for each batch; returning false cancels the
+    /// write and deletes the partial file.
     pub(crate) fn write(
         &self,
         sources: Vec<Source>,
@@ -109,7 +108,7 @@ impl BucketWriter<'_> {
         })
     }
 
-    /// Puts `tbname` before the columns and `_set` behind them. Rows of tables that are gone stay out.
+    /// Prepends `tbname`, appends `_set`, and removes the rows of dropped tables.
     fn batch(
         &self,
         merged: MergedBatch,
@@ -145,7 +144,7 @@ impl BucketWriter<'_> {
     }
 }
 
-/// Rows on their way into a file.
+/// A batch in the file's schema.
 struct FileBatch {
     columns: Vec<ArrayRef>,
     ticks: ScalarBuffer<i64>,
@@ -166,10 +165,10 @@ fn tbname(runs: &[Run], names: &BTreeMap<TableUid, Arc<str>>) -> Result<ArrayRef
     Ok(Arc::new(array))
 }
 
-/// What a flush or a compaction has to know of tables, as they are when it runs.
+/// Provides current schemas and table names to flush and compaction.
 pub trait SchemaSource {
-    /// Columns of a super table or normal table; `None` if it is gone, and its rows with it.
+    /// The schema of a super table or normal table; `None` if it was dropped.
     fn schema(&self, owner: TableUid) -> Option<Arc<TableSchema>>;
-    /// Name of a child of `owner`, or of `owner` itself where it is a normal table; `None` if it is gone.
+    /// The name of a child of `owner`, or of the normal table `owner`; `None` if it was dropped.
     fn table_name(&self, owner: TableUid, table: TableUid) -> Option<Arc<str>>;
 }

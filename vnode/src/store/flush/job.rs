@@ -14,8 +14,8 @@ use crate::store::memtable::{Memtable, OwnerSummary};
 use crate::store::rows::{Projection, Selection, bucket_range};
 use crate::store::scan::{MemtableSource, Source, SourceRange};
 
-/// A frozen memtable to be written. Needs nothing from the store, so that writes and reads go on beside it, and may be
-/// run again after an error: it writes the same file names.
+/// Writes a frozen memtable. It does not borrow the store, so reads and writes continue meanwhile. It can be
+/// retried after an error, because it uses the same file names.
 pub struct FlushJob {
     pub(crate) options: WriteOptions,
     pub(crate) duration_ticks: i64,
@@ -24,8 +24,8 @@ pub struct FlushJob {
     pub(crate) last_version: Version,
 }
 
-/// Files of a flush, durable but in no manifest yet: [`Store::install`](super::Store::install) shows them. If that
-/// never happens the next start removes them.
+/// The files of a flush: durable, but invisible until `Store::install`. If they are never installed, the next
+/// startup removes them.
 #[derive(Clone, Debug)]
 pub struct FlushOutcome {
     pub(crate) generation: u64,
@@ -52,10 +52,10 @@ impl FlushJob {
         self.last_version
     }
 
-    /// Writes and syncs the files. Blocks on disk and on encoding: for a thread that may.
+    /// Writes and syncs the files. Blocks.
     ///
     /// # Errors
-    /// The disk's, full or broken, which name the file. Nothing has changed then.
+    /// I/O errors, which name the file. The store is unchanged.
     pub fn run(&self, schemas: &dyn SchemaSource) -> Result<FlushOutcome> {
         let mut files = Vec::new();
         for owner in self.memtable.owners() {
@@ -75,7 +75,7 @@ impl FlushJob {
     }
 }
 
-/// One owner's part.
+/// Flushes the rows of one owner.
 struct OwnerFlush<'a> {
     job: &'a FlushJob,
     schemas: &'a dyn SchemaSource,
@@ -123,7 +123,7 @@ impl OwnerFlush<'_> {
     }
 }
 
-/// One owner's files of all times match `<owner>_*.parquet`, which is how other programs read a super table.
+/// All files of an owner match `<owner>_*.parquet`, which lets external tools read a super table.
 fn file_name(owner: TableUid, bucket: i64, generation: u64) -> String {
     format!("{owner}_{bucket}_{generation}.parquet")
 }

@@ -1,9 +1,9 @@
-//! What blocks of rows come to: for each block of one table's rows in a file, and each column, how many values, their
-//! sum, least, largest, first and last. Aggregates over a block are answered from it without reading the block.
+//! Block sums: the count, sum, minimum, maximum, first and last value of each numeric column, per block of one
+//! table's rows. Aggregates use them instead of reading the block.
 //!
-//! Bytes between the last row group and the Parquet footer, as the table index; the footer's key `tidemark.blocks` says
-//! where. docs/internals/data-files.md draws them. Tables with few rows in the file have no blocks: summing their rows up is as
-//! quick, and what they come to would take more room than they do.
+//! Like the table index, they are stored between the last row group and the footer; the footer key
+//! `tidemark.blocks` locates them. Tables with few rows in the file have no blocks, because reading the rows is as
+//! fast and the sums would be larger than the data.
 
 use std::ops::Range;
 
@@ -20,13 +20,13 @@ use crate::store::rows::Run;
 
 /// Key in the footer's metadata.
 pub(crate) const KEY: &str = "tidemark.blocks";
-/// Rows of a block at most.
+/// Maximum rows per block.
 const ROWS_MAX: usize = 8_192;
-/// Fewer rows of a table that lie together make no block. Tests with their few rows want some too.
+/// Shorter runs get no block. Lower in tests, so that small data sets have blocks too.
 const ROWS_MIN: usize = if cfg!(test) { 4 } else { 128 };
-/// Numbers of a block for each of its columns.
+/// Integers stored per block and column.
 pub(crate) const COLUMN_NUMBERS: usize = 6;
-/// Numbers of a block beside them: first row, rows, first and last timestamp.
+/// Integers stored once per block: first row, row count, first and last timestamp.
 pub(crate) const HEAD_NUMBERS: usize = 4;
 
 /// One block of one table.
@@ -46,15 +46,15 @@ pub(crate) struct Blocks {
     pub(crate) blocks: Vec<Block>,
 }
 
-/// Makes the blocks of a file while it is written.
+/// Computes block sums while a file is written.
 #[derive(Debug, Default)]
 pub(crate) struct BlockSumsWriter {
-    /// Places in the batches.
+    /// Indexes of the numeric columns in a batch.
     indexes: Vec<usize>,
     blocks: Blocks,
     rows: u64,
-    /// The table that the last batch ended with, and what its rows there come to if they are too few for a block, unless
-    /// there are more of them.
+    /// The last table of the previous batch. If its run was too short, also the pending block, which is kept only
+    /// if the next batch continues the table.
     edge: Option<(TableUid, Option<Block>)>,
 }
 
@@ -74,11 +74,11 @@ impl BlockSumsWriter {
         Self { indexes, blocks: Blocks { columns, blocks: Vec::new() }, rows: 0, edge: None }
     }
 
-    /// Takes in the next rows of the file.
+    /// Adds the next batch of the file.
     pub(crate) fn push(&mut self, columns: &[ArrayRef], ticks: &[i64], runs: &[Run]) {
         let mut start = 0;
         for run in runs {
-            // Where batches end is nothing to a table: rows that are few on one side belong to those on the other.
+            // A run that is short only because a batch boundary split it still gets a block.
             let edge = self.edge.take().filter(|(table, _)| *table == run.table);
             let (continues, mut few) = (edge.is_some(), None);
             self.blocks.blocks.extend(edge.and_then(|(_, few)| few));
@@ -116,7 +116,7 @@ impl BlockSumsWriter {
     }
 }
 
-/// What the values of an array come to.
+/// Aggregates the values of an array.
 fn sum(array: &dyn Array) -> BlockSum {
     macro_rules! numeric {
         ($($pattern:pat => $native:ty, $bits:expr, $add:expr);+ $(;)?) => {
@@ -155,7 +155,7 @@ where
     let Some(first) = values.next() else { return BlockSum::EMPTY };
     let (mut least, mut largest, mut last, mut count) = (first, first, first, 1);
     let mut total = bits(first);
-    // What is not equal to itself has no place in an order, and makes a sum of itself.
+    // NaN is unordered and poisons the sum.
     #[expect(clippy::eq_op, reason = "NaN is not equal to itself")]
     let is_nan = |v: T::Native| v != v;
     if is_nan(first) {
@@ -179,7 +179,8 @@ where
 }
 
 impl Blocks {
-    /// One zstd frame of little-endian 64-bit numbers: how many columns, their ids, then number by number over all blocks.
+    /// Encodes one zstd frame of little-endian 64-bit integers: the column count, the column ids, then each field
+    /// for all blocks.
     pub(crate) fn encode(&self) -> Result<Vec<u8>> {
         let mut raw: Vec<u8> = Vec::new();
         let mut put = |number: u64| raw.extend_from_slice(&number.to_le_bytes());
@@ -213,7 +214,7 @@ mod tests {
     use super::super::schema::file_schema;
     use super::*;
 
-    /// What was written, read again.
+    /// Encodes and decodes `blocks`.
     fn stored(blocks: &Blocks) -> Blocks {
         let (len, columns) = (blocks.blocks.len(), blocks.columns.len());
         let stored = BlockSumsReader::decode(&blocks.encode().unwrap(), len, columns).unwrap();
@@ -225,13 +226,13 @@ mod tests {
         Blocks { columns: stored.columns.clone(), blocks: (0..stored.len()).map(block).collect() }
     }
 
-    /// Few rows of table 1, the others of table 2.
+    /// Writes a short run of table 1, and the remaining rows as table 2.
     fn written(values: Vec<Option<i32>>, floats: Vec<f32>) -> Blocks {
         let runs = [(1, ROWS_MIN - 1), (2, values.len())];
         written_in_batches(values, floats, &[&runs])
     }
 
-    /// Each batch as its runs: table, end among all rows.
+    /// Each batch is a list of `(table, end row in the file)`.
     fn written_in_batches(values: Vec<Option<i32>>, floats: Vec<f32>, batches: &[&[(u64, usize)]]) -> Blocks {
         let rows = values.len();
         let columns = [
@@ -288,7 +289,7 @@ mod tests {
     #[test]
     fn blocks_cover_a_table_across_batch_boundaries() {
         let few = ROWS_MIN - 1;
-        // Table 1 ends with few rows in the second batch, table 2 begins with few there; table 3 has no more than few.
+        // The second batch has a short tail of table 1 and a short head of table 2. Table 3 is short in total.
         let batches: [&[(u64, usize)]; 3] =
             [&[(1, 100)], &[(1, 100 + few), (2, 100 + 2 * few)], &[(2, 300), (3, 300 + few)]];
         let rows = 300 + few;

@@ -1,5 +1,5 @@
-//! Block sums as a file has them. There may be ten thousand blocks, of which a query wants a few numbers each, so they stay
-//! the column of numbers that they are.
+//! Reads block sums in their stored columnar form. A file may have ten thousand blocks and a query needs only a few
+//! fields of each, so they are not converted to structs.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use query::source::{BlockSum, TimeRange};
 
 use super::block_sums::{COLUMN_NUMBERS, HEAD_NUMBERS};
 
-/// Sums of a file's blocks, which are counted in the order of their rows.
+/// The block sums of a file, indexed in row order.
 #[derive(Debug)]
 pub(crate) struct BlockSumsReader {
     /// Numeric columns.
@@ -18,8 +18,8 @@ pub(crate) struct BlockSumsReader {
 }
 
 impl BlockSumsReader {
-    /// Reads what [`Blocks::encode`](super::blocks::Blocks::encode) wrote for `len` blocks. The caller has checked the
-    /// checksum.
+    /// Decodes `len` blocks written by [`Blocks::encode`](super::block_sums::Blocks::encode). The caller has
+    /// verified the checksum.
     pub(crate) fn decode(bytes: &[u8], len: usize, columns: usize) -> Result<Self> {
         let damaged = || Error::with(Code::Damaged, "block sums");
         let numbers = Self::numbers(len, columns).ok_or_else(damaged)?;
@@ -46,18 +46,17 @@ impl BlockSumsReader {
         per_block.checked_mul(len)?.checked_add(1 + columns)
     }
 
-    /// Bytes that so many blocks of so many columns take in memory.
+    /// Decoded size of `len` blocks with `columns` columns.
     pub(crate) fn bytes(len: usize, columns: usize) -> usize {
         Self::numbers(len, columns).map_or(usize::MAX, |numbers| numbers.saturating_mul(8))
     }
 
-    /// Bytes that it takes in memory.
     pub(crate) fn held_bytes(&self) -> usize {
         self.raw.capacity()
     }
 
     fn number(&self, at: usize) -> u64 {
-        // All of them are there: `decode` has counted.
+        // In bounds, because `decode` checked the length.
         self.raw.as_chunks::<8>().0.get(at).map_or(0, |number| u64::from_le_bytes(*number))
     }
 
@@ -69,7 +68,7 @@ impl BlockSumsReader {
         self.len
     }
 
-    /// Rows of the file that a block is made of.
+    /// The block's row range in the file.
     pub(crate) fn rows(&self, block: usize) -> Range<u64> {
         let start = self.head(0, block);
         start..start.saturating_add(self.head(1, block))
@@ -82,7 +81,7 @@ impl BlockSumsReader {
         }
     }
 
-    /// What the column at this place among the columns comes to.
+    /// The aggregates of a block for an index into `columns`.
     pub(crate) fn sum(&self, block: usize, column: usize) -> BlockSum {
         let number = |which: usize| self.head(HEAD_NUMBERS + column * COLUMN_NUMBERS + which, block);
         BlockSum {

@@ -14,15 +14,15 @@ use parquet::schema::types::{ColumnPath, TypePtr};
 
 /// Rows of a sample: enough to hold several tables or several pages of one.
 pub(crate) const SAMPLE_ROWS: usize = 32 * 1024;
-/// Rows of a data page. What one point query decodes at least, for each column.
+/// Rows per data page, which is the least that a point query decodes per column.
 const PAGE_ROWS: usize = 4_096;
 
-/// How hard zstd tries, by what the file is written for; docs/decisions/0011 has the measurement.
+/// zstd levels by kind of job. See `docs/decisions/0011-data-file-compression.md` for measurements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompressionLevels {
-    /// Files of a flush: writers wait for it where it does not keep up, and a merge writes its rows again.
+    /// Level for flushes. A slow flush stalls writers, and compaction rewrites its files anyway.
     pub flush: i32,
-    /// Files of a compaction, which stay.
+    /// Level for compaction, whose files are long-lived.
     pub compaction: i32,
 }
 
@@ -39,7 +39,7 @@ pub(crate) enum Choice {
     Plain(Encoding),
 }
 
-/// What may suit a type, the likeliest first: it wins where sizes are equal.
+/// Candidate encodings for a type. The most likely one comes first and wins ties.
 fn candidates(data_type: &DataType) -> &'static [Choice] {
     use Choice::{Dictionary, Plain};
     match data_type {
@@ -77,10 +77,10 @@ fn likeliest_plain(data_type: &DataType) -> Option<Encoding> {
     })
 }
 
-/// The encoding for each column of which `sample` holds the first rows.
+/// Chooses an encoding for each column, given its first rows in `sample`.
 ///
-/// Where there are more rows than a sample has, what counts is what more rows add, and not what the first ones took: they
-/// fill a dictionary that then serves the whole row group.
+/// With more than [`SAMPLE_ROWS`] rows, only the marginal size of the later rows counts. The first rows fill a
+/// dictionary that then serves the whole row group.
 pub(crate) fn choose(
     schema: &SchemaRef,
     root: &TypePtr,
@@ -113,7 +113,7 @@ pub(crate) fn choose(
     Ok(best.into_iter().map(|(choice, _)| choice).collect())
 }
 
-/// Bytes that the first `rows` take in each column that has something to try; 0 for the others.
+/// Encoded size of the first `rows` of each column that has a candidate; 0 for the others.
 fn encoded_bytes(
     schema: &SchemaRef,
     root: &TypePtr,
@@ -144,14 +144,14 @@ pub(crate) fn column_writers(
     choices: &[Choice],
     level: i32,
 ) -> Result<Vec<parquet::arrow::arrow_writer::ArrowColumnWriter>> {
-    // Encodings are properties of a file; a file that is never written lends its factory for those of one row group.
+    // Encodings are file-level properties, so per-row-group encodings need the writer factory of a dummy file.
     let mut builder = base_properties(level);
     for (field, choice) in schema.fields().iter().zip(choices) {
         let path = ColumnPath::from(field.name().as_str());
         builder = match choice {
             Choice::Dictionary => {
                 let builder = builder.set_column_dictionary_enabled(path.clone(), true);
-                // What follows a full dictionary is written without one.
+                // The fallback encoding for when the dictionary is full.
                 match likeliest_plain(field.data_type()) {
                     Some(encoding) => builder.set_column_encoding(path, encoding),
                     None => builder,

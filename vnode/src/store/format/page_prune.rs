@@ -6,8 +6,7 @@ use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use query::source::TimeRange;
 
-/// Row ranges of the file, ascending, outside of which no timestamp lies in `time`. `None` where the file's page index
-/// does not tell.
+/// The sorted row ranges that may contain timestamps in `time`; `None` if the page index lacks statistics.
 pub(crate) fn pages_in(
     metadata: &ArrowReaderMetadata,
     ticks_leaf: Option<usize>,

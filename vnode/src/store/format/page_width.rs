@@ -1,11 +1,10 @@
-//! How wide the rows of a file are once they are decoded, as its page index tells: encoded they may be far smaller, and
-//! whoever decodes so many rows at once has to know what they will take.
+//! Estimates decoded row sizes from the page index. Decoded rows can be far larger than encoded ones, so readers
+//! need this to bound the memory of a batch.
 
 use parquet::basic::Type;
 use parquet::file::metadata::ParquetMetaData;
 
-/// Bytes of a row of this leaf column, taken over the page where rows are widest: few rows of it are wider, and they lie
-/// in one page.
+/// Average decoded bytes per row in the widest page of a leaf column. Single rows within a page may be wider.
 pub(crate) fn row_bytes_max(metadata: &ParquetMetaData, leaf: usize) -> u64 {
     let column = metadata.file_metadata().schema_descr().column(leaf);
     match column.physical_type() {
@@ -22,7 +21,7 @@ pub(crate) fn row_bytes_max(metadata: &ParquetMetaData, leaf: usize) -> u64 {
     }
 }
 
-/// Of a text column in one row group.
+/// The same estimate for a variable-length column in one row group.
 fn text_bytes_max(metadata: &ParquetMetaData, group: usize, leaf: usize) -> u64 {
     let Some(rows) = metadata.row_groups().get(group) else { return 0 };
     let group_rows = rows.num_rows();
@@ -38,7 +37,7 @@ fn text_bytes_max(metadata: &ParquetMetaData, group: usize, leaf: usize) -> u64 
             .max()
             .unwrap_or(0);
     }
-    // A file without sizes of pages: what the whole chunk comes to.
+    // Without per-page sizes, use the average of the column chunk.
     let Some(chunk) = rows.columns().get(leaf) else { return 0 };
     per_row(chunk.unencoded_byte_array_data_bytes().unwrap_or_else(|| chunk.uncompressed_size()), group_rows)
 }

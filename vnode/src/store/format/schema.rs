@@ -1,6 +1,7 @@
-//! The Parquet schema of a data file: `tbname`, then the table's columns under the names that they have when the file
-//! is written, then `_set` where rows are partial. What a column is says its field id, which is the column id; names
-//! are for other readers. docs/internals/data-files.md draws the file.
+//! The Parquet schema of a data file: `tbname`, the table's columns, then `_set` if some rows are partial.
+//!
+//! Columns are identified by field id, which is the column id. Names are those at write time and only serve
+//! external readers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub(crate) fn file_schema(schema: &TableSchema, precision: Precision, presence: 
         ));
     }
     if presence {
-        // A column of the user's may be called like it: names must differ, and ours is the one that gives way.
+        // Names must be unique, so this column is renamed if a user column has the same name.
         let mut name = "_set".to_owned();
         while fields.iter().any(|f| *f.name() == name) {
             name.insert(0, '_');

@@ -1,9 +1,8 @@
-//! Which rows of a file belong to which table. Bytes between the last row group and the Parquet footer, where any
-//! reader of Parquet passes over them; the footer's key `tidemark.tables` says where: `offset,length,crc32` in decimal.
+//! The table index maps each table to its rows in a file. It is stored between the last row group and the footer,
+//! where Parquet readers ignore it. The footer key `tidemark.tables` holds its `offset,length,crc32` in decimal.
 //!
-//! The bytes are one zstd frame of four columns of little-endian 64-bit numbers, one after the other, each as the
-//! difference from the value before it (tables, as they ascend; rows as their count; first and last timestamps against
-//! the entry before), which leaves zstd little to store for tables that look alike.
+//! The index is one zstd frame with four consecutive columns of little-endian 64-bit integers: uid, end row, first
+//! timestamp and last timestamp. Each column is delta-encoded, so similar tables compress well.
 
 use std::ops::Range;
 
@@ -56,7 +55,7 @@ impl TableIndex {
         }
     }
 
-    /// Appends rows of a table, which is the last one or a higher one; they ascend from `first` to `last`.
+    /// Appends rows with timestamps from `first` to `last`. Tables must be pushed in uid order.
     pub(crate) fn push(&mut self, table: TableUid, rows: u64, first: i64, last: i64) {
         let end = self.rows() + rows;
         if self.tables.last() == Some(&table)
@@ -71,7 +70,6 @@ impl TableIndex {
         self.lasts.push(last);
     }
 
-    /// The entry with this number.
     pub(crate) fn get(&self, at: usize) -> Option<TableRows> {
         let start = match at.checked_sub(1) {
             None => 0,
@@ -84,7 +82,7 @@ impl TableIndex {
         })
     }
 
-    /// The number of the first entry that is not below `table`, looking from entry `from` on.
+    /// Index of the first entry at or after `from` whose uid is at least `table`.
     pub(crate) fn seek(&self, from: usize, table: TableUid) -> usize {
         let rest = self.tables.get(from..).unwrap_or_default();
         from + rest.partition_point(|held| *held < table)

@@ -11,9 +11,9 @@ use query::source::TimeRange;
 /// An applied block.
 #[derive(Debug)]
 pub(crate) struct MemBlock {
-    /// Place in the order of application over the whole vnode.
+    /// Position in the vnode's apply order.
     pub(crate) seq: u64,
-    /// Log version that brought it.
+    /// WAL version of the write.
     pub(crate) version: Version,
     /// Values of the primary timestamp.
     pub(crate) ticks: ScalarBuffer<i64>,
@@ -23,14 +23,14 @@ pub(crate) struct MemBlock {
     pub(crate) complete: bool,
     /// From the earliest to the latest timestamp.
     pub(super) time: TimeRange,
-    /// For each run of rows of one table the number that the memtable has for it.
+    /// The memtable's table number for each run of rows.
     pub(super) tables: Vec<i32>,
-    /// Where these runs end. Empty where each row is a run, as it is where rows come in the order of time.
+    /// End row of each run. Empty if every run has one row, which is typical of writes in time order.
     pub(super) ends: Vec<u32>,
 }
 
 impl MemBlock {
-    /// Adds for each of these rows the number of its table.
+    /// Appends the table number of each row in `rows`.
     pub(crate) fn add_tables(&self, rows: Range<usize>, tables: &mut Vec<i32>) {
         if self.ends.is_empty() {
             tables.extend_from_slice(self.tables.get(rows).unwrap_or_default());
@@ -49,7 +49,7 @@ impl MemBlock {
         }
     }
 
-    /// Runs of rows of one table: its number, and where they end.
+    /// The table number and end row of each run.
     pub(super) fn runs(&self) -> impl Iterator<Item = (i32, usize)> {
         let ends = self.ends.iter().map(|end| *end as usize);
         let each = if self.ends.is_empty() { 1..self.tables.len() + 1 } else { 0..0 };
@@ -61,7 +61,7 @@ impl MemBlock {
 #[derive(Clone, Debug)]
 pub(crate) struct BlockSlice {
     pub(crate) block: Arc<MemBlock>,
-    /// Place of the block among its owner's.
+    /// Index of the block among its owner's blocks.
     pub(crate) number: usize,
     pub(crate) start: usize,
     pub(crate) end: usize,

@@ -9,8 +9,8 @@ use query::source::TimeRange;
 use super::block::{BlockSlice, MemBlock};
 use crate::store::rows::{bucket_of, bucket_range};
 
-/// Slots on a page of the table index: small enough for owners whose tables lie scattered, large enough that a block of
-/// many tables in uid order finds its page once for many of them.
+/// Log2 of the slots per index page. Small pages suit sparse uids; large pages let a block of consecutive tables
+/// share one page lookup.
 pub(super) const PAGE_BITS: u32 = 6;
 
 const PAGE_SLOTS: usize = 1 << PAGE_BITS;
@@ -20,17 +20,17 @@ fn slot_in_page(table: TableUid) -> usize {
     usize::try_from(table.0 % PAGE_SLOTS as u64).unwrap_or(0)
 }
 
-/// A stretch as the index keeps it, chained to the table's stretch before it. It ends where the next entry of its block
-/// begins. Where each row is another table's there is one a row: three numbers and no more.
+/// The index entry of a slice, linked to the previous slice of the same table. A slice ends where the block's next
+/// entry starts. There can be one entry per row, so it must stay small.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     block: u32,
     start: u32,
-    /// Number of the previous entry counted from one; 0 for the first.
+    /// One-based index of the previous entry; 0 if there is none.
     previous: u32,
 }
 
-/// Entries by number, in pieces: as one vector they would be copied, and their memory taken twice, each time they double.
+/// A chunked vector of entries. A single vector would be copied at each doubling and briefly need both allocations.
 #[derive(Debug, Default)]
 struct Entries(Vec<Vec<Entry>>);
 
@@ -64,29 +64,29 @@ pub(super) struct OwnerRows {
     pub(super) blocks: Vec<Arc<MemBlock>>,
     entries: Entries,
     pub(super) pages: Vec<TablePage>,
-    /// Where the page for a uid's upper bits is. Uids are counters, so pages fill, and walking them gives tables in order
-    /// without sorting.
+    /// Index into `pages` by the upper bits of a uid. Uids are sequential, so pages are dense, and iterating over
+    /// them yields tables in order without a sort.
     pub(super) page_indexes: BTreeMap<u64, usize>,
-    /// Of the last stretch, whose page the next one most often shares.
+    /// The page of the last slice, which the next slice usually shares.
     recent_page: Option<(u64, usize)>,
     pub(super) time: TimeRange,
     pub(super) buckets: BTreeSet<i64>,
-    /// Ticks of the bucket that the last stretch fell into, which the next one most often shares.
+    /// The time bucket of the last slice, which the next slice usually shares.
     recent_bucket: TimeRange,
     pub(super) rows: usize,
     pub(super) partial: bool,
-    /// Whether each table's rows came in the order of time, none of them twice.
+    /// Whether every table's rows arrived with strictly increasing timestamps.
     pub(super) is_sorted: bool,
 }
 
-/// What is known of tables whose uids share their upper bits. A table's number is its place on all pages.
+/// Index slots for tables whose uids share their upper bits. A table's number is its slot index across all pages.
 #[derive(Debug)]
 pub(super) struct TablePage {
-    /// The upper bits.
+    /// The upper bits of the uids.
     number: u64,
-    /// For each table its newest entry, counted from one, 0 for none.
+    /// One-based index of each table's newest entry; 0 if there is none.
     pub(super) heads: [u32; PAGE_SLOTS],
-    /// And its latest timestamp.
+    /// The last timestamp written to each table.
     latest: [i64; PAGE_SLOTS],
 }
 
@@ -151,12 +151,12 @@ impl OwnerRows {
         }
     }
 
-    /// The number of a table, which has one from now on.
+    /// Returns the table's number, assigning one if needed.
     pub(super) fn number(&mut self, table: TableUid) -> i32 {
         i32::try_from(self.page_for(table) * PAGE_SLOTS + slot_in_page(table)).unwrap_or(i32::MAX)
     }
 
-    /// Tables with rows by their number.
+    /// The uids of tables with rows, by table number.
     pub(super) fn tables(&self) -> Vec<Option<TableUid>> {
         let of_page = |page: &TablePage| {
             let number = page.number;
@@ -168,7 +168,7 @@ impl OwnerRows {
         self.pages.iter().flat_map(of_page).collect()
     }
 
-    /// Where the page for a table is, which is made if there is none.
+    /// Returns the index of the table's page, creating the page if needed.
     fn page_for(&mut self, table: TableUid) -> usize {
         let number = table.0 >> PAGE_BITS;
         if let Some((recent, at)) = self.recent_page

@@ -1,8 +1,7 @@
-//! Rows that are not in files yet: applied blocks as they came, and an index of which stretch of which block belongs to
-//! which table.
+//! Rows that are not flushed yet: blocks in apply order, and an index of the slices that belong to each table.
 //!
-//! Nothing is sorted when rows arrive. A block costs its reference and a table's stretch of it 12 bytes; order is found
-//! when somebody reads, from stretches that each ascend already.
+//! Writes sort nothing. A block costs one reference, and each table's slice of it a 12-byte index entry. Readers
+//! merge the slices, each of which is already sorted.
 
 mod block;
 mod index;
@@ -21,31 +20,30 @@ use crate::block::RowBlock;
 
 pub(crate) use block::{BlockSlice, MemBlock};
 
-/// Rows that need no merge, in the order in which they came.
+/// Blocks without duplicate keys, which need no merge, in apply order.
 #[derive(Debug)]
 pub(crate) struct DisjointBlocks {
     pub(crate) blocks: Vec<Arc<MemBlock>>,
-    /// Tables by their number; `None` where there is none.
+    /// Uids by table number; `None` for unused numbers.
     pub(crate) tables: Vec<Option<TableUid>>,
 }
 
-/// All stretches of one table, in the order of application.
+/// All slices of one table, in apply order.
 #[derive(Clone, Debug)]
 pub(crate) struct TableSlices {
     pub(crate) table: TableUid,
     pub(crate) slices: Vec<BlockSlice>,
 }
 
-/// What one apply added.
+/// The size of an inserted block.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Added {
     pub(crate) rows: usize,
     pub(crate) bytes: usize,
 }
 
-/// A memtable. Writers and readers share it: a reader remembers the sequence number of its moment and passes over
-/// blocks from it on. The lock is held for one block's index entries by the writer and for a bounded number of them by
-/// a reader.
+/// A memtable, shared by the writer and readers. A reader gets a snapshot by ignoring blocks from a given sequence
+/// number on. The writer holds the lock for one block, and a reader for a bounded number of index entries.
 #[derive(Debug)]
 pub(crate) struct Memtable {
     pub(crate) generation: u64,
@@ -57,10 +55,10 @@ impl Memtable {
         Self { generation, owners: RwLock::default() }
     }
 
-    /// Takes a block in. `duration_ticks` is the length of a time bucket.
+    /// Inserts a block. `duration_ticks` is the length of a time bucket.
     pub(crate) fn insert(&self, seq: u64, version: Version, block: RowBlock, duration_ticks: i64) -> Added {
         let Some(ticks) = block.columns.first().and_then(|(_, column)| ticks_of(column)) else {
-            // Blocks are checked before they are proposed, and apply cannot refuse.
+            // Blocks are validated before they are proposed, and apply cannot fail.
             tracing::error!(owner = %block.owner, %version, "block without a timestamp column");
             return Added::default();
         };
@@ -103,7 +101,7 @@ impl Memtable {
         self.owners.read().keys().copied().collect()
     }
 
-    /// What a scan or flush has to know of an owner's rows before it reads them; `None` if it has none.
+    /// Statistics for planning a scan or flush; `None` if the owner has no rows.
     pub(crate) fn summary(&self, owner: TableUid) -> Option<OwnerSummary> {
         let owners = self.owners.read();
         let rows = owners.get(&owner)?;
@@ -116,8 +114,8 @@ impl Memtable {
         })
     }
 
-    /// An owner's blocks with rows in `time` that were applied before `seq_end`, where these rows need not be merged: no key
-    /// is there twice, every block supplies all columns, and `time` cuts none.
+    /// The owner's blocks in `time` that were applied before `seq_end`, if they need no merge: no key repeats,
+    /// every block supplies all columns, and no block is only partly within `time`.
     pub(crate) fn disjoint_blocks(
         &self,
         owner: TableUid,
@@ -143,8 +141,8 @@ impl Memtable {
         self.owners.read().get(&owner).is_some_and(|rows| rows.head(table).is_some())
     }
 
-    /// Tables from `from` upwards with their stretches applied before `seq_end`, until `stretches_max` are reached.
-    /// Also says where to go on; `None` at the end.
+    /// The slices applied before `seq_end` of tables starting at `from`, up to about `slices_max`. Also returns the
+    /// table to resume at, or `None` at the end.
     pub(crate) fn tables_from(
         &self,
         owner: TableUid,
@@ -175,8 +173,8 @@ impl Memtable {
         (found, None)
     }
 
-    /// One table's stretches applied before `seq_end`, for as many of `tables` as come to `stretches_max`; says how
-    /// many tables were looked at.
+    /// The slices applied before `seq_end` of the given tables, up to about `slices_max`. Also returns the number
+    /// of tables consumed.
     pub(crate) fn tables_of(
         &self,
         owner: TableUid,
@@ -204,12 +202,11 @@ impl Memtable {
     }
 }
 
-/// Facts about one owner's rows in a memtable.
+/// Statistics of one owner's rows in a memtable.
 #[derive(Clone, Debug)]
 pub(crate) struct OwnerSummary {
-    /// From the earliest to the latest timestamp.
     pub(crate) time: TimeRange,
-    /// Rows as they came, repeated keys counted each time.
+    /// Number of rows written, including duplicate keys.
     pub(crate) rows: usize,
     /// Time buckets with rows, ascending.
     pub(crate) buckets: Vec<i64>,

@@ -1,4 +1,4 @@
-//! Collects what merging emits and turns it into columns.
+//! Builds columnar batches from the output of a merge.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -24,11 +24,11 @@ use super::row_set::{ColumnMask, RowSet, Segment};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) table: TableUid,
-    /// First row that is not the table's any more.
+    /// Exclusive end row.
     pub(crate) end: usize,
 }
 
-/// One batch: columns in the order of the projection, and whose rows they are.
+/// A batch of columns in projection order, with the table of each run of rows.
 #[derive(Debug)]
 pub(crate) struct MergedBatch {
     pub(crate) columns: Vec<ArrayRef>,
@@ -37,7 +37,7 @@ pub(crate) struct MergedBatch {
 }
 
 impl MergedBatch {
-    /// The rows of tables that `keep` says yes to.
+    /// Keeps the rows of the tables for which `keep` returns true.
     pub(crate) fn retain(self, keep: impl Fn(TableUid) -> bool) -> Result<Self> {
         if self.runs.iter().all(|run| keep(run.table)) {
             return Ok(self);
@@ -64,20 +64,19 @@ impl MergedBatch {
     }
 }
 
-/// How much one batch may hold.
+/// The maximum size of a batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchLimit {
-    /// Rows at most.
     pub(crate) rows: usize,
-    /// Bytes at most, but for a single row that is larger.
+    /// A single row may exceed this limit.
     pub(crate) bytes: usize,
 }
 
-/// A batch may keep alive this many times the bytes that it holds: of decoded rows that it takes only few from.
+/// A batch that takes few rows from many decoded sets pins all of them. It may pin this multiple of its byte limit.
 const HELD_FACTOR: usize = 8;
 
 impl BatchLimit {
-    /// What is left of it, at least one row.
+    /// The capacity left after `output`; at least one row.
     pub(crate) fn less(self, output: &BatchBuilder) -> Self {
         Self {
             rows: self.rows.saturating_sub(output.rows).max(1),
@@ -86,7 +85,7 @@ impl BatchLimit {
     }
 }
 
-/// Where a value comes from: a set and a row of it.
+/// The source of a value: a set index and a row index.
 type Cell = Option<(u32, u32)>;
 
 #[derive(Clone, Debug)]
@@ -96,15 +95,15 @@ enum Piece {
         start: usize,
         len: usize,
     },
-    /// One row put together from several: its cells begin here.
+    /// A row merged from several writes. Its values start at `first_cell`.
     Row {
         first_cell: usize,
         pattern: Option<ColumnMask>,
     },
 }
 
-/// Pieces of rows on their way into a batch. Neighbouring pieces of one set become one, so that a batch that one block
-/// or file fills is a slice and not a copy.
+/// Accumulates row ranges for a batch. Adjacent ranges of one set are coalesced, so a batch that comes from a
+/// single block or file is a zero-copy slice.
 #[derive(Debug, Default)]
 pub(crate) struct BatchBuilder {
     sets: Vec<Arc<RowSet>>,
@@ -113,9 +112,9 @@ pub(crate) struct BatchBuilder {
     cells: Vec<Cell>,
     runs: Vec<Run>,
     rows: usize,
-    /// Of these rows.
+    /// Size of the accumulated rows.
     bytes: usize,
-    /// Of the sets that they come from.
+    /// Size of the sets that these rows pin.
     held_bytes: usize,
 }
 
@@ -130,7 +129,7 @@ impl BatchBuilder {
             || self.held_bytes >= limit.bytes.saturating_mul(HELD_FACTOR)
     }
 
-    /// Whether the next segment comes from the set that the last one came from.
+    /// Whether `segment` belongs to the most recently added set.
     pub(crate) fn continues(&self, segment: &Segment) -> bool {
         self.sets.last().is_some_and(|set| Arc::ptr_eq(set, &segment.rows))
     }
@@ -142,13 +141,13 @@ impl BatchBuilder {
         self.push_from(table, set, segment.start..segment.end);
     }
 
-    /// Takes in a set for [`push_from`](Self::push_from): who has its number at hand need not have it looked up for each row.
+    /// Registers a set and returns its index for [`push_from`](Self::push_from), which avoids a lookup per row.
     pub(crate) fn add(&mut self, rows: Arc<RowSet>) -> u32 {
         self.sets.push(rows);
         u32::try_from(self.sets.len() - 1).unwrap_or(u32::MAX)
     }
 
-    /// Appends rows of the set with this number.
+    /// Appends rows of a registered set.
     pub(crate) fn push_from(&mut self, table: TableUid, set: u32, rows: Range<usize>) {
         match self.pieces.last_mut() {
             Some(Piece::Rows { set: last, start, len }) if *last == set && *start + *len == rows.start => {
@@ -159,7 +158,7 @@ impl BatchBuilder {
         self.advance(table, rows.len());
     }
 
-    /// Appends the row that several writes of one key come to: `newest_first` are their rows.
+    /// Appends one row merged from several writes to the same key.
     pub(crate) fn push_merged(
         &mut self,
         table: TableUid,
@@ -172,7 +171,7 @@ impl BatchBuilder {
         let mut complete = false;
         for (rows, row) in newest_first {
             let set = self.number(rows);
-            // More than is taken of it, if others supply some of its columns: the batch is the smaller for it.
+            // An overestimate if other writes supply some columns, which only makes the batch smaller.
             self.bytes += rows.widths.bytes(*row..row + 1);
             let cell = Some((set, u32::try_from(*row).unwrap_or(u32::MAX)));
             let pattern = rows.presence.pattern(*row);
@@ -208,7 +207,7 @@ impl BatchBuilder {
         if self.sets.last().is_some_and(|set| Arc::ptr_eq(set, rows)) {
             return last - 1;
         }
-        // The address names the set as long as `sets` holds it.
+        // The address is a unique key while `sets` keeps the set alive.
         *self.numbers.entry(Arc::as_ptr(rows).addr()).or_insert_with(|| {
             self.sets.push(Arc::clone(rows));
             self.held_bytes += rows.owned_bytes();
@@ -243,7 +242,7 @@ impl BatchBuilder {
         partial.then_some(built)
     }
 
-    /// The columns; leaves nothing behind.
+    /// Builds the batch and resets the builder.
     pub(crate) fn finish(&mut self, projection: &Projection) -> Result<MergedBatch> {
         let columns = projection
             .columns
@@ -338,7 +337,7 @@ impl BatchBuilder {
         Arc::new(array.with_data_type(data_type.clone()))
     }
 
-    /// Booleans and text.
+    /// The generic path, for booleans and variable-length types.
     fn gather_any(
         &self,
         at: usize,

@@ -2,12 +2,12 @@
 
 use query::source::TimeRange;
 
-/// Which time bucket an instant lies in.
+/// The bucket that contains a timestamp.
 pub(crate) fn bucket_of(ticks: i64, duration_ticks: i64) -> i64 {
     ticks.div_euclid(duration_ticks.max(1))
 }
 
-/// The instants of a bucket.
+/// The time range of a bucket.
 pub(crate) fn bucket_range(bucket: i64, duration_ticks: i64) -> TimeRange {
     let duration = i128::from(duration_ticks.max(1));
     let first = i128::from(bucket) * duration;

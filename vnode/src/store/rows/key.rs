@@ -1,6 +1,6 @@
-//! What orders rows of one table: their time, and the second part of a composite key where there is one.
+//! Rows of a table are ordered by timestamp, then by the second part of a composite key if there is one.
 //!
-//! Merging is written once over both: without a second part it compares nothing but times.
+//! The merge is generic over [`RowKey`], so tables without a composite key compare only timestamps.
 
 use std::cmp::Ordering;
 use std::fmt::Debug;
@@ -10,14 +10,13 @@ use super::row_set::{RowSet, Segment};
 
 /// The second part of a row's key.
 pub(crate) trait RowKey: Clone + Debug + Ord {
-    /// That of a row.
     fn of(rows: &Arc<RowSet>, row: usize) -> Self;
 
-    /// How many of a segment's rows come before this time and key.
+    /// Number of rows in `segment` that sort before `(tick, key)`.
     fn rows_before(segment: &Segment, tick: i64, key: &Self) -> usize;
 }
 
-/// Number of rows before `tick` and `key`, found with few looks at keys: those of one instant are few.
+/// Searches by timestamp first, so that only the few keys with an equal timestamp are compared.
 fn rows_before<K: RowKey>(segment: &Segment, tick: i64, key: &K) -> usize {
     let ticks = segment.ticks();
     let mut first = ticks.partition_point(|t| *t < tick);
@@ -33,7 +32,7 @@ fn rows_before<K: RowKey>(segment: &Segment, tick: i64, key: &K) -> usize {
     first
 }
 
-/// Time is the whole key.
+/// The timestamp is the whole key.
 impl RowKey for () {
     fn of(_: &Arc<RowSet>, _: usize) -> Self {}
 
@@ -53,7 +52,7 @@ impl RowKey for i64 {
     }
 }
 
-/// A text, where it lies.
+/// A string key that refers to its row instead of copying the value.
 #[derive(Clone, Debug)]
 pub(crate) struct TextKey {
     rows: Arc<RowSet>,

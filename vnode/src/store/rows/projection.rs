@@ -10,15 +10,15 @@ pub(crate) struct ReadColumn {
     pub(crate) data_type: Arrow,
 }
 
-/// What the rows of one instant are told apart by.
+/// The second part of the primary key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum KeyKind {
-    /// Nothing: there is one.
+    /// The timestamp is the whole key.
     #[default]
     None,
-    /// This column of numbers.
+    /// An integer column.
     Number(ColumnId),
-    /// This column of text.
+    /// A string column.
     Text(ColumnId),
 }
 
@@ -40,16 +40,16 @@ impl KeyKind {
     }
 }
 
-/// The columns that are read, without repetition.
+/// The columns to read, without duplicates.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Projection {
     pub(crate) columns: Vec<ReadColumn>,
-    /// What rows are merged by beside their time, whether that column is read or not.
+    /// The key to merge by, whether or not its column is projected.
     pub(crate) key: KeyKind,
 }
 
 impl Projection {
-    /// No column yet.
+    /// An empty projection.
     pub(crate) fn none(schema: &TableSchema) -> Self {
         Self { columns: Vec::new(), key: KeyKind::of(schema) }
     }

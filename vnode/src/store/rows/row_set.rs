@@ -1,4 +1,4 @@
-//! Rows in memory as merging sees them: immutable sets of columns, and stretches of them that belong to one table.
+//! The inputs of a merge: immutable sets of columns, and segments of them that belong to one table.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,34 +10,34 @@ use arrow_buffer::{OffsetBuffer, ScalarBuffer};
 use arrow_schema::{DataType, TimeUnit};
 use proto::keys::RowKeys;
 
-/// Age of rows: of two rows with one key the higher rank wins, column by column.
+/// Write order of rows. Of two rows with the same key, the higher rank wins, column by column.
 ///
-/// A memtable and the files that its flush makes share a generation, and generations follow the log; within a memtable
-/// blocks are numbered as they were applied. So no row needs to carry its version into a file.
+/// A memtable and the files flushed from it share a generation, and generations follow WAL order. Blocks within a
+/// memtable are numbered as they are applied. Files therefore need no per-row version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
-    /// Of the memtable, or of the memtable that a file was flushed from.
+    /// Generation of the memtable or file.
     pub(crate) generation: u64,
-    /// Of the block within the memtable; 0 for a file.
+    /// Sequence number of the block in a memtable; 0 for a file.
     pub(crate) seq: u64,
 }
 
-/// Which of the read columns a row supplies, by position. A column that it does not supply keeps its older value.
+/// Which projected columns a row supplies, by position. The other columns keep their older values.
 pub(crate) type ColumnMask = Arc<[bool]>;
 
 /// Presence of columns over a [`RowSet`].
 #[derive(Clone, Debug)]
 pub(crate) enum Presence {
-    /// Every row supplies every column: nothing older shows through.
+    /// Every row supplies every column and fully replaces older rows.
     Complete,
     /// All rows supply the same columns.
     Uniform(ColumnMask),
-    /// Row by row: an index into the patterns, of which `None` stands for complete.
+    /// A per-row index into `patterns`, in which `None` means a complete row.
     Rows { index: Vec<u16>, patterns: Vec<Option<ColumnMask>> },
 }
 
 impl Presence {
-    /// What the row supplies; `None` if everything.
+    /// The columns that the row supplies; `None` if it supplies all.
     pub(crate) fn pattern(&self, row: usize) -> Option<&ColumnMask> {
         match self {
             Self::Complete => None,
@@ -49,50 +49,46 @@ impl Presence {
     }
 }
 
-/// Columns of one block or of one batch of a file, cut down to what is read.
+/// The projected columns of one memtable block or one decoded batch.
 #[derive(Debug)]
 pub(crate) struct RowSet {
     /// Number of rows.
     pub(crate) len: usize,
-    /// Primary timestamps; empty where a scan found that nobody compares them.
+    /// Primary timestamps; empty if the scan does not need to compare them.
     pub(crate) ticks: ScalarBuffer<i64>,
-    /// The second part of a composite key; none too where nobody compares it.
+    /// The second part of a composite key, if the scan needs to compare it.
     pub(crate) keys: RowKeys,
-    /// By position in the projection; `None` is NULL throughout.
+    /// Columns in projection order; `None` for an all-NULL column.
     pub(crate) columns: Vec<Option<ArrayRef>>,
-    /// What the rows supply.
     pub(crate) presence: Presence,
-    /// How large the rows are.
     pub(crate) widths: Widths,
 }
 
-/// How many bytes the rows of a set hold, of the columns that are read.
+/// Computes the size in bytes of row ranges in a [`RowSet`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Widths {
-    /// Of each row.
+    /// Bytes per row of the fixed-width columns.
     fixed: usize,
-    /// Where the values of text columns begin and end.
+    /// Offsets of the variable-length columns.
     texts: Vec<OffsetBuffer<i32>>,
-    /// The set holds memory of its own: it is no view of a memtable.
+    /// The set owns its buffers instead of sharing them with a memtable.
     is_owned: bool,
 }
 
 impl Widths {
-    /// Of these columns. `is_owned` says that nobody else holds them.
     pub(crate) fn of<'a>(columns: impl Iterator<Item = &'a ArrayRef>, is_owned: bool) -> Self {
         let mut widths = Self { is_owned, ..Self::default() };
         for column in columns {
             match column.data_type() {
                 DataType::Utf8 => widths.texts.push(column.as_string::<i32>().offsets().clone()),
                 DataType::Binary => widths.texts.push(column.as_binary::<i32>().offsets().clone()),
-                // A bit of a boolean counts as a byte.
+                // A boolean counts as one byte.
                 other => widths.fixed += other.primitive_width().unwrap_or(1),
             }
         }
         widths
     }
 
-    /// Bytes that these rows hold.
     pub(crate) fn bytes(&self, rows: Range<usize>) -> usize {
         let texts = self.texts.iter().map(|offsets| {
             let at = |row: usize| offsets.get(row).copied().unwrap_or_default();
@@ -102,7 +98,7 @@ impl Widths {
         texts.fold(fixed, usize::saturating_add)
     }
 
-    /// The first of these rows that hold no more than `bytes`, and at least one.
+    /// The longest prefix of `rows` that fits in `bytes`, but at least one row.
     pub(crate) fn within(&self, rows: Range<usize>, bytes: usize) -> Range<usize> {
         if self.bytes(rows.clone()) <= bytes {
             return rows;
@@ -121,13 +117,13 @@ impl Widths {
 }
 
 impl RowSet {
-    /// Bytes that go when the set goes.
+    /// Bytes freed when the set is dropped.
     pub(crate) fn owned_bytes(&self) -> usize {
         if self.widths.is_owned { self.widths.bytes(0..self.len) } else { 0 }
     }
 }
 
-/// Rows `start..end` of a set: of one table, ascending strictly by time (and by the second part of a composite key), of one age.
+/// Rows `start..end` of a set. They belong to one table, have one rank and are strictly ascending by primary key.
 #[derive(Clone, Debug)]
 pub(crate) struct Segment {
     pub(crate) rows: Arc<RowSet>,
@@ -141,12 +137,11 @@ impl Segment {
         self.end - self.start
     }
 
-    /// Bytes that its rows hold.
     pub(crate) fn bytes(&self) -> usize {
         self.rows.widths.bytes(self.start..self.end)
     }
 
-    /// Its timestamps; empty where the set has none.
+    /// The timestamps; empty if they were not read.
     pub(crate) fn ticks(&self) -> &[i64] {
         self.rows.ticks.get(self.start..self.end).unwrap_or_default()
     }
@@ -162,7 +157,7 @@ impl Segment {
     /// The rows with `first <= time <= last_inclusive`, if any.
     pub(crate) fn clip(mut self, first: i64, last_inclusive: i64) -> Option<Self> {
         let ticks = self.ticks();
-        // The ends answer for most segments without a search.
+        // For most segments, checking the ends avoids the binary search.
         let skip = if self.first_tick() >= first { 0 } else { ticks.partition_point(|t| *t < first) };
         let keep = if self.last_tick() <= last_inclusive {
             ticks.len()

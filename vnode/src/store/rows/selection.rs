@@ -7,24 +7,24 @@ use model::TableUid;
 
 pub use query::source::SelectedTable;
 
-/// Finds tables by their uids. Called for tables as their rows come up, so that reading all children of a super table
-/// does not begin with a list of them.
+/// Looks up tables by uid as a scan reaches their rows, so that scanning a super table need not list all its
+/// children first.
 pub trait TableDirectory: Send + Sync + fmt::Debug {
-    /// These tables, one by one; `None` hides the rows of one. Tags may be missing where they are not asked for.
+    /// Returns one entry per uid; `None` hides that table's rows. Tags may be omitted unless `with_tags` is set.
     fn find(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>>;
 }
 
 /// The tables of a scan. The directory is needed only where tags or `tbname` are read.
 #[derive(Clone, Debug)]
 pub enum Selection {
-    /// All of the owner, without those that the directory does not know.
+    /// All tables of the owner, except those missing from the directory.
     All(Option<Arc<dyn TableDirectory>>),
-    /// These. Kept in uid order.
+    /// The listed tables, sorted by uid.
     Listed(Arc<[TableUid]>, Option<Arc<dyn TableDirectory>>),
 }
 
 impl Selection {
-    /// These tables, whatever their order.
+    /// Selects `tables`, which may be in any order.
     #[must_use]
     pub fn listed(mut tables: Vec<TableUid>, directory: Option<Arc<dyn TableDirectory>>) -> Self {
         tables.sort_unstable();
@@ -32,7 +32,7 @@ impl Selection {
         Self::Listed(tables.into(), directory)
     }
 
-    /// The listed tables from the first one that is not below `from`; `None` where all are meant.
+    /// The listed tables with a uid of at least `from`; `None` if all tables are selected.
     pub(crate) fn listed_from(&self, from: TableUid) -> Option<&[TableUid]> {
         match self {
             Self::All(_) => None,
@@ -43,13 +43,13 @@ impl Selection {
         }
     }
 
-    /// Tables with their names, and with their tags if these are asked for.
+    /// Looks up table names and, optionally, tags.
     pub(crate) fn lookup(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>> {
         let (Self::All(directory) | Self::Listed(_, directory)) = self;
         directory.as_ref().map_or_else(|| vec![None; uids.len()], |directory| directory.find(uids, with_tags))
     }
 
-    /// Whether it is a single table at most.
+    /// Whether at most one table is selected.
     pub(crate) fn is_single(&self) -> bool {
         matches!(self, Self::Listed(tables, _) if tables.len() <= 1)
     }

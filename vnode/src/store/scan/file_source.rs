@@ -21,17 +21,18 @@ use crate::store::format::block_sums_reader::BlockSumsReader;
 use crate::store::format::page_prune::pages_in;
 use crate::store::rows::{ColumnMask, Presence, Projection, Rank, RowSet, Segment, Widths, ticks_of};
 
-/// Block sums of a file are decoded all together. Where fewer rows than so many a block are wanted, reading them costs less.
+/// A file's block sums are decoded all at once. With fewer selected rows per block than this, reading the rows is
+/// cheaper.
 const ROWS_PER_BLOCK_MIN: u64 = 16;
 
-/// Blocks that are not read, each of one table.
+/// Blocks that are answered from block sums instead of being read.
 #[derive(Debug, Default)]
 pub(crate) struct AggregatedBlocks {
     pub(crate) tables: Vec<TableUid>,
-    /// Rows of each.
+    /// Row count of each block.
     pub(crate) rows: Vec<u64>,
     pub(crate) times: Vec<TimeRange>,
-    /// By summand, of each block.
+    /// Indexed by summand, then by block.
     pub(crate) sums: Vec<Vec<BlockSum>>,
 }
 
@@ -43,7 +44,7 @@ impl AggregatedBlocks {
         self.sums.iter_mut().zip(sums).for_each(|(of, sum)| of.push(*sum));
     }
 
-    /// Without those of tables that `keep` says no to.
+    /// Keeps the blocks of the tables for which `keep` returns true.
     pub(crate) fn retain(&mut self, keep: impl Fn(TableUid) -> bool) {
         let kept: Vec<bool> = self.tables.iter().map(|table| keep(*table)).collect();
         if kept.iter().all(|kept| *kept) {
@@ -70,12 +71,12 @@ pub(crate) struct FileSource {
     range: SourceRange,
     leaves: Leaves,
     selected: VecDeque<RowRange>,
-    /// Some of the rows in the time range are not: pages have others beside them.
+    /// The selected pages also contain rows outside the time range.
     needs_time_filter: bool,
     row_filter: Option<RowFilterEvaluator>,
-    /// Rows of which the sieve is to say whether they are wanted.
+    /// Rows that the row filter has yet to evaluate.
     unfiltered: VecDeque<RowRange>,
-    /// Times of the wanted rows that are still to be read, where the sieve has read them.
+    /// Timestamps of the remaining selected rows, if the row filter decoded them.
     times: Option<ArrayRef>,
     reader: Option<RowReader>,
     current: Option<(Arc<RowSet>, usize)>,
@@ -86,25 +87,25 @@ pub(crate) struct FileSource {
 /// How much of a file is decoded at once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DecodeLimit {
-    /// Rows at most.
+    /// Maximum rows.
     pub(crate) rows: usize,
-    /// Bytes about at most, but one row at least.
+    /// Approximate maximum bytes. At least one row is decoded.
     pub(crate) bytes: usize,
 }
 
-/// Leaf columns that are decoded, ascending: the order in which they come.
+/// The leaf columns to decode, in file order.
 #[derive(Debug, Default)]
 struct Leaves {
     all: Vec<usize>,
     ticks: Option<usize>,
-    /// Of a composite key.
+    /// The second column of a composite key.
     key: Option<usize>,
     presence: Option<usize>,
 }
 
 impl FileSource {
-    /// `alone` says that no other source holds rows of this range, so that rows need not be compared. `None` if the
-    /// file has nothing that is wanted. Reads footer and index the first time, no rows.
+    /// Returns `None` if the file has no selected rows. `is_only_source` means that no other source overlaps the
+    /// range, so keys need not be compared. Opens the file if needed, but decodes no rows.
     pub(crate) fn open(
         data: &DataFile,
         range: SourceRange,
@@ -148,25 +149,24 @@ impl FileSource {
         }))
     }
 
-    /// Bytes that summing up may take (see [`Self::take_summed`]); `None` where reading the rows costs less, or there is no
-    /// way around it.
+    /// Memory needed by [`Self::take_summed`]; `None` if block sums cannot be used or reading the rows is cheaper.
     pub(crate) fn summing_bytes(&self) -> Result<Option<usize>> {
         let (blocks, columns) = self.file.block_counts()?;
         let rows: u64 = self.selected.iter().map(|range| range.rows.end - range.rows.start).sum();
         let worth_it = rows / ROWS_PER_BLOCK_MIN >= blocks as u64 && blocks > 0;
         let possible = self.range.deletions.none_after(self.version) && self.reader.is_none();
-        // Once as they are decoded, and once those that are taken.
+        // One copy for the decoded sums and one for the result.
         Ok((worth_it && possible).then(|| BlockSumsReader::bytes(blocks, columns).saturating_mul(2)))
     }
 
-    /// Whether [`Self::take_summed`] needs no disk.
+    /// Whether [`Self::take_summed`] can run without I/O.
     pub(crate) fn has_cached_sums(&self) -> bool {
         self.file.cache.blocks(self.file.number).is_some()
     }
 
-    /// Takes the rows of blocks out of which nothing is wanted but what `summands` come to, and gives these blocks with
-    /// their tables, each with the sums of `summands` in their order. For a source that is alone, and has said what it takes.
-    /// Where each table's `newest` values are all that is asked for, what lies before a block that has them is left out.
+    /// Removes the blocks that block sums can answer from the selection, and returns their sums in the order of
+    /// `summands`. Requires that this is the only source and that [`Self::summing_bytes`] returned a size. With
+    /// `newest`, rows before a table's last usable block are skipped.
     pub(crate) fn take_summed(&mut self, summands: &[Summand], newest: bool) -> Result<AggregatedBlocks> {
         let file = Arc::clone(&self.file);
         let blocks = file.blocks()?;
@@ -186,7 +186,7 @@ impl FileSource {
             AggregatedBlocks { sums: vec![Vec::new(); places.len()], ..AggregatedBlocks::default() };
         let (mut sums, mut next, mut rest) = (Vec::with_capacity(places.len()), 0, VecDeque::new());
         let range = self.range.time;
-        // Puts what a block comes to into `sums`; false if it is of no use.
+        // Fills `sums` for a block; returns false if the block cannot be used.
         let sum_up = |block: usize, selected: &Range<u64>, sums: &mut Vec<BlockSum>| {
             let (rows, time) = (blocks.rows(block), blocks.time(block));
             if rows.start < selected.start || time.intersect(range) != time {
@@ -228,25 +228,25 @@ impl FileSource {
         Ok(taken)
     }
 
-    /// Bytes of rows that are decoded and not yet given.
+    /// Bytes of buffered decoded rows.
     pub(crate) fn held_bytes(&self) -> usize {
         let times = self.times.as_ref().map_or(0, |times| times.len() * size_of::<i64>());
         self.current.as_ref().map_or(0, |(rows, _)| rows.owned_bytes()) + times
     }
 
-    /// From here on pages that are read stay in the cache, unless they are too many.
+    /// Reads through the page cache if the selection is small enough to be admitted.
     pub(crate) fn enable_page_cache(&mut self) {
         let leaves = self.leaves.all.iter();
         let row_bytes = leaves.map(|leaf| self.file.row_bytes(*leaf)).fold(0, u64::saturating_add);
         self.read_options.use_cache = self.file.cache.admits(self.rows().saturating_mul(row_bytes));
     }
 
-    /// Rows that it may give at most.
+    /// Upper bound on the remaining rows.
     fn rows(&self) -> u64 {
         self.selected.iter().chain(&self.unfiltered).map(RowRange::len).fold(0, u64::saturating_add)
     }
 
-    /// How many rows it has to look at, if these are no more than `rows_max` and all kept.
+    /// Number of rows to read, if it is at most `rows_max` and all of them are cached.
     pub(crate) fn cached_rows(&self, rows_max: u64) -> Option<u64> {
         let count = Some(self.rows()).filter(|rows| self.read_options.use_cache && *rows <= rows_max)?;
         let rows: Vec<_> =
@@ -256,10 +256,10 @@ impl FileSource {
         leaves.all(|leaf| are_cached(&self.file, leaf, &rows)).then_some(count)
     }
 
-    /// From here on rows are only given if `filters` may say yes to them, where finding that out first saves reading the
-    /// others. For a source that is alone: what is written over must not show through.
+    /// Skips rows that fail `filters`, if that saves decoding. Valid only for the sole source of a merge:
+    /// otherwise, skipping a row could expose an older version of it.
     pub(crate) fn push_down_filters(&mut self, filters: &[RowFilter]) {
-        // In pages that are kept the time is looked up.
+        // Cached pages are trimmed by binary search instead.
         let time = (self.needs_time_filter && !self.read_options.use_cache).then_some(self.range.time);
         self.row_filter =
             RowFilterEvaluator::new(&self.file, time, filters, &self.leaves.all, self.read_options.use_cache);
@@ -268,7 +268,7 @@ impl FileSource {
         }
     }
 
-    /// Looks at further rows once those that are wanted have been read.
+    /// Filters more rows once the selected ranges are consumed.
     fn refill_ranges(&mut self) -> Result<()> {
         if self.needs_time_filter
             && self.read_options.use_cache
@@ -362,7 +362,7 @@ impl FileSource {
         self.row_set(&columns, rows)
     }
 
-    /// Rows of which nothing but their number is asked.
+    /// A row set without columns, for scans that only count rows.
     fn counted_set(&self) -> RowSet {
         let rows: u64 =
             self.selected.iter().take(self.read_options.batch_rows).map(|w| w.rows.end - w.rows.start).sum();
@@ -376,7 +376,7 @@ impl FileSource {
         }
     }
 
-    /// Rows of which `read` has all leaf columns.
+    /// Builds a row set from the decoded leaves.
     fn row_set(&self, read: &[ArrayRef], len: usize) -> Result<RowSet> {
         let column = |leaf: usize| {
             let at = self.leaves.all.binary_search(&leaf).ok()?;
@@ -428,7 +428,7 @@ impl FileSource {
                 let bytes = sets.value(row);
                 *numbers.entry(bytes).or_insert_with(|| {
                     patterns.push(Some(self.pattern(bytes)));
-                    // A batch has fewer rows than this can count.
+                    // A batch has fewer than `u16::MAX` rows.
                     u16::try_from(patterns.len() - 1).unwrap_or_default()
                 })
             })
@@ -436,7 +436,7 @@ impl FileSource {
         Presence::Rows { index, patterns }
     }
 
-    /// What the bits of `_set` mean for the columns that are read.
+    /// Converts a `_set` value to a mask over the projected columns.
     fn pattern(&self, bytes: &[u8]) -> ColumnMask {
         let columns = &self.range.projection.columns;
         columns

@@ -1,5 +1,4 @@
-//! Brings tables back into the last cache: looks for their last rows in memtables and files, from the latest time on
-//! backwards.
+//! Finds last rows for the last cache by scanning time windows from newest to oldest.
 
 use std::sync::Arc;
 
@@ -15,13 +14,13 @@ use crate::block::{BlockRun, RowBlock};
 use crate::store::cache::{LoadRequest, LoadedRows};
 use crate::store::rows::{MergedBatch, Selection};
 
-/// The first stretch of time that is looked through is this part of all, and each further one twice as long.
+/// The first window is 1/n of the owner's time range. Each further window is twice as long.
 const FIRST_WINDOW_DIVISOR: u64 = 64;
-/// Once so many rows are read, values that last rows do not have are not looked for any more: a column that is never
-/// written would have every row read.
+/// After this many rows, stop looking for last non-NULL values. A column that is never written would otherwise
+/// force a full scan.
 const VALUE_ROWS_MAX: usize = 4 << 20;
 
-/// Tables whose last rows are to be found. Needs nothing from the store: writes and reads go on beside it.
+/// Loads the last rows of uncached tables. It does not borrow the store, so reads and writes continue meanwhile.
 #[derive(Debug)]
 pub struct LastCacheLoad {
     pub(crate) owner: TableUid,
@@ -31,15 +30,15 @@ pub struct LastCacheLoad {
 }
 
 impl LastCacheLoad {
-    /// Reads. Blocks for long: for a thread that may. `None` if `go_on` said no.
+    /// Runs the load. Blocks. Returns `None` if `should_continue` returned false.
     ///
     /// # Errors
-    /// The disk's, or `Damaged` with the file's name.
+    /// I/O errors, or `Damaged` with the file name.
     pub fn run(self, should_continue: impl Fn() -> bool) -> Result<Option<LoadedRows>> {
         let Self { owner, schema, snapshot, request } = self;
         let LoadRequest { number, tables, cached, available_bytes, mut rows } = request;
         let mut left: Vec<TableUid> = tables.into_iter().filter(|table| !cached.holds(*table)).collect();
-        // Writes copy what somebody holds.
+        // Release the pages, or writers would have to copy them.
         drop(cached);
         let requested = left.len();
         left.retain(|table| {
@@ -75,7 +74,7 @@ impl LastCacheLoad {
     }
 }
 
-/// Where rows are looked for.
+/// The data that a load scans.
 struct Search {
     owner: TableUid,
     schema: Arc<TableSchema>,
@@ -101,7 +100,7 @@ impl Search {
         }
     }
 
-    /// Rows of a scan as a write of them.
+    /// Converts scanned rows to the form of a write.
     fn block(&self, merged: MergedBatch) -> RowBlock {
         let runs = merged.runs.iter();
         let runs =

@@ -15,10 +15,10 @@ use crate::store::rows::{
     TextKey, Widths,
 };
 
-/// Index entries taken from a memtable under one hold of its lock.
+/// Index entries read per acquisition of the memtable's lock.
 const SLICES_PER_LOCK: usize = 16 * 1024;
 
-/// Segments of one table that follow each other in time. Several of them overlap.
+/// Non-overlapping segments of one table, in key order. Different chains may overlap.
 pub(crate) type Chain = VecDeque<Segment>;
 
 /// Walks the selected tables of one owner in uid order.
@@ -31,14 +31,14 @@ pub(crate) struct MemtableSource {
     selection: Selection,
     projection: Arc<Projection>,
     deletions: Arc<OwnerDeletions>,
-    /// Where the next look at the memtable begins; `None` after the last.
+    /// The table at which the next index read starts; `None` at the end.
     from: Option<TableUid>,
     ready: VecDeque<(TableUid, Vec<Chain>)>,
     sets: HashMap<u64, Arc<RowSet>>,
 }
 
 impl MemtableSource {
-    /// Rows applied before `seq_end`.
+    /// Reads the rows applied before `seq_end`.
     pub(crate) fn new(memtable: Arc<Memtable>, seq_end: u64, range: SourceRange) -> Self {
         Self {
             memtable,
@@ -79,7 +79,7 @@ impl MemtableSource {
         self.ready.front().map(|(table, _)| *table)
     }
 
-    /// That table's rows.
+    /// Takes the rows of the table that [`peek`](Self::peek) returned.
     pub(crate) fn take(&mut self) -> Vec<Chain> {
         self.ready.pop_front().map(|(_, chains)| chains).unwrap_or_default()
     }
@@ -93,9 +93,8 @@ impl MemtableSource {
         (found, listed.get(seen).copied())
     }
 
-    /// Lays the table's stretches one after the other where they ascend, beside each other where they do not: each goes
-    /// behind the latest chain end that is before it, so that rows in order make one chain and a merge compares
-    /// nothing.
+    /// Partitions a table's slices into sorted chains. Each slice extends the chain with the latest end before it.
+    /// Rows written in order thus form a single chain, and the merge has nothing to compare.
     fn chains<K: RowKey>(&mut self, table: &TableSlices) -> Vec<Chain> {
         if self.deletions.is_dropped(table.table) {
             return Vec::new();
@@ -120,7 +119,7 @@ impl MemtableSource {
                         chains.len() - 1
                     }
                 };
-                // Two chains may end with one key: the one that stays out of sight is merely not continued.
+                // If two chains end with the same key, the replaced one is simply not extended.
                 ends.insert(last, at);
                 if let Some(chain) = chains.get_mut(at) {
                     chain.push_back(segment);
@@ -148,15 +147,15 @@ impl MemtableSource {
     }
 }
 
-/// Stretches of more rows than this on average are merged as they lie.
+/// Slices with more rows than this on average are merged in place.
 const SHORT_ROWS: usize = 8;
-/// Of wider rows the copy costs more than it saves.
+/// For wider rows, coalescing costs more than it saves.
 const COPIED_ROW_BYTES_MAX: usize = 256;
 
 impl MemtableSource {
-    /// Copies the rows of tables that have short stretches to lie one behind the other: one segment each, in the order of
-    /// `found`. So they are where rows come in the order of time, and a merge has more to do for a stretch than it takes to
-    /// copy its few rows. Tables are left out whose rows did not come in order, or are hidden in part.
+    /// Copies each table's short slices into one contiguous segment, in the order of `found`. Writes in time order
+    /// produce such slices, and merging them costs more than copying. Skips tables with out-of-order or deleted
+    /// rows.
     fn coalesce(&mut self, found: &[TableSlices]) -> Vec<(TableUid, Segment)> {
         let mut output = BatchBuilder::default();
         let mut ticks: Vec<i64> = Vec::new();
@@ -178,7 +177,7 @@ impl MemtableSource {
         if ticks.is_empty() {
             return Vec::new();
         }
-        // What cannot be copied is merged.
+        // Fall back to the merge if copying fails.
         let Ok(MergedBatch { columns, runs, rows: len }) = output.finish(&self.projection) else {
             return Vec::new();
         };
@@ -196,7 +195,7 @@ impl MemtableSource {
         runs.iter().map(segment).collect()
     }
 
-    /// Whether its rows are few in each stretch, whole, and ascend as they came.
+    /// Whether the table's slices are short, complete and already sorted.
     fn should_coalesce(&mut self, table: &TableSlices) -> bool {
         let slices = &table.slices;
         let rows: usize = slices.iter().map(|slice| slice.end - slice.start).sum();
@@ -219,7 +218,7 @@ impl MemtableSource {
     }
 }
 
-/// The columns of a block that are read.
+/// Applies a projection to a block.
 pub(crate) fn project(block: &MemBlock, projection: &Projection) -> RowSet {
     let columns: Vec<_> = projection
         .columns

@@ -1,7 +1,7 @@
-//! Merges memtables and files into one sequence of rows: by table, time and key, one row a key.
+//! Merges memtables and files into one deduplicated sequence, ordered by table, timestamp and key.
 //!
-//! Work is done per stretch and not per row: the input with the earliest row gives all its rows that precede the next
-//! input's. Only where two inputs hold one key is a row put together, column by column, newest first.
+//! The merge moves ranges of rows: the input with the smallest key emits everything before the next input's first
+//! row. Only duplicate keys are merged row by row, taking the newest value of each column.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -31,7 +31,7 @@ impl Source {
         }
     }
 
-    /// Rows of a file that it has to look at; `None` where these are more than `rows_max` or have to be decoded first.
+    /// Number of file rows to read; `None` if that exceeds `rows_max` or some are not cached.
     pub(crate) fn cached_rows(&self, rows_max: u64) -> Option<u64> {
         match self {
             Self::Mem(_) => Some(0),
@@ -40,15 +40,15 @@ impl Source {
     }
 }
 
-/// Where a lane's further segments come from.
+/// The source of a cursor's next segments.
 #[derive(Debug)]
 enum CursorInput {
     Chain(Chain),
-    /// The file source with this number, read as it is needed.
+    /// Index of a file source, which is read on demand.
     File(usize),
 }
 
-/// Rows of the current table that ascend strictly.
+/// A position in a strictly ascending sequence of the current table's rows.
 #[derive(Debug)]
 struct Cursor {
     current: Segment,
@@ -61,7 +61,7 @@ impl Cursor {
     }
 }
 
-/// A merge under way.
+/// A running merge, specialized by key type.
 #[derive(Debug)]
 pub(crate) enum Merge {
     Times(MergeBy<()>),
@@ -70,7 +70,7 @@ pub(crate) enum Merge {
 }
 
 impl Merge {
-    /// `projection` is that of the sources.
+    /// `projection` must match that of the sources.
     pub(crate) fn new(sources: Vec<Source>, projection: &Projection) -> Self {
         let columns = projection.columns.len();
         match projection.key {
@@ -80,8 +80,8 @@ impl Merge {
         }
     }
 
-    /// Fills `output` up to the limit, or rather less where a boundary of the input saves copying. False once nothing is
-    /// left.
+    /// Fills `output` up to `limit`, stopping early at an input boundary if that avoids a copy. Returns false once
+    /// the inputs are exhausted.
     pub(crate) fn fill(&mut self, output: &mut BatchBuilder, limit: BatchLimit) -> Result<bool> {
         match self {
             Self::Times(merge) => merge.fill(output, limit),
@@ -90,7 +90,7 @@ impl Merge {
         }
     }
 
-    /// Bytes of rows that the inputs hold decoded.
+    /// Bytes of decoded rows buffered by the inputs.
     pub(crate) fn held_bytes(&self) -> usize {
         match self {
             Self::Times(merge) => merge.held_bytes(),
@@ -100,18 +100,18 @@ impl Merge {
     }
 }
 
-/// A merge over rows that are told apart by time and a key of this kind.
+/// A merge by timestamp and a key of type `K`.
 #[derive(Debug)]
 pub(crate) struct MergeBy<K> {
     sources: Vec<Source>,
     columns: usize,
     table: TableUid,
     cursors: Vec<Cursor>,
-    /// Lanes by time and key of their first row.
+    /// A min-heap of cursors, by their first row.
     heads: BinaryHeap<Reverse<(i64, K, usize)>>,
 }
 
-// Without a second part of the key a head is as small as if there were no such thing.
+// Tables without a composite key pay nothing for the generic key.
 const _: () = assert!(size_of::<(i64, (), usize)>() == size_of::<(i64, usize)>());
 
 impl<K: RowKey> MergeBy<K> {
@@ -140,7 +140,7 @@ impl<K: RowKey> MergeBy<K> {
         held.sum()
     }
 
-    /// Whether going on would mix in rows of another set although the input is alone.
+    /// Whether the only cursor has moved to another row set, so that continuing would force a copy.
     fn at_boundary(&self, output: &BatchBuilder) -> bool {
         match self.cursors.as_slice() {
             [cursor] => !output.continues(&cursor.current),
@@ -148,7 +148,7 @@ impl<K: RowKey> MergeBy<K> {
         }
     }
 
-    /// Moves one stretch or one row.
+    /// Emits one range of rows or one merged row.
     fn step(&mut self, output: &mut BatchBuilder, room: BatchLimit) -> Result<()> {
         let Some(Reverse((tick, key, number))) = self.heads.pop() else { return Ok(()) };
         let same = |Reverse((next, other, _)): &Reverse<(i64, K, usize)>| *next == tick && *other == key;
@@ -214,7 +214,7 @@ impl<K: RowKey> MergeBy<K> {
         }
     }
 
-    /// Takes `rows` rows off a lane whose head is not in the heap, and puts its next head there.
+    /// Advances a cursor that was popped from the heap, and pushes it back unless it is exhausted.
     fn advance(&mut self, number: usize, rows: usize) -> Result<()> {
         let Some(cursor) = self.cursors.get_mut(number) else { return Ok(()) };
         cursor.current.start += rows;
@@ -234,7 +234,7 @@ impl<K: RowKey> MergeBy<K> {
         Ok(())
     }
 
-    /// Puts together the rows that several lanes hold for this time and key; `first` is one of them.
+    /// Merges the rows of all cursors at `(tick, key)`. Cursor `first` has already been popped.
     fn merge_row(&mut self, tick: i64, key: &K, first: usize, output: &mut BatchBuilder) -> Result<()> {
         let mut numbers = vec![first];
         while let Some(Reverse((next, other, number))) = self.heads.peek()

@@ -1,4 +1,4 @@
-//! Which files and memtables have to be merged with each other: those whose rows overlap in time.
+//! Groups the files and memtables that overlap in time and must therefore be merged.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,27 +13,27 @@ use crate::store::foreground::ForegroundGuard;
 use crate::store::memtable::{Memtable, OwnerSummary};
 use crate::store::rows::{Selection, bucket_range};
 
-/// What a snapshot holds of one owner.
+/// The files, memtables and deletions of one owner in a snapshot.
 #[derive(Debug)]
 pub(crate) struct Inputs {
     pub(crate) precision: Precision,
     pub(crate) duration_ticks: i64,
     pub(crate) files: Vec<Arc<DataFile>>,
-    /// With the sequence number that ends what is seen of each.
+    /// Each memtable with the first sequence number that the snapshot excludes.
     pub(crate) memtables: Vec<(Arc<Memtable>, u64)>,
     pub(crate) deletions: Arc<OwnerDeletions>,
-    /// Merges of files leave room to who reads.
+    /// Throttles compaction while the scan runs.
     pub(crate) _foreground: ForegroundGuard,
 }
 
-/// Inputs of one merge. Groups of one scan do not overlap in time and follow each other, unless the order by table over
-/// all times makes them one.
+/// The inputs of one merge. A scan's groups are disjoint and ordered by time. A scan ordered by table has a single
+/// group.
 #[derive(Clone, Debug)]
 pub(crate) struct MergeGroup {
     pub(crate) time: TimeRange,
     pub(crate) files: Vec<Arc<DataFile>>,
     pub(crate) memtables: Vec<(Arc<Memtable>, u64)>,
-    /// Rows that the memtables of the group hold, of whatever time.
+    /// Rows in the group's memtables, including those outside `time`.
     pub(crate) memtable_rows: usize,
 }
 
@@ -54,7 +54,7 @@ impl MergeGroup {
             && self.memtables.iter().all(|(a, _)| other.memtables.iter().any(|(b, _)| Arc::ptr_eq(a, b)))
     }
 
-    /// Cuts the time into parts of about `rows_max` rows each, supposing that rows lie evenly.
+    /// Splits the time range into parts of about `rows_max` rows, assuming a uniform distribution.
     pub(crate) fn split(self, rows_max: u64, tables: &Selection) -> Vec<Self> {
         let listed = match tables {
             Selection::All(_) => u64::MAX,
@@ -115,7 +115,7 @@ pub(crate) fn groups(plan: &ScanPlan, inputs: &Inputs) -> VecDeque<MergeGroup> {
     let mut groups: VecDeque<MergeGroup> = VecDeque::new();
     for item in items {
         match groups.back_mut() {
-            // Two stretches of memtable with no file between them need not be told apart.
+            // Consecutive ranges of the same memtables share a group if no file lies between them.
             Some(last)
                 if item.time.first <= last.time.last_inclusive
                     || (item.files.is_empty() && last.files.is_empty() && item.same_memtables(last)) =>
@@ -144,7 +144,7 @@ fn join(group: &mut MergeGroup, item: MergeGroup) {
     }
 }
 
-/// The buckets in which a memtable has rows, cut to what is wanted.
+/// The time ranges of the memtable's buckets, clipped to `requested`.
 fn memtable_times(
     summary: &OwnerSummary,
     requested: TimeRange,

@@ -13,37 +13,37 @@ use crate::store::rows::{Projection, Selection};
 /// Rows of an output batch.
 pub(crate) const BATCH_ROWS: usize = 8_192;
 
-/// Bytes of an output batch, its labels apart, which are as many again at most: 128 bytes a row. Wider rows come in
-/// smaller batches; 8,192 of the widest would be half a gigabyte, and a query holds several, also while its client reads
-/// nothing.
+/// Bytes of an output batch: 128 per row, plus at most as much again for tags. Wider rows get smaller batches.
+/// 8,192 of the widest rows would take half a gigabyte, and a query buffers several batches even while its client
+/// is not reading.
 pub(crate) const BATCH_BYTES: usize = 1 << 20;
 
-/// What to read of the store.
+/// Describes a scan of the store.
 #[derive(Clone, Debug)]
 pub struct ScanPlan {
     /// The super table, or the normal table.
     pub owner: TableUid,
-    /// Its columns and tags now.
+    /// The owner's current schema.
     pub schema: Arc<TableSchema>,
-    /// Which tables.
+    /// The tables to read.
     pub tables: Selection,
     /// Output columns in order; a column that `schema` does not know is NULL.
     pub columns: Vec<ScanColumn>,
-    /// Their names and types.
+    /// Names and types of the output columns.
     pub output: SchemaRef,
-    /// Timestamps wanted, both ends included, not before what KEEP still shows.
+    /// The inclusive time range, already clamped to KEEP.
     pub time: TimeRange,
-    /// Rows that one of these says no to may be left out.
+    /// Rows that fail one of these filters may be skipped.
     pub filters: Vec<RowFilter>,
     /// Order that the caller relies on.
     pub order: ScanOrder,
-    /// No more rows than this.
+    /// Maximum number of rows.
     pub limit: Option<usize>,
-    /// Where rows that are held are reserved.
+    /// The pool in which buffered rows are reserved.
     pub memory: QueryMemory,
 }
 
-/// What a source reads.
+/// The rows and columns that one merge input reads.
 #[derive(Clone, Debug)]
 pub(crate) struct SourceRange {
     pub(crate) owner: TableUid,

@@ -1,7 +1,8 @@
-//! Conditions on a few columns, looked at before the others are read: of those only rows that pass are decoded.
+//! Filter pushdown with late materialization: filter columns are decoded first, and the other columns only for
+//! matching rows.
 //!
-//! Time is such a condition too where pages begin before the wanted time or end after it. It is read once: whoever reads the
-//! other columns gets the times of the rows that pass.
+//! The time range acts as a filter when pages extend beyond it. Timestamps are decoded once and passed on with the
+//! matching rows.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,44 +18,44 @@ use crate::arrays::evaluate_predicate;
 use crate::store::file::{Decoded, OpenFile, ReadOptions, RowRange, RowReader, damaged};
 use crate::store::rows::ticks_of;
 
-// These four are estimates.
+// The four constants below are estimates.
 
-/// For each column that is read twice there have to be so many others.
+/// Minimum number of other columns for each filter column that is decoded twice.
 const OTHER_COLUMNS_MIN: usize = 2;
-/// Fewer rows between others that pass are read too, and not jumped over.
+/// Shorter gaps between matching rows are read instead of skipped.
 const GAP_MIN: u64 = 64;
-/// Rows that are looked at in one go; their times are held meanwhile.
+/// Rows evaluated per round. Their timestamps are buffered meanwhile.
 const ROWS_MAX: u64 = 1 << 17;
-/// Beginning anew counts as much as to read one column of one in so many of the rows.
+/// Restarting the reader is assumed to cost as much as decoding one column for 1/n of the rows.
 const ROWS_PER_START: u64 = 8;
 
-/// The conditions, and what became of the rows that they were asked about last.
+/// Evaluates pushed-down filters and tracks their selectivity in the last round.
 #[derive(Debug)]
 pub(crate) struct RowFilterEvaluator {
     time: Option<TimeRange>,
     filters: Vec<RowFilter>,
-    /// Columns that are read for it, ascending.
+    /// The leaf columns that the filters need, sorted.
     leaves: Vec<usize>,
-    /// The place of the timestamps among them.
+    /// Index of the timestamp column in `leaves`.
     ticks_at: Option<usize>,
-    /// Number of columns that are read for rows that pass.
+    /// Number of columns that are decoded only for matching rows.
     other_columns: usize,
     read_options: ReadOptions,
     evaluated: u64,
     matched: u64,
 }
 
-/// Rows that pass, and some beside them.
+/// The matching rows, including short gaps between them.
 #[derive(Debug)]
 pub(crate) struct FilteredRows {
     pub(crate) rows: VecDeque<RowRange>,
-    /// Their times, if these were read.
+    /// Their timestamps, if the filter decoded them.
     pub(crate) times: Option<ArrayRef>,
 }
 
 impl RowFilterEvaluator {
-    /// Of the conditions on columns that the file has. `read` are the leaf columns that are read; `None` where looking at
-    /// some of them first saves little.
+    /// Uses the filters whose columns exist in the file. `read` lists the leaves that the scan decodes. Returns
+    /// `None` if filtering first would save little.
     pub(crate) fn new(
         file: &OpenFile,
         time: Option<TimeRange>,
@@ -69,13 +70,13 @@ impl RowFilterEvaluator {
         let mut leaves: Vec<usize> = columns.filter_map(|id| file.leaf(id)).collect();
         leaves.sort_unstable();
         leaves.dedup();
-        // Only who reads times can be given them.
+        // Timestamps are passed on only if the scan reads them.
         let ticks = file.leaf(ColumnId::TIMESTAMP).filter(|leaf| read.contains(leaf));
         let ticks_at = ticks.and_then(|leaf| leaves.binary_search(&leaf).ok());
         let other_columns = read.iter().filter(|leaf| !leaves.contains(leaf)).count();
         let read_twice = leaves.len() - usize::from(ticks_at.is_some());
         if leaves.is_empty() || other_columns < (OTHER_COLUMNS_MIN * read_twice).max(1) {
-            // Time alone may be worth it still.
+            // Filtering by time alone may still pay off.
             return if filters.is_empty() { None } else { Self::new(file, time, &[], read, use_cache) };
         }
         let row_bytes = leaves.iter().map(|leaf| file.row_bytes(*leaf)).fold(1, u64::saturating_add);
@@ -84,14 +85,14 @@ impl RowFilterEvaluator {
         Some(Self { time, filters, leaves, ticks_at, other_columns, read_options, evaluated: 0, matched: 0 })
     }
 
-    /// Whether it saved more than it took for the last rows.
+    /// Whether the last round saved more work than it cost.
     pub(crate) fn is_effective(&self) -> bool {
         let read_twice = self.leaves.len() as u64 - u64::from(self.ticks_at.is_some());
         let cost = self.evaluated * read_twice + self.evaluated / ROWS_PER_START;
         cost <= self.evaluated.saturating_sub(self.matched) * self.other_columns as u64
     }
 
-    /// Takes the next rows, and gives those of them that pass.
+    /// Consumes the next rows of `rows` and returns the matching ones.
     pub(crate) fn next(
         &mut self,
         file: &Arc<OpenFile>,
@@ -130,7 +131,8 @@ impl RowFilterEvaluator {
         for filter in &self.filters {
             let columns = filter.columns.iter().filter_map(column).collect();
             let batch = RecordBatch::try_new(filter.schema.clone(), columns).ok();
-            // What fails may be about rows that nobody wants, deleted ones or those of another time: the plan will say.
+            // An error may come from deleted or out-of-range rows. The query plan evaluates the filter again and
+            // reports real errors.
             let result = batch.and_then(|batch| evaluate_predicate(filter.predicate.as_ref(), &batch).ok());
             let Some(result) = result else { continue };
             mask = &mask & result.values();
@@ -142,7 +144,7 @@ impl RowFilterEvaluator {
     }
 }
 
-/// Takes the first rows away, at least one piece or a part of it.
+/// Removes and returns the first `rows_max` rows, splitting a range if needed.
 fn take_rows(rows: &mut VecDeque<RowRange>, rows_max: u64) -> Vec<RowRange> {
     let (mut taken, mut remaining) = (Vec::new(), rows_max);
     while let Some(next) = rows.front_mut().filter(|_| remaining > 0) {
@@ -157,16 +159,16 @@ fn take_rows(rows: &mut VecDeque<RowRange>, rows_max: u64) -> Vec<RowRange> {
     taken
 }
 
-/// Rows that pass, as they are found among those that were asked about.
+/// Maps filter results back to row ranges of the file.
 struct Matches<'a> {
     evaluated: std::slice::Iter<'a, RowRange>,
-    /// The piece that is looked at, and how many rows were before it.
+    /// The current range. `before` counts the evaluated rows that precede it.
     current: Option<&'a RowRange>,
     before: u64,
-    /// Rows that were looked at.
+    /// Rows evaluated so far.
     seen: u64,
     rows: Vec<RowRange>,
-    /// For each of these the number of its first row among those that were asked about.
+    /// The offset of each range of `rows` among the evaluated rows.
     starts: Vec<u64>,
 }
 
@@ -177,7 +179,7 @@ impl<'a> Matches<'a> {
         Self { evaluated, current, before: 0, seen: 0, rows: Vec::new(), starts: Vec::new() }
     }
 
-    /// Of the rows, out of what was read of all that were asked about.
+    /// Picks the timestamps of the matching rows from those of all evaluated rows.
     fn ticks(&self, read: &[i64]) -> Int64Array {
         let mut ticks = Vec::with_capacity(usize::try_from(self.count()).unwrap_or_default());
         for (rows, start) in self.rows.iter().zip(&self.starts) {
@@ -191,7 +193,7 @@ impl<'a> Matches<'a> {
         self.rows.iter().map(RowRange::len).sum()
     }
 
-    /// The verdict on the next rows.
+    /// Adds the filter result for the next rows.
     fn add(&mut self, mask: &BooleanBuffer) {
         for (start, end) in mask.set_slices() {
             let (mut start, end) = (self.seen + start as u64, self.seen + end as u64);
@@ -215,7 +217,7 @@ impl<'a> Matches<'a> {
 
     fn push_range(&mut self, current: &RowRange, rows: std::ops::Range<u64>, start: u64) {
         match self.rows.last_mut() {
-            // Of one piece: there is nothing unwanted between them.
+            // Gaps are bridged only within one range, where every row is selected.
             Some(last)
                 if last.rows.start >= current.rows.start
                     && last.rows.end <= rows.start
@@ -245,7 +247,7 @@ mod tests {
     fn matches_map_to_file_row_ranges() {
         let evaluated = [range(1, 100..300), range(1, 1_000..1_010), range(2, 1_010..1_500)];
         let mut matched = Matches::new(&evaluated);
-        // Row by row over the pieces as they follow each other, in batches that end anywhere.
+        // Batch boundaries do not align with the ranges.
         let passes = |row: u64| matches!(row, 105 | 107 | 290..300 | 1_009..1_012 | 1_300 | 1_499);
         let rows: Vec<u64> = evaluated.iter().flat_map(|current| current.rows.clone()).collect();
         for batch in rows.chunks(37) {
@@ -261,7 +263,7 @@ mod tests {
         ];
         assert_eq!(matched.rows, expected);
         assert_eq!(matched.count(), 3 + 10 + 1 + 2 + 1 + 1);
-        // What was read of them has their order: here each row's number in the file.
+        // Use each row's number in the file as its timestamp.
         let numbers: Vec<i64> = rows.iter().map(|row| i64::try_from(*row).unwrap()).collect();
         let of_passed = expected.iter().flat_map(|current| current.rows.clone());
         assert!(matched.ticks(&numbers).values().iter().map(|row| row.cast_unsigned()).eq(of_passed));

@@ -1,4 +1,4 @@
-//! Which rows of a data file are read.
+//! Selects the row ranges to read from a data file.
 
 use std::ops::Range;
 
@@ -6,7 +6,7 @@ use super::plan::SourceRange;
 use crate::store::deletions::OwnerDeletions;
 use crate::store::file::{OpenFile, RowRange};
 
-/// The selected tables with rows in the time range, and whether all these rows lie in it.
+/// Returns the rows of the selected tables that overlap the time range, and whether all of them are within it.
 pub(crate) fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
     let deletions: &OwnerDeletions = &range.deletions;
     let (mut selected, mut whole) = (Vec::new(), true);
@@ -36,7 +36,7 @@ pub(crate) fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bo
     (selected, whole)
 }
 
-/// The wanted rows that lie on one of `pages`, which ascend like them.
+/// Intersects two sorted lists of row ranges.
 pub(crate) fn intersect(selected: &[RowRange], pages: &[Range<u64>]) -> Vec<RowRange> {
     let mut kept = Vec::new();
     let mut first_page = 0;

@@ -1,4 +1,4 @@
-//! Reads one owner's rows: decides what has to be merged with what, and makes output batches.
+//! Executes a scan of one owner: merges each group of inputs and builds the output batches.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -28,30 +28,30 @@ use crate::store::rows::{
     ticks_of,
 };
 
-/// Batches that the inputs of a merge may hold decoded at once, taken together.
+/// Decoded batches that all inputs of a merge may buffer in total.
 const INPUT_BATCHES: usize = 16;
-/// And their bytes.
+/// Decoded bytes that all inputs of a merge may buffer in total.
 const INPUT_BYTES: usize = 4 * BATCH_BYTES;
 /// An input of a merge decodes at least this many rows at once.
 const INPUT_ROWS_MIN: usize = 256;
-/// Names and tags of no more tables than this are held for rows that are given as they came: each batch counts all names as
-/// its own, and a million tables may have written.
+/// The most tables whose names and tags an unordered scan loads. Each batch is charged for the whole name
+/// dictionary, and a memtable may have a million tables.
 const UNORDERED_TABLES_MAX: usize = 2 * BATCH_ROWS;
-/// Rows that are sorted at once where a scan is to be in order of time.
+/// Rows sorted at once in a time-ordered scan.
 const SORT_ROWS: u64 = 1 << 20;
 
 /// Where an output column comes from.
 #[derive(Clone, Copy, Debug)]
 enum Origin {
-    /// A place in the projection.
+    /// An index into the projection.
     Column(usize),
-    /// A place among the tags.
+    /// An index into the tags.
     Tag(usize),
     Tbname,
     Null,
 }
 
-/// A scan under way: batches come out one by one, each when it is asked for. Blocks on the disk.
+/// A running scan that produces batches on demand. Blocks on I/O.
 #[derive(Debug)]
 pub(crate) struct Scan {
     plan: ScanPlan,
@@ -59,18 +59,18 @@ pub(crate) struct Scan {
     groups: VecDeque<MergeGroup>,
     projection: Arc<Projection>,
     origins: Vec<Origin>,
-    /// Place of the timestamps in the projection, where rows have to be sorted.
+    /// Index of the timestamp column in the projection, if rows must be sorted.
     ticks_at: Option<usize>,
     merge: Option<Merge>,
     unordered: UnorderedScan,
-    /// Merged rows that still want their labels.
+    /// Merged rows that do not have their tag columns yet.
     untagged: VecDeque<TableBatch>,
     sorted: VecDeque<RecordBatch>,
-    /// For the batch that it makes, what its inputs hold decoded, and rows that are being sorted.
+    /// Covers the batch being built, the inputs' decoded rows and the sort buffer.
     held: Reservation,
-    /// Once its first batch is made: what `held` has for one batch.
+    /// The part of `held` for one batch; set with the first batch.
     batch_bytes: Option<usize>,
-    /// What `held` has for the inputs.
+    /// The part of `held` for the inputs.
     input_bytes: usize,
     /// Rows that the limit still allows.
     remaining: usize,
@@ -78,16 +78,16 @@ pub(crate) struct Scan {
     latest: Option<Latest>,
 }
 
-/// Blocks that are given as sums instead of rows.
+/// The request and output for blocks that are returned as sums instead of rows.
 #[derive(Debug)]
 struct Summing {
     summands: Vec<Summand>,
-    /// The newest values of each table are all that is asked for.
+    /// Only the newest values of each table are needed.
     newest: bool,
     blocks: Arc<Mutex<Vec<SummedBlocks>>>,
 }
 
-/// Last rows that are still to be given.
+/// Last cache hits that are not emitted yet.
 #[derive(Debug)]
 struct Latest {
     hits: CacheHits,
@@ -143,13 +143,12 @@ impl Scan {
         }
     }
 
-    /// Of its batches.
     pub(crate) fn schema(&self) -> SchemaRef {
         Arc::clone(&self.plan.output)
     }
 
-    /// From now on blocks of rows of which `summands` are known go there, and not among the rows. With `newest`, older rows
-    /// of a table than such a block's may be left out.
+    /// Sends blocks whose sums cover `summands` to `blocks` instead of returning their rows. With `newest`, a
+    /// table's rows before such a block may be skipped.
     pub(crate) fn use_block_sums(
         &mut self,
         summands: &[Summand],
@@ -159,12 +158,12 @@ impl Scan {
         self.summing = Some(Summing { summands: summands.to_vec(), newest, blocks });
     }
 
-    /// Gives these there, before its first row.
+    /// Sends last cache hits to `rows` before the first batch is returned.
     pub(crate) fn set_cached_rows(&mut self, hits: CacheHits, rows: Arc<Mutex<Vec<LatestRows>>>) {
         self.latest = Some(Latest { hits, rows });
     }
 
-    /// Whether all that it reads is in memory, and no more than this many rows. To find out it may begin.
+    /// Whether the scan reads at most `rows_max` rows, all from memory. May open the first merge to find out.
     pub(crate) fn can_run_inline(&mut self, rows_max: usize) -> bool {
         let latest = self.latest.as_ref().map_or(0, |latest| latest.hits.len());
         let rows = self.groups.iter().map(|group| group.memtable_rows).sum::<usize>() + latest;
@@ -177,7 +176,7 @@ impl Scan {
         if self.ticks_at.is_some() || !group.files.iter().all(|file| file.is_open()) {
             return false;
         }
-        // What is wrong is told by whoever reads the group.
+        // An error recurs and is reported when the group is read.
         let Ok(Some(sources)) = self.sources_if(&group, FileSource::has_cached_sums) else { return false };
         let room = (rows_max - rows) as u64;
         let remaining =
@@ -187,9 +186,9 @@ impl Scan {
         remaining.is_some()
     }
 
-    /// Reserves what a batch that it has made holds until somebody takes it. `None` where there is no room: then this is
-    /// the last for now, and it lies in what the scan has reserved for itself with its first batch. So a scan is refused
-    /// at its start or not at all, and goes on batch by batch whatever others take meanwhile.
+    /// Reserves memory for a finished batch until it is consumed. Returns `None` if the pool is full: the scan must
+    /// then pause, and the batch is covered by the reservation made with the first batch. A scan can thus be
+    /// rejected only at its start, and afterwards makes progress regardless of other queries.
     pub(crate) fn reserve(&mut self, bytes: usize) -> Result<Option<Reservation>> {
         if self.batch_bytes.is_some() {
             return Ok(self.held.another(bytes).ok());
@@ -200,7 +199,8 @@ impl Scan {
         Ok(Some(reservation))
     }
 
-    /// Reserves what its inputs hold decoded, under the same rule; what it has it keeps.
+    /// Grows the reservation for the inputs' decoded rows. Like [`Self::reserve`], it can fail only before the
+    /// first batch.
     fn reserve_inputs(&mut self, bytes: usize) -> Result<()> {
         if bytes <= self.input_bytes {
             return Ok(());
@@ -213,7 +213,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Whether it is known that no batch is left.
+    /// Whether the scan is known to have no more batches.
     pub(crate) fn is_finished(&self) -> bool {
         let is_read = self.groups.is_empty() && self.merge.is_none() && self.unordered.is_finished();
         self.remaining == 0 || (is_read && self.untagged.is_empty() && self.sorted.is_empty())
@@ -261,7 +261,7 @@ impl Scan {
         }
     }
 
-    /// The next rows as they are merged, in no order but that of the inputs; `None` at the end.
+    /// The next merged rows, without tags or sorting by time; `None` at the end.
     pub(crate) fn next_rows(&mut self) -> Result<Option<MergedBatch>> {
         loop {
             if self.merge.is_none() {
@@ -274,7 +274,7 @@ impl Scan {
         }
     }
 
-    /// The next rows of the merge under way; `None` once it has ended.
+    /// The next rows of the current merge; `None` once it has ended.
     fn next_of_group(&mut self) -> Result<Option<MergedBatch>> {
         let limit = self.limit();
         while let Some(merge) = &mut self.merge {
@@ -292,12 +292,12 @@ impl Scan {
         Ok(None)
     }
 
-    /// Of the next batch.
+    /// The size limit of the next batch.
     fn limit(&self) -> BatchLimit {
         BatchLimit { rows: BATCH_ROWS.min(self.remaining).max(1), bytes: BATCH_BYTES }
     }
 
-    /// Batches of one group after the other, each group sorted as a whole. Groups follow each other in time.
+    /// Sorts one group at a time. That suffices because groups are ordered by time.
     fn next_sorted(&mut self, ticks_at: usize) -> Result<Option<RecordBatch>> {
         while self.sorted.is_empty() {
             let Some(group) = self.groups.pop_front() else { return Ok(None) };
@@ -312,14 +312,14 @@ impl Scan {
                 for rows in self.resolve_tables(merged, &self.plan.tables)?.split(&self.tags(), BATCH_BYTES) {
                     let batch = self.attach_tags(&self.plan.output, &rows)?;
                     bytes += batch_bytes(&batch);
-                    // Sorting holds all of it three times: as it came, in one piece, and in order.
+                    // Sorting needs three copies: the input, its concatenation and the output.
                     self.held
                         .resize(self.batch_bytes.unwrap_or_default() + merge.held_bytes() + 3 * bytes)?;
                     ticks.extend(rows.merged.columns.get(ticks_at).and_then(|array| ticks_of(array)));
                     batches.push(batch);
                 }
             }
-            // As large as the first ones, about.
+            // Keep about the size of the input batches.
             let batch_rows = batches.iter().map(RecordBatch::num_rows).max().unwrap_or(BATCH_ROWS);
             self.sorted = sort_by_time(&self.plan.output, &batches, &ticks, batch_rows.max(1))?.into();
             self.held.resize(self.batch_bytes.unwrap_or_default() + bytes)?;
@@ -327,8 +327,8 @@ impl Scan {
         Ok(self.sorted.pop_front())
     }
 
-    /// The rows of a group that need no merge: of memtables that follow each other in time, none of them hidden, where nobody
-    /// asks in which order they come.
+    /// Returns an unordered scan if the group needs no merge: it has only memtables with disjoint time ranges,
+    /// nothing is deleted, and no order is required.
     fn unordered(&self, group: &MergeGroup) -> Option<UnorderedScan> {
         let is_unordered = self.plan.order == ScanOrder::Any
             && matches!(self.plan.tables, Selection::All(_))
@@ -354,8 +354,8 @@ impl Scan {
         follow.then(|| UnorderedScan::new(parts))
     }
 
-    /// Names and tags of tables by their number, by output column. `None` where a table is hidden, or they would take more room
-    /// than rows do.
+    /// Loads names and tags by table number, for each output column. Returns `None` if a table is hidden or the
+    /// values would take more memory than the rows.
     fn table_values(&self, tables: &[Option<TableUid>]) -> Option<Arc<[Option<TableValues>]>> {
         if matches!(self.plan.tables, Selection::All(None)) {
             return Some(self.origins.iter().map(|_| None).collect());
@@ -392,7 +392,8 @@ impl Scan {
         Ok(self.sources_if(group, |_| true)?.unwrap_or_default())
     }
 
-    /// `None` where block sums would be read that `may_sum` says no to; nothing is done then.
+    /// Opens the group's sources. Returns `None`, without side effects, if block sums apply but `may_sum` rejects
+    /// them.
     fn sources_if(
         &self,
         group: &MergeGroup,
@@ -416,7 +417,7 @@ impl Scan {
             };
             if let Some(summing) = self.summing.as_ref().filter(|_| count == 1)
                 && let Some(bytes) = source.summing_bytes()?
-                // Without room the rows are read instead.
+                // If memory is short, read the rows instead.
                 && let Ok(held) = self.held.another(bytes)
             {
                 if !may_sum(&source) {
@@ -446,11 +447,11 @@ impl Scan {
         let runs = blocks.tables.iter().zip(1..).map(|(table, end)| Run { table: *table, end }).collect();
         let nulls = self.projection.columns.iter().map(|c| new_null_array(&c.data_type, count));
         let merged = MergedBatch { columns: nulls.collect(), runs, rows: count };
-        // A block has no time of its own.
+        // A block has no single timestamp, so the schema must be nullable.
         let rows = self.resolve_tables(merged, &self.plan.tables)?;
         let tag_columns = self.attach_tags(&self.nullable(), &rows)?;
         if tag_columns.num_rows() < count {
-            // Runs that are left name the blocks that are left.
+            // Drop the blocks of tables that were not found.
             let known: BTreeSet<TableUid> = rows.merged.runs.iter().map(|run| run.table).collect();
             blocks.retain(|table| known.contains(&table));
         }
@@ -458,7 +459,7 @@ impl Scan {
         Ok(Some(SummedBlocks { labels: tag_columns, rows, times, sums, held }))
     }
 
-    /// Gives last rows with names and tags.
+    /// Emits the last cache hits with their names and tags.
     fn emit_cached_rows(&self, Latest { hits, rows }: &Latest) -> Result<()> {
         let schema = self.nullable();
         for start in (0..hits.len()).step_by(BATCH_ROWS) {
@@ -470,7 +471,7 @@ impl Scan {
         Ok(())
     }
 
-    /// The schema of its batches, for rows that need not have a value of every column.
+    /// The output schema with all columns nullable.
     fn nullable(&self) -> SchemaRef {
         let fields = self.plan.output.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
         Arc::new(Schema::new(fields.collect::<Vec<_>>()))
@@ -490,7 +491,7 @@ impl Scan {
         self.record_batch(schema, merged, &tag_columns)
     }
 
-    /// Rows with these labels by output column.
+    /// Combines data columns with `tag_columns`, which is indexed by output column.
     fn record_batch(
         &self,
         schema: &SchemaRef,
@@ -514,7 +515,7 @@ impl Scan {
         self.origins.iter().any(|origin| matches!(origin, Origin::Tag(_) | Origin::Tbname))
     }
 
-    /// Places of the tags that are read.
+    /// Indexes of the tags that are read.
     fn tags(&self) -> Vec<usize> {
         let places = self.origins.iter().filter_map(|origin| match origin {
             Origin::Tag(at) => Some(*at),
@@ -523,7 +524,7 @@ impl Scan {
         places.collect()
     }
 
-    /// Finds the tables of rows, and leaves out those that the directory does not know.
+    /// Looks up the table of each run, and drops the rows of tables that are not in the directory.
     fn resolve_tables(&self, merged: MergedBatch, tables: &Selection) -> Result<TableBatch> {
         if !self.reads_tags() && !matches!(tables, Selection::All(Some(_))) {
             return Ok(TableBatch { merged, tables: Vec::new() });

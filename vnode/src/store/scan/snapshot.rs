@@ -1,4 +1,4 @@
-//! What a reader holds.
+//! Point-in-time views of the store.
 
 use std::sync::Arc;
 
@@ -19,11 +19,11 @@ use crate::store::manifest::FileMeta;
 use crate::store::memtable::Memtable;
 use crate::store::rows::Selection;
 
-/// Filled while a scan goes on.
+/// A side output that a running scan appends to.
 pub(crate) type Shared<T> = Arc<Mutex<Vec<T>>>;
 
-/// The rows of one moment: later writes, deletions and flushes do not show, and no file that it reads is removed under
-/// it.
+/// A consistent view of the rows. Later writes, deletions and flushes are invisible, and its files are not deleted
+/// while it exists.
 #[derive(Clone, Debug)]
 pub struct StoreSnapshot {
     pub(crate) precision: Precision,
@@ -31,23 +31,23 @@ pub struct StoreSnapshot {
     pub(crate) foreground: Arc<ForegroundLoad>,
     /// Oldest first.
     pub(crate) memtables: Vec<Arc<Memtable>>,
-    /// Blocks from this number on came later.
+    /// Blocks from this sequence number on are invisible.
     pub(crate) seq_end: u64,
     pub(crate) files: Arc<Vec<Arc<DataFile>>>,
     pub(crate) deletions: Arc<Deletions>,
 }
 
 impl StoreSnapshot {
-    /// Rows as they are after all writes and deletions: one for each table, timestamp and composite key. Nothing is read before the
-    /// stream is polled, which has to happen within a tokio runtime.
+    /// Streams the merged rows, one per table and primary key. Nothing is read until the stream is polled, which
+    /// requires a tokio runtime. Large scans do their I/O on blocking threads.
     #[must_use]
     pub fn scan(&self, plan: ScanPlan) -> SendableRecordBatchStream {
         let inputs = self.inputs(&plan);
         stream(Scan::new(plan, inputs))
     }
 
-    /// As [`scan`](Self::scan), but what `summary` says need not be among the rows. `last` is what the last cache holds of
-    /// this moment; where the plan reads all tables, it holds them all.
+    /// Like [`scan`](Self::scan), but may answer `summary` from block sums and the last cache instead of returning
+    /// rows. `last` must be as of this snapshot, and must contain every table if the plan selects all tables.
     #[must_use]
     pub fn scan_summed(&self, plan: ScanPlan, summary: &Summary, last: Option<LastRows>) -> SummedScan {
         let (blocks, latest) = (Arc::default(), Arc::default());
@@ -55,7 +55,7 @@ impl StoreSnapshot {
         SummedScan { rows: stream(scan), blocks, latest }
     }
 
-    /// The scan itself, which puts there what is not among its rows.
+    /// Builds the scan behind [`Self::scan_summed`], with `blocks` and `latest` as its side outputs.
     pub(crate) fn summing(
         &self,
         mut plan: ScanPlan,
@@ -80,7 +80,7 @@ impl StoreSnapshot {
         scan
     }
 
-    /// From the earliest to the latest timestamp that an owner's rows may have; empty if it has none.
+    /// Bounds on the timestamps of an owner's rows; empty if it has none.
     pub(crate) fn time(&self, owner: TableUid) -> TimeRange {
         let files = self.files.iter().map(|file| &file.meta);
         let in_files = files.filter(|meta| meta.owner == owner).map(FileMeta::time);
@@ -92,7 +92,7 @@ impl StoreSnapshot {
         })
     }
 
-    /// Reads every file whole and gives what is wrong, one error a file. Blocks on the disk, for long.
+    /// Verifies every file in full and returns one error per failed file. Blocks.
     #[must_use]
     pub fn verify(&self) -> Vec<Error> {
         self.files.iter().filter_map(|file| file.verify().err()).collect()

@@ -7,8 +7,8 @@ use arrow_select::concat::concat_batches;
 use arrow_select::take::take_record_batch;
 use model::{Error, Result};
 
-/// One sequence of batches in order of time; rows of one instant keep their order, which is that of tables. `ticks` are
-/// the timestamps of each batch.
+/// Sorts batches by time. The sort is stable, so rows with equal timestamps stay in table order. `ticks` holds the
+/// timestamps of each batch.
 pub(crate) fn sort_by_time(
     schema: &SchemaRef,
     batches: &[RecordBatch],

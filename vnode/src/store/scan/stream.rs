@@ -1,10 +1,11 @@
-//! A scan as the stream that DataFusion drives.
+//! Adapts a scan to a DataFusion stream.
 //!
-//! Reading and decoding block, which a worker thread of the runtime must not. A scan therefore goes to a blocking
-//! thread for a few batches at a time and comes back with them: no thread is held while the consumer is busy or waits,
-//! and a stream that is dropped leaves at most one such trip to finish. While the consumer works on one trip's batches
-//! the next trip is under way, unless the queries' memory has no room for both. The first trip brings one batch, so that a small answer is soon there, and each further
-//! one twice as many up to the bound, so that going there and back costs nothing beside the decoding.
+//! Reading and decoding block, so they run in blocking tasks that prefetch a few batches each. No thread is held
+//! while the consumer is busy, and a dropped stream leaves at most one task to finish. The next prefetch overlaps
+//! with the consumer unless query memory is short.
+//!
+//! The first prefetch reads one batch, to keep small results fast. Later ones double in size up to a limit, which
+//! amortizes the thread handoff.
 
 use std::collections::VecDeque;
 
@@ -20,25 +21,25 @@ use tokio::task::JoinHandle;
 use super::plan::{BATCH_BYTES, BATCH_ROWS};
 use super::scanner::Scan;
 
-/// Batches of one trip at most. Twice as many may be held: those handed out and those being made.
+/// Maximum batches per prefetch. Up to twice as many are in memory: those being consumed and those being read.
 const PREFETCH_BATCHES_MAX: usize = 8;
-/// And their bytes: a trip ends with the batch that passes this.
+/// A prefetch ends with the batch that reaches this total size.
 const PREFETCH_BYTES_MAX: usize = 2 * BATCH_BYTES;
-/// A scan of no more than this many rows, all in memory or kept there, costs less than the way to another thread.
+/// Scans of up to this many in-memory or cached rows run inline, which is cheaper than a thread handoff.
 const INLINE_ROWS_MAX: usize = 2 * BATCH_ROWS;
 
-/// What a trip brings back: the scan, unless it is over.
+/// The result of a prefetch. `scan` is `None` once the scan has ended.
 struct Prefetch {
     scan: Option<Box<Scan>>,
     batches: Batches,
-    /// There was no room for another batch.
+    /// Query memory had no room for another batch.
     is_full: bool,
 }
 
-/// Where the batches after those at hand come from.
+/// The source of the batches after the buffered ones.
 enum Next {
     Prefetch(JoinHandle<Prefetch>),
-    /// Sets out when there is nothing left at hand.
+    /// A paused scan, resumed when the buffer is empty.
     Scan(Box<Scan>),
     Finished,
 }
@@ -53,17 +54,17 @@ impl Prefetch {
     }
 }
 
-/// Batches that wait, each with what it holds of the queries' memory until it is handed out.
+/// Buffered batches, each with the reservation that it holds until it is consumed.
 type Batches = VecDeque<Result<(RecordBatch, Option<Reservation>)>>;
 
 enum State {
     /// Not started.
     Ready(Box<Scan>),
-    /// Batches to hand out, and what follows.
+    /// Started, possibly with buffered batches.
     Running { batches: Batches, next: Next, prefetch_batches: usize },
 }
 
-/// Starts when it is first polled.
+/// Returns a stream that starts the scan on its first poll.
 pub(crate) fn stream(scan: Scan) -> SendableRecordBatchStream {
     let schema = scan.schema();
     let scan = Box::new(scan);
@@ -124,7 +125,8 @@ fn read_batches(mut scan: Box<Scan>, batches_max: usize) -> Prefetch {
         match made {
             Ok(Some(batch)) => {
                 batches.push_back(Ok(batch));
-                // No trip for nothing. What found no room lies in what the scan has reserved.
+                // Avoid an empty prefetch. A batch without its own reservation needs the scan's, so the scan must
+                // then stay alive.
                 if scan.is_finished() && !is_full {
                     return Prefetch { scan: None, batches, is_full };
                 }

@@ -1,4 +1,4 @@
-//! Columns that every row of a table shares: its name and its tags.
+//! Builds the columns that are constant per table: tags and `tbname`.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use model::{TableUid, Value};
 use crate::arrays::value_array;
 use crate::store::rows::{MergedBatch, Run, SelectedTable};
 
-/// Rows with the tables that they are of, one for each run where labels are wanted.
+/// A batch with the table of each run. `tables` may be empty if neither tags nor `tbname` are read.
 #[derive(Debug)]
 pub(crate) struct TableBatch {
     pub(crate) merged: MergedBatch,
@@ -19,8 +19,8 @@ pub(crate) struct TableBatch {
 }
 
 impl TableBatch {
-    /// In parts whose tags, those at these places, take no more than `bytes`, spread over the rows; a row whose tags
-    /// take more is a part of its own.
+    /// Splits the batch so that the tags at the indexes `tags` expand to at most `bytes` per part. A row that
+    /// exceeds the limit gets its own part.
     pub(crate) fn split(self, tags: &[usize], bytes: usize) -> Vec<Self> {
         let width = |table: &SelectedTable| tags_bytes(table, tags).max(1);
         let (mut parts, mut part) = (Vec::new(), Part::default());
@@ -55,13 +55,13 @@ impl TableBatch {
     }
 }
 
-/// A part in the making.
+/// One part of a batch that is being split.
 #[derive(Debug, Default)]
 struct Part {
     rows: usize,
     bytes: usize,
     runs: Vec<Run>,
-    /// Of the runs that the part has rows of.
+    /// Indexes of the original runs in this part.
     numbers: Vec<usize>,
 }
 
@@ -78,7 +78,7 @@ impl Part {
     }
 }
 
-/// Bytes that the tags at these places take in a row.
+/// Bytes per row of the tags at the indexes `tags`.
 pub(crate) fn tags_bytes(table: &SelectedTable, tags: &[usize]) -> usize {
     tags.iter().map(|at| table.tags.get(*at).map_or(0, value_bytes)).sum()
 }
@@ -92,10 +92,10 @@ fn value_bytes(value: &Value) -> usize {
     }
 }
 
-/// Tables of a batch, one for each run, ready to be spread over the rows.
+/// Expands the names and tags of a batch's tables to one value per row.
 pub(crate) struct TagColumns<'a> {
     tables: &'a [SelectedTable],
-    /// For each row the number of its run.
+    /// The run index of each row.
     keys: Int32Array,
 }
 
@@ -108,13 +108,13 @@ impl<'a> TagColumns<'a> {
         Self { tables, keys: keys.into() }
     }
 
-    /// `tbname`: a dictionary with one entry a table.
+    /// The `tbname` column, as a dictionary with one entry per table.
     pub(crate) fn tbname(&self) -> Result<ArrayRef, ArrowError> {
         let names = StringArray::from_iter_values(self.tables.iter().map(|table| &*table.name));
         Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(self.keys.clone(), Arc::new(names))?))
     }
 
-    /// The tag at this place among the tags.
+    /// The column for the tag at index `at`.
     pub(crate) fn tag(&self, at: usize, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
         let values = value_array(data_type, self.tables.iter().map(|table| table.tags.get(at)));
         take(&values, &self.keys, None)

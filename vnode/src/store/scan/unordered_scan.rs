@@ -1,5 +1,5 @@
-//! Rows of memtables in the order in which they came. Where no key is there twice and nobody asks for an order, nothing has
-//! to be merged: a batch is a slice of what was written, whatever devices its rows are of.
+//! Scans memtables in apply order. If no key repeats and the query needs no order, the merge is skipped, and
+//! batches are slices of the written blocks with their tables interleaved.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,23 +13,23 @@ use model::{Error, Result, TableUid};
 use crate::store::memtable::MemBlock;
 use crate::store::rows::{BatchBuilder, BatchLimit, MergedBatch, Projection, Segment};
 
-/// What all rows of a table share: a value for each number that a memtable gives a table.
+/// The name or one tag of each table, indexed by the memtable's table number.
 #[derive(Debug)]
 pub(crate) enum TableValues {
     Names(ArrayRef),
     Tags(ArrayRef),
 }
 
-/// What is still to be given.
+/// The blocks that remain to be returned.
 #[derive(Debug, Default)]
 pub(crate) struct UnorderedScan(VecDeque<PendingBlock>);
 
-/// Rows of a block that are left.
+/// The remaining rows of a block.
 #[derive(Debug)]
 pub(crate) struct PendingBlock {
     pub(crate) rows: Segment,
     pub(crate) block: Arc<MemBlock>,
-    /// By output column; `None` for those of the rows themselves.
+    /// Indexed by output column; `None` for data columns.
     pub(crate) tag_columns: Arc<[Option<TableValues>]>,
 }
 
@@ -42,8 +42,8 @@ impl UnorderedScan {
         self.0.is_empty()
     }
 
-    /// The next rows, and their labels by output column. Few rows go together, many by themselves: a batch of one block is a
-    /// slice of it.
+    /// Returns the next batch and its tag columns, indexed by output column. Small blocks are combined; large
+    /// blocks are sliced without a copy.
     pub(crate) fn next(
         &mut self,
         projection: &Projection,
@@ -84,7 +84,7 @@ impl UnorderedScan {
 }
 
 impl TableValues {
-    /// To rows of the tables with these numbers.
+    /// Builds a column from the table number of each row.
     fn expand(&self, tables: &Int32Array) -> Result<ArrayRef, ArrowError> {
         match self {
             Self::Names(names) => {

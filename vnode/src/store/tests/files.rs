@@ -217,7 +217,7 @@ fn damage_that_comes_later_is_named_too() {
 
 /// The folder goes while somebody still reads: nothing is damaged then.
 #[test]
-fn files_of_a_dropped_shard_are_not_damaged() {
+fn files_of_a_dropped_vnode_are_not_damaged() {
     let fixture = filled();
     let reopened = open(&fixture.dir, fixture.store.manifest()).unwrap();
     reopened.discard();

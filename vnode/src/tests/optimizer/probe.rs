@@ -1,4 +1,4 @@
-//! A shard that records which optimizations take effect in the vnode behind it.
+//! A vnode that records which optimizations take effect in the vnode behind it.
 
 use std::sync::Arc;
 

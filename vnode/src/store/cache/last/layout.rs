@@ -1,4 +1,4 @@
-//! Where the values of a last row lie in memory, how they come there out of columns, and how columns are made of them.
+//! The memory layout of a cached row, and its conversion from and to Arrow columns.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -18,28 +18,28 @@ use model::{ColumnId, Precision, TableSchema};
 use crate::block::RowBlock;
 use crate::store::rows::ticks_of;
 
-/// A text's place in a row: where it begins in the texts of its page, and its length, 32 bits each.
+/// Size of a string's slot: its 32-bit offset in the page's string buffer and its 32-bit length.
 pub(super) const TEXT_SLOT_BYTES: usize = 8;
 
-/// A row as it is held: a bit for each column that has a value, then the values, each at a place of its own.
+/// A cached row is a validity bitmap followed by a fixed-width slot per column.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Layout {
-    /// All columns but the primary timestamp, which lies beside the rows.
+    /// All columns except the primary timestamp, which is stored separately.
     pub(super) slots: Vec<Slot>,
     pub(super) row_bytes: usize,
-    /// Number of the column that makes a key composite.
+    /// Index of the second column of a composite key.
     pub(super) key: Option<usize>,
-    /// Whether a column that the last row has no value of keeps its last value. Not with a composite key: that value
-    /// would need a key of its own to be compared with others of its instant.
+    /// Whether each column keeps its last non-NULL value. Disabled for composite keys, where each value would need
+    /// its own key to break timestamp ties.
     pub(super) keeps_values: bool,
 }
 
-/// The place of one column.
+/// The location of a column in a row.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Slot {
     pub(super) id: ColumnId,
     pub(super) data_type: DataType,
-    /// Its first byte in the row.
+    /// Byte offset in the row.
     pub(super) at: usize,
     pub(super) width: usize,
 }
@@ -69,24 +69,24 @@ impl Layout {
         Self { slots, row_bytes: at, key, keeps_values: keeps_values && key.is_none() }
     }
 
-    /// Number of a column.
+    /// The slot index of a column.
     pub(super) fn column(&self, id: ColumnId) -> Option<usize> {
         self.slots.iter().position(|slot| slot.id == id)
     }
 
-    /// Bytes that a table takes at least, its time and uid included.
+    /// Minimum bytes per table, including its timestamp and uid.
     pub(super) fn table_bytes(&self) -> usize {
         self.row_bytes + size_of::<i64>() + 1
     }
 }
 
-/// Rows on their way in.
+/// A written block, prepared for updating the cache.
 #[derive(Debug)]
 pub(super) struct IncomingRows {
     pub(super) ticks: ScalarBuffer<i64>,
-    /// By number of the column; `None` where the rows do not supply it.
+    /// Indexed by slot; `None` for columns that the block does not supply.
     pub(super) columns: Vec<Option<ColumnValues>>,
-    /// Whether that means NULL, and not that an older value stays.
+    /// Whether missing columns mean NULL instead of keeping the older value.
     pub(super) complete: bool,
     never_null: bool,
 }
@@ -108,7 +108,7 @@ impl IncomingRows {
         Some(Self { ticks, columns, complete: block.complete, never_null })
     }
 
-    /// Whether a row has a value of every column.
+    /// Whether the row is non-NULL in every column.
     pub(super) fn is_whole(&self, row: usize) -> bool {
         let has_value =
             |cells: &Option<ColumnValues>| cells.as_ref().is_some_and(|cells| !cells.is_null(row));
@@ -131,7 +131,7 @@ enum Values {
 }
 
 impl ColumnValues {
-    /// `None` if these are not `rows` values of the type that the place is for.
+    /// Returns `None` unless `array` has `rows` values of the slot's type.
     fn new(array: &ArrayRef, slot: &Slot, rows: usize) -> Option<Self> {
         if *array.data_type() != slot.data_type || array.len() != rows {
             return None;
@@ -175,7 +175,7 @@ impl ColumnValues {
         }
     }
 
-    /// The last of these rows that has a value.
+    /// The last non-NULL row in `rows`.
     pub(super) fn last_value(&self, rows: &Range<usize>) -> Option<usize> {
         let last = rows.end.checked_sub(1).filter(|last| *last >= rows.start)?;
         let Some(nulls) = self.nulls.as_ref().filter(|nulls| nulls.is_null(last)) else { return Some(last) };
@@ -184,7 +184,7 @@ impl ColumnValues {
     }
 }
 
-/// How two values of a composite key's column follow each other.
+/// Compares two values of a composite key's second column.
 pub(super) fn key_order(data_type: &DataType, a: &[u8], b: &[u8]) -> Ordering {
     macro_rules! numbers {
         ($native:ty) => {{
@@ -201,7 +201,7 @@ pub(super) fn key_order(data_type: &DataType, a: &[u8], b: &[u8]) -> Ordering {
     }
 }
 
-/// A column of `data_type`, of `rows` values as they are held.
+/// Builds an array of `data_type` from `rows` cached values.
 pub(super) fn array<'a>(
     data_type: &DataType,
     rows: usize,

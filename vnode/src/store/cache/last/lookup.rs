@@ -1,4 +1,4 @@
-//! What the cache says in place of a scan: rows out of which LAST and LAST_ROW choose as they would out of all.
+//! Last cache lookups. They return a few rows over which LAST and LAST_ROW give the same result as over all rows.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use crate::store::rows::{MergedBatch, Projection, ReadColumn, Run, Selection};
 pub(crate) struct CacheHits {
     layout: Arc<Layout>,
     pages: Vec<(u64, Arc<Page>)>,
-    /// Those of one table lie together.
+    /// Grouped by table.
     rows: Vec<Row>,
-    /// Where their names and tags are.
+    /// Resolves the names and tags of the tables.
     pub(crate) tables: Selection,
 }
 
-/// A table's last row, or of an older one the value of one column: nothing more is known of it.
+/// A table's last row or, if `column` is set, an older row of which only that column is cached.
 #[derive(Clone, Copy, Debug)]
 struct Row {
     page: u32,
@@ -32,17 +32,17 @@ struct Row {
     column: Option<u16>,
 }
 
-/// A row that is asked for.
+/// A row that the query needs.
 struct Choice {
-    /// The one with the last value of this column; `None` for the last of all.
+    /// The row with this column's last non-NULL value; `None` for the last row.
     column: Option<usize>,
-    /// Nothing else is read of it but its time.
+    /// The query reads only this column and the timestamp.
     alone: bool,
 }
 
 impl LastRows {
-    /// Answers for those of `tables` that it can, and leaves the others there. All means that none is missing here.
-    /// `None` if there is nothing that it can answer.
+    /// Returns the cache hits and leaves only the misses in `tables`; `None` if there are no hits.
+    /// [`Selection::All`] requires that every table is cached.
     pub(crate) fn lookup(
         self,
         requested: &[LatestRow],
@@ -110,7 +110,7 @@ impl LastRows {
     }
 }
 
-/// Adds the rows of one table that `choices` need, as far as they lie within `time`. False where a scan has to say.
+/// Appends the rows of one table within `time` that `choices` need. Returns false if the table must be scanned.
 fn find(
     layout: &Layout,
     page: &Page,
@@ -156,7 +156,7 @@ impl CacheHits {
         self.rows.len()
     }
 
-    /// Some of its rows, with the columns that a scan reads.
+    /// Builds a batch from a range of the hits.
     pub(crate) fn rows(&self, range: Range<usize>, projection: &Projection) -> Result<MergedBatch> {
         let rows = self.rows.get(range).unwrap_or_default();
         let mut runs: Vec<Run> = Vec::new();

@@ -1,10 +1,9 @@
-//! The last cache: what CACHEMODEL asks for. It holds the last row of each table and is kept up with every write, so that
-//! LAST and LAST_ROW need not look for it in memtables and files.
+//! The last cache, enabled by CACHEMODEL. It holds the last row of each table and is updated by every write, so
+//! LAST and LAST_ROW need not scan memtables and files.
 //!
-//! A table is held, and then what is said of it is true, or it is not, and a scan answers for it. New tables are held from
-//! their creation on. Those that were there before the shard was opened, or that a DELETE took the last row of, come back
-//! when a query misses them ([`LastLoad`]). All together take no more than CACHESIZE, and
-//! those of all shards no more than their share of the server's memory: tables without room stay out.
+//! A cached table is always current; queries scan the others. New tables are cached from their creation. Tables
+//! that existed before the vnode was opened, or whose last row was deleted, are loaded after a cache miss. The
+//! cache is limited by CACHESIZE and by a share of the server's memory. Tables that do not fit are not cached.
 
 mod layout;
 mod lookup;
@@ -25,7 +24,7 @@ use crate::store::manifest::DeleteScope;
 pub(crate) use lookup::CacheHits;
 pub use rows::LastRows;
 
-/// Changes that may come while rows are being loaded. They keep blocks of rows that no memtable may hold any more.
+/// Maximum changes buffered during a load. They pin blocks that memtables may already have released.
 const CHANGES_MAX: usize = 64 * 1_024;
 
 /// The last rows of a vnode's tables.
@@ -35,15 +34,15 @@ pub(crate) struct LastCache {
     model: CacheModel,
     bytes_max: usize,
     owners: BTreeMap<TableUid, LastRows>,
-    /// Of all owners.
+    /// Total size over all owners.
     bytes: Charge,
-    /// Some table was left out, for want of room or because it cannot be read, and nothing has gone since: no load begins.
+    /// A table did not fit or could not be read. No load starts until something is removed or the options change.
     loads_suspended: bool,
     loading: Option<Loading>,
     loads: u64,
 }
 
-/// What has happened to an owner since the load of its rows began.
+/// The changes to an owner since its load started.
 #[derive(Debug)]
 struct Loading {
     number: u64,
@@ -58,20 +57,19 @@ enum Change {
     Drop(TableUid),
 }
 
-/// Tables to be loaded, once it is known which of `tables` are missing in `held`.
+/// A request to load those `tables` that are not in `cached`.
 #[derive(Debug)]
 pub(crate) struct LoadRequest {
     pub(crate) number: u64,
     pub(crate) tables: Vec<TableUid>,
     pub(crate) cached: LastRows,
-    /// Bytes that are free.
     pub(crate) available_bytes: usize,
-    /// None yet, in the layout that they are to have.
+    /// An empty result with the current layout.
     pub(crate) rows: LastRows,
 }
 
 impl LastCache {
-    /// Holds nothing before it is told options.
+    /// The cache is disabled until [`Self::set_options`] enables it.
     pub(crate) fn new(precision: Precision, budget: &Arc<MemoryBudget>) -> Self {
         Self {
             precision,
@@ -85,7 +83,7 @@ impl LastCache {
         }
     }
 
-    /// Takes over CACHEMODEL and CACHESIZE.
+    /// Applies CACHEMODEL and CACHESIZE.
     pub(crate) fn set_options(&mut self, options: &DatabaseOptions) {
         if self.model != options.cache_model {
             (self.owners, self.loading) = (BTreeMap::new(), None);
@@ -97,18 +95,18 @@ impl LastCache {
         self.shrink();
     }
 
-    /// Bytes that are free, here and for all shards together.
+    /// Free bytes under both the vnode's and the server's limit.
     fn available_bytes(&self) -> usize {
         let here = self.bytes_max.saturating_sub(self.bytes.bytes());
         here.min(self.bytes.budget().last_cache_available())
     }
 
-    /// Bytes and tables that it holds.
+    /// The numbers of cached bytes and tables.
     pub(crate) fn size(&self) -> (usize, usize) {
         (self.bytes.bytes(), self.owners.values().map(LastRows::len).sum())
     }
 
-    /// What is held of an owner; `None` if there is no cache.
+    /// The cached rows of an owner; `None` if the cache is disabled.
     pub(crate) fn rows(&self, owner: TableUid) -> Option<LastRows> {
         let nothing = || LastRows::new(Arc::default());
         (self.model != CacheModel::None).then(|| self.owners.get(&owner).cloned().unwrap_or_else(nothing))
@@ -119,7 +117,7 @@ impl LastCache {
         Arc::new(Layout::new(schema, self.precision, keeps_values))
     }
 
-    /// A table was made: it has no rows.
+    /// Caches a new, empty table.
     pub(crate) fn create_table(&mut self, owner: TableUid, table: TableUid, schema: &TableSchema) {
         if self.model == CacheModel::None {
             return;
@@ -142,14 +140,14 @@ impl LastCache {
         self.owners.insert(owner, rows);
     }
 
-    /// Columns have come, gone or got another name.
+    /// Adapts to added, dropped or renamed columns.
     pub(crate) fn set_schema(&mut self, owner: TableUid, schema: &TableSchema) {
         self.loading.take_if(|loading| loading.owner == owner);
         let layout = self.layout(schema);
         self.change(owner, |rows| rows.set_layout(layout));
     }
 
-    /// Takes in rows, whose tables may be held or not.
+    /// Applies a write to the tables that are cached.
     pub(crate) fn write(&mut self, block: &RowBlock) {
         self.record_change(block.owner, || Change::Rows(block.clone()));
         self.change(block.owner, |rows| rows.write(block));
@@ -161,7 +159,7 @@ impl LastCache {
         self.loads_suspended = false;
     }
 
-    /// Rows before `first_kept` may be gone.
+    /// Invalidates rows before `first_kept`.
     pub(crate) fn expire(&mut self, first_kept: i64) {
         let range = TimeRange { first: i64::MIN, last_inclusive: first_kept.saturating_sub(1) };
         let loading = self.loading.as_ref().map(|loading| loading.owner);
@@ -201,7 +199,7 @@ impl LastCache {
         self.shrink();
     }
 
-    /// Lets tables go until what is left fits.
+    /// Evicts tables until the cache is within its limit.
     fn shrink(&mut self) {
         while self.bytes.bytes() > self.bytes_max {
             let Some(mut last) = self.owners.last_entry() else { return };
@@ -215,7 +213,7 @@ impl LastCache {
         }
     }
 
-    /// Begins to load those of `tables` that are not held. `None` where there is none, or no room was left the last time.
+    /// Starts loading the uncached `tables`. Returns `None` if there are none or loads are suspended.
     pub(crate) fn begin_load(
         &mut self,
         owner: TableUid,
@@ -238,12 +236,11 @@ impl LastCache {
         })
     }
 
-    /// A load has failed.
     pub(crate) fn fail_load(&mut self) {
         (self.loading, self.loads_suspended) = (None, true);
     }
 
-    /// Holds what was loaded, with all that has happened since the load began. Nothing, if that is not known.
+    /// Replays the buffered changes on the loaded rows and caches them. Does nothing if the load was invalidated.
     pub(crate) fn finish_load(&mut self, loaded: LoadedRows) {
         let LoadedRows { number, rows: mut loaded, is_partial } = loaded;
         let Some(loading) = self.loading.take_if(|loading| loading.number == number) else { return };
@@ -264,11 +261,11 @@ impl LastCache {
     }
 }
 
-/// What was found, as of the moment that the load began.
+/// The result of a load, as of the time it started.
 #[derive(Debug)]
 pub struct LoadedRows {
     pub(crate) number: u64,
     pub(crate) rows: LastRows,
-    /// There was no room for some.
+    /// Some tables did not fit.
     pub(crate) is_partial: bool,
 }

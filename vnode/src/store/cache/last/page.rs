@@ -1,9 +1,9 @@
-//! The last rows of up to 256 tables whose uids follow each other, in a few pieces of memory.
+//! The last rows of up to 256 tables with consecutive uids, packed into a few buffers.
 //!
-//! Of a column that a table's last row has no value of, the last value stands in its place, with a time of its own. Where
-//! there is none either, that time says since when: nothing is known of what came before. Times are written down only
-//! once a table on the page needs one that differs from what goes without saying: a value is the last row's, and no value
-//! means that there never was one.
+//! If a column is NULL in the last row, its slot holds the last non-NULL value with a separate timestamp. If there
+//! is no such value, the timestamp says since when the column is known to be NULL. These timestamps are stored only
+//! once a table on the page departs from the default: a value belongs to the last row, and a NULL column has always
+//! been NULL.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -12,34 +12,34 @@ use query::source::TimeRange;
 
 use super::layout::{IncomingRows, Layout, Slot, TEXT_SLOT_BYTES, key_order};
 
-/// Bits of a uid that tell the tables of a page apart.
+/// The low bits of a uid, which identify a table within its page.
 pub(super) const PAGE_BITS: u32 = 8;
-/// Time of the last row of a table that has none, and of the last value of a column that never had one.
+/// The timestamp for a table without rows or a column that has always been NULL.
 pub(super) const NEVER: i64 = i64::MIN;
-/// Texts that nothing names any more stay until there are more of them than of the others, and so many bytes.
+/// The string buffer is compacted when its garbage exceeds both this size and the live bytes.
 const UNUSED_TEXTS_MIN: usize = 4_096;
-/// A page with more bytes of texts is not held: places are numbers of 32 bits, and one row adds 64 KiB a column.
+/// A page with more string bytes is evicted: offsets have 32 bits, and one row can add 64 KiB per column.
 pub(super) const TEXTS_MAX: usize = 1 << 30;
 
-/// A page. Readers hold it as it is: who changes it while they do changes a copy.
+/// A page. Shared with readers and copied on write.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Page {
     /// The lower bits of the tables' uids, ascending.
     tables: Vec<u8>,
-    /// Time of each one's last row.
+    /// The timestamp of each table's last row.
     ticks: Vec<i64>,
-    /// One after the other, as the layout says.
+    /// The rows, concatenated as described by the [`Layout`].
     rows: Vec<u8>,
     texts: Vec<u8>,
     unused_texts: usize,
-    /// By table and column: of the value, or since when there is none. Empty where nothing needs to be said.
+    /// [`LastValue::time`] by table and column. Empty while all have the default.
     times: Vec<i64>,
 }
 
-/// What a page holds of one column of a table.
+/// The cached state of one column of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LastValue {
-    /// Of the value; without one, from this time on there is none.
+    /// The value's timestamp or, without a value, the time since which the column is NULL.
     pub(super) time: i64,
     pub(super) exists: bool,
 }
@@ -53,7 +53,7 @@ impl Page {
         self.texts.len()
     }
 
-    /// Of memory.
+    /// Allocated size.
     pub(super) fn bytes(&self) -> usize {
         let numbers = self.ticks.capacity() + self.times.capacity();
         let bytes = self.tables.capacity() + self.rows.capacity() + self.texts.capacity();
@@ -64,13 +64,13 @@ impl Page {
         &self.tables
     }
 
-    /// Where a table is.
+    /// The index of a table in the page.
     pub(super) fn find(&self, table: u8) -> Option<usize> {
         self.locate(table).ok()
     }
 
     fn locate(&self, table: u8) -> Result<usize, usize> {
-        // A page that is full needs no search, and most are.
+        // Most pages are dense and need no search.
         if self.tables.get(usize::from(table)) == Some(&table) {
             return Ok(usize::from(table));
         }
@@ -118,7 +118,7 @@ impl Page {
         self.row(layout, at).get(column / 8).is_some_and(|bits| bits >> (column % 8) & 1 == 1)
     }
 
-    /// The value that is held of a column, whatever its time.
+    /// The cached value of a column, which may be older than the last row.
     pub(super) fn value(&self, layout: &Layout, at: usize, column: usize) -> Option<&[u8]> {
         let slot = layout.slots.get(column).filter(|_| self.has_value(layout, at, column))?;
         let bytes = self.row(layout, at).get(slot.at..slot.at + slot.width)?;
@@ -139,12 +139,12 @@ impl Page {
         LastValue { time, exists }
     }
 
-    /// Takes in a table's next write: rows of one run, which ascend.
+    /// Applies one sorted run of written rows to the table at index `at`.
     pub(super) fn update(&mut self, layout: &Layout, at: usize, rows: &IncomingRows, run: Range<usize>) {
         let Some(last) = run.end.checked_sub(1) else { return };
         let Some(tick) = rows.ticks.get(last).copied() else { return };
         if tick > self.last_tick(at) && rows.is_whole(last) {
-            // As it is most often: nothing of what was held matters any more.
+            // Fast path: a newer row without NULLs replaces everything.
             for (column, cells) in rows.columns.iter().enumerate() {
                 self.set(layout, at, column, cells.as_ref().and_then(|cells| cells.value(last)));
             }
@@ -160,7 +160,7 @@ impl Page {
         }
     }
 
-    /// Where nothing but the last row is held.
+    /// The update for layouts that keep only the last row.
     fn update_row(&mut self, layout: &Layout, at: usize, rows: &IncomingRows, row: usize, tick: i64) {
         let same_time = || {
             let key = layout.key?;
@@ -183,7 +183,7 @@ impl Page {
         self.set_last_tick(at, tick);
     }
 
-    /// Where last values are held too: each column by itself.
+    /// The update for layouts that also keep the last value of each column.
     fn update_values(
         &mut self,
         layout: &Layout,
@@ -222,7 +222,8 @@ impl Page {
         self.set_last_tick(at, newest);
     }
 
-    /// Forgets what a DELETE may have taken. False where that is the last row: nothing is known of the table then.
+    /// Invalidates values in a deleted range. Returns false if the last row was deleted, so that the table must be
+    /// evicted.
     pub(super) fn delete(&mut self, layout: &Layout, at: usize, range: TimeRange) -> bool {
         let last = self.last_tick(at);
         if last == NEVER {
@@ -231,7 +232,7 @@ impl Page {
         if range.contains(last) {
             return false;
         }
-        // Without times all values are the last row's.
+        // If `times` is empty, all values belong to the last row.
         for column in 0..if self.times.is_empty() { 0 } else { layout.slots.len() } {
             let held = self.last_value(layout, at, column);
             if held.exists && range.contains(held.time) {
@@ -241,12 +242,12 @@ impl Page {
         true
     }
 
-    /// Whether a column that keeps its last value has none.
+    /// Whether the layout keeps last values and some column has none.
     pub(super) fn misses_value(&self, layout: &Layout, at: usize) -> bool {
         layout.keeps_values && (0..layout.slots.len()).any(|column| !self.has_value(layout, at, column))
     }
 
-    /// Says of columns without a value that nothing is known of the time before `first`.
+    /// Marks columns without a value as unknown before `first`.
     pub(super) fn forget_before(&mut self, layout: &Layout, at: usize, first: i64) {
         let last = self.last_tick(at);
         for column in 0..if layout.keeps_values { layout.slots.len() } else { 0 } {
@@ -257,8 +258,7 @@ impl Page {
         }
     }
 
-    /// Takes over what another page holds of a table, whose layout may have other columns: those that are missing there
-    /// never had a value.
+    /// Copies a table from another page, whose layout may differ. Columns missing there have always been NULL.
     pub(super) fn copy(&mut self, layout: &Layout, table: u8, other: &Self, from: (&Layout, usize)) {
         let (Some(at), (old, old_at)) = (self.find(table), from) else { return };
         let last = other.last_tick(old_at);
@@ -276,8 +276,8 @@ impl Page {
         }
     }
 
-    /// Notes the time of a value, where it has to be said. `newest` is what the last row's time will be once all columns
-    /// are done, which they are in their order.
+    /// Stores a value's timestamp unless it is the default. Columns must be updated in order; `newest` is the last
+    /// row's timestamp after the update.
     fn set_time(&mut self, layout: &Layout, at: usize, column: usize, value: LastValue, newest: i64) {
         if !layout.keeps_values {
             return;
@@ -289,7 +289,7 @@ impl Page {
             let columns = layout.slots.len();
             let times = (0..self.len()).flat_map(|table| (0..columns).map(move |column| (table, column)));
             let times = times.map(|(table, of)| match self.last_value(layout, table, of) {
-                // Done before this one.
+                // Earlier columns of this table are already updated.
                 LastValue { exists: true, .. } if table == at && of < column => newest,
                 held => held.time,
             });
@@ -350,7 +350,7 @@ impl Page {
     }
 }
 
-/// Where a text begins and how long it is.
+/// Decodes a string's offset and length.
 fn text_slot(cell: &[u8]) -> (usize, usize) {
     let slot = cell.try_into().map(u64::from_ne_bytes).unwrap_or_default();
     let half = |bits: u64| usize::try_from(bits & u64::from(u32::MAX)).unwrap_or_default();

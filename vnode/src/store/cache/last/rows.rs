@@ -11,7 +11,7 @@ use super::page::{NEVER, PAGE_BITS, Page, TEXTS_MAX};
 use crate::block::RowBlock;
 use crate::store::manifest::DeleteScope;
 
-/// Last rows, in pages by uid. A clone costs a reference for each page and stays as it is.
+/// Last rows, in pages by uid. A clone is a snapshot and costs one reference per page.
 #[derive(Clone, Debug)]
 pub struct LastRows {
     pub(super) layout: Arc<Layout>,
@@ -20,7 +20,7 @@ pub struct LastRows {
     page_bytes: usize,
 }
 
-/// The page of a table, and which of its tables it is.
+/// Splits a uid into its page number and low bits.
 pub(super) fn locate(table: TableUid) -> (u64, u8) {
     let [low, ..] = table.0.to_le_bytes();
     (table.0 >> PAGE_BITS, low)
@@ -31,13 +31,13 @@ impl LastRows {
         Self { layout, pages: BTreeMap::new(), tables: 0, page_bytes: 0 }
     }
 
-    /// Number of tables held.
+    /// Number of cached tables.
     #[must_use]
     pub fn len(&self) -> usize {
         self.tables
     }
 
-    /// Whether no table is held.
+    /// Whether no table is cached.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.tables == 0
@@ -47,7 +47,7 @@ impl LastRows {
         size_of::<Self>() + self.layout.slots.len() * size_of::<Slot>() + self.page_bytes
     }
 
-    /// Bytes that another table takes at least.
+    /// Minimum bytes per additional table.
     pub(crate) fn table_bytes(&self) -> usize {
         self.layout.table_bytes()
     }
@@ -76,8 +76,8 @@ impl LastRows {
         });
     }
 
-    /// Whether a table has no last row yet, or, where `values` are to be looked for, some column has no last value. Where
-    /// they are not, nothing is known of them from before `first`.
+    /// Whether a load must search further back: the table has no last row yet or, if `values` is set, a column has
+    /// no last value. Otherwise marks missing values as unknown before `first`.
     pub(crate) fn misses(&mut self, table: TableUid, values: bool, first: i64) -> bool {
         let (number, low) = locate(table);
         let mut misses = false;
@@ -91,7 +91,7 @@ impl LastRows {
         misses
     }
 
-    /// Lets the last page go. False if there is none.
+    /// Evicts the last page. Returns false if there is none.
     pub(super) fn shrink(&mut self) -> bool {
         let Some((_, page)) = self.pages.pop_last() else { return false };
         self.tables -= page.len();
@@ -155,7 +155,7 @@ impl LastRows {
         }
     }
 
-    /// Goes over to other columns: new ones have no values yet.
+    /// Converts the rows to another layout. New columns are NULL.
     pub(super) fn set_layout(&mut self, layout: Arc<Layout>) {
         if layout == self.layout {
             return;
@@ -164,7 +164,7 @@ impl LastRows {
         self.join(old);
     }
 
-    /// Takes over all that another one holds. Where both hold a table, what is here stays.
+    /// Adds the tables of `other` that are not cached here yet.
     pub(super) fn join(&mut self, other: Self) {
         for (number, page) in &other.pages {
             if !self.pages.contains_key(number) && other.layout == self.layout {
