@@ -111,7 +111,7 @@ pub(crate) fn names<'a>(names: impl Iterator<Item = &'a str>, data_type: &DataTy
     }
     let keys: Int32Array = (0_i32..).take(values.len()).collect();
     let dictionary = DictionaryArray::<Int32Type>::try_new(keys, values);
-    Ok(Arc::new(dictionary.map_err(|e| Error::internal("names of tables").caused_by(e))?))
+    Ok(Arc::new(dictionary.map_err(|e| Error::internal("cannot build the tbname column").caused_by(e))?))
 }
 
 /// Unwraps a Tidemark error that passed through DataFusion. Any other error is internal.
@@ -131,5 +131,7 @@ pub(crate) fn evaluate_predicate(
 ) -> DfResult<BooleanArray> {
     let mask = predicate.evaluate(batch)?.into_array(batch.num_rows())?;
     let mask = mask.as_boolean_opt().cloned();
-    mask.ok_or_else(|| datafusion::error::DataFusionError::Internal("a condition that is not boolean".into()))
+    mask.ok_or_else(|| {
+        datafusion::error::DataFusionError::Internal("filter expression is not boolean".into())
+    })
 }

@@ -59,7 +59,9 @@ fn named(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileMeta>> {
     let read = || match inspect(&file, disk, dir, vgroup_of(dir))? {
         Recovery::FromCheckpoint(contents) => Ok(contents.header.manifest.files),
         Recovery::FromLog => Ok(Vec::new()),
-        Recovery::Rebuild(damage) => Err(damage.hint("the next start rebuilds it from the log")),
+        Recovery::Rebuild(damage) => {
+            Err(damage.hint("restart the server to rebuild the checkpoint from the WAL"))
+        }
     };
     for _ in 1..TRIES {
         match read() {

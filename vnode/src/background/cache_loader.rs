@@ -67,7 +67,7 @@ async fn run(loader: Weak<LastCacheLoader>, wake: Arc<Notify>, mut closing: watc
         loop {
             let Some(owner) = loader.pending.lock().pop_first() else { break };
             if let Err(error) = loader.load_last_rows(owner).await {
-                tracing::warn!(vgroup = %loader.replica.vgroup, %owner, %error, "last rows not loaded, queries read them");
+                tracing::warn!(vgroup = %loader.replica.vgroup, %owner, %error, "cannot load the last cache, queries will scan instead");
             }
         }
     }

@@ -128,7 +128,7 @@ impl Compactor {
         let merged = self.checkpoints.install_compaction(replica, outcome).await?;
         if merged {
             let (owner, bucket) = bucket_key;
-            tracing::info!(vgroup = %replica.vgroup, %owner, bucket, files, rows, "data files merged");
+            tracing::info!(vgroup = %replica.vgroup, %owner, bucket, files, rows, "data files compacted");
         }
         Ok(Some(Compacted { bucket_key, merged }))
     }
@@ -137,7 +137,7 @@ impl Compactor {
 async fn run(compactor: Weak<Compactor>, wake: Arc<Notify>, mut closing: watch::Receiver<bool>) {
     while let Some(compactor) = next_wakeup(&compactor, &wake, &mut closing).await {
         if let Err(error) = compactor.compact_scope(CompactionScope::Automatic, &Arc::default()).await {
-            tracing::warn!(vgroup = %compactor.replica.vgroup, %error, "merging data files failed, the next flush tries again");
+            tracing::warn!(vgroup = %compactor.replica.vgroup, %error, "compaction failed, retrying after the next flush");
         }
     }
 }

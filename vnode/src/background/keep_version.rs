@@ -40,7 +40,7 @@ impl PendingKeepVersion {
             .pipelined(|state, _, is_quiet| propose::control::keep_from(state, from, is_quiet))
             .await;
         if let Err(error) = logged {
-            tracing::warn!(vgroup = %replica.vgroup, %from, %error, "keep version not set, will be tried again");
+            tracing::warn!(vgroup = %replica.vgroup, %from, %error, "cannot persist the keep version, will retry");
             self.from.lock().get_or_insert(from);
         }
     }

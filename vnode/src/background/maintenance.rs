@@ -165,7 +165,7 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
         service.check_memory();
         let done = if trigger.is_requested() { service.flush().await } else { service.tick().await };
         if let Err(error) = &done {
-            tracing::warn!(vgroup = %service.replica.vgroup, %error, "maintenance of a vnode failed, will be tried again");
+            tracing::warn!(vgroup = %service.replica.vgroup, %error, "flush or retention failed, will retry");
             trigger.note_failure(error);
         }
         // Back off. The disk may stay full even after a successful flush, and every rejected write requests another

@@ -77,7 +77,7 @@ impl CheckpointFile {
             let database = builder().open(&self.path).map_err(of_redb)?;
             let reader = Reader::new(&database)?.filter(|reader| reader.format == FORMAT);
             if reader.map(|reader| reader.header()).transpose()?.as_ref() != Some(base) {
-                return Err(Error::text(Code::Damaged, "not the checkpoint that was stored last"));
+                return Err(Error::text(Code::Damaged, "file differs from the last checkpoint written"));
             }
             tables::write(&database, header, changes)?;
             if let Err(error) = database.close() {

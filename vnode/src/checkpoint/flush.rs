@@ -96,7 +96,7 @@ impl Checkpoints {
         }
         let state = Arc::clone(&replica.state);
         if let Err(error) = blocking(move || state.read().store.remove_orphans()).await {
-            tracing::warn!(vgroup = %replica.vgroup, %error, "unused data files stay until the next start");
+            tracing::warn!(vgroup = %replica.vgroup, %error, "cannot remove orphaned data files, will retry at the next startup");
         }
     }
 
@@ -186,7 +186,7 @@ fn retention(replica: &Replica) -> Retention {
 fn note_deleted(replica: &Replica, deleted: RetainOutcome) {
     if deleted.segments > 0 {
         let RetainOutcome { segments, bytes, first } = deleted;
-        tracing::info!(vgroup = %replica.vgroup, segments, bytes, %first, "log segments deleted");
+        tracing::info!(vgroup = %replica.vgroup, segments, bytes, %first, "WAL segments deleted");
         replica.state.write().prune(first);
     }
 }

@@ -57,8 +57,13 @@ pub(crate) fn inspect(
 
 fn check_owner(file: &CheckpointFile, header: &Header, vgroup: Option<VgroupId>) -> Result<()> {
     let Some(wanted) = vgroup.filter(|wanted| *wanted != header.vgroup) else { return Ok(()) };
-    let error = Error::text(Code::InvalidConfig, format!("vgroup={} wanted={wanted}", header.vgroup));
-    Err(file.named(&error).hint("this directory belongs to another vnode"))
+    let error = Error::text(
+        Code::InvalidConfig,
+        format!("belongs to another vgroup: vgroup={} wanted={wanted}", header.vgroup),
+    );
+    Err(file
+        .named(&error)
+        .hint("move the directory back to its own vgroup, or restore this one from a backup"))
 }
 
 /// Checksums do not reveal an older copy of the file, or an older commit in it. The log and the data files do.

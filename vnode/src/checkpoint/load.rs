@@ -48,13 +48,15 @@ impl Loading {
     /// Blocks.
     pub(crate) fn load(self) -> Result<Loaded> {
         let made = self.disk.create_dir_all(&self.dir);
-        made.map_err(|e| Error::with(Code::Io, format!("making {}: {e}", self.dir.display())).caused_by(e))?;
+        made.map_err(|e| {
+            Error::with(Code::Io, format!("cannot create directory {}: {e}", self.dir.display())).caused_by(e)
+        })?;
         match inspect(&self.file, &self.disk, &self.dir, Some(self.vgroup))? {
             Recovery::FromCheckpoint(contents) => self.restore(*contents),
             Recovery::FromLog => self.empty(),
             Recovery::Rebuild(cause) => {
                 let aside = self.file.set_aside()?;
-                tracing::warn!(vgroup = %self.vgroup, %cause, kept_as = %aside.display(), "checkpoint is rebuilt from the log");
+                tracing::warn!(vgroup = %self.vgroup, %cause, kept_as = %aside.display(), "rebuilding the checkpoint from the WAL");
                 self.empty()
             }
         }
@@ -82,7 +84,7 @@ impl Loading {
     /// so the vnode opens on a full disk too.
     fn migrate(&self, header: Header, state: &VnodeState) -> Option<Header> {
         if let Err(error) = self.file.replace(&header, &Snapshot::complete(state)) {
-            tracing::warn!(vgroup = %self.vgroup, %error, "checkpoint not migrated, will be tried again");
+            tracing::warn!(vgroup = %self.vgroup, %error, "cannot migrate the checkpoint, will retry");
             return None;
         }
         tracing::info!(vgroup = %self.vgroup, format = FORMAT, "checkpoint migrated");

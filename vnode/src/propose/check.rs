@@ -32,7 +32,7 @@ impl Context {
     /// The uid for a value of this vnode's table counter.
     pub(crate) fn uid(&self, counter: u64) -> Result<TableUid> {
         TableUid::issued(self.vgroup.0, counter)
-            .ok_or_else(|| model::Error::internal("table numbers are used up"))
+            .ok_or_else(|| model::Error::internal("vnode has run out of table ids"))
     }
 }
 
@@ -62,5 +62,5 @@ impl Checked {
 
 /// The error for a super table that was dropped after the caller resolved it.
 pub(crate) fn no_stable(stable: TableUid) -> Error {
-    Error::with(Code::StableNotExist, format_args!("uid={stable}, dropped in the meantime"))
+    Error::with(Code::StableNotExist, format_args!("uid={stable} was dropped while the request was running"))
 }

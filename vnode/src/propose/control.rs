@@ -62,8 +62,9 @@ pub(crate) fn keep_from(state: &VnodeState, from: Version, is_quiet: bool) -> Re
 }
 
 fn beyond_end(offset: Version, end: Version) -> Error {
-    Error::with(Code::OffsetOutOfRange, format_args!("offset={offset} end={end}"))
-        .hint(format!("the log ends at {end}: commit an offset up to it, or seek there to go on"))
+    Error::with(Code::OffsetOutOfRange, format_args!("offset={offset} end={end}")).hint(format!(
+        "the log ends at {end}; commit an offset no greater than that, or seek to it to continue"
+    ))
 }
 
 /// Remembers where `latest` was: here. `Ok(None)` where there is an offset or a start already.

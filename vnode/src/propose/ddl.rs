@@ -135,7 +135,7 @@ pub(crate) fn alter_table(state: &VnodeState, name: &str, change: TableChange) -
         }
         (TableKind::Child { .. }, TableChange::DropColumn { .. }) => Err(Error::of(Code::TableActionInvalid)),
         (TableKind::Child { .. }, _) => Err(Error::of(Code::InvalidAlter)
-            .hint("columns are the super table's: ALTER STABLE changes them for all its children")),
+            .hint("a child table inherits its columns; use ALTER STABLE to change them for all children")),
         (TableKind::Normal { .. }, TableChange::SetTags(_)) => Err(Error::of(Code::InvalidAlter)),
         (TableKind::Normal { schema }, change) => {
             let (schema, change) = changed(schema, change)?;

@@ -141,5 +141,6 @@ fn concat(pieces: &[ArrayRef]) -> Result<ArrayRef> {
         return Ok(ArrayRef::clone(only));
     }
     let pieces: Vec<&dyn Array> = pieces.iter().map(AsRef::as_ref).collect();
-    arrow_select::concat::concat(&pieces).map_err(|e| Error::internal("rows of joined writes").caused_by(e))
+    arrow_select::concat::concat(&pieces)
+        .map_err(|e| Error::internal("cannot concatenate batched writes").caused_by(e))
 }

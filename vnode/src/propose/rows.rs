@@ -47,7 +47,7 @@ pub(super) fn shape_columns(
             return Err(Error::with(Code::WrongValueType, detail));
         }
         if values.len() != rows {
-            return Err(bad(format!("columns of different length: {}", column.name)));
+            return Err(bad(format!("columns differ in length: {}", column.name)));
         }
         check_lengths(column.data_type, values, &column.name)?;
         placed.push((at, *id, values.clone()));
@@ -100,17 +100,24 @@ pub(super) fn check_runs(
     for run in runs {
         let end = usize::try_from(run.end).unwrap_or(usize::MAX);
         let rows = ticks.get(start..end).filter(|rows| !rows.is_empty());
-        let rows = rows.ok_or_else(|| bad("run ends must rise and lie within the rows"))?;
+        let rows = rows.ok_or_else(|| bad("run ends must be increasing and within the row count"))?;
         if !keys.ascend(rows, start) {
             let by = if matches!(keys, RowKeys::None) { "time" } else { "time and key" };
-            return Err(bad(format!("rows of a table must ascend strictly by {by}: {}", run.table.name)));
+            return Err(bad(format!(
+                "rows of a table must be strictly ascending by {by}: {}",
+                run.table.name
+            )));
         }
         for tick in rows.first().into_iter().chain(rows.last()) {
             options.check_tick(&accepted, *tick, &run.table.name)?;
         }
         start = end;
     }
-    if start == ticks.len() && start > 0 { Ok(()) } else { Err(bad("rows without a table")) }
+    if start == ticks.len() && start > 0 {
+        Ok(())
+    } else {
+        Err(bad("a block must have rows, and its table runs must cover all of them"))
+    }
 }
 
 /// The ticks of a timestamp column.

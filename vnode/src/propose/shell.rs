@@ -147,7 +147,7 @@ impl Flight {
 impl Queued {
     async fn landed(mut self) -> Result<Version> {
         let Some(pending) = &mut self.pending else {
-            return Err(Error::internal("a record that has landed"));
+            return Err(Error::internal("proposal was awaited twice"));
         };
         let outcome = pending.await;
         self.pending = None;

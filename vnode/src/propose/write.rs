@@ -90,7 +90,7 @@ pub(crate) fn shape(
     request: WriteRequest,
 ) -> Result<ShapedWrite> {
     if request.blocks.is_empty() {
-        return Err(bad("a write without rows"));
+        return Err(bad("the write has no rows"));
     }
     let as_of_ns = request.as_of_ns.unwrap_or(context.now_ns);
     let shape = |block| shape_block(state, context, as_of_ns, block);
@@ -105,7 +105,9 @@ fn owner_of(state: &VnodeState, block: &WriteBlock) -> Result<(TableUid, String,
             Ok((uid, stable.name.clone(), Arc::clone(&stable.schema)))
         }
         None => {
-            let [run] = &block.runs[..] else { return Err(bad("a normal table has one run")) };
+            let [run] = &block.runs[..] else {
+                return Err(bad("a block for a normal table must have exactly one run"));
+            };
             normal_table(state, &run.table.name)
         }
     }
@@ -212,7 +214,7 @@ impl Resolver<'_> {
             let mut tables: Vec<_> = runs.iter().map(|run| run.table).collect();
             tables.sort_unstable();
             if tables.windows(2).any(|pair| matches!(pair, [a, b] if a == b)) {
-                return Err(bad("a table has one run"));
+                return Err(bad("a table may have only one run per block"));
             }
         }
         Ok(RowBlock {

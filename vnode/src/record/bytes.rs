@@ -58,14 +58,14 @@ impl<'a> Cursor<'a> {
             let byte = self.u8()?;
             let bits = u64::from(byte & 0x7f);
             if shift == 63 && bits > 1 {
-                return Err(RecordError::Invalid("number of more than 64 bits"));
+                return Err(RecordError::Invalid("varint exceeds 64 bits"));
             }
             value |= bits << shift;
             if byte & 0x80 == 0 {
                 return Ok(value);
             }
         }
-        Err(RecordError::Invalid("number of more than 64 bits"))
+        Err(RecordError::Invalid("varint exceeds 64 bits"))
     }
 
     pub(super) fn signed(&mut self) -> Result<i64, RecordError> {

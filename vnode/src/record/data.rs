@@ -133,7 +133,7 @@ impl DataRecord {
                 block.rows.columns.iter().map(|(_, column)| column.clone()).collect();
             frame::encode(&columns, &mut out)?;
             let len =
-                u32::try_from(out.len() - start).map_err(|_| RecordError::Invalid("frame beyond 4 GiB"))?;
+                u32::try_from(out.len() - start).map_err(|_| RecordError::Invalid("frame exceeds 4 GiB"))?;
             if let Some(slot) = out.get_mut(at..at + 4) {
                 slot.copy_from_slice(&len.to_le_bytes());
             }
@@ -217,7 +217,10 @@ fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> 
         put_varint(shares.len() as u64, out);
         let (mut write, mut end) = (0_u32, 0_u32);
         for share in shares {
-            let step = share.write.checked_sub(write).ok_or(RecordError::Invalid("writes do not rise"))?;
+            let step = share
+                .write
+                .checked_sub(write)
+                .ok_or(RecordError::Invalid("write indexes are not increasing"))?;
             put_varint(u64::from(step), out);
             put_rows(&mut end, share.end, out)?;
             write = share.write;
@@ -229,7 +232,7 @@ fn put_block(block: &SharedBlock, out: &mut Vec<u8>) -> Result<(), RecordError> 
 /// Rows between the `end` before and the next one, which takes its place.
 fn put_rows(end: &mut u32, next: u32, out: &mut Vec<u8>) -> Result<(), RecordError> {
     let rows = next.checked_sub(*end).filter(|rows| *rows > 0);
-    put_varint(u64::from(rows.ok_or(RecordError::Invalid("run ends do not rise"))?), out);
+    put_varint(u64::from(rows.ok_or(RecordError::Invalid("run ends are not increasing"))?), out);
     *end = next;
     Ok(())
 }
@@ -237,7 +240,7 @@ fn put_rows(end: &mut u32, next: u32, out: &mut Vec<u8>) -> Result<(), RecordErr
 /// The end that lies behind `end` by the number of rows at the cursor.
 fn next_end(end: u32, cursor: &mut Cursor<'_>) -> Result<u32, RecordError> {
     let rows: u32 = cursor.number()?;
-    end.checked_add(rows).filter(|_| rows > 0).ok_or(RecordError::Invalid("run ends do not rise"))
+    end.checked_add(rows).filter(|_| rows > 0).ok_or(RecordError::Invalid("run ends are not increasing"))
 }
 
 impl DataHeader {
@@ -315,8 +318,8 @@ impl BlockHeader {
             0 => vec![Share { write, end }],
             _ => Share::decode_all(cursor, end)?,
         };
-        let frame_len =
-            usize::try_from(cursor.u32()?).map_err(|_| RecordError::Invalid("frame beyond memory"))?;
+        let frame_len = usize::try_from(cursor.u32()?)
+            .map_err(|_| RecordError::Invalid("frame length exceeds the address space"))?;
         let complete = flags & BLOCK_COMPLETE != 0;
         Ok(Self {
             owner,
@@ -388,7 +391,7 @@ impl BlockHeader {
         let narrow = |rows: u32| usize::try_from(rows).unwrap_or(usize::MAX);
         let (skipped, rows) = (narrow(self.skipped), narrow(self.row_count()));
         if frame.columns.len() != self.columns.len() || frame.rows != narrow(self.frame_rows) {
-            return Err(RecordError::Invalid("rows differ from their descriptor"));
+            return Err(RecordError::Invalid("rows do not match their descriptor"));
         }
         let is_part = rows != frame.rows;
         let part = |column: ArrayRef| if is_part { column.slice(skipped, rows) } else { column };
@@ -414,7 +417,11 @@ impl Share {
             end = next_end(end, cursor)?;
             shares.push(Self { write, end });
         }
-        if end == rows { Ok(shares) } else { Err(RecordError::Invalid("shares differ from the rows")) }
+        if end == rows {
+            Ok(shares)
+        } else {
+            Err(RecordError::Invalid("per-write row counts do not match the block"))
+        }
     }
 
     /// Each with the rows that are its own.

@@ -5,7 +5,7 @@
 #[non_exhaustive]
 pub enum RecordError {
     /// The bytes end too early.
-    #[error("record body is cut short: at={at} have={have}")]
+    #[error("record body is truncated: at={at} have={have}")]
     Truncated {
         /// Offset of the failed read.
         at: usize,
@@ -19,10 +19,10 @@ pub enum RecordError {
     #[error("record body is not valid: {0}")]
     Invalid(&'static str),
     /// An invalid columnar frame.
-    #[error("rows of a record body: {0}")]
+    #[error("record body has invalid rows: {0}")]
     Frame(#[from] proto::frame::FrameError),
     /// An invalid postcard body.
-    #[error("record body does not decode: {0}")]
+    #[error("cannot decode record body: {0}")]
     Small(#[from] postcard::Error),
 }
 

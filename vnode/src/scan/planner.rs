@@ -198,5 +198,5 @@ fn select(state: &VnodeState, request: &ScanRequest, directory: &Directory) -> R
 
 /// The error for a table that was dropped after the query was planned.
 fn table_dropped(table: TableUid) -> Error {
-    Error::with(Code::TableNotExist, format_args!("uid={table}, dropped in the meantime"))
+    Error::with(Code::TableNotExist, format_args!("uid={table} was dropped while the query was running"))
 }

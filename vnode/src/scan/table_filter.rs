@@ -203,10 +203,10 @@ fn tag_batch(tables: &[SelectedTable], filter: &TableFilter, tag_ids: &[ColumnId
                 let at = tag_ids.iter().position(|tag| tag == id);
                 value_array(field.data_type(), tables.iter().map(|table| table.tags.get(at?)))
             }
-            ScanColumn::Column(_) => return Err(Error::internal("a table filter over a data column")),
+            ScanColumn::Column(_) => return Err(Error::internal("table filter refers to a data column")),
         });
     }
     let options = RecordBatchOptions::new().with_row_count(Some(tables.len()));
     RecordBatch::try_new_with_options(Arc::clone(&filter.schema), columns, &options)
-        .map_err(|e| Error::internal("tags of a table filter").caused_by(e))
+        .map_err(|e| Error::internal("cannot build the tag columns for a table filter").caused_by(e))
 }

@@ -130,8 +130,8 @@ impl Store {
             orphans.remove(&file.meta.name);
         }
         for path in orphans.iter().map(|name| dir.join(name)) {
-            tracing::info!(path = %path.display(), "removing a data file that no checkpoint names");
-            self.disk.remove(&path).map_err(|e| io_error("removing", &path, e))?;
+            tracing::info!(path = %path.display(), "removing an orphaned data file");
+            self.disk.remove(&path).map_err(|e| io_error("remove data file", &path, e))?;
         }
         Ok(())
     }

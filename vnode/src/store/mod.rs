@@ -140,7 +140,7 @@ impl Store {
     /// I/O errors. A missing or corrupt file does not fail here, but fails reads of its time range.
     pub fn new(options: StoreOptions, disk: Arc<dyn Disk>, manifest: Manifest) -> Result<Self> {
         let dir = &options.dir;
-        disk.create_dir_all(dir).map_err(|e| io_error("creating the directory of", dir, e))?;
+        disk.create_dir_all(dir).map_err(|e| io_error("create data directory", dir, e))?;
         let files: Vec<_> = manifest
             .files
             .into_iter()
@@ -316,7 +316,10 @@ impl Store {
     /// Atomically replaces a frozen memtable by its files. The caller must then save the manifest.
     pub fn install(&mut self, outcome: FlushOutcome) {
         let Some(at) = self.frozen.iter().position(|f| f.memtable.generation == outcome.generation) else {
-            tracing::error!(generation = outcome.generation, "flush of a memtable that is not frozen");
+            tracing::error!(
+                generation = outcome.generation,
+                "ignoring the flush of a memtable that is not frozen"
+            );
             return;
         };
         self.frozen.remove(at);

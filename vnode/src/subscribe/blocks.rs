@@ -79,15 +79,17 @@ impl Evaluator<'_> {
         }
         let state = self.state.read();
         let schema = state.schema(block.owner, block.schema_version);
-        let schema = schema
-            .ok_or_else(|| Error::internal(format!("schema of rows is unknown owner={}", block.owner)))?;
+        let schema = schema.ok_or_else(|| {
+            Error::internal(format!("WAL record refers to an unknown schema: owner={}", block.owner))
+        })?;
         let column = |id: &ColumnId| {
             let (_, column) = schema.column_by_id(*id)?;
             Some((column.name.clone(), column.data_type))
         };
         let columns = key.2.iter().map(column).collect::<Option<Vec<_>>>();
-        let columns = columns
-            .ok_or_else(|| Error::internal(format!("column of rows is unknown owner={}", block.owner)))?;
+        let columns = columns.ok_or_else(|| {
+            Error::internal(format!("WAL record refers to an unknown column: owner={}", block.owner))
+        })?;
         let shape = Arc::new(BlockSchema { columns });
         self.shapes.insert(key, Arc::clone(&shape));
         Ok(shape)

@@ -289,7 +289,7 @@ impl Core {
             let topic = self.log.state.read().topics.get(self.request.topic).map(|topic| topic.name.clone());
             let (vgroup, group) = (self.log.findings.vgroup(), &self.key.1);
             let topic = topic.unwrap_or_else(|| self.request.topic.to_string());
-            tracing::warn!(%vgroup, %topic, %group, %from, next = %first, "a group has fallen behind what the log keeps");
+            tracing::warn!(%vgroup, %topic, %group, %from, next = %first, "retention deleted records that a consumer group had not read");
         }
     }
 
@@ -298,8 +298,8 @@ impl Core {
         let mut error = of_wal(e);
         if is_damage {
             error = error.hint(format!(
-                "go on behind it without what it held: `tidemark subscribe --seek {}:{}`, in a program seek; or stop the \
-                 server and put an intact copy of the file back, or run `tidemark wal repair`",
+                "skip the damaged record with `tidemark subscribe --seek {}:{}` or the consumer's seek; or stop the \
+                 server, then restore the file from a backup or run `tidemark wal repair`",
                 self.log.findings.vgroup(),
                 self.position.next(),
             ));

@@ -185,7 +185,7 @@ impl Findings {
     pub(super) fn damaged(&self, version: Version, first: Version, error: &Error) {
         let mut damage = self.damage.lock();
         if damage.as_ref().is_none_or(|(at, _)| *at < first) {
-            tracing::error!(vgroup = %self.vgroup, %version, %error, "log is damaged: consumers do not get past it");
+            tracing::error!(vgroup = %self.vgroup, %version, %error, "WAL is damaged, consumers cannot read past this version");
             *damage = Some((version, error.clone()));
         }
     }

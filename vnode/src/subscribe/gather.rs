@@ -110,7 +110,7 @@ impl Gather {
             let columns = match &self.batches[..] {
                 [only] => only.columns().to_vec(),
                 several => arrow_select::concat::concat_batches(&query.topic.schema(), several)
-                    .map_err(|e| Error::internal("rows of a topic").caused_by(e))?
+                    .map_err(|e| Error::internal("cannot concatenate the rows of a topic").caused_by(e))?
                     .columns()
                     .to_vec(),
             };

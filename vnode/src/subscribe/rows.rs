@@ -73,7 +73,7 @@ pub(super) fn label_batch(
 fn batch(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
-        .map_err(|e| Error::internal("rows for a topic").caused_by(e))
+        .map_err(|e| Error::internal("cannot build the rows of a topic").caused_by(e))
 }
 
 /// Rows of a block for a query topic: its columns, and beside each row the tags and name of its table. Columns that the
@@ -90,7 +90,8 @@ pub(super) fn query_input(
         ScanColumn::Column(id) => chosen.column(block, *id, field.data_type()),
         ScanColumn::Tag(id) => {
             let values = value_array(field.data_type(), chosen.tables.iter().map(|table| table.tag(*id)));
-            take(&values, &chosen.keys(), None).map_err(|e| Error::internal("tags for a topic").caused_by(e))
+            take(&values, &chosen.keys(), None)
+                .map_err(|e| Error::internal("cannot build the tag columns of a topic").caused_by(e))
         }
         ScanColumn::Tbname => chosen.names(field.data_type()),
     });
@@ -104,7 +105,8 @@ pub(super) fn some_rows(values: &ArrayRef, ranges: &[(usize, usize)]) -> Result<
     }
     let slices: Vec<_> = ranges.iter().map(|(start, len)| values.slice(*start, *len)).collect();
     let slices: Vec<&dyn Array> = slices.iter().map(AsRef::as_ref).collect();
-    arrow_select::concat::concat(&slices).map_err(|e| Error::internal("rows for a topic").caused_by(e))
+    arrow_select::concat::concat(&slices)
+        .map_err(|e| Error::internal("cannot build the rows of a topic").caused_by(e))
 }
 
 /// The runs of a block that are read.
@@ -154,7 +156,7 @@ impl<'a> Chosen<'a> {
     fn names(&self, data_type: &DataType) -> Result<ArrayRef> {
         let values: ArrayRef =
             Arc::new(StringArray::from_iter_values(self.tables.iter().map(|table| &*table.name)));
-        let fault = |e| Error::internal("names for a topic").caused_by(e);
+        let fault = |e| Error::internal("cannot build the tbname column of a topic").caused_by(e);
         if matches!(data_type, DataType::Dictionary(..)) {
             let dictionary = DictionaryArray::<Int32Type>::try_new(self.keys(), values);
             return Ok(Arc::new(dictionary.map_err(fault)?));

@@ -90,6 +90,6 @@ fn check_kept(
         return Ok(());
     }
     let gone = format!("committed={committed} first_kept={retained}");
-    let hint = "seek to a version that is kept, or choose earliest or latest";
+    let hint = "seek to a retained offset, or set auto.offset.reset to earliest or latest";
     Err(Error::with(Code::OffsetOutOfRange, gone).hint(hint))
 }

@@ -126,7 +126,7 @@ impl CompactionJob {
             Written::Nothing => None,
             Written::File(meta) => {
                 let dir = &self.options.dir;
-                self.options.disk.sync_dir(dir).map_err(|e| io_error("syncing the directory of", dir, e))?;
+                self.options.disk.sync_dir(dir).map_err(|e| io_error("sync data directory", dir, e))?;
                 Some(*meta)
             }
         };

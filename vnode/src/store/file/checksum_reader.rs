@@ -78,7 +78,7 @@ impl ChecksumReader {
         let checksums = self.checksums.get(narrow(first)?..).unwrap_or_default();
         let is_same = |(piece, checksum): (&[u8], &u32)| crc32fast::hash(piece) == *checksum;
         if !pieces.chunks(PIECE_BYTES).zip(checksums).all(is_same) {
-            let what = format!("content fails its checksum between {from} and {to}");
+            let what = format!("checksum mismatch between bytes {from} and {to}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, what));
         }
         let skipped = narrow(start - from)?;

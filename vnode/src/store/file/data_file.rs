@@ -69,19 +69,22 @@ impl DataFile {
                 Error::of(Code::DatabaseDropping)
             }
             io::ErrorKind::NotFound => damaged(&self.path, "missing"),
-            _ => io_error("opening", &self.path, e),
+            _ => io_error("open data file", &self.path, e),
         })?;
-        let bytes = file.len().map_err(|e| io_error("reading", &self.path, e))?;
+        let bytes = file.len().map_err(|e| io_error("read data file", &self.path, e))?;
         if bytes != self.meta.bytes {
-            return Err(damaged(&self.path, format!("length={bytes} recorded={}", self.meta.bytes)));
+            return Err(damaged(
+                &self.path,
+                format!("unexpected size: length={bytes} recorded={}", self.meta.bytes),
+            ));
         }
         let mut footer = vec![0; self.meta.footer_bytes as usize];
         let start = bytes
             .checked_sub(footer.len() as u64)
             .ok_or_else(|| damaged(&self.path, "footer longer than the file"))?;
-        file.read_at(&mut footer, start).map_err(|e| io_error("reading", &self.path, e))?;
+        file.read_at(&mut footer, start).map_err(|e| io_error("read data file", &self.path, e))?;
         if crc32fast::hash(&footer) != self.meta.footer_checksum {
-            return Err(damaged(&self.path, "footer fails its checksum"));
+            return Err(damaged(&self.path, "footer checksum mismatch"));
         }
         Ok(())
     }
@@ -103,9 +106,9 @@ impl DataFile {
             }
             let (first, last) = (self.meta.first_tick, self.meta.last_tick_inclusive);
             let error = self.damage.get_or_init(|| {
-                tracing::error!(path = %self.path.display(), first, last, %error, "a data file is damaged: its time range cannot be read");
-                Error::text(Code::Damaged, format!("{}; no rows from {first} to {last} (ticks) can be read", error.message()))
-                    .hint("restore the file from a copy and start again; other times are not concerned")
+                tracing::error!(path = %self.path.display(), first, last, %error, "data file is damaged, its time range cannot be read");
+                Error::text(Code::Damaged, format!("{}; rows with timestamps from {first} to {last} cannot be read", error.message()))
+                    .hint("restore the file from a backup and restart the server; other time ranges are not affected")
             });
             error.clone()
         })
@@ -114,11 +117,13 @@ impl DataFile {
     /// Reads the whole file and compares its checksum.
     pub(crate) fn verify(&self) -> Result<ChecksumReader> {
         self.check()?;
-        let file =
-            self.disk.open(&self.path, Access::Read).map_err(|e| io_error("opening", &self.path, e))?;
+        let file = self
+            .disk
+            .open(&self.path, Access::Read)
+            .map_err(|e| io_error("open data file", &self.path, e))?;
         let verified = ChecksumReader::verified(file, self.meta.bytes, self.meta.checksum);
-        let verified = verified.map_err(|e| io_error("reading", &self.path, e))?;
-        verified.ok_or_else(|| damaged(&self.path, "content fails its checksum"))
+        let verified = verified.map_err(|e| io_error("read data file", &self.path, e))?;
+        verified.ok_or_else(|| damaged(&self.path, "content checksum mismatch"))
     }
 
     /// Verifies the file again and records any corruption.
@@ -209,7 +214,7 @@ impl OpenFile {
                 Some(id) => {
                     let id = u16::try_from(id)
                         .map(ColumnId)
-                        .map_err(|_| damaged(path, format!("field id {id}")))?;
+                        .map_err(|_| damaged(path, format!("invalid field id {id}")))?;
                     leaves.insert(id, leaf);
                     column_ids.push(id);
                 }
@@ -243,7 +248,7 @@ impl OpenFile {
         let (count, columns) = self.block_counts()?;
         let (bytes, _) = read_section(&self.chunks, &self.path, &self.metadata, block_sums::KEY)?;
         let blocks = BlockSumsReader::decode(&bytes, count, columns);
-        let blocks = Arc::new(blocks.map_err(|e| damaged(&self.path, "block sums").caused_by(e))?);
+        let blocks = Arc::new(blocks.map_err(|e| damaged(&self.path, "invalid block sums").caused_by(e))?);
         if self.cache.admits(blocks.held_bytes() as u64) {
             self.cache.insert_blocks(self.number, &blocks);
         }
@@ -254,7 +259,7 @@ impl OpenFile {
     pub(crate) fn block_counts(&self) -> Result<(usize, usize)> {
         let section = section(&self.path, &self.metadata, block_sums::KEY)?;
         let count = |at: usize| section.extra.get(at).and_then(|n| usize::try_from(*n).ok());
-        count(0).zip(count(1)).ok_or_else(|| damaged(&self.path, "number of blocks"))
+        count(0).zip(count(1)).ok_or_else(|| damaged(&self.path, "invalid block count"))
     }
 
     /// Decoded bytes per row in the widest page of a leaf.
@@ -285,7 +290,7 @@ struct Section {
 
 /// The footer's entry under `key`.
 fn section(path: &Path, metadata: &ArrowReaderMetadata, key: &str) -> Result<Section> {
-    let missing = || damaged(path, format!("no usable {key} in the footer"));
+    let missing = || damaged(path, format!("footer entry {key} is missing or invalid"));
     let pairs = metadata.metadata().file_metadata().key_value_metadata().ok_or_else(missing)?;
     let place = pairs.iter().find(|pair| pair.key == key).and_then(|pair| pair.value.as_deref());
     let numbers: Result<Vec<u64>, _> = place.ok_or_else(missing)?.split(',').map(str::parse).collect();
@@ -305,14 +310,14 @@ fn read_section(
     key: &str,
 ) -> Result<(Bytes, Vec<u64>)> {
     let Section { offset, length, checksum, extra } = section(path, metadata, key)?;
-    let outside = || damaged(path, format!("{key} lies outside of the file"));
+    let outside = || damaged(path, format!("{key} extends past the end of the file"));
     if offset.checked_add(length).is_none_or(|end| end > chunks.len()) {
         return Err(outside());
     }
     let length = usize::try_from(length).map_err(|_| outside())?;
     let bytes = chunks.bytes(offset, length).map_err(|e| read_error(path, e))?;
     if u64::from(crc32fast::hash(&bytes)) != checksum {
-        return Err(damaged(path, format!("{key} fails its checksum")));
+        return Err(damaged(path, format!("{key} checksum mismatch")));
     }
     Ok((bytes, extra))
 }
@@ -324,10 +329,14 @@ fn read_table_index(
     meta: &FileMeta,
 ) -> Result<TableIndex> {
     let (bytes, _) = read_section(chunks, path, metadata, table_index::KEY)?;
-    let tables = usize::try_from(meta.tables).map_err(|_| damaged(path, "number of tables"))?;
-    let index = TableIndex::decode(&bytes, tables).map_err(|e| damaged(path, "table index").caused_by(e))?;
+    let tables = usize::try_from(meta.tables).map_err(|_| damaged(path, "invalid table count"))?;
+    let index =
+        TableIndex::decode(&bytes, tables).map_err(|e| damaged(path, "invalid table index").caused_by(e))?;
     if index.rows() != meta.rows {
-        return Err(damaged(path, format!("table index rows={} recorded={}", index.rows(), meta.rows)));
+        return Err(damaged(
+            path,
+            format!("table index does not match the manifest: rows={} recorded={}", index.rows(), meta.rows),
+        ));
     }
     Ok(index)
 }
@@ -346,8 +355,8 @@ pub(crate) fn parquet_error(path: &Path, error: ParquetError) -> Error {
 /// A failed read is damage only if the file is short or fails a checksum.
 pub(crate) fn read_error(path: &Path, error: io::Error) -> Error {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => damaged(path, "ends early").caused_by(error),
+        io::ErrorKind::UnexpectedEof => damaged(path, "unexpected end of file").caused_by(error),
         io::ErrorKind::InvalidData => damaged(path, error),
-        _ => io_error("reading", path, error),
+        _ => io_error("read data file", path, error),
     }
 }

@@ -7,13 +7,13 @@ use std::path::Path;
 use model::{Code, Error};
 
 /// An I/O failure. It is never reported as corruption, because the stored bytes may be intact.
-pub(crate) fn io_error(doing: &str, path: &Path, error: io::Error) -> Error {
+pub(crate) fn io_error(action: &str, path: &Path, error: io::Error) -> Error {
     let code = if wal::is_out_of_space(&error) { Code::NoDiskSpace } else { Code::Io };
-    Error::with(code, format!("{doing} data file {}: {error}", path.display())).caused_by(error)
+    Error::with(code, format!("cannot {action} {}: {error}", path.display())).caused_by(error)
 }
 
 /// The file is corrupt.
 pub(crate) fn damaged(path: &Path, what: impl Display) -> Error {
     Error::with(Code::Damaged, format!("data file {}: {what}", path.display()))
-        .hint("put an intact copy of the file in its place and start again; queries of other times, and writes, go on")
+        .hint("restore the file from a backup and restart the server; writes and queries of other time ranges still work")
 }

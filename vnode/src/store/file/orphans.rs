@@ -37,7 +37,7 @@ fn supersedes(newer: &str, older: &str) -> bool {
 pub(crate) fn data_files(disk: &dyn Disk, dir: &Path) -> Result<BTreeSet<String>> {
     let entries = match disk.list(dir) {
         Err(e) if e.kind() == ErrorKind::NotFound => Vec::new(),
-        listed => listed.map_err(|e| io_error("listing the directory of", dir, e))?,
+        listed => listed.map_err(|e| io_error("list data directory", dir, e))?,
     };
     let names = entries.into_iter().filter(|entry| !entry.is_dir).map(|entry| entry.name);
     Ok(names.filter(|name| name.ends_with(".parquet") || name.ends_with(".parquet.tmp")).collect())

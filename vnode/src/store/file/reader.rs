@@ -231,7 +231,7 @@ fn gather(file: &OpenFile, pages: &mut VecDeque<Page>, selected: &[Range<u64>]) 
                 pages.pop_front();
             }
             let page = pages.front().filter(|page| page.rows.start <= start);
-            let page = page.ok_or_else(|| damaged(&file.path, "fewer rows than its index says"))?;
+            let page = page.ok_or_else(|| damaged(&file.path, "fewer rows than the table index lists"))?;
             let end = rows.end.min(page.rows.end);
             pieces.push(page.values.slice(len(&(page.rows.start..start)), len(&(start..end))));
             start = end;
@@ -241,7 +241,7 @@ fn gather(file: &OpenFile, pages: &mut VecDeque<Page>, selected: &[Range<u64>]) 
         return Ok(Arc::clone(piece));
     }
     let pieces: Vec<_> = pieces.iter().map(AsRef::as_ref).collect();
-    concat(&pieces).map_err(|e| Error::internal("joining pages").caused_by(e))
+    concat(&pieces).map_err(|e| Error::internal("cannot concatenate cached pages").caused_by(e))
 }
 
 /// Returns the pages of a leaf that contain selected rows, decoding and caching the missing ones.
@@ -271,13 +271,13 @@ fn decode(file: &OpenFile, leaf: usize, pages: Vec<Range<u64>>) -> Result<Vec<Ar
     let batch = parquet_reader(file, &[leaf], pages.iter().cloned(), rows)?.next_batch(file)?;
     let batch = batch.filter(|batch| batch.num_rows() == rows);
     let values = batch.and_then(|batch| batch.columns().first().map(|column| column.to_data()));
-    let values = values.ok_or_else(|| damaged(&file.path, "fewer rows than its index says"))?;
+    let values = values.ok_or_else(|| damaged(&file.path, "fewer rows than the table index lists"))?;
     let mut start = 0;
     let copies = pages.iter().map(|page| {
         // Copy, because a slice would pin the other pages too.
         let mut copy = MutableArrayData::new(vec![&values], false, len(page));
         copy.try_extend(0, start, start + len(page))
-            .map_err(|e| Error::internal("taking a page out of others").caused_by(e))?;
+            .map_err(|e| Error::internal("cannot copy a decoded page").caused_by(e))?;
         start += len(page);
         Ok(make_array(copy.freeze()))
     });
@@ -301,7 +301,7 @@ pub(crate) fn trim_to_time(
     let pages =
         pages_of(file, leaf, &rows)?.into_iter().map(|page| Some((page.rows, ticks_of(&page.values)?)));
     let pages: Option<Vec<_>> = pages.collect();
-    let pages = pages.ok_or_else(|| damaged(&file.path, "no timestamps"))?;
+    let pages = pages.ok_or_else(|| damaged(&file.path, "timestamp column is missing or invalid"))?;
     let mut next = 0;
     let cut = selected.into_iter().filter_map(|RowRange { table, rows }| {
         while pages.get(next).is_some_and(|(page, _)| page.end <= rows.start) {
@@ -325,7 +325,7 @@ pub(crate) fn trim_to_time(
 /// The row range of each page that contains selected rows.
 fn page_rows(file: &OpenFile, leaf: usize, selected: &[Range<u64>]) -> Result<Vec<Range<u64>>> {
     let metadata = file.metadata.metadata();
-    let no_index = || damaged(&file.path, "no page index");
+    let no_index = || damaged(&file.path, "page index is missing");
     let offsets = metadata.offset_index().ok_or_else(no_index)?;
     let (mut found, mut selected) = (Vec::new(), selected.iter().peekable());
     let mut group_start = 0;

@@ -91,7 +91,7 @@ impl FileWriter {
     pub(crate) fn create(disk: Arc<dyn Disk>, dir: &Path, spec: FileSpec, schema: SchemaRef) -> Result<Self> {
         let path = dir.join(&spec.name);
         let temporary = dir.join(format!("{}.tmp", spec.name));
-        let file = disk.create(&temporary).map_err(|e| io_error("creating", &temporary, e))?;
+        let file = disk.create(&temporary).map_err(|e| io_error("create data file", &temporary, e))?;
         let temporary = Temporary { disk: Arc::clone(&disk), path: temporary, is_renamed: false };
         let sink = Sink::new(file);
         let parquet = || -> std::result::Result<_, ParquetError> {
@@ -184,11 +184,12 @@ impl FileWriter {
     fn error(&self, error: ParquetError) -> model::Error {
         match error {
             ParquetError::External(source) => match source.downcast::<io::Error>() {
-                Ok(io) => io_error("writing", &self.temporary.path, *io),
+                Ok(io) => io_error("write data file", &self.temporary.path, *io),
                 Err(other) => model::Error::internal(other),
             },
             other => {
-                model::Error::internal(format!("encoding {}", self.temporary.path.display())).caused_by(other)
+                model::Error::internal(format!("cannot encode data file {}", self.temporary.path.display()))
+                    .caused_by(other)
             }
         }
     }
@@ -197,7 +198,7 @@ impl FileWriter {
     /// footer key `key`.
     fn append(&mut self, key: &str, bytes: &[u8], more: &str) -> Result<()> {
         let offset = self.file.bytes_written();
-        self.file.write_all(bytes).map_err(|e| io_error("writing", &self.temporary.path, e))?;
+        self.file.write_all(bytes).map_err(|e| io_error("write data file", &self.temporary.path, e))?;
         let place = format!("{offset},{},{}{more}", bytes.len(), crc32fast::hash(bytes));
         self.file.append_key_value_metadata(KeyValue::new(key.to_owned(), place));
         Ok(())
@@ -215,12 +216,15 @@ impl FileWriter {
         self.append(block_sums::KEY, &blocks.encode()?, &counts)?;
         self.file.finish().map_err(|e| self.error(e))?;
         // The sink's checksum is complete only after buffered bytes have reached it.
-        self.file.flush().map_err(|e| io_error("writing", &self.temporary.path, e))?;
-        let (bytes, checksum, footer) =
-            self.file.inner_mut().complete().map_err(|e| io_error("writing", &self.temporary.path, e))?;
+        self.file.flush().map_err(|e| io_error("write data file", &self.temporary.path, e))?;
+        let (bytes, checksum, footer) = self
+            .file
+            .inner_mut()
+            .complete()
+            .map_err(|e| io_error("write data file", &self.temporary.path, e))?;
         self.disk
             .rename(&self.temporary.path, &self.path)
-            .map_err(|e| io_error("renaming", &self.temporary.path, e))?;
+            .map_err(|e| io_error("rename data file", &self.temporary.path, e))?;
         self.temporary.is_renamed = true;
         let time = self.tables.time();
         Ok(FileMeta {

@@ -136,7 +136,7 @@ impl BucketWriter<'_> {
         let at = self.schema.columns.iter().position(|c| c.id == ColumnId::TIMESTAMP);
         let ticks = at.and_then(|at| merged.columns.get(at)).and_then(|array| ticks_of(array));
         let ticks =
-            ticks.ok_or_else(|| Error::internal(format!("table {} without timestamps", self.owner)))?;
+            ticks.ok_or_else(|| Error::internal(format!("table {} has no timestamp column", self.owner)))?;
         let mut columns = Vec::with_capacity(schema.fields().len());
         columns.push(tbname(&merged.runs, &names)?);
         columns.extend(merged.columns);
@@ -161,7 +161,7 @@ fn tbname(runs: &[Run], names: &BTreeMap<TableUid, Arc<str>>) -> Result<ArrayRef
         runs.iter().map(|run| names.get(&run.table).map(|name| &**name).unwrap_or_default()),
     );
     let array = DictionaryArray::<Int32Type>::try_new(Int32Array::from(keys), Arc::new(values))
-        .map_err(|e| Error::internal("table names of a data file").caused_by(e))?;
+        .map_err(|e| Error::internal("cannot build the tbname column of a data file").caused_by(e))?;
     Ok(Arc::new(array))
 }
 

@@ -69,7 +69,7 @@ impl FlushJob {
         }
         if !files.is_empty() {
             let dir = &self.options.dir;
-            self.options.disk.sync_dir(dir).map_err(|e| io_error("syncing the directory of", dir, e))?;
+            self.options.disk.sync_dir(dir).map_err(|e| io_error("sync data directory", dir, e))?;
         }
         Ok(FlushOutcome { generation: self.memtable.generation, files, last_version: self.last_version })
     }

@@ -199,7 +199,8 @@ impl Blocks {
                 }
             }
         }
-        zstd::bulk::compress(&raw, 3).map_err(|e| Error::internal("compressing block sums").caused_by(e))
+        zstd::bulk::compress(&raw, 3)
+            .map_err(|e| Error::internal("cannot compress the block sums").caused_by(e))
     }
 }
 

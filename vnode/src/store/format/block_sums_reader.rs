@@ -21,7 +21,7 @@ impl BlockSumsReader {
     /// Decodes `len` blocks written by [`Blocks::encode`](super::block_sums::Blocks::encode). The caller has
     /// verified the checksum.
     pub(crate) fn decode(bytes: &[u8], len: usize, columns: usize) -> Result<Self> {
-        let damaged = || Error::with(Code::Damaged, "block sums");
+        let damaged = || Error::with(Code::Damaged, "invalid block sums");
         let numbers = Self::numbers(len, columns).ok_or_else(damaged)?;
         let raw_len = numbers.checked_mul(8).ok_or_else(damaged)?;
         let raw = zstd::bulk::decompress(bytes, raw_len).map_err(|e| damaged().caused_by(e))?;

@@ -101,12 +101,13 @@ impl TableIndex {
         column(&mut self.ends.iter().copied());
         column(&mut self.firsts.iter().map(|t| t.cast_unsigned()));
         column(&mut self.lasts.iter().map(|t| t.cast_unsigned()));
-        zstd::bulk::compress(&raw, 3).map_err(|e| Error::internal("compressing a table index").caused_by(e))
+        zstd::bulk::compress(&raw, 3)
+            .map_err(|e| Error::internal("cannot compress the table index").caused_by(e))
     }
 
     /// Reads what [`encode`](Self::encode) wrote for `tables` tables. The caller has checked the checksum.
     pub(crate) fn decode(bytes: &[u8], tables: usize) -> Result<Self> {
-        let damaged = || Error::with(Code::Damaged, "table index");
+        let damaged = || Error::with(Code::Damaged, "invalid table index");
         let raw_len = tables.checked_mul(32).ok_or_else(damaged)?;
         let raw = zstd::bulk::decompress(bytes, raw_len).map_err(|e| damaged().caused_by(e))?;
         if raw.len() != raw_len {

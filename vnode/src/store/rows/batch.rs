@@ -59,7 +59,7 @@ impl MergedBatch {
             .iter()
             .map(|column| filter(column, &mask))
             .collect::<Result<_, ArrowError>>()
-            .map_err(|e| Error::internal("leaving out dropped tables").caused_by(e))?;
+            .map_err(|e| Error::internal("cannot filter out rows of dropped tables").caused_by(e))?;
         Ok(Self { columns, runs, rows })
     }
 }
@@ -250,7 +250,7 @@ impl BatchBuilder {
             .enumerate()
             .map(|(at, column)| self.column(at, &column.data_type))
             .collect::<Result<_, ArrowError>>()
-            .map_err(|e| Error::internal("gathering rows of a scan").caused_by(e))?;
+            .map_err(|e| Error::internal("cannot build a scan batch").caused_by(e))?;
         let merged = MergedBatch { columns, runs: std::mem::take(&mut self.runs), rows: self.rows };
         *self = Self::default();
         Ok(merged)

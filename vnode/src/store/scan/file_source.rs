@@ -125,7 +125,8 @@ impl FileSource {
         }
         let need_ticks = !is_only_source || !whole || !range.deletions.none_after(version);
         let key = range.projection.key.column().filter(|_| !is_only_source);
-        let key = key.map(|id| file.leaf(id).ok_or_else(|| damaged(&file.path, "no column of the key")));
+        let key =
+            key.map(|id| file.leaf(id).ok_or_else(|| damaged(&file.path, "composite key column is missing")));
         let mut leaves =
             Leaves::of(&file, &range.projection, need_ticks, !is_only_source && data.meta.partial);
         leaves.read_key(key.transpose()?);
@@ -348,14 +349,14 @@ impl FileSource {
             }
         };
         let batch =
-            reader.next().ok_or_else(|| damaged(&self.file.path, "fewer rows than its index says"))?;
+            reader.next().ok_or_else(|| damaged(&self.file.path, "fewer rows than the table index lists"))?;
         self.reader = Some(reader);
         let Decoded { mut columns, rows } = batch?;
         if let Some(times) = self.times.take() {
             let leaf = self.file.leaf(ColumnId::TIMESTAMP);
             let place = leaf.and_then(|leaf| self.leaves.all.binary_search(&leaf).ok());
             let place = place.filter(|place| *place <= columns.len() && rows <= times.len());
-            let place = place.ok_or_else(|| damaged(&self.file.path, "more rows than times"))?;
+            let place = place.ok_or_else(|| damaged(&self.file.path, "more rows than timestamps"))?;
             columns.insert(place, times.slice(0, rows));
             self.times = Some(times.slice(rows, times.len() - rows));
         }
@@ -387,7 +388,7 @@ impl FileSource {
             let array = self.file.leaf(projected.id).and_then(column);
             if let Some(array) = array.as_ref().filter(|array| *array.data_type() != projected.data_type) {
                 let what = format!(
-                    "column id={} type={} expected={}",
+                    "wrong column type: id={} type={} expected={}",
                     projected.id,
                     array.data_type(),
                     projected.data_type
@@ -400,13 +401,13 @@ impl FileSource {
             None => ScalarBuffer::default(),
             Some(leaf) => column(leaf)
                 .and_then(|array| ticks_of(&array))
-                .ok_or_else(|| damaged(&self.file.path, "no timestamps"))?,
+                .ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?,
         };
         let keys = match self.leaves.key {
             None => RowKeys::None,
             Some(leaf) => column(leaf)
                 .and_then(|array| RowKeys::of(&array))
-                .ok_or_else(|| damaged(&self.file.path, "a key of another type"))?,
+                .ok_or_else(|| damaged(&self.file.path, "composite key column has the wrong type"))?,
         };
         let presence = match self.leaves.presence.and_then(column) {
             None => Presence::Complete,

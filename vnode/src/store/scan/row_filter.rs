@@ -104,7 +104,8 @@ impl RowFilterEvaluator {
         for batch in RowReader::new(file, &self.leaves, &evaluated, self.read_options)? {
             let batch = batch?;
             if let Some(column) = self.ticks_at.and_then(|at| batch.columns.get(at)) {
-                let read = ticks_of(column).ok_or_else(|| damaged(&file.path, "no timestamps"))?;
+                let read = ticks_of(column)
+                    .ok_or_else(|| damaged(&file.path, "timestamp column is missing or invalid"))?;
                 ticks.extend_from_slice(&read);
                 times = Some(column.data_type().clone());
             }
@@ -112,7 +113,8 @@ impl RowFilterEvaluator {
         }
         (self.evaluated, self.matched) = (evaluated.iter().map(RowRange::len).sum(), matched.count());
         let times = times.map(|data_type| cast(&matched.ticks(&ticks), &data_type)).transpose();
-        let times = times.map_err(|e| Error::internal("times of rows").caused_by(e))?;
+        let times = times
+            .map_err(|e| Error::internal("cannot convert the timestamps of filtered rows").caused_by(e))?;
         Ok(FilteredRows { rows: matched.rows.into(), times })
     }
 

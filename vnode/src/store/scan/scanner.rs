@@ -508,7 +508,7 @@ impl Scan {
             });
         let options = RecordBatchOptions::new().with_row_count(Some(rows.rows));
         let batch = RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect(), &options);
-        batch.map_err(|e| Error::internal("rows of a scan do not fit its schema").caused_by(e))
+        batch.map_err(|e| Error::internal("scan batch does not match the output schema").caused_by(e))
     }
 
     fn reads_tags(&self) -> bool {
@@ -544,7 +544,7 @@ impl Scan {
 }
 
 fn tag_error(error: ArrowError) -> Error {
-    Error::internal("names and tags of rows").caused_by(error)
+    Error::internal("cannot build the tag columns of a scan").caused_by(error)
 }
 
 fn timestamp_type(precision: Precision) -> arrow_schema::DataType {

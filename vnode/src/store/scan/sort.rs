@@ -26,5 +26,5 @@ pub(crate) fn sort_by_time(
             .map(|rows| take_record_batch(&all, &UInt32Array::from(rows.to_vec())))
             .collect()
     };
-    sorted().map_err(|e| Error::internal("sorting rows by time").caused_by(e))
+    sorted().map_err(|e| Error::internal("cannot sort rows by time").caused_by(e))
 }

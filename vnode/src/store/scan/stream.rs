@@ -100,7 +100,7 @@ async fn next(state: State) -> Option<(Result<RecordBatch>, State)> {
                 prefetch_batches = (prefetch_batches * 2).min(PREFETCH_BATCHES_MAX);
                 batches = prefetch.batches;
             }
-            Err(error) => batches.push_back(Err(Error::internal("a scan broke off").caused_by(error))),
+            Err(error) => batches.push_back(Err(Error::internal("scan task failed").caused_by(error))),
         }
     }
     let item = batches.pop_front()?.map(|(batch, _)| batch);

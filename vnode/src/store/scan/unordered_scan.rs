@@ -78,7 +78,7 @@ impl UnorderedScan {
             .map(|tag_column| tag_column.as_ref().map(|tag_column| tag_column.expand(&tables)).transpose());
         let tag_columns = tag_columns
             .collect::<Result<_, _>>()
-            .map_err(|e| Error::internal("names and tags of rows").caused_by(e))?;
+            .map_err(|e| Error::internal("cannot build the tag columns of a scan").caused_by(e))?;
         Ok(Some((output.finish(projection)?, tag_columns)))
     }
 }

@@ -171,7 +171,8 @@ impl CacheHits {
         }
         let columns = projection.columns.iter().map(|column| self.column(rows, column));
         let columns = columns.collect::<Result<_, ArrowError>>();
-        let columns = columns.map_err(|e| Error::internal("rows of the last cache").caused_by(e))?;
+        let columns =
+            columns.map_err(|e| Error::internal("cannot build a batch from the last cache").caused_by(e))?;
         Ok(MergedBatch { columns, runs, rows: rows.len() })
     }
 

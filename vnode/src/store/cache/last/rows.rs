@@ -105,7 +105,7 @@ impl LastRows {
         }
         let Some(rows) = IncomingRows::new(block, &self.layout) else {
             // Blocks are checked before they are proposed.
-            tracing::error!(owner = %block.owner, "rows that do not fit their table's columns");
+            tracing::error!(owner = %block.owner, "rows do not match the table schema, clearing its last cache");
             while self.shrink() {}
             return;
         };
