@@ -37,7 +37,7 @@ async fn commits_are_fenced_ordered_and_survive() {
     let vnode = open(dir.path(), &time).await;
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
     grow(&vnode, 60).await;
-    // C021: three commits at once, then a late retry of the second.
+    // Three commits at once, then a late retry of the second.
     let (one, two, three) = tokio::join!(
         vnode.commit(commit(ME, 1, 1, 10)),
         vnode.commit(commit(ME, 1, 2, 16)),
@@ -48,7 +48,7 @@ async fn commits_are_fenced_ordered_and_survive() {
     vnode.commit(commit(ME, 1, 2, 16)).await.unwrap();
     assert_eq!(committed(&vnode), Some(13));
 
-    // C006: the vgroup moves on.
+    // The vgroup moves on.
     let other = ConsumerId(12);
     own(&vnode, "g", other, 2).await;
     let zombie = vnode.commit(commit(ME, 1, 9, 9_000)).await.unwrap_err();
@@ -103,7 +103,7 @@ async fn a_commit_beyond_the_end_is_refused() {
     vnode.close().await.unwrap();
 }
 
-/// C023: the machine has lost the end of the log, and with it rows and commits; the consumer lives and tries again.
+/// The machine has lost the end of the log, and with it rows and commits; the consumer lives and tries again.
 #[tokio::test]
 async fn a_retry_after_the_log_was_cut_stores_what_is_left_and_nothing_beyond() {
     let (dir, synced) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -150,10 +150,7 @@ async fn rule_06_rule_07_a_stale_owner_reads_nothing_and_a_parked_one_is_release
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
     let mut parked = subscribe(&vnode, OffsetReset::Earliest).await;
     assert!(drain(&mut parked).is_empty());
-    let waiting = tokio::spawn(async move {
-        parked.ready().await;
-        parked.read(i64::MAX).unwrap_err().code()
-    });
+    let waiting = park(parked).await;
     own(&vnode, "g", ConsumerId(12), 2).await;
     assert_eq!(waiting.await.unwrap(), Code::ConsumerMismatch);
     assert_eq!(

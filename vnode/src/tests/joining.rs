@@ -80,7 +80,7 @@ async fn the_later_write_wins_within_a_record() {
     vnode.close().await.unwrap();
 }
 
-/// A device that sends row by row makes one stretch of rows, not one a write.
+/// A device that sends row by row makes one run of rows, not one per write.
 #[tokio::test]
 async fn rows_of_one_table_follow_each_other() {
     let dir = tempfile::tempdir().unwrap();

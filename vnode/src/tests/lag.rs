@@ -156,7 +156,7 @@ async fn a_group_that_has_read_all_it_can_see_is_not_behind() {
     vnode.close().await.unwrap();
 }
 
-/// C017, C019: what retention takes is counted once, before and after a reader comes upon it, and `none` refuses it.
+/// What retention takes is counted once, before and after a reader comes upon it, and `none` refuses it.
 #[tokio::test]
 async fn what_retention_takes_is_counted_and_none_refuses_it() {
     let dir = tempfile::tempdir().unwrap();
@@ -207,7 +207,7 @@ async fn what_retention_takes_is_counted_and_none_refuses_it() {
     vnode.close().await.unwrap();
 }
 
-/// C073: damage in an old segment is met by whoever reads there, and by nobody else.
+/// Damage in an old segment is met by whoever reads there, and by nobody else.
 #[tokio::test]
 async fn damage_in_an_old_segment_stops_readers_alone() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Shards that share memory.
+//! Vnodes that share memory.
 
 use super::lag::Watched;
 use super::*;

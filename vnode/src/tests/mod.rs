@@ -10,6 +10,7 @@ mod joining;
 mod keys;
 mod lag;
 mod last;
+mod layers;
 mod memory;
 mod model_based;
 mod optimizer;
@@ -264,4 +265,17 @@ pub(super) fn drain(subscription: &mut Subscription) -> Vec<(String, Vec<Row>)> 
         seen.push((batch.json.clone(), rows));
     }
     seen
+}
+
+/// Returns once `reader` is waiting for a record. The task yields the error of the read that follows its wake-up.
+pub(super) async fn park(mut reader: Subscription) -> tokio::task::JoinHandle<model::Code> {
+    let (parked, is_parked) = tokio::sync::oneshot::channel();
+    let task = tokio::spawn(async move {
+        let mut ready = Box::pin(reader.ready());
+        parked.send(futures::poll!(&mut ready).is_pending()).unwrap();
+        ready.await;
+        reader.read(i64::MAX).unwrap_err().code()
+    });
+    assert!(is_parked.await.unwrap(), "the reader did not have to wait");
+    task
 }

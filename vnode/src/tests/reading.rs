@@ -8,7 +8,7 @@ fn events(seen: Vec<(String, Vec<Row>)>) -> Vec<String> {
     seen.into_iter().map(|(json, _)| json).collect()
 }
 
-/// Spec 2.3: a block a table, in the order of writing; only what the write named.
+/// A block a table, in the order of writing; only what the write named.
 #[tokio::test]
 async fn a_database_topic_shows_each_table_by_itself() {
     let dir = tempfile::tempdir().unwrap();
@@ -36,7 +36,7 @@ async fn a_database_topic_shows_each_table_by_itself() {
     vnode.close().await.unwrap();
 }
 
-/// Spec 2.4: the record that reaches the limit is still included, and none is ever split.
+/// The record that reaches the limit is still included, and none is ever split.
 #[tokio::test]
 async fn a_batch_ends_with_the_record_that_reaches_the_limit() {
     let dir = tempfile::tempdir().unwrap();
@@ -348,11 +348,7 @@ async fn rule_07_closing_ends_a_reader_that_waits() {
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
     let mut reader = subscribe(&vnode, OffsetReset::Latest).await;
     assert!(drain(&mut reader).is_empty());
-    let waiting = tokio::spawn(async move {
-        reader.ready().await;
-        reader.read(i64::MAX).unwrap_err().code()
-    });
-    tokio::task::yield_now().await;
+    let waiting = park(reader).await;
     vnode.close().await.unwrap();
     assert_eq!(waiting.await.unwrap(), Code::ShuttingDown);
 }
@@ -487,7 +483,7 @@ pub(super) fn texts(reader: &mut Subscription) -> Vec<Vec<String>> {
     rows
 }
 
-/// Spec 1.4 and 1.5, cases 47, 48 and 54: tags count as they were when a row was written.
+/// Tags count as they were when a row was written.
 #[tokio::test]
 async fn a_query_topic_sees_tags_as_of_each_write() {
     let dir = tempfile::tempdir().unwrap();
@@ -510,7 +506,7 @@ async fn a_query_topic_sees_tags_as_of_each_write() {
     vnode.close().await.unwrap();
 }
 
-/// Spec 1.4, case C045: the children of a stable topic are those that match when they are written.
+/// The children of a stable topic are those that match when they are written.
 #[tokio::test]
 async fn a_stable_topic_filters_as_of_each_write() {
     let dir = tempfile::tempdir().unwrap();
@@ -548,7 +544,7 @@ async fn a_stable_topic_filters_as_of_each_write() {
     vnode.close().await.unwrap();
 }
 
-/// Spec 1.5, cases 52, 53: a table made again is another one until RELOAD, which delivers what was kept meanwhile.
+/// A table made again is another one until RELOAD, which delivers what was kept meanwhile.
 #[tokio::test]
 async fn reload_finds_what_a_standing_topic_left() {
     let dir = tempfile::tempdir().unwrap();
@@ -587,10 +583,7 @@ async fn rule_07_a_dropped_topic_ends_its_readers() {
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
     let mut reader = subscribe(&vnode, OffsetReset::Earliest).await;
     assert!(drain(&mut reader).is_empty());
-    let waiting = tokio::spawn(async move {
-        reader.ready().await;
-        reader.read(i64::MAX).unwrap_err().code()
-    });
+    let waiting = park(reader).await;
     vnode.apply_topic(TopicDdl::Drop(T)).await.unwrap();
     assert_eq!(waiting.await.unwrap(), Code::TopicNotExist);
     assert_eq!(vnode.offsets(T, "g").committed, None);

@@ -8,7 +8,7 @@ async fn rows_survive_a_crash_a_flush_and_a_close() {
     let dir = tempfile::tempdir().unwrap();
     let time = clock();
     let mut expected = Vec::new();
-    // C079, C075: rows stay once each, the later value wins, whatever way the vnode ended.
+    // Rows stay once each, the later value wins, whatever way the vnode ended.
     for round in 0..6 {
         let vnode = open(dir.path(), &time).await;
         if round == 0 {
@@ -63,7 +63,6 @@ async fn a_checkpoint_brings_everything_back_without_the_log() {
     vnode.close().await.unwrap();
 }
 
-/// C025
 #[tokio::test]
 async fn a_lost_checkpoint_is_rebuilt_from_a_whole_log() {
     let dir = tempfile::tempdir().unwrap();
@@ -98,7 +97,6 @@ async fn a_lost_checkpoint_is_rebuilt_from_a_whole_log() {
     vnode.close().await.unwrap();
 }
 
-/// C025
 #[tokio::test]
 async fn a_lost_checkpoint_is_refused_where_the_log_was_cut() {
     let dir = tempfile::tempdir().unwrap();
