@@ -1,24 +1,43 @@
-//! The database behind every protocol: sessions, authorization, statements, writes and queries.
+//! The database behind every protocol: sessions, authorization, statements, writes, queries and subscriptions.
+//!
+//! This crate knows no transport. A protocol adapter calls [`Engine::log_in`] and [`Engine::session`], then
+//! [`Engine::execute`], [`Engine::start_write`], [`Engine::write_lines`] or [`Engine::subscriptions`].
+//!
+//! Each layer imports only those below it:
+//!
+//! 1. `statement`, `write`, `subscription`: the requests.
+//! 2. `ddl`, `system`: schema changes and system tables.
+//! 3. `resolve`, `privileges`, `topic_status`: name resolution, authorization and other lookups.
+//! 4. `engine` and its parts: sessions, the query runtime, running compactions and streams.
+//! 5. [`routing`]: the traits through which all of these reach vnodes and the mnode.
+//!
+//! [`local`] implements the routing traits over a data directory. No other module imports it.
 
 mod clock;
+mod compactions;
+mod config;
+mod ddl;
 mod engine;
 mod execution;
 pub mod local;
 mod privileges;
 mod resolve;
+pub mod routing;
 mod session;
 mod statement;
+mod stream_registry;
 mod subscription;
 mod system;
+mod topic_status;
 mod write;
 
 pub use clock::SystemClock;
-pub use engine::{Engine, Limits};
+pub use config::{Components, Limits};
+pub use engine::Engine;
 pub use execution::outcome::{Outcome, ResultStream};
 pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
-pub use session::Session;
-pub use statement::StatementContext;
-pub use subscription::service::Subscriptions;
+pub use session::{Session, StatementContext};
+pub use subscription::Subscriptions;
 pub use write::{StartedWrite, WriteTarget};

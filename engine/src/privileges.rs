@@ -1,97 +1,70 @@
-//! Who may do what: the checks before a statement touches a database, GRANT and REVOKE, and how rights are shown.
+//! Authorizes requests against the catalog cache. The rules are those of [`mnode::Privileges`].
 
-use mnode::{Access, Grant, User};
+use std::sync::Arc;
+
+use mnode::{Access, Database, Metadata, TopicInfo};
 use model::{Code, Error, Result};
-use query::ast::Right;
 
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::system::{Cell, Kind, SystemTable};
 
 impl Engine {
-    /// Refuses databases of which the session may not know, in the words for those that are not there.
-    pub(crate) fn require_seen(&self, session: &Session, database: &str) -> Result<()> {
-        self.mnode.access(&session.user, database).map(|_| ())
+    pub(crate) fn require_visible(&self, session: &Session, database: &str) -> Result<()> {
+        self.cache.metadata().privileges(&session.user).database(database).map(drop)
     }
 
-    pub(crate) fn may_read(&self, session: &Session, database: &str) -> Result<()> {
-        let access = self.mnode.access(&session.user, database)?;
-        access.read.then_some(()).ok_or_else(|| needs("READ", database))
+    pub(crate) fn require_read(&self, session: &Session, database: &str) -> Result<()> {
+        require(&self.cache.metadata(), &session.user, database, "READ", |access| access.read).map(drop)
     }
 
-    pub(crate) fn may_write(&self, session: &Session, database: &str) -> Result<()> {
-        let access = self.mnode.access(&session.user, database)?;
-        access.write.then_some(()).ok_or_else(|| needs("WRITE", database))
+    pub(crate) fn require_write(&self, session: &Session, database: &str) -> Result<()> {
+        writable(&self.cache.metadata(), &session.user, database).map(drop)
     }
 
-    /// For what tables look like: who fills them has to know, too.
-    pub(crate) fn may_read_or_write(&self, session: &Session, database: &str) -> Result<()> {
-        let access = self.mnode.access(&session.user, database)?;
-        (access.read || access.write).then_some(()).ok_or_else(|| needs("READ or WRITE", database))
+    /// For schemas, which writers need too.
+    pub(crate) fn require_read_or_write(&self, session: &Session, database: &str) -> Result<()> {
+        require(&self.cache.metadata(), &session.user, database, "READ or WRITE", Access::any).map(drop)
     }
 
-    /// GRANT, or REVOKE where not `give`.
-    pub(crate) async fn grant(&self, session: &Session, give: bool, right: Right, user: &str) -> Result<()> {
-        let grant = match right {
-            Right::Subscribe(topic) => Grant::Subscribe(topic),
-            Right::Database { name, read, write } => Grant::Database { name, access: Access { read, write } },
-        };
-        if give {
-            self.mnode.grant(&session.user, user, grant).await
-        } else {
-            self.mnode.revoke(&session.user, user, grant).await
-        }
+    pub(crate) fn require_owner(&self, session: &Session, database: &str) -> Result<()> {
+        let metadata = self.cache.metadata();
+        let privileges = metadata.privileges(&session.user);
+        privileges.require_owner(&privileges.database(database)?.creator)
     }
 
-    /// The users that the session may know of: super users know all, others themselves.
-    pub(crate) fn users_seen(&self, session: &Session) -> Vec<User> {
-        let mut users = self.mnode.users();
-        let is_own = |user: &User| *user.name == *session.user;
-        if !users.iter().any(|user| user.super_user && is_own(user)) {
-            users.retain(is_own);
-        }
-        users
+    pub(crate) fn visible_topic(&self, session: &Session, name: &str) -> Result<Arc<TopicInfo>> {
+        self.cache.metadata().privileges(&session.user).topic(name).cloned()
     }
 
-    /// Who may do what; only root sees the rights of others.
-    pub(crate) fn ins_user_privileges(&self, session: &Session) -> SystemTable {
-        let mut table = SystemTable::new(&[
-            ("user_name", Kind::Text),
-            ("privilege", Kind::Text),
-            ("db_name", Kind::Text),
-            ("table_name", Kind::Text),
-            ("condition", Kind::Text),
-            ("notes", Kind::Text),
-        ]);
-        let catalog = self.mnode.catalog();
-        for user in &self.users_seen(session) {
-            let mut row = |privilege: &str, object: &str| {
-                let cells = [user.name.as_str(), privilege, object, "", "", ""];
-                table.push(cells.map(Cell::from));
-            };
-            if user.super_user {
-                row("all", "all");
-            }
-            let names = user.databases.iter().filter_map(|(id, access)| {
-                let found = catalog.databases().find(|database| database.info.id == *id)?;
-                Some((found.info.name.as_str(), *access))
-            });
-            for (name, access) in names.chain([("all", user.everywhere)]) {
-                for (granted, privilege) in [(access.read, "read"), (access.write, "write")] {
-                    if granted {
-                        row(privilege, name);
-                    }
-                }
-            }
-            for topic in user.topics.iter().filter_map(|id| catalog.topic_by_id(*id)) {
-                row("subscribe", &topic.name);
-            }
-        }
-        table
+    /// The visible databases for which the user's access passes `filter`, in name order.
+    pub(crate) fn visible_databases(
+        &self,
+        session: &Session,
+        filter: fn(Access) -> bool,
+    ) -> Vec<Arc<Database>> {
+        let metadata = self.cache.metadata();
+        let privileges = metadata.privileges(&session.user);
+        let visible = metadata.catalog().databases().filter(|database| privileges.sees_database(database));
+        visible.filter(|database| filter(privileges.access(database))).cloned().collect()
     }
 }
 
-/// What a user who may know of the database lacks.
-fn needs(right: &str, database: &str) -> Error {
-    Error::with(Code::PermissionDenied, database).hint(format!("ask root for {right} on {database}.*"))
+/// The database called `name`, if `user` may write to it.
+pub(crate) fn writable<'a>(metadata: &'a Metadata, user: &str, name: &str) -> Result<&'a Database> {
+    require(metadata, user, name, "WRITE", |access| access.write)
+}
+
+fn require<'a>(
+    metadata: &'a Metadata,
+    user: &str,
+    name: &str,
+    privilege: &str,
+    suffices: fn(Access) -> bool,
+) -> Result<&'a Database> {
+    let privileges = metadata.privileges(user);
+    let database = privileges.database(name)?;
+    if suffices(privileges.access(database)) {
+        return Ok(database);
+    }
+    Err(Error::with(Code::PermissionDenied, name).hint(format!("ask root for {privilege} on {name}.*")))
 }

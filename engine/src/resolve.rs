@@ -1,156 +1,132 @@
-//! What the names in statements mean.
+//! Resolves table names: super tables from the catalog cache, other tables from their vgroup.
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind, VgroupId, vgroup_slot};
-use query::ast::{ObjectName, Query};
-use query::plan::{Relations, no_table, relations_named};
-use query::source::{Relation, RelationKind, VnodeSource};
-use vnode::Vnode;
+use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId, vgroup_slot};
+use query::ast::ObjectName;
 
 use crate::engine::Engine;
-use crate::session::Session;
-use crate::statement::StatementContext;
-use crate::system;
+use crate::routing::VnodeClient;
+use crate::session::{Session, StatementContext};
 
-/// A child or normal table, and the shard that has it.
+/// A child or normal table.
 pub(crate) struct FoundTable {
     pub database: Arc<DatabaseInfo>,
-    pub vnode: Arc<Vnode>,
+    pub vgroup: VgroupId,
     pub table: Arc<TableInfo>,
 }
 
-/// What `db.name` is.
+/// What a name refers to.
 pub(crate) enum Found {
     Stable { database: Arc<DatabaseInfo>, stable: Arc<StableInfo> },
     Table(FoundTable),
 }
 
-/// What a table is looked up for: which right that takes, and which shards of a super table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// Its rows are read.
-    Read,
-    /// Rows of it are deleted.
-    Delete,
-    /// A topic is made of it: what it is, is asked, not what is in its shards, and of these some may be offline.
-    Topic,
+/// The vgroup that a table of this name belongs to, whether or not it exists.
+pub(crate) fn vgroup_for(database: &DatabaseInfo, table: &str) -> Result<VgroupId> {
+    vgroup_slot(table, database.vgroups.len())
+        .and_then(|slot| database.vgroups.get(slot).copied())
+        .ok_or_else(|| Error::internal(format!("database {} has no vgroups", database.name)))
+}
+
+/// A vgroup that the catalog listed a moment ago can only be missing because its database is being dropped.
+fn explain_missing_vgroup(error: Error) -> Error {
+    if error.code() == Code::InvalidVgroup { Error::of(Code::DatabaseDropping) } else { error }
 }
 
 impl Engine {
-    /// The database that a name is in: its own, else the session's.
-    pub(crate) fn database_of<'a>(&self, cx: &'a StatementContext, name: &'a ObjectName) -> Result<&'a str> {
-        let database = name.database.as_deref().or(cx.database.as_deref());
-        database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified).or_at(name.at.0))
+    /// The client for a vgroup taken from the catalog.
+    pub(crate) fn vnode(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
+        self.router.route(vgroup).map_err(explain_missing_vgroup)
     }
 
-    /// `error` for a table or super table that is not there, with the place where it was named, and with a name of the
-    /// database that differs in case only.
-    pub(crate) fn missing(&self, database: &str, name: &ObjectName, error: Error) -> Error {
-        let error = error.or_at(name.at.0);
-        let catalog = self.mnode.catalog();
-        let Ok(found) = catalog.database(database) else { return error };
-        let vnodes = found.info.vgroups.iter().filter_map(|&vgroup| self.shard(vgroup).ok());
-        let stables = found.stables.keys().find(|known| known.eq_ignore_ascii_case(&name.name)).cloned();
-        let known = stables
-            .or_else(|| vnodes.into_iter().find_map(|vnode| vnode.table_name_but_for_case(&name.name)));
-        error.hint_case(&name.name, known.as_deref())
+    /// The clients for those of `vgroups` that are not known to be offline.
+    pub(crate) fn online(&self, vgroups: &[VgroupId]) -> Vec<Arc<dyn VnodeClient>> {
+        vgroups.iter().filter_map(|&vgroup| self.router.route(vgroup).ok()).collect()
     }
 
-    /// The vgroup where a table of this name lives, whether it exists or not.
-    pub(crate) fn vgroup_for(database: &DatabaseInfo, table: &str) -> Result<VgroupId> {
-        vgroup_slot(table, database.vgroups.len())
-            .and_then(|slot| database.vgroups.get(slot).copied())
-            .ok_or_else(|| Error::internal(format!("database {} has no vgroups", database.name)))
-    }
-
-    /// The shard of a vgroup that the catalogue has or had a moment ago: one that is not there went with its database.
-    ///
-    /// # Errors
-    /// Why it does not serve.
-    pub(crate) fn shard(&self, vgroup: VgroupId) -> Result<Arc<Vnode>> {
-        match self.vnodes.slot(vgroup) {
-            None => Err(Error::of(Code::DatabaseDropping)),
-            Some(_) => self.vnodes.get(vgroup),
-        }
-    }
-
-    /// Looks a table or super table up.
-    pub(crate) fn find(&self, cx: &StatementContext, name: &ObjectName) -> Result<Option<Found>> {
-        let catalog = self.mnode.catalog();
-        let database = catalog.database(self.database_of(cx, name)?)?;
-        if let Some(stable) = database.stables.get(&name.name) {
-            return Ok(Some(Found::Stable { database: database.info.clone(), stable: stable.clone() }));
-        }
-        let vnode = self.shard(Self::vgroup_for(&database.info, &name.name)?)?;
-        let table = vnode.table(&name.name);
-        Ok(table.map(|table| Found::Table(FoundTable { database: database.info.clone(), vnode, table })))
-    }
-
-    /// Resolves every table of a query, with the right to do so.
-    pub(crate) fn resolve(
+    /// Looks up child and normal tables with one request for each vgroup.
+    pub(crate) async fn lookup_tables(
         &self,
-        session: &Session,
-        cx: &StatementContext,
-        query: &Query,
-        purpose: Purpose,
-    ) -> Result<Relations> {
-        let mut relations = Relations::new();
-        for name in relations_named(query) {
-            let relation = self.relation(session, cx, &name, purpose)?;
-            relations.insert(name, relation);
-        }
-        Ok(relations)
+        names: Vec<(VgroupId, &str)>,
+    ) -> Result<Vec<Option<Arc<TableInfo>>>> {
+        let tables =
+            self.router.scatter(names, |vnode, names| async move { vnode.lookup_tables(&names).await });
+        tables.await.into_iter().collect::<Result<_>>().map_err(explain_missing_vgroup)
     }
 
-    /// What a query's table is.
-    pub(crate) fn relation(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        name: &ObjectName,
-        purpose: Purpose,
-    ) -> Result<Relation> {
-        let database = self.database_of(cx, name)?;
-        if system::is_system(database) {
-            return self.system_relation(session, database, &name.name);
+    /// Looks up a table or super table. The caller checks privileges first.
+    pub(crate) async fn find(&self, database: &str, name: &str) -> Result<Option<Found>> {
+        let catalog = self.cache.catalog();
+        let entry = catalog.database(database)?;
+        let database = Arc::clone(&entry.info);
+        if let Some(stable) = entry.stables.get(name) {
+            return Ok(Some(Found::Stable { database, stable: Arc::clone(stable) }));
         }
-        let may = match purpose {
-            Purpose::Read | Purpose::Topic => self.may_read(session, database),
-            Purpose::Delete => self.may_write(session, database),
-        };
-        may.map_err(|error| match error.code() {
-            Code::DatabaseNotExist => {
-                no_table(Code::DatabaseNotExist, name).hint(error.help()).or_at(name.at.0)
-            }
-            _ => error.or_at(name.at.0),
-        })?;
-        let missing = || self.missing(database, name, no_table(Code::TableNotExist, name));
-        match self.find(cx, name)?.ok_or_else(missing)? {
-            Found::Stable { database, stable } => {
-                let vnodes =
-                    database.vgroups.iter().map(|&id| self.shard(id).map(|v| v as Arc<dyn VnodeSource>));
-                let vnodes: Vec<Arc<dyn VnodeSource>> = match purpose {
-                    Purpose::Read | Purpose::Delete => vnodes.collect::<Result<_>>()?,
-                    Purpose::Topic => vnodes.filter_map(Result::ok).collect(),
-                };
-                Ok(Relation { vnodes, database, kind: RelationKind::Stable(stable) })
-            }
-            Found::Table(FoundTable { database, vnode, table }) => {
-                let kind = match &table.kind {
-                    TableKind::Normal { .. } => RelationKind::Normal(table),
-                    TableKind::Child { stable, .. } => {
-                        let catalog = self.mnode.catalog();
-                        let stable = catalog
-                            .database(&database.name)?
-                            .stable_by_uid(*stable)
-                            .cloned()
-                            .ok_or_else(missing)?;
-                        RelationKind::Child { table, stable }
-                    }
-                };
-                Ok(Relation { vnodes: vec![vnode], database, kind })
+        let vgroup = vgroup_for(&database, name)?;
+        let table = self.vnode(vgroup)?.lookup_tables(&[name]).await?.pop().flatten();
+        Ok(table.map(|table| Found::Table(FoundTable { database, vgroup, table })))
+    }
+
+    /// As [`Self::find`], but a missing table is an error.
+    pub(crate) async fn require(&self, cx: &StatementContext, name: &ObjectName) -> Result<Found> {
+        let database = cx.database_of(name)?;
+        match self.find(database, &name.name).await? {
+            Some(found) => Ok(found),
+            None => Err(self.no_such_table(database, name).await),
+        }
+    }
+
+    /// The super table `uid` of the child `found`. It can have been dropped since the child was looked up.
+    pub(crate) fn stable_of(&self, found: &FoundTable, uid: TableUid) -> Result<Arc<StableInfo>> {
+        let stable = self.cache.catalog().database(&found.database.name)?.stable_by_uid(uid).cloned();
+        stable.ok_or_else(|| Error::with(Code::TableNotExist, &found.table.name))
+    }
+
+    pub(crate) async fn no_such_table(&self, database: &str, name: &ObjectName) -> Error {
+        self.suggest_table(database, name, Error::with(Code::TableNotExist, &name.name)).await
+    }
+
+    /// Adds the position of `name` to a "not found" error, and suggests a table whose name differs only in case.
+    pub(crate) async fn suggest_table(&self, database: &str, name: &ObjectName, error: Error) -> Error {
+        let similar = self.similar_table_name(database, &name.name).await;
+        error.or_at(name.at.0).hint_case(&name.name, similar.as_deref())
+    }
+
+    async fn similar_table_name(&self, database: &str, name: &str) -> Option<String> {
+        let catalog = self.cache.catalog();
+        let database = catalog.database(database).ok()?;
+        if let Some(stable) = database.stables.keys().find(|known| known.eq_ignore_ascii_case(name)) {
+            return Some(stable.clone());
+        }
+        for vnode in self.online(&database.info.vgroups) {
+            if let Ok(Some(similar)) = vnode.similar_table_name(name).await {
+                return Some(similar);
             }
         }
+        None
+    }
+
+    /// Names for tab completion that the user may see: all databases, and the tables and columns of `database`.
+    pub async fn completions(&self, session: &Session, database: &str) -> Vec<String> {
+        const NAMES_MAX: usize = 10_000;
+        let visible = self.visible_databases(session, |_| true);
+        let mut names: Vec<String> = visible.iter().map(|database| database.info.name.clone()).collect();
+        if let Some(current) = visible.iter().find(|visible| visible.info.name == database)
+            && self.require_read(session, database).is_ok()
+        {
+            for stable in current.stables.values() {
+                names.push(stable.name.clone());
+                names.extend(stable.schema.columns.iter().chain(&stable.schema.tags).map(|c| c.name.clone()));
+            }
+            for vnode in self.online(&current.info.vgroups) {
+                let tables = vnode.list_tables(TableUid::default(), NAMES_MAX).await.unwrap_or_default();
+                names.extend(tables.iter().map(|table| table.name.clone()));
+            }
+        }
+        names.sort_unstable();
+        names.dedup();
+        names.truncate(NAMES_MAX);
+        names
     }
 }

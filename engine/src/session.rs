@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use model::{Code, Error, Origin, Result};
+use model::{Code, Error, Origin, Result, Zone};
 use parking_lot::RwLock;
+use query::ast::ObjectName;
 use rand::CryptoRng;
 use tokio::sync::watch;
 
@@ -23,6 +24,33 @@ impl Session {
     pub async fn closed(&self) {
         let mut open = self.open.clone();
         while open.changed().await.is_ok() {}
+    }
+
+    pub(crate) fn check_open(&self) -> Result<()> {
+        self.open.has_changed().map(drop).map_err(|_| not_logged_in())
+    }
+}
+
+fn not_logged_in() -> Error {
+    Error::of(Code::AuthFailure).hint("log in first")
+}
+
+/// The settings that a client sends with each statement, and its start time.
+#[derive(Clone, Debug)]
+pub struct StatementContext {
+    /// The current database.
+    pub database: Option<String>,
+    /// The time zone of timestamps without an offset.
+    pub zone: Zone,
+    /// The value of `NOW` throughout the statement.
+    pub now_ns: i64,
+}
+
+impl StatementContext {
+    /// The database that `name` is qualified with, or else the current one.
+    pub(crate) fn database_of<'a>(&'a self, name: &'a ObjectName) -> Result<&'a str> {
+        let database = name.database.as_deref().or(self.database.as_deref());
+        database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified).or_at(name.at.0))
     }
 }
 
@@ -69,9 +97,8 @@ impl Sessions {
     ///
     /// # Errors
     /// [`Code::AuthFailure`] without a token in force.
-    pub fn of(&self, token: &str) -> Result<Session> {
-        let refused = || Error::of(Code::AuthFailure).hint("log in first");
-        self.by_token.read().get(token).map(|open| open.session.clone()).ok_or_else(refused)
+    pub fn get(&self, token: &str) -> Result<Session> {
+        self.by_token.read().get(token).map(|open| open.session.clone()).ok_or_else(not_logged_in)
     }
 }
 
@@ -87,14 +114,14 @@ mod tests {
     fn only_a_token_in_force_opens_the_door() {
         let sessions = Sessions::default();
         let token = sessions.open("root", Origin::Client, &mut StdRng::seed_from_u64(1));
-        assert_eq!(&*sessions.of(&token).unwrap().user, "root");
+        assert_eq!(&*sessions.get(&token).unwrap().user, "root");
         for bad in ["", "short", &"0".repeat(64)] {
-            assert_eq!(sessions.of(bad).unwrap_err().code(), Code::AuthFailure);
+            assert_eq!(sessions.get(bad).unwrap_err().code(), Code::AuthFailure);
         }
-        let session = sessions.of(&token).unwrap();
+        let session = sessions.get(&token).unwrap();
         assert!(session.closed().now_or_never().is_none());
         sessions.close_user("root");
         assert!(session.closed().now_or_never().is_some());
-        assert!(sessions.of(&token).is_err());
+        assert!(sessions.get(&token).is_err());
     }
 }

@@ -37,6 +37,6 @@ pub use spec::{
 };
 pub use state::{
     Catalog, Command, Consumer, ConsumerState, Database, Event, Farewell, GROUPS_MAX, Group, GroupKey,
-    Intent, IntentKind, MnodeState, Owner, Pending, Place, ROOT, Rebalance, ReportedOffset, Settled, User,
-    settings,
+    Intent, IntentKind, Metadata, MnodeState, Owner, Pending, Place, Privileges, ROOT, Rebalance,
+    ReportedOffset, Settled, User, settings,
 };

@@ -6,7 +6,8 @@
 use std::io::{self, BufRead as _, Write as _};
 use std::time::Duration;
 
-use engine::Engine;
+use engine::SystemClock;
+use mnode::Mnode;
 use model::{Error, Result};
 use tokio::sync::mpsc;
 
@@ -53,17 +54,17 @@ impl HeldClock {
     ///
     /// # Errors
     /// Of the metadata's log, or of stdout.
-    pub async fn advance(&mut self, engine: &Engine, by: Duration) -> Result<()> {
+    pub async fn advance(&mut self, clock: &SystemClock, mnode: &Mnode, by: Duration) -> Result<()> {
         let mut left = by;
         while !left.is_zero() {
-            let interval = engine.mnode().check_interval();
+            let interval = mnode.check_interval();
             let step = left.min(interval.saturating_sub(self.since_check));
-            engine.clock().advance_ns(i64::try_from(step.as_nanos()).unwrap_or(i64::MAX));
+            clock.advance_ns(i64::try_from(step.as_nanos()).unwrap_or(i64::MAX));
             left -= step;
             self.since_check += step;
             if self.since_check >= interval {
                 self.since_check = Duration::ZERO;
-                engine.mnode().tick().await?;
+                mnode.tick().await?;
             }
         }
         let mut stdout = io::stdout();

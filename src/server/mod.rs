@@ -8,14 +8,14 @@ mod machine;
 pub mod rpc;
 pub mod serve;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::SystemClock;
+use engine::local::LocalNode;
 use engine::local::data_dir::DataDir;
-use engine::{Engine, Limits};
+use engine::{Engine, Limits, SystemClock};
 use model::{Code, Error, Result};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -28,6 +28,7 @@ pub const DRAIN: Duration = Duration::from_secs(2);
 /// A running server.
 #[derive(Debug)]
 pub struct Server {
+    node: LocalNode,
     engine: Arc<Engine>,
     grpc: SocketAddr,
     serving: JoinHandle<Result<()>>,
@@ -53,27 +54,34 @@ impl Server {
                 .hint("stop what listens there, or choose another --grpc")
                 .caused_by(e)
         })?;
-        let is_open = !insecure && !is_loopback(grpc.ip());
+        let is_open = !insecure && !grpc.ip().is_loopback();
         if is_open && DataDir::is_new(data_dir) {
             // Its root would have the default password: nothing is made to find that out.
             return Err(Error::with(Code::InsecureListen, grpc));
         }
         let data_dir = DataDir::open(data_dir)?;
         let disk = Arc::new(DescriptorCache::new(wal_read_mode.disk(), descriptors::cache_capacity()));
-        let engine = Engine::open(data_dir, disk, clock, limits).await?;
-        if is_open && engine.mnode().root_has_default_password().await? {
-            engine.close().await?;
+        let node = LocalNode::open(data_dir, disk, clock, limits).await?;
+        if is_open && node.mnode().root_has_default_password().await? {
+            node.close().await?;
             return Err(Error::with(Code::InsecureListen, grpc));
         }
         let grpc = listener.local_addr().map_err(Error::internal)?;
+        let engine = Engine::new(node.components(), limits)?;
         let serving = tokio::spawn(rpc::serve(Arc::clone(&engine), listener));
-        Ok(Self { engine, grpc, serving })
+        Ok(Self { node, engine, grpc, serving })
     }
 
     /// What is behind the sockets.
     #[must_use]
     pub fn engine(&self) -> &Engine {
         &self.engine
+    }
+
+    /// The data stored on this node.
+    #[must_use]
+    pub fn node(&self) -> &LocalNode {
+        &self.node
     }
 
     /// Where it listens.
@@ -92,14 +100,7 @@ impl Server {
             // Streams that clients hold open do not end by themselves.
             self.serving.abort();
         }
-        self.engine.close().await
-    }
-
-    /// Ends without a farewell, as a killed process does: nothing is flushed, synced or committed. For the demo, which
-    /// shows that nothing is lost by it.
-    pub fn abandon(self) {
-        self.serving.abort();
-        std::mem::forget(self.engine);
+        self.node.close().await
     }
 
     /// Ends when the listener fails by itself.
@@ -109,8 +110,4 @@ impl Server {
     pub async fn failed(&mut self) -> Result<()> {
         (&mut self.serving).await.map_err(Error::internal)?
     }
-}
-
-fn is_loopback(ip: IpAddr) -> bool {
-    ip.is_loopback()
 }

@@ -63,7 +63,7 @@ pub async fn run(args: ServeArgs) -> Result<()> {
             _ = terminate.recv() => break Ok(()),
             _ = interrupt.recv() => break Ok(()),
             by = asked(&mut held) => if let Some(held) = &mut held
-                && let Err(error) = held.advance(server.engine(), by).await
+                && let Err(error) = held.advance(server.engine().clock(), server.node().mnode(), by).await
             {
                 break Err(error);
             },

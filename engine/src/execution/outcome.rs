@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use arrow::array::{ArrayRef, StringArray};
 use arrow::record_batch::RecordBatch;
 use datafusion::physical_plan::memory::MemoryStream;
-use model::{Error, Result};
+use model::{DataType, Error, Precision, Result};
 use query::engine::QueryStream;
 use query::memory::QueryMemory;
 use query::plan::OutputColumn;
@@ -44,8 +45,23 @@ impl ResultStream {
 }
 
 impl Outcome {
-    /// Rows that are all there.
-    pub fn rows(columns: Vec<OutputColumn>, batch: RecordBatch) -> Result<Self> {
+    /// A result with the given text columns.
+    pub(crate) fn text<const N: usize>(columns: [(&str, Vec<String>); N]) -> Result<Self> {
+        Self::rows(columns.map(|(name, values)| {
+            (name, DataType::Varchar(u16::MAX), Arc::new(StringArray::from(values)) as ArrayRef)
+        }))
+    }
+
+    /// A result that is already in memory.
+    pub(crate) fn rows<const N: usize>(columns: [(&str, DataType, ArrayRef); N]) -> Result<Self> {
+        let arrays = columns.iter().map(|(name, _, array)| (name, Arc::clone(array)));
+        let batch = RecordBatch::try_from_iter(arrays).map_err(Error::internal)?;
+        let output = |(name, data_type, _)| OutputColumn {
+            name: String::from(name),
+            data_type,
+            precision: Precision::Ms,
+        };
+        let columns = columns.map(output).into();
         let schema = batch.schema();
         let stream =
             MemoryStream::try_new(vec![batch], Arc::clone(&schema), None).map_err(Error::internal)?;

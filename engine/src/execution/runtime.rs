@@ -36,19 +36,19 @@ const THREADS_PER_CORE: usize = 2;
 const TASKS_PER_LOOK: u32 = 2;
 
 /// The query engine and its threads.
-pub(crate) struct Queries {
+pub(crate) struct QueryRuntime {
     engine: query::engine::Engine,
     /// Taken when dropped: a runtime cannot be waited for there, and a query is not worth waiting for.
     runtime: Option<Runtime>,
 }
 
-impl fmt::Debug for Queries {
+impl fmt::Debug for QueryRuntime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Queries").finish_non_exhaustive()
+        f.debug_struct("QueryRuntime").finish_non_exhaustive()
     }
 }
 
-impl Queries {
+impl QueryRuntime {
     /// Starts the threads.
     pub(crate) fn new(settings: &EngineSettings, blocking_threads: usize) -> Result<Self> {
         Self::with_threads(settings, settings.parallelism.max(1) * THREADS_PER_CORE, blocking_threads)
@@ -75,8 +75,8 @@ impl Queries {
 
     /// Plans and starts a query. Dropping the stream ends it, or, before there is one, what is waited for: between two
     /// steps of the planning too.
-    pub(crate) async fn ask(&self, question: QueryRequest) -> Result<ResultStream> {
-        self.run(|engine| async move { engine.answer(question).await }).await
+    pub(crate) async fn start(&self, request: QueryRequest) -> Result<ResultStream> {
+        self.run(|engine| async move { engine.answer(request).await }).await
     }
 
     async fn run<S: Future<Output = Result<QueryStream>> + Send>(
@@ -169,7 +169,7 @@ impl Queries {
     }
 }
 
-impl Drop for Queries {
+impl Drop for QueryRuntime {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -267,8 +267,8 @@ mod tests {
     use super::*;
 
     /// Of one thread.
-    fn queries() -> Queries {
-        Queries::with_threads(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }, 1, 1).unwrap()
+    fn queries() -> QueryRuntime {
+        QueryRuntime::with_threads(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }, 1, 1).unwrap()
     }
 
     /// A shard that takes long to read through, and never waits for anything.
@@ -329,7 +329,7 @@ mod tests {
         plan(&query, &relations, &Session::default())
     }
 
-    impl Queries {
+    impl QueryRuntime {
         async fn run_plan(
             &self,
             plan: impl FnOnce() -> Result<Plan> + Send + 'static,

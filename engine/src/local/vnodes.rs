@@ -6,28 +6,31 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use mnode::{Database, Mnode, OwnerChange, Shards, StableDdl, TopicDdl, TopicInfo};
+use mnode::{Database, Mnode, OwnerChange, Shards, StableDdl, TopicDdl};
 use model::{Clock, Code, DatabaseInfo, Error, Origin, Result, TopicId, VgroupId};
 use parking_lot::RwLock;
 use vnode::{Vnode, VnodeMemory, VnodeOptions};
 use wal::{Disk, Watermark};
 
-use crate::local::data_dir::{DataDir, unknown_vgroup};
+use super::convert::{schema_change, topic_definition};
+use super::data_dir::{DataDir, unknown_vgroup};
+use super::vnode_client::LocalVnode;
+use crate::routing::{VnodeClient, VnodeRouter};
 
 /// A shard, or why there is none.
 #[derive(Clone, Debug)]
-pub enum Slot {
+enum Slot {
     /// Serving.
-    Online(Arc<Vnode>),
+    Online(Arc<LocalVnode>),
     /// Its files are damaged, or not readable just now: statements that need it get this error, the server lives on.
     Damaged(Error),
 }
 
 /// Every shard of this server, by vgroup.
 #[derive(Debug)]
-pub struct Vnodes {
+pub(super) struct Vnodes {
     slots: RwLock<BTreeMap<VgroupId, Slot>>,
-    data_dir: Arc<DataDir>,
+    data_dir: DataDir,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     memory: Arc<VnodeMemory>,
@@ -35,8 +38,8 @@ pub struct Vnodes {
 
 impl Vnodes {
     /// None yet; all that come share `memory`.
-    pub fn new(
-        data_dir: Arc<DataDir>,
+    pub(super) fn new(
+        data_dir: DataDir,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         memory: VnodeMemory,
@@ -45,36 +48,35 @@ impl Vnodes {
     }
 
     /// What they hold together.
-    pub fn memory(&self) -> &VnodeMemory {
+    pub(super) fn memory(&self) -> &Arc<VnodeMemory> {
         &self.memory
     }
 
-    /// The shard of a vgroup.
-    ///
-    /// # Errors
-    /// Why it does not serve.
-    pub fn get(&self, vgroup: VgroupId) -> Result<Arc<Vnode>> {
-        match self.slots.read().get(&vgroup) {
-            Some(Slot::Online(vnode)) => Ok(Arc::clone(vnode)),
-            Some(Slot::Damaged(error)) => Err(error.clone()),
+    fn get(&self, vgroup: VgroupId) -> Result<Arc<Vnode>> {
+        self.client(vgroup).map(|client| Arc::clone(&client.0))
+    }
+
+    fn client(&self, vgroup: VgroupId) -> Result<Arc<LocalVnode>> {
+        match self.slot(vgroup) {
+            Some(Slot::Online(client)) => Ok(client),
+            Some(Slot::Damaged(error)) => Err(error),
             None => Err(Error::with(Code::InvalidVgroup, format!("vgroup={vgroup}"))),
         }
     }
 
-    /// What there is for a vgroup, for SHOW VGROUPS.
-    pub fn slot(&self, vgroup: VgroupId) -> Option<Slot> {
+    fn slot(&self, vgroup: VgroupId) -> Option<Slot> {
         self.slots.read().get(&vgroup).cloned()
     }
 
     /// Opens the shards of a database. One that is damaged takes its vgroup off line and is logged once.
-    pub async fn open_database(&self, database: &Arc<DatabaseInfo>) {
+    pub(super) async fn open_database(&self, database: &Arc<DatabaseInfo>) {
         for &vgroup in &database.vgroups {
             let opened = match self.data_dir.check_vnode(vgroup) {
                 Ok(()) => self.open(database, vgroup).await,
                 Err(error) => Err(error),
             };
             let slot = match opened {
-                Ok(vnode) => Slot::Online(vnode),
+                Ok(vnode) => Slot::Online(Arc::new(LocalVnode(vnode))),
                 Err(error) => {
                     tracing::error!(%vgroup, database = database.name, %error, "vgroup is offline");
                     Slot::Damaged(error)
@@ -96,7 +98,7 @@ impl Vnodes {
 
     /// Repeats the catalog's super tables, topics and owners to the online vnodes of a database. A vnode misses them if it
     /// was offline at the time or its WAL was repaired. One that cannot write now is told at the next start.
-    pub async fn catch_up(&self, mnode: &Mnode, database: &Database) {
+    pub(super) async fn catch_up(&self, mnode: &Mnode, database: &Database) {
         for &vgroup in &database.info.vgroups {
             let Ok(vnode) = self.get(vgroup) else { continue };
             mnode.compare_definitions(database, &vnode.stables(), &vnode.topic_versions());
@@ -111,7 +113,7 @@ impl Vnodes {
             vnode.restore_stable(stable).await?;
         }
         for topic in mnode.catalog().topics_of(database.info.id) {
-            vnode.apply_topic(vnode::TopicDdl::Create(definition(topic))).await?;
+            vnode.apply_topic(vnode::TopicDdl::Create(topic_definition(topic))).await?;
         }
         for owner in mnode.owners_of(vnode.vgroup()) {
             self.set_owner(vnode.vgroup(), &owner).await?;
@@ -124,7 +126,7 @@ impl Vnodes {
     ///
     /// # Errors
     /// [`Code::Damaged`] naming the first such folder, [`Code::Io`].
-    pub fn refuse_strangers(&self, known: impl Fn(VgroupId) -> bool) -> Result<()> {
+    pub(super) fn check_directories(&self, known: impl Fn(VgroupId) -> bool) -> Result<()> {
         match self.data_dir.vnodes()?.into_iter().find(|vgroup| !known(*vgroup)) {
             None => Ok(()),
             Some(vgroup) => Err(unknown_vgroup(&self.data_dir.vnode(vgroup))),
@@ -132,10 +134,10 @@ impl Vnodes {
     }
 
     /// Flushes and closes every shard.
-    pub async fn close(&self) -> Result<()> {
+    pub(super) async fn close(&self) -> Result<()> {
         let slots = std::mem::take(&mut *self.slots.write());
         let closing = slots.into_iter().filter_map(|(vgroup, slot)| match slot {
-            Slot::Online(vnode) => Some(async move { (vgroup, vnode.close().await) }),
+            Slot::Online(vnode) => Some(async move { (vgroup, vnode.0.close().await) }),
             Slot::Damaged(_) => None,
         });
         let mut first_error = Ok(());
@@ -146,6 +148,12 @@ impl Vnodes {
             }
         }
         first_error
+    }
+}
+
+impl VnodeRouter for Vnodes {
+    fn route(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
+        Ok(self.client(vgroup)?)
     }
 }
 
@@ -165,7 +173,7 @@ impl Shards for Vnodes {
         }
         let has_log = self.data_dir.check_vnode(vgroup).is_ok();
         let slot = match self.open(database, vgroup).await {
-            Ok(vnode) => Slot::Online(vnode),
+            Ok(vnode) => Slot::Online(Arc::new(LocalVnode(vnode))),
             // The mnode may only have lost the record that finished this statement. Its undo would delete the rows.
             Err(error) if has_log => {
                 tracing::error!(%vgroup, database = database.name, %error, "vgroup is offline");
@@ -189,7 +197,7 @@ impl Shards for Vnodes {
     async fn drop_vnode(&self, vgroup: VgroupId) -> Result<()> {
         let slot = self.slots.write().remove(&vgroup);
         if let Some(Slot::Online(vnode)) = slot {
-            vnode.discard().await;
+            vnode.0.discard().await;
         }
         let (disk, path) = (Arc::clone(&self.disk), self.data_dir.vnode(vgroup));
         tokio::task::spawn_blocking(move || remove_folder(&*disk, &path)).await.map_err(raft::of_join)?
@@ -200,7 +208,7 @@ impl Shards for Vnodes {
             StableDdl::Create(stable) => vnode::StableDdl::Create((**stable).clone()),
             StableDdl::Alter { stable, change } => vnode::StableDdl::Alter {
                 stable: (**stable).clone(),
-                change: crate::statement::convert::schema_change(change, &stable.schema),
+                change: schema_change(change, &stable.schema),
             },
             StableDdl::Drop { uid, .. } => match self.get(vgroup) {
                 Ok(_) => vnode::StableDdl::Drop { uid: *uid },
@@ -214,8 +222,8 @@ impl Shards for Vnodes {
         let ddl = match ddl {
             // Told when it is opened, see `catch_up`.
             TopicDdl::Create(_) if matches!(self.slot(vgroup), Some(Slot::Damaged(_))) => return Ok(()),
-            TopicDdl::Create(topic) => vnode::TopicDdl::Create(definition(topic)),
-            TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(definition(topic)),
+            TopicDdl::Create(topic) => vnode::TopicDdl::Create(topic_definition(topic)),
+            TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(topic_definition(topic)),
             TopicDdl::Drop(id) => match self.get(vgroup) {
                 Ok(_) => vnode::TopicDdl::Drop(*id),
                 Err(_) => return Ok(()),
@@ -240,10 +248,6 @@ impl Shards for Vnodes {
         };
         self.get(vgroup)?.set_owner(change).await.map(|_| ())
     }
-}
-
-fn definition(topic: &TopicInfo) -> vnode::record::TopicDefinition {
-    crate::statement::convert::topic_definition(topic)
 }
 
 /// Removes a vgroup's folder durably. If a power loss brought it back after the mnode has forgotten the vgroup, the next

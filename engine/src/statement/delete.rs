@@ -1,28 +1,28 @@
 //! DELETE.
 
-use model::{Error, Result, Retry, TableUid, VgroupOutcomes};
+use model::{Error, Result, Retry, VgroupOutcomes};
 use query::ast::{Expr, ObjectName};
 use query::plan::plan_delete;
-use query::source::{Relation, RelationKind, TableListRequest, VnodeSource as _};
+use query::source::{Relation, RelationKind, TableListRequest};
 use vnode::{DeleteRequest, DeleteTarget};
 
+use super::select::Purpose;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::resolve::Purpose;
-use crate::session::Session;
-use crate::statement::StatementContext;
+use crate::resolve::vgroup_for;
+use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(crate) async fn delete(
+    pub(super) async fn delete(
         &self,
         session: &Session,
         cx: &StatementContext,
         table: &ObjectName,
         filter: Option<&Expr>,
     ) -> Result<Outcome> {
-        let database = self.database_of(cx, table)?;
-        self.may_write(session, database)?;
-        let relation = self.relation(session, cx, table, Purpose::Delete)?;
+        let database = cx.database_of(table)?;
+        self.require_write(session, database)?;
+        let relation = self.relation(session, cx, table, Purpose::Delete).await?;
         let plan = plan_delete(filter, &relation, &self.plan_session(session, cx))?;
         if plan.range.is_empty() {
             return Ok(Outcome::Affected(0));
@@ -33,16 +33,13 @@ impl Engine {
         match kind {
             RelationKind::Stable(stable) => {
                 for &vgroup in &database.vgroups {
-                    let vnode = self.shard(vgroup)?;
+                    let vnode = self.vnode(vgroup)?;
                     let target = match &plan.children {
                         None => DeleteTarget::Stable(stable.uid),
                         Some(children) => {
                             let request =
                                 TableListRequest { stable: stable.uid, filter: Some(children.clone()) };
-                            let mut tables: Vec<TableUid> = Vec::new();
-                            for some in vnode.tables(request)? {
-                                tables.extend(some?.iter().map(|table| table.uid));
-                            }
+                            let tables = vnode.select_children(request).await?;
                             if tables.is_empty() {
                                 continue;
                             }
@@ -53,8 +50,8 @@ impl Engine {
                 }
             }
             RelationKind::Child { table, .. } | RelationKind::Normal(table) => {
-                let vgroup = Self::vgroup_for(&database, &table.name)?;
-                parts.push((vgroup, self.shard(vgroup)?, DeleteTarget::Table(table.name.clone())));
+                let vgroup = vgroup_for(&database, &table.name)?;
+                parts.push((vgroup, self.vnode(vgroup)?, DeleteTarget::Table(table.name.clone())));
             }
             RelationKind::System { .. } => return Err(Error::of(model::Code::SystemTable)),
         }

@@ -6,22 +6,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use mnode::{ConsumerRow, ROOT, TopicInfo, TopicKind};
+use mnode::{ConsumerRow, ROOT, TopicInfo};
 use model::{DatabaseInfo, Result, TopicId};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
 
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::session::Session;
-use crate::statement::StatementContext;
+use crate::session::{Session, StatementContext};
+use crate::topic_status::{SourceStatus, remedy};
 
 /// A topic's name and a group's.
 type Subscription = (String, String);
 
 /// The state before a statement.
-pub(crate) enum Watch {
+pub(super) enum Watch {
     /// It drops tables, columns or tags.
-    Sources(Vec<Source>),
+    Sources(BTreeMap<TopicId, SourceStatus>),
     /// RELOAD TOPIC.
     Columns(Arc<TopicInfo>),
     /// DROP TOPIC, with the topic's groups, or DROP CONSUMER GROUP. Both may remove consumers.
@@ -34,16 +34,9 @@ pub(crate) enum Watch {
     Retention(Arc<DatabaseInfo>, BTreeMap<Subscription, Backlog>),
 }
 
-/// What a topic can still read.
-pub(crate) struct Source {
-    topic: Arc<TopicInfo>,
-    vgroups_with_table: usize,
-    dropped_columns: BTreeSet<String>,
-}
-
 /// A group's versions over all vgroups.
 #[derive(Default)]
-pub(crate) struct Backlog {
+pub(super) struct Backlog {
     unread: u64,
     skipped: u64,
 }
@@ -54,46 +47,50 @@ struct Note {
 }
 
 impl Engine {
-    /// `None` for statements that cannot harm a topic or group.
-    pub(crate) fn watch_impact(
+    /// `None` for statements that cannot harm a topic or group. Notes are advisory, so a failed lookup only omits them.
+    pub(super) async fn watch_impact(
         &self,
         session: &Session,
         cx: &StatementContext,
         statement: &Statement,
     ) -> Option<Watch> {
-        let consumers = || self.mnode.show_consumers(ROOT).into_iter();
         Some(match statement {
-            Statement::DropTables(tables) => self.watch_sources(cx, tables.iter().map(|table| &table.name)),
+            Statement::DropTables(tables) => {
+                let names = tables.iter().map(|table| &table.name).collect();
+                self.watch_sources(cx, names).await
+            }
             Statement::DropStable { name, .. }
             | Statement::AlterTable {
                 name,
                 change: AlterTable::DropColumn(_) | AlterTable::DropTag(_),
                 ..
-            } => self.watch_sources(cx, [name]),
+            } => self.watch_sources(cx, vec![name]).await,
             Statement::ReloadTopic(reload) => {
-                Watch::Columns(Arc::clone(self.mnode.catalog().topic(&reload.name).ok()?))
+                Watch::Columns(Arc::clone(self.cache.catalog().topic(&reload.name).ok()?))
             }
             Statement::DropTopic { name, .. } => {
-                self.mnode.topic_seen(&session.user, name).ok()?;
-                Watch::Removal(self.groups_of(name), self.members(|row| row.topic == *name))
+                self.visible_topic(session, name).ok()?;
+                Watch::Removal(self.groups_of(name).await, self.members(|row| row.topic == *name).await)
             }
             Statement::DropConsumerGroup { topic, group, .. } => {
-                self.mnode.topic_seen(&session.user, topic).ok()?;
+                self.visible_topic(session, topic).ok()?;
                 Watch::Removal(
                     BTreeSet::new(),
-                    self.members(|row| row.topic == *topic && row.group == *group),
+                    self.members(|row| row.topic == *topic && row.group == *group).await,
                 )
             }
             Statement::Grant { give: false, right: Right::Subscribe(_), user }
-            | Statement::DropUser { name: user, .. } => Watch::Privilege(
-                consumers().filter(|row| row.user == *user && self.may_consume(row)).collect(),
-            ),
+            | Statement::DropUser { name: user, .. } => {
+                let mut consumers = self.members(|row| row.user == *user).await;
+                consumers.retain(|row| self.may_consume(row));
+                Watch::Privilege(consumers)
+            }
             Statement::AlterUserPassword { name, .. } => {
-                Watch::Password(consumers().filter(|row| row.user == *name).collect())
+                Watch::Password(self.members(|row| row.user == *name).await)
             }
             Statement::AlterDatabase { name, .. } | Statement::TrimDatabaseWal(name) => {
-                let database = Arc::clone(&self.mnode.catalog().database(name).ok()?.info);
-                let backlogs = self.backlogs(&database);
+                let database = Arc::clone(&self.cache.catalog().database(name).ok()?.info);
+                let backlogs = self.backlogs(&database).await;
                 Watch::Retention(database, backlogs)
             }
             _ => return None,
@@ -101,7 +98,7 @@ impl Engine {
     }
 
     /// Adds the notes to the statement's outcome, or to its error if it was applied in part.
-    pub(crate) fn report_impact(
+    pub(super) async fn report_impact(
         &self,
         session: &Session,
         watch: Watch,
@@ -110,12 +107,12 @@ impl Engine {
         if outcome.is_err() && !matches!(watch, Watch::Sources(_) | Watch::Retention(..)) {
             return outcome;
         }
-        let catalog = self.mnode.catalog();
+        let catalog = self.cache.catalog();
         // A topic that is gone was dropped by this user.
         let is_seen = |note: &Note| {
-            catalog.topic(&note.topic).is_err() || self.mnode.topic_seen(&session.user, &note.topic).is_ok()
+            catalog.topic(&note.topic).is_err() || self.visible_topic(session, &note.topic).is_ok()
         };
-        let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(watch).into_iter().partition(is_seen);
+        let (seen, hidden): (Vec<_>, Vec<_>) = self.notes(watch).await.into_iter().partition(is_seen);
         let mut lines: Vec<_> =
             seen.iter().map(|note| format!("topic {}: {}", note.topic, note.text)).collect();
         let hidden = BTreeSet::from_iter(hidden.iter().map(|note| &note.topic)).len();
@@ -128,13 +125,13 @@ impl Engine {
         }
     }
 
-    fn notes(&self, watch: Watch) -> Vec<Note> {
+    async fn notes(&self, watch: Watch) -> Vec<Note> {
         let subscription = |row: ConsumerRow| (row.topic, row.group);
         match watch {
-            Watch::Sources(sources) => sources.iter().filter_map(|source| self.source_note(source)).collect(),
-            Watch::Columns(before) => match self.mnode.catalog().topic_by_id(before.id) {
+            Watch::Sources(sources) => self.source_notes(&sources).await,
+            Watch::Columns(before) => match self.cache.catalog().topic_by_id(before.id) {
                 Some(now) if now.schema_json != before.schema_json => {
-                    group_notes("the columns have changed for", self.groups_of(&now.name))
+                    group_notes("the columns have changed for", self.groups_of(&now.name).await)
                 }
                 _ => Vec::new(),
             },
@@ -154,108 +151,83 @@ impl Engine {
                 "the user's consumers need the new password in",
                 consumers.into_iter().map(subscription),
             ),
-            Watch::Retention(database, backlogs) => self.retention_notes(&database, &backlogs),
+            Watch::Retention(database, backlogs) => self.retention_notes(&database, &backlogs).await,
         }
     }
 
-    fn watch_sources<'a>(
-        &self,
-        cx: &'a StatementContext,
-        tables: impl IntoIterator<Item = &'a ObjectName>,
-    ) -> Watch {
+    async fn watch_sources(&self, cx: &StatementContext, tables: Vec<&ObjectName>) -> Watch {
         let databases: BTreeSet<_> =
-            tables.into_iter().filter_map(|name| self.database_of(cx, name).ok()).collect();
-        let catalog = self.mnode.catalog();
+            tables.into_iter().filter_map(|name| cx.database_of(name).ok()).collect();
+        let catalog = self.cache.catalog();
         let topics = catalog.topics().filter(|topic| databases.contains(topic.database_name.as_str()));
-        Watch::Sources(topics.map(|topic| self.source(topic)).collect())
+        let topics = topics.map(|topic| topic.id).collect();
+        Watch::Sources(self.source_statuses(topics).await)
     }
 
-    fn source(&self, topic: &Arc<TopicInfo>) -> Source {
-        let catalog = self.mnode.catalog();
-        let with_table =
-            self.online(catalog.topic_vgroups(topic.id)).filter(|vnode| vnode.has_table_of(topic.id));
-        Source {
-            topic: Arc::clone(topic),
-            vgroups_with_table: with_table.count(),
-            dropped_columns: self.dropped_columns(topic.id),
-        }
-    }
-
-    /// The columns and tags that a topic reads and its table no longer has.
-    pub(crate) fn dropped_columns(&self, topic: TopicId) -> BTreeSet<String> {
-        let catalog = self.mnode.catalog();
-        self.online(catalog.topic_vgroups(topic)).flat_map(|vnode| vnode.dropped_columns_of(topic)).collect()
-    }
-
-    fn source_note(&self, before: &Source) -> Option<Note> {
-        let now = self.source(self.mnode.catalog().topic_by_id(before.topic.id)?);
-        let text = if now.vgroups_with_table < before.vgroups_with_table {
-            "its table was dropped, so it delivers nothing more; RELOAD TOPIC gives it another query"
-                .to_owned()
-        } else {
-            let column = now.dropped_columns.difference(&before.dropped_columns).next()?;
-            format!("{column} was dropped and is now NULL in its output and filter; {}", remedy(&now.topic))
+    async fn source_notes(&self, before: &BTreeMap<TopicId, SourceStatus>) -> Vec<Note> {
+        let now = self.source_statuses(before.keys().copied().collect()).await;
+        let catalog = self.cache.catalog();
+        let note = |(id, now): (TopicId, SourceStatus)| {
+            let (topic, before) = (catalog.topic_by_id(id)?, before.get(&id)?);
+            let text = if now.vgroups_with_table < before.vgroups_with_table {
+                "its table was dropped, so it delivers nothing more; RELOAD TOPIC gives it another query"
+                    .to_owned()
+            } else {
+                let column = now.dropped_columns.difference(&before.dropped_columns).next()?;
+                format!("{column} was dropped and is now NULL in its output and filter; {}", remedy(topic))
+            };
+            Some(Note { topic: topic.name.clone(), text })
         };
-        Some(Note { topic: now.topic.name.clone(), text })
+        now.into_iter().filter_map(note).collect()
     }
 
-    fn groups_of(&self, topic: &str) -> BTreeSet<Subscription> {
-        let rows = self.mnode.show_subscriptions(ROOT).into_iter();
+    async fn groups_of(&self, topic: &str) -> BTreeSet<Subscription> {
+        let rows = self.mnode.subscriptions(ROOT).await.unwrap_or_default().into_iter();
         rows.filter(|row| row.topic == topic).map(|row| (row.topic, row.group)).collect()
     }
 
     /// All rows of the consumers that have a matching row: a removed consumer loses its other topics too.
-    fn members(&self, matches: impl Fn(&ConsumerRow) -> bool) -> Vec<ConsumerRow> {
-        let mut rows = self.mnode.show_consumers(ROOT);
+    async fn members(&self, matches: impl Fn(&ConsumerRow) -> bool) -> Vec<ConsumerRow> {
+        let mut rows = self.mnode.consumers(ROOT).await.unwrap_or_default();
         let ids: BTreeSet<_> = rows.iter().filter(|row| matches(row)).map(|row| row.id).collect();
         rows.retain(|row| ids.contains(&row.id));
         rows
     }
 
     fn may_consume(&self, row: &ConsumerRow) -> bool {
-        self.mnode
+        let metadata = self.cache.metadata();
+        metadata
             .catalog()
             .topic(&row.topic)
-            .and_then(|topic| self.mnode.check_consume(&row.user, row.id, topic.id))
-            .is_ok()
+            .is_ok_and(|topic| metadata.privileges(&row.user).may_subscribe(topic))
     }
 
-    fn backlogs(&self, database: &DatabaseInfo) -> BTreeMap<Subscription, Backlog> {
+    async fn backlogs(&self, database: &DatabaseInfo) -> BTreeMap<Subscription, Backlog> {
         let mut backlogs: BTreeMap<Subscription, Backlog> = BTreeMap::new();
-        let rows = self.mnode.show_subscriptions(ROOT).into_iter();
-        for row in rows.filter(|row| database.vgroups.contains(&row.vgroup)) {
-            let Ok(vnode) = self.shard(row.vgroup) else { continue };
-            let offsets = vnode.offsets(row.topic_id, &row.group);
-            let position = row.position().or(offsets.committed).or(offsets.start);
-            let behind = vnode.behind(row.topic_id, &row.group, position);
+        let mut rows = self.mnode.subscriptions(ROOT).await.unwrap_or_default();
+        rows.retain(|row| database.vgroups.contains(&row.vgroup));
+        for (row, progress) in self.with_progress(rows).await {
+            let Some(progress) = progress else { continue };
             let backlog = backlogs.entry((row.topic, row.group)).or_default();
-            backlog.unread += behind.lag.unwrap_or(0);
-            backlog.skipped += behind.skipped;
+            backlog.unread += progress.lag.unwrap_or(0);
+            backlog.skipped += progress.skipped;
         }
         backlogs
     }
 
-    fn retention_notes(
+    async fn retention_notes(
         &self,
         database: &DatabaseInfo,
         before: &BTreeMap<Subscription, Backlog>,
     ) -> Vec<Note> {
-        let catalog = self.mnode.catalog();
+        let catalog = self.cache.catalog();
         if catalog.database_by_id(database.id).is_some_and(|now| retains_less(&now.info, database)) {
             let lagging = before.iter().filter(|(_, backlog)| backlog.unread > 0).map(|(key, _)| key.clone());
             return group_notes("the lower WAL retention may delete messages not yet read by", lagging);
         }
-        let mut now = self.backlogs(database);
+        let mut now = self.backlogs(database).await;
         now.retain(|key, now| before.get(key).is_some_and(|before| now.skipped > before.skipped));
         group_notes("messages were deleted before being read by", now.into_keys())
-    }
-}
-
-/// What to do about a topic that has lost a column or tag.
-pub(crate) const fn remedy(topic: &TopicInfo) -> &'static str {
-    match topic.kind {
-        TopicKind::Query { .. } => "RELOAD TOPIC reads the table as it is",
-        TopicKind::Stable(_) | TopicKind::Database => "create the topic again with another filter",
     }
 }
 

@@ -4,26 +4,25 @@ use std::fmt::Write as _;
 
 use mnode::{ReloadSpec, TopicKind, TopicSpec};
 use model::{Code, Error, Result};
-use query::ast::{CreateTopic, Query, ReloadTopic, Statement, TopicSource};
+use query::ast::{self, CreateTopic, ObjectName, Query, ReloadTopic, Statement, TopicSource};
 use query::plan::{OutputColumn, relations_named};
 use query::source::RelationKind;
 use query::topic::{ChildFilter, CompiledTopic};
 
+use super::select::Purpose;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::resolve::Purpose;
-use crate::session::Session;
-use crate::statement::StatementContext;
-use crate::statement::convert;
+use crate::routing::MetadataChange;
+use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(crate) async fn create_topic(
+    pub(super) async fn create_topic(
         &self,
         session: &Session,
         cx: &StatementContext,
         topic: CreateTopic,
     ) -> Result<Outcome> {
-        if let Ok(known) = self.mnode.topic_seen(&session.user, &topic.name) {
+        if let Ok(known) = self.visible_topic(session, &topic.name) {
             // An existing name answers before anything else is looked at; not to those who may not know of it.
             return if topic.if_not_exists {
                 let with = if is_defined_by(&known.sql, &topic) { "" } else { " with another definition" };
@@ -34,26 +33,12 @@ impl Engine {
         }
         let (database, kind, schema_json, definition) = match &topic.source {
             TopicSource::Database(name) => {
-                self.may_read(session, name)?;
+                self.require_read(session, name)?;
                 (name.clone(), TopicKind::Database, None, String::new())
             }
             TopicSource::Stable { name, filter } => {
-                let relation =
-                    self.relation(session, cx, name, Purpose::Topic).map_err(|error| match error.code() {
-                        Code::TableNotExist => Error::with(Code::StableNotExist, &name.name)
-                            .hint(match error.help() {
-                                help if help == Code::TableNotExist.help() => Code::StableNotExist.help(),
-                                help => help,
-                            })
-                            .or_at(error.place()),
-                        Code::DatabaseNotExist => Error::with(
-                            Code::DatabaseNotExist,
-                            name.database.as_deref().or(cx.database.as_deref()).unwrap_or_default(),
-                        )
-                        .hint(error.help())
-                        .or_at(error.place()),
-                        _ => error,
-                    })?;
+                let relation = self.relation(session, cx, name, Purpose::Topic).await;
+                let relation = relation.map_err(|error| missing_stable(error, cx, name))?;
                 let compiled = ChildFilter::create(
                     filter.as_ref(),
                     &topic.sql,
@@ -64,7 +49,7 @@ impl Engine {
                 (relation.database.name.clone(), TopicKind::Stable(name.name.clone()), None, definition)
             }
             TopicSource::Query(query) => {
-                let of = self.compile_query(session, cx, query, &topic.sql)?;
+                let of = self.compile_query(session, cx, query, &topic.sql).await?;
                 let kind = TopicKind::Query { of_stable: of.of_stable };
                 (of.database, kind, Some(of.schema_json), of.definition)
             }
@@ -74,27 +59,27 @@ impl Engine {
             if_not_exists: topic.if_not_exists,
             database,
             kind,
-            meta: convert::topic_meta(topic.meta),
+            meta: topic_meta(topic.meta),
             sql: topic.sql,
             schema_json,
             definition,
         };
-        self.mnode.create_topic(&session.user, spec).await?;
+        self.change_metadata(session, MetadataChange::CreateTopic(spec)).await?;
         Ok(Outcome::Done)
     }
 
     /// RELOAD TOPIC: another query under the same name, for the groups and at the positions that there are.
-    pub(crate) async fn reload_topic(
+    pub(super) async fn reload_topic(
         &self,
         session: &Session,
         cx: &StatementContext,
         topic: ReloadTopic,
     ) -> Result<Outcome> {
         let ReloadTopic { if_exists, name, query, sql } = topic;
-        if let Err(error) = self.mnode.topic_seen(&session.user, &name) {
+        if let Err(error) = self.visible_topic(session, &name) {
             return if if_exists { Ok(Outcome::Done) } else { Err(error) };
         }
-        let of = self.compile_query(session, cx, &query, &sql)?;
+        let of = self.compile_query(session, cx, &query, &sql).await?;
         let spec = ReloadSpec {
             name,
             if_exists,
@@ -104,18 +89,18 @@ impl Engine {
             schema_json: Some(of.schema_json),
             definition: of.definition,
         };
-        self.mnode.reload_topic(&session.user, spec).await?;
+        self.change_metadata(session, MetadataChange::ReloadTopic(spec)).await?;
         Ok(Outcome::Done)
     }
 
-    fn compile_query(
+    async fn compile_query(
         &self,
         session: &Session,
         cx: &StatementContext,
         query: &Query,
         sql: &str,
     ) -> Result<QueryTopic> {
-        let relations = self.resolve(session, cx, query, Purpose::Topic)?;
+        let relations = self.relations(session, cx, query, Purpose::Topic).await?;
         let compiled = CompiledTopic::create(query, sql, &relations, &self.plan_session(session, cx))?;
         let named = relations_named(query);
         let name = named.first().ok_or_else(|| Error::of(Code::InvalidTopicQuery))?;
@@ -144,6 +129,27 @@ fn is_defined_by(sql: &str, topic: &CreateTopic) -> bool {
         Ok(Statement::CreateTopic(known)) => (&known.source, known.meta) == (&topic.source, topic.meta),
         Ok(Statement::ReloadTopic(known)) => topic.source == TopicSource::Query(known.query),
         _ => false,
+    }
+}
+
+/// Rewords a query's "not found" errors for `AS STABLE`.
+fn missing_stable(error: Error, cx: &StatementContext, name: &ObjectName) -> Error {
+    let reworded = match error.code() {
+        Code::TableNotExist => Error::with(Code::StableNotExist, &name.name),
+        Code::DatabaseNotExist => {
+            Error::with(Code::DatabaseNotExist, cx.database_of(name).unwrap_or_default())
+        }
+        _ => return error,
+    };
+    let reworded = reworded.or_at(error.place());
+    if error.help() == error.code().help() { reworded } else { reworded.hint(error.help()) }
+}
+
+fn topic_meta(meta: ast::TopicMeta) -> mnode::TopicMeta {
+    match meta {
+        ast::TopicMeta::Without => mnode::TopicMeta::Without,
+        ast::TopicMeta::With => mnode::TopicMeta::With,
+        ast::TopicMeta::Only => mnode::TopicMeta::Only,
     }
 }
 

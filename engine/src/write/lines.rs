@@ -6,8 +6,7 @@ use query::insert::plan_lines;
 use query::lines::{self, Missing, Wanted};
 
 use crate::engine::Engine;
-use crate::session::Session;
-use crate::statement::StatementContext;
+use crate::session::{Session, StatementContext};
 
 impl Engine {
     /// Writes lines into a database; answers the rows. `unit` is that of their times.
@@ -22,37 +21,37 @@ impl Engine {
         text: &str,
         unit: TimeUnit,
     ) -> Result<u64> {
-        self.may_write(session, database)?;
+        self.require_write(session, database)?;
         let cx = self.context(Some(database.to_owned()), Zone::UTC);
         let lines = lines::parse(text, unit)?;
         let wanted = lines::wanted(&lines)?;
         let shared = loop {
-            let shared = self.lines.read().await;
+            let shared = self.schemaless_lock.read().await;
             if wanted
                 .iter()
-                .map(|wanted| self.lacking(database, wanted))
-                .all(|lacking| matches!(lacking, Ok(None)))
+                .map(|wanted| self.next_schema_change(database, wanted))
+                .all(|change| matches!(change, Ok(None)))
             {
                 break shared;
             }
             drop(shared);
-            let _alone = self.lines.write().await;
+            let _exclusive = self.schemaless_lock.write().await;
             for wanted in &wanted {
-                self.fit(session, &cx, database, wanted).await?;
+                self.evolve_schema(session, &cx, database, wanted).await?;
             }
         };
-        let catalog = self.mnode.catalog();
+        let catalog = self.cache.catalog();
         let found = catalog.database(database)?;
         let plan = plan_lines(&lines, &found.info, cx.now_ns, |name| found.stables.get(name).cloned())?;
         let written = self
-            .carry_out(session, plan, cx.now_ns, || lines.iter().any(|line| line.time_ns.is_none()))
+            .write_plan(session, plan, cx.now_ns, || lines.iter().any(|line| line.time_ns.is_none()))
             .await;
         drop(shared);
         written
     }
 
     /// Makes what a super table lacks, one thing after another: others may be at the same.
-    async fn fit(
+    async fn evolve_schema(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -60,7 +59,7 @@ impl Engine {
         wanted: &Wanted,
     ) -> Result<()> {
         let mut tried: Option<(Statement, Option<Error>)> = None;
-        while let Some(statement) = self.lacking(database, wanted)? {
+        while let Some(statement) = self.next_schema_change(database, wanted)? {
             if let Some((_, error)) = tried.take().filter(|(last, _)| *last == statement) {
                 return Err(error.unwrap_or_else(|| Error::internal("what was just made is not there")));
             }
@@ -72,8 +71,8 @@ impl Engine {
     }
 
     /// The statement that makes the first thing that a super table lacks.
-    fn lacking(&self, database: &str, wanted: &Wanted) -> Result<Option<Statement>> {
-        let catalog = self.mnode.catalog();
+    fn next_schema_change(&self, database: &str, wanted: &Wanted) -> Result<Option<Statement>> {
+        let catalog = self.cache.catalog();
         let stable = catalog.database(database)?.stables.get(&wanted.stable);
         let name = ObjectName::new(Some(database), &wanted.stable);
         Ok(match wanted.missing(stable.map(|stable| &*stable.schema))? {

@@ -91,7 +91,7 @@ impl Coordinator {
                     vgroups: group.owned_by(id).filter(|(vgroup, _)| !self.is_gone(*vgroup)).collect(),
                     hand_over: hand_over(group, id),
                     offline: offline(state, self, &key, group),
-                    permitted: state.may_subscribe(&consumer.user, topic),
+                    permitted: state.privileges(&consumer.user).may_subscribe(topic),
                 })
             })
             .collect();

@@ -96,7 +96,8 @@ impl Coordinator {
             self.progress.report(state, consumer.id, key, place);
         }
         let denied = consumer.target.iter().filter_map(|id| state.catalog().topic_by_id(*id));
-        let denied = denied.filter(|t| !state.may_subscribe(&consumer.user, t)).map(|t| t.id).collect();
+        let denied =
+            denied.filter(|t| !state.privileges(&consumer.user).may_subscribe(t)).map(|t| t.id).collect();
         Ok(HeartbeatReply { epoch: consumer.epoch, denied })
     }
 

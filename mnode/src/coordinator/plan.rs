@@ -93,7 +93,8 @@ impl Group {
 /// that may read; where nobody may, all keep what they have until somebody is given the right back.
 fn readers(state: &MnodeState, key: &GroupKey, members: &BTreeSet<ConsumerId>) -> BTreeSet<ConsumerId> {
     let Some(topic) = state.catalog().topic_by_id(key.topic) else { return members.clone() };
-    let may_read = |id: &&ConsumerId| state.consumer(**id).is_ok_and(|c| state.may_subscribe(&c.user, topic));
+    let may_read =
+        |id: &&ConsumerId| state.consumer(**id).is_ok_and(|c| state.privileges(&c.user).may_subscribe(topic));
     let readers: BTreeSet<ConsumerId> = members.iter().filter(may_read).copied().collect();
     if readers.is_empty() { members.clone() } else { readers }
 }

@@ -127,6 +127,18 @@ impl Mnode {
         self.inner.wait(id, |a| a.state == ConsumerState::Ready).await
     }
 
+    /// Whether consumer `id` of user `by` may read a topic now, and commit what it has read.
+    ///
+    /// # Errors
+    /// 0x03E6 no such consumer of theirs; 0x4001 it has not subscribed to the topic; 0x0303 the right was taken.
+    pub fn check_consume(&self, by: &str, id: ConsumerId, topic: TopicId) -> Result<()> {
+        let checked = self.inner.read(|state| state.check_consume(by, id, topic));
+        checked.map_err(|error| match error.code() {
+            Code::ConsumerNotExist => self.why_removed(by, id).unwrap_or(error),
+            _ => error,
+        })
+    }
+
     /// The user that a consumer belongs to.
     ///
     /// # Errors

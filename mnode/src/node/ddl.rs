@@ -170,12 +170,6 @@ impl Mnode {
         let value = value.trim().parse().map_err(|_| not_a_number())?;
         self.inner.submit(&Command::Set { by: by.into(), name: name.into(), value }).await.map(|_| ())
     }
-
-    /// The value of a setting in force; names in [`crate::settings`].
-    #[must_use]
-    pub fn setting(&self, name: &str) -> i64 {
-        self.inner.read(|state| state.setting(name))
-    }
 }
 
 impl Inner {

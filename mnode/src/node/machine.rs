@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Error, Result, Version};
+use tokio::sync::watch;
 use tracing::{debug, error};
 
 use super::notify::Notices;
-use crate::state::{Command, Event, MnodeState};
+use crate::state::{Command, Event, Metadata, MnodeState};
 
 /// Outcomes kept for proposers that have not fetched them; those that never will have been cancelled.
 const OUTCOMES_MAX: usize = 4_096;
@@ -39,6 +40,8 @@ impl Outcome {
 #[derive(Debug)]
 pub(super) struct Machine {
     pub(super) state: MnodeState,
+    /// Updated before any waiter is woken, so a statement is in the caches by the time it returns.
+    pub(super) metadata: watch::Sender<Arc<Metadata>>,
     /// A record that does not decode: nothing after it may be trusted.
     pub(super) failed: Option<Error>,
     outcomes: BTreeMap<u64, Outcome>,
@@ -47,7 +50,8 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn new(state: MnodeState, notices: Arc<Notices>) -> Self {
-        Self { state, failed: None, outcomes: BTreeMap::new(), notices }
+        let metadata = watch::Sender::new(Arc::new(Metadata::of(&state)));
+        Self { state, metadata, failed: None, outcomes: BTreeMap::new(), notices }
     }
 
     /// What became of the proposal that got this version.
@@ -76,6 +80,11 @@ impl raft::StateMachine for Machine {
         self.outcomes.insert(record.version.get(), Outcome::of(&events));
         while self.outcomes.len() > OUTCOMES_MAX {
             self.outcomes.pop_first();
+        }
+        // The catalog is copied on write, and the published snapshot keeps it shared.
+        let same_catalog = Arc::ptr_eq(self.metadata.borrow().catalog(), self.state.catalog());
+        if !same_catalog || events.iter().any(|event| matches!(event, Event::Users | Event::Settings)) {
+            self.metadata.send_replace(Arc::new(Metadata::of(&self.state)));
         }
         // From here and not from the proposer, which may have been cancelled.
         self.notices.publish(events);

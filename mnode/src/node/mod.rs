@@ -10,7 +10,6 @@ mod machine;
 mod notify;
 mod password;
 mod refusals;
-mod rights;
 mod show;
 mod snapshot_file;
 mod stale;
@@ -36,7 +35,7 @@ use wal::{Disk, OpenReport};
 
 use crate::shards::{OwnerChange, Shards};
 use crate::state::settings::REBALANCE_INTERVAL_S;
-use crate::state::{Catalog, Command, MnodeState};
+use crate::state::{Catalog, Command, Metadata, MnodeState};
 
 pub use consumers::Listening;
 pub use ddl::DdlOutcome;
@@ -216,10 +215,10 @@ impl Mnode {
         })
     }
 
-    /// Wakes whenever catalogue, users or settings change, or a statement ends. For caches.
+    /// The latest catalog, users and settings, updated with each change.
     #[must_use]
-    pub fn changes(&self) -> watch::Receiver<u64> {
-        self.inner.notices.changes()
+    pub fn watch_metadata(&self) -> watch::Receiver<Arc<Metadata>> {
+        self.inner.machine.read().metadata.subscribe()
     }
 
     /// What opening the log found: torn tail, ignored files.

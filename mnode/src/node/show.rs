@@ -6,7 +6,7 @@ use super::Mnode;
 use crate::shards::TopicInfo;
 use crate::spec::{ConsumerParameters, TopicKind, TopicMeta};
 use crate::state::settings::{SETTINGS, SettingDef};
-use crate::state::{Catalog, ConsumerState, MnodeState, Place, ReportedOffset};
+use crate::state::{Catalog, ConsumerState, Metadata, MnodeState, Place, ReportedOffset};
 
 /// `information_schema.ins_topics`; SHOW TOPICS shows `name` only.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,17 +110,22 @@ pub struct SettingRow {
     pub value: i64,
 }
 
-/// SHOW.
-impl Mnode {
-    /// Topics that `by` may see: all for super users, else those that they may subscribe to or that are theirs.
+impl Metadata {
+    /// The topics that are visible to `user`.
     #[must_use]
-    pub fn show_topics(&self, by: &str) -> Vec<TopicRow> {
-        self.inner.read(|state| {
-            let seen = state.catalog().topics().filter(|t| state.sees_topic(by, t));
-            seen.map(|t| topic_row(state.catalog(), t)).collect()
-        })
+    pub fn show_topics(&self, user: &str) -> Vec<TopicRow> {
+        let visible = self.catalog().topics().filter(|topic| self.privileges(user).sees_topic(topic));
+        visible.map(|topic| topic_row(self.catalog(), topic)).collect()
     }
 
+    /// All settings, in name order.
+    #[must_use]
+    pub fn show_settings(&self) -> Vec<SettingRow> {
+        SETTINGS.iter().map(|def| SettingRow { def: *def, value: self.setting(def.name) }).collect()
+    }
+}
+
+impl Mnode {
     /// Consumers of topics that `by` may see, and their own; those without topics are hidden.
     #[must_use]
     pub fn show_consumers(&self, by: &str) -> Vec<ConsumerRow> {
@@ -132,7 +137,7 @@ impl Mnode {
                 .shown
                 .iter()
                 .filter_map(|id| machine.state.catalog().topic_by_id(*id))
-                .filter(|topic| consumer.user == by || machine.state.sees_topic(by, topic))
+                .filter(|topic| consumer.user == by || machine.state.privileges(by).sees_topic(topic))
                 .map(|t| t.name.clone())
                 .collect();
             topics.sort_unstable();
@@ -164,7 +169,7 @@ impl Mnode {
         let mut rows = Vec::new();
         for (key, group) in state.groups() {
             let Some(topic) = state.catalog().topic_by_id(key.topic) else { continue };
-            if !state.sees_topic(by, topic) {
+            if !state.privileges(by).sees_topic(topic) {
                 continue;
             }
             for (vgroup, owner) in &group.owners {
@@ -185,14 +190,6 @@ impl Mnode {
             }
         }
         rows
-    }
-
-    /// Settings, by name.
-    #[must_use]
-    pub fn show_settings(&self) -> Vec<SettingRow> {
-        self.inner.read(|state| {
-            SETTINGS.iter().map(|def| SettingRow { def: *def, value: state.setting(def.name) }).collect()
-        })
     }
 }
 

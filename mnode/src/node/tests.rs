@@ -242,7 +242,7 @@ async fn a_life_of_statements_survives_restarts() {
     let add = StableChange::AddColumn(ColumnSpec::new("w", DataType::Int));
     node.mnode.alter_stable("root", "d", "m", add, Origin::Client).await.unwrap();
     node.topic("t", TopicKind::Stable("m".into())).await.unwrap();
-    let row = &node.mnode.show_topics("root")[0];
+    let row = &node.mnode.watch_metadata().borrow().show_topics("root")[0];
     assert_eq!((row.kind, row.meta), ("stable", "no"));
     assert!(row.schema.ends_with(r#"{"name":"w","type":"INT","length":4}]"#), "{}", row.schema);
     assert_eq!(
@@ -661,7 +661,17 @@ async fn users_log_in_and_are_kept() {
     let mnode = &node.mnode;
     mnode.authenticate("u", "Secret!2").await.unwrap();
     assert!(!mnode.root_has_default_password().await.unwrap());
-    assert_eq!(mnode.show_settings().iter().find(|s| s.def.name == "tmqMaxTopicNum").unwrap().value, 30);
+    assert_eq!(
+        mnode
+            .watch_metadata()
+            .borrow()
+            .show_settings()
+            .iter()
+            .find(|s| s.def.name == "tmqMaxTopicNum")
+            .unwrap()
+            .value,
+        30
+    );
     mnode.alter_user("root", "u", None, Some(false), None, None).await.unwrap();
     assert_eq!(code(mnode.authenticate("u", "Secret!2").await), Some(Code::UserDisabled));
     mnode.drop_user("root", "u", false).await.unwrap();

@@ -61,8 +61,7 @@ impl Mnode {
         Ok(if outcome.unchanged { DdlOutcome::Unchanged } else { DdlOutcome::Done })
     }
 
-    /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session, and end it when
-    /// [`changes`](Self::changes) shows the user gone, disabled or with another hash.
+    /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session.
     ///
     /// # Errors
     /// 0x0357 unknown user or wrong password, which an answer does not tell apart; 0x0315 disabled.
@@ -80,20 +79,6 @@ impl Mnode {
     pub async fn root_has_default_password(&self) -> Result<bool> {
         let hash = self.inner.read(|state| state.user(ROOT).ok().map(|u| u.hash.clone()));
         self.inner.hasher.verify(DEFAULT_PASSWORD, hash).await
-    }
-
-    /// The user called `name` as it is now.
-    ///
-    /// # Errors
-    /// 0x0351
-    pub fn user(&self, name: &str) -> Result<User> {
-        self.inner.read(|state| state.user(name).cloned())
-    }
-
-    /// Every user, by name.
-    #[must_use]
-    pub fn users(&self) -> Vec<User> {
-        self.inner.read(|state| state.users().cloned().collect())
     }
 }
 

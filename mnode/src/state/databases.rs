@@ -19,7 +19,7 @@ impl MnodeState {
         self.require_createdb(by)?;
         if let Ok(database) = self.catalog.database(&spec.name) {
             // Not a success to who does not see it: the database it asked for is not there for it.
-            if spec.if_not_exists && self.sees_database(by, database) {
+            if spec.if_not_exists && self.privileges(by).sees_database(database) {
                 return Ok(());
             }
             return Err(Error::with(Code::DatabaseExists, &spec.name));
@@ -64,8 +64,8 @@ impl MnodeState {
         name: &str,
         changes: &[DatabaseChange],
     ) -> Result<()> {
-        let database = self.database_seen(by, name)?;
-        self.require_owner(by, &database.creator)?;
+        let database = self.privileges(by).database(name)?;
+        self.privileges(by).require_owner(&database.creator)?;
         let options = changed(&database.info.options, changes);
         check_options(&options)?;
         if options == database.info.options {
@@ -92,11 +92,11 @@ impl MnodeState {
     }
 
     pub(super) fn check_drop_database(&self, by: &str, name: &str, if_exists: bool) -> Result<()> {
-        let database = match self.database_seen(by, name) {
+        let database = match self.privileges(by).database(name) {
             Err(_) if if_exists => return Ok(()),
             found => found?,
         };
-        self.require_owner(by, &database.creator)?;
+        self.privileges(by).require_owner(&database.creator)?;
         self.refuse_for_topics(by, self.catalog.topics_of(database.info.id), Error::of(Code::TopicMustDrop))?;
         // A CREATE that is going well is waited for. Anything else may hang on a damaged shard for ever, and dropping
         // the database is the way out of that.
@@ -106,7 +106,7 @@ impl MnodeState {
 
     /// The database is out of sight at once: nothing is written to it while its shards go.
     pub(super) fn apply_drop_database(&mut self, by: &str, name: &str, time_ns: i64) -> Vec<Event> {
-        let Ok(database) = self.database_seen(by, name).cloned() else { return vec![Event::Unchanged] };
+        let Ok(database) = self.privileges(by).database(name).cloned() else { return vec![Event::Unchanged] };
         let info = database.info.clone();
         self.catalog_mut().remove_database(info.id);
         self.intents.retain(|_, i| i.database != info.id);
@@ -127,7 +127,7 @@ impl MnodeState {
 
     /// The database of a statement about its tables, which `by` must be allowed to change.
     pub(super) fn writable_database(&self, by: &str, name: &str) -> Result<&Arc<Database>> {
-        let database = self.database_seen(by, name)?;
+        let database = self.privileges(by).database(name)?;
         self.require_access(by, database, Access { read: false, write: true })?;
         Ok(database)
     }

@@ -9,6 +9,8 @@ mod databases;
 mod format;
 mod group;
 mod intent;
+mod metadata;
+mod privileges;
 mod rights;
 pub mod settings;
 mod stables;
@@ -30,6 +32,8 @@ pub use consumer::{Consumer, ConsumerState};
 pub(crate) use format::Snapshot;
 pub use group::{Group, GroupKey, Owner, Pending, Place, ReportedOffset, Settled};
 pub use intent::{Intent, IntentKind};
+pub use metadata::Metadata;
+pub use privileges::Privileges;
 pub use subscribe::GROUPS_MAX;
 pub use users::{ROOT, User};
 

@@ -1,5 +1,7 @@
 //! Settings of the instance that may change while it runs.
 
+use std::collections::BTreeMap;
+
 use model::{Code, Error, Result};
 
 use super::MnodeState;
@@ -66,12 +68,15 @@ pub fn setting(name: &str) -> Result<&'static SettingDef> {
     })
 }
 
+pub(super) fn value(overrides: &BTreeMap<String, i64>, name: &str) -> i64 {
+    overrides.get(name).copied().or_else(|| setting(name).ok().map(|s| s.default)).unwrap_or_default()
+}
+
 impl MnodeState {
     /// The value in force. Unknown names, which the code does not have, read as 0.
     #[must_use]
     pub fn setting(&self, name: &str) -> i64 {
-        let set = self.settings.get(name).copied();
-        set.or_else(|| setting(name).ok().map(|s| s.default)).unwrap_or_default()
+        value(&self.settings, name)
     }
 
     pub(super) fn check_set(&self, by: &str, name: &str, value: i64) -> Result<()> {

@@ -437,10 +437,10 @@ fn rights_come_from_root_creator_or_grant() {
     db.run(grant(true, Some("d"))).unwrap();
     db.run(as_user("t", "d")).unwrap();
     let own_topic = db.state.catalog().topic("t").unwrap().clone();
-    assert!(db.state.may_subscribe("u", &own_topic));
+    assert!(db.state.privileges("u").may_subscribe(&own_topic));
     db.run(grant(false, Some("d"))).unwrap();
-    assert!(db.state.may_subscribe("u", &own_topic), "its creator reads it all the same");
-    assert!(db.state.sees_topic("u", &own_topic), "and it stays theirs");
+    assert!(db.state.privileges("u").may_subscribe(&own_topic), "its creator reads it all the same");
+    assert!(db.state.privileges("u").sees_topic(&own_topic), "and it stays theirs");
     assert_eq!(db.fails(as_user("t2", "d")), Code::NoPrivilege);
     db.run(grant(true, None)).unwrap();
     db.run(as_user("t2", "d")).unwrap();
@@ -456,14 +456,18 @@ fn rights_come_from_root_creator_or_grant() {
 
     let catalog = Arc::clone(db.state.catalog());
     let topic = catalog.topic("t").unwrap();
-    assert!(db.state.may_subscribe("u", topic) && db.state.may_subscribe("root", topic));
-    assert!(!db.state.may_subscribe("w", topic) && !db.state.may_subscribe("nobody", topic));
+    assert!(
+        db.state.privileges("u").may_subscribe(topic) && db.state.privileges("root").may_subscribe(topic)
+    );
+    assert!(
+        !db.state.privileges("w").may_subscribe(topic) && !db.state.privileges("nobody").may_subscribe(topic)
+    );
     // The creator grants too; a stranger does not.
     let subscribe =
         |by: &str| Command::Grant { by: by.into(), user: "w".into(), grant: Grant::Subscribe("t".into()) };
     assert_eq!(db.fails(subscribe("w")), Code::NoPrivilege);
     db.run(subscribe("u")).unwrap();
-    assert!(db.state.may_subscribe("w", topic));
+    assert!(db.state.privileges("w").may_subscribe(topic));
     let unknown = |user: &str, topic: &str| Command::Grant {
         by: by(),
         user: user.into(),
@@ -474,7 +478,7 @@ fn rights_come_from_root_creator_or_grant() {
     // Rights on a topic end with it.
     db.run(drop_topic("t", false)).unwrap();
     db.run(create_topic("t", TopicKind::Database)).unwrap();
-    assert!(!db.state.may_subscribe("w", db.state.catalog().topic("t").unwrap()));
+    assert!(!db.state.privileges("w").may_subscribe(db.state.catalog().topic("t").unwrap()));
 }
 
 /// Whether a name is somebody's may not be told by any answer to who does not see it.
@@ -518,10 +522,16 @@ fn what_is_not_seen_answers_as_what_is_not_there() {
     assert!(!hers.to_string().contains("secret") && roots.to_string().contains("secret"), "{hers}; {roots}");
     let other = TopicId(99);
     let known = db.state.catalog().topic("t").unwrap().id;
-    let code = |topic| db.state.check_offsets("u", topic, VgroupId(2)).unwrap_err().code();
+    let code = |topic| db.state.privileges("u").check_offsets(topic, VgroupId(2)).unwrap_err().code();
     assert_eq!((code(known), code(other)), (Code::NoPrivilege, Code::NoPrivilege));
-    assert_eq!(db.state.check_offsets("root", other, VgroupId(2)).unwrap_err().code(), Code::TopicNotExist);
-    assert_eq!(db.state.check_offsets("root", known, VgroupId(99)).unwrap_err().code(), Code::InvalidVgroup);
+    assert_eq!(
+        db.state.privileges("root").check_offsets(other, VgroupId(2)).unwrap_err().code(),
+        Code::TopicNotExist
+    );
+    assert_eq!(
+        db.state.privileges("root").check_offsets(known, VgroupId(99)).unwrap_err().code(),
+        Code::InvalidVgroup
+    );
 }
 
 #[test]
@@ -546,7 +556,7 @@ fn what_a_dropped_user_owned_is_not_the_next_ones_of_that_name() {
     db.run(drop()).unwrap();
     db.run(create_user("u")).unwrap();
     let topic = db.state.catalog().topic("t").unwrap();
-    assert!(!db.state.sees_topic("u", topic));
+    assert!(!db.state.privileges("u").sees_topic(topic));
 }
 
 #[test]

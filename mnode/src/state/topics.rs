@@ -20,10 +20,10 @@ impl MnodeState {
         }
         let taken = self.catalog.topic(&spec.name).ok();
         let exists = || Error::with(Code::TopicExists, &spec.name);
-        if taken.is_some_and(|topic| self.sees_topic(by, topic)) {
+        if taken.is_some_and(|topic| self.privileges(by).sees_topic(topic)) {
             return if spec.if_not_exists { Ok(()) } else { Err(exists()) };
         }
-        let database = self.database_seen(by, &spec.database)?;
+        let database = self.privileges(by).database(&spec.database)?;
         if database.info.options.wal.retention_period_s == 0 {
             return Err(Error::of(Code::WalRetentionZero));
         }
@@ -81,11 +81,11 @@ impl MnodeState {
     }
 
     pub(super) fn check_reload_topic(&self, by: &str, spec: &ReloadSpec) -> Result<()> {
-        let topic = match self.topic_seen(by, &spec.name) {
+        let topic = match self.privileges(by).topic(&spec.name) {
             Err(_) if spec.if_exists => return Ok(()),
             found => found?,
         };
-        self.require_owner(by, &topic.creator)?;
+        self.privileges(by).require_owner(&topic.creator)?;
         if !matches!(topic.kind, TopicKind::Query { .. }) {
             return Err(Error::of(Code::TopicOptionInvalid).hint(
                 "only AS SELECT topics can be reloaded; other topics always follow the current schema",
@@ -101,7 +101,7 @@ impl MnodeState {
     }
 
     pub(super) fn apply_reload_topic(&mut self, by: &str, spec: &ReloadSpec, time_ns: i64) -> Vec<Event> {
-        let Ok(topic) = self.topic_seen(by, &spec.name) else { return vec![Event::Unchanged] };
+        let Ok(topic) = self.privileges(by).topic(&spec.name) else { return vec![Event::Unchanged] };
         let mut topic = (**topic).clone();
         topic.kind = TopicKind::Query { of_stable: spec.of_stable };
         topic.sql.clone_from(&spec.sql);
@@ -112,11 +112,11 @@ impl MnodeState {
     }
 
     pub(super) fn check_drop_topic(&self, by: &str, spec: &DropTopicSpec) -> Result<()> {
-        let topic = match self.topic_seen(by, &spec.name) {
+        let topic = match self.privileges(by).topic(&spec.name) {
             Err(_) if spec.if_exists => return Ok(()),
             found => found?,
         };
-        self.require_owner(by, &topic.creator)?;
+        self.privileges(by).require_owner(&topic.creator)?;
         if !spec.force {
             let subscribed = self.consumers.values().filter(|c| c.concerns(topic.id));
             let mut groups: BTreeSet<&str> = subscribed.map(|c| c.group.as_str()).collect();
@@ -133,7 +133,7 @@ impl MnodeState {
 
     /// Topic, groups and (with FORCE) consumers are out of sight at once; the shards' offsets follow.
     pub(super) fn apply_drop_topic(&mut self, by: &str, spec: &DropTopicSpec, time_ns: i64) -> Vec<Event> {
-        let Ok(topic) = self.topic_seen(by, &spec.name).cloned() else { return vec![Event::Unchanged] };
+        let Ok(topic) = self.privileges(by).topic(&spec.name).cloned() else { return vec![Event::Unchanged] };
         let hint = "create the topic again and subscribe, or subscribe to other topics";
         let cause = format!("DROP TOPIC FORCE topic={}", topic.name);
         let mut events = self.drop_consumers(&cause, hint, |c| c.concerns(topic.id));
@@ -156,13 +156,13 @@ impl MnodeState {
             Error::with(Code::GroupNotExist, name)
                 .hint(format!("there is no topic {topic}: SHOW TOPICS lists the topics"))
         };
-        let topic = match self.topic_seen(by, &spec.topic) {
+        let topic = match self.privileges(by).topic(&spec.topic) {
             Err(_) if spec.if_exists => return Ok(()),
             Err(error) if error.code() == Code::TopicNotExist => return Err(no_topic()),
             found => found?,
         };
         // Before the group is looked up: whether there is one is the owner's to know.
-        self.require_owner(by, &topic.creator)?;
+        self.privileges(by).require_owner(&topic.creator)?;
         let group = match self.groups.get(&GroupKey { topic: topic.id, group: spec.group.clone() }) {
             None if spec.if_exists => return Ok(()),
             found => found.ok_or_else(missing)?,
@@ -177,7 +177,9 @@ impl MnodeState {
     }
 
     pub(super) fn apply_drop_group(&mut self, by: &str, spec: &DropGroupSpec, time_ns: i64) -> Vec<Event> {
-        let Ok(topic) = self.topic_seen(by, &spec.topic).cloned() else { return vec![Event::Unchanged] };
+        let Ok(topic) = self.privileges(by).topic(&spec.topic).cloned() else {
+            return vec![Event::Unchanged];
+        };
         let key = GroupKey { topic: topic.id, group: spec.group.clone() };
         if self.groups.remove(&key).is_none() {
             return vec![Event::Unchanged];

@@ -111,9 +111,11 @@ impl MnodeState {
 
     fn check_grant(&self, by: &str, user: &str, grant: &Grant) -> Result<()> {
         match grant {
-            Grant::Subscribe(topic) => self.require_owner(by, &self.topic_seen(by, topic)?.creator)?,
+            Grant::Subscribe(topic) => {
+                self.privileges(by).require_owner(&self.privileges(by).topic(topic)?.creator)?
+            }
             Grant::Database { name: Some(name), .. } => {
-                self.require_owner(by, &self.database_seen(by, name)?.creator)?;
+                self.privileges(by).require_owner(&self.privileges(by).database(name)?.creator)?;
             }
             Grant::Database { name: None, .. } => self.require_super(by)?,
         }

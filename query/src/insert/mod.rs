@@ -15,6 +15,7 @@ mod merge;
 mod prepare;
 mod rows;
 mod scan;
+mod table_names;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ use proto::write::WriteBlock;
 
 pub use lines::plan_lines;
 pub use prepare::{Parameter, PreparedInsert, prepare_insert};
+pub use table_names::table_names;
 
 use crate::ast::ObjectName;
 use crate::parser::{SQL_BYTES_MAX_DEFAULT, check_length};

@@ -133,6 +133,25 @@ impl<'a> Scan<'a> {
         if self.take(byte) { Ok(()) } else { Err(self.error(&format!("{} expected", char::from(byte)))) }
     }
 
+    /// Skips past the parenthesis that closes the one just taken.
+    pub(super) fn skip_group(&mut self) -> Result<()> {
+        let mut depth = 1_usize;
+        while depth > 0 {
+            match self.next_byte() {
+                // `next_byte` skips closed comments. Searching again for the end of each unclosed one would be quadratic.
+                Some(b'/') if self.peek_at(1) == Some(b'*') => return Err(self.error("*/ expected")),
+                Some(quote @ (b'\'' | b'"')) => _ = self.quoted(quote)?,
+                Some(b'`') => _ = self.backticked()?,
+                Some(byte) => {
+                    depth = depth + usize::from(byte == b'(') - usize::from(byte == b')');
+                    self.at += 1;
+                }
+                None => return Err(self.error(") expected")),
+            }
+        }
+        Ok(())
+    }
+
     // Words and names.
 
     fn word_end(&self) -> usize {

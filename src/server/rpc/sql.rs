@@ -60,7 +60,8 @@ impl v1::sql_server::Sql for SqlService {
     async fn prepare(&self, request: Request<v1::PrepareRequest>) -> Reply<v1::PrepareResponse> {
         let session = session(&self.0, &request)?;
         let v1::PrepareRequest { sql, database, zone } = request.into_inner();
-        let prepared = context(&self.0, &database, &zone).and_then(|cx| self.0.prepare(&session, &cx, &sql));
+        let cx = context(&self.0, &database, &zone).map_err(|e| to_status(&e))?;
+        let prepared = self.0.prepare(&session, &cx, &sql).await;
         let PreparedInsert { target, table, tags, parameters } = prepared.map_err(|e| to_status(&e))?;
         Ok(Response::new(v1::PrepareResponse {
             database: target.database.unwrap_or_default(),
@@ -73,7 +74,7 @@ impl v1::sql_server::Sql for SqlService {
 
     async fn complete(&self, request: Request<v1::CompleteRequest>) -> Reply<v1::CompleteResponse> {
         let session = session(&self.0, &request)?;
-        let names = self.0.completions(&session, &request.into_inner().database);
+        let names = self.0.completions(&session, &request.into_inner().database).await;
         Ok(Response::new(v1::CompleteResponse { names }))
     }
 }

@@ -1,0 +1,36 @@
+//! What an engine is built from.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use query::engine::EngineSettings;
+use vnode::VnodeMemory;
+
+use crate::clock::SystemClock;
+use crate::routing::{MnodeClient, VnodeRouter};
+
+/// Resource limits of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// The memory budget for memtables, caches and queries together.
+    pub memory_bytes: usize,
+    /// The queries' share of that budget, and their parallelism.
+    pub queries: EngineSettings,
+    /// Queries whose results stay unread this long are cancelled.
+    pub result_idle_timeout: Duration,
+    /// Threads that queries may use for disk reads. Each can hold a file descriptor.
+    pub blocking_threads: usize,
+}
+
+/// The services that an engine calls.
+#[derive(Clone, Debug)]
+pub struct Components {
+    /// Reaches the metadata group.
+    pub mnode: Arc<dyn MnodeClient>,
+    /// Reaches the vgroups.
+    pub router: Arc<dyn VnodeRouter>,
+    /// The source of `NOW`, timeouts and replay pacing.
+    pub clock: Arc<SystemClock>,
+    /// Memory use of this node's vnodes, for SHOW VARIABLES.
+    pub storage_memory: Arc<VnodeMemory>,
+}

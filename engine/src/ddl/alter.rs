@@ -1,0 +1,109 @@
+//! ALTER TABLE and ALTER STABLE.
+
+use mnode::StableChange;
+use model::{Code, Error, Result};
+use query::ast::{self, AlterTable, ObjectName};
+use query::literal::{LiteralContext, parse_tag};
+use vnode::{TableChange, TableDdl};
+
+use super::stables::column_spec;
+use crate::engine::Engine;
+use crate::resolve::{Found, FoundTable};
+use crate::routing::MetadataChange;
+use crate::session::{Session, StatementContext};
+
+impl Engine {
+    pub(super) async fn alter_table(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        must_be_stable: bool,
+        name: &ObjectName,
+        change: AlterTable,
+    ) -> Result<()> {
+        let database = cx.database_of(name)?;
+        self.require_write(session, database)?;
+        match self.find(database, &name.name).await? {
+            Some(Found::Stable { .. }) => {
+                let (database, name, change) =
+                    (database.to_owned(), name.name.clone(), stable_change(change)?);
+                self.change_metadata(session, MetadataChange::AlterStable { database, name, change }).await
+            }
+            _ if must_be_stable => {
+                Err(self.suggest_table(database, name, Error::with(Code::StableNotExist, &name.name)).await)
+            }
+            None => Err(self.no_such_table(database, name).await),
+            Some(Found::Table(found)) => {
+                let change = self.table_change(cx, &found, change)?;
+                let ddl = TableDdl::Alter { name: name.name.clone(), change };
+                self.vnode(found.vgroup)?.define(ddl, session.origin).await
+            }
+        }
+    }
+
+    fn table_change(
+        &self,
+        cx: &StatementContext,
+        found: &FoundTable,
+        change: AlterTable,
+    ) -> Result<TableChange> {
+        Ok(match change {
+            AlterTable::AddColumn(column) => TableChange::AddColumn {
+                name: column.name,
+                data_type: column.data_type,
+                encoding: column.encoding,
+                compression: column.compression,
+                level: column.level,
+            },
+            AlterTable::DropColumn(name) => TableChange::DropColumn { name },
+            AlterTable::ModifyColumn { name, data_type } => TableChange::ModifyColumn { name, data_type },
+            AlterTable::ModifyStorage { name, storage } => TableChange::ModifyStorage { name, storage },
+            AlterTable::RenameColumn { name, new_name } => TableChange::RenameColumn { name, new_name },
+            AlterTable::Options(options) => {
+                TableChange::Options { comment: options.comment, ttl_days: options.ttl_days }
+            }
+            AlterTable::SetTags(tags) => {
+                let model::TableKind::Child { stable, .. } = &found.table.kind else {
+                    return Err(Error::of(Code::InvalidAlter).hint("only child tables have tags"));
+                };
+                let stable = self.stable_of(found, *stable)?;
+                let literals = LiteralContext::new(found.database.options.precision, cx.zone, cx.now_ns);
+                let values = tags.into_iter().map(|(name, literal)| {
+                    let (_, tag) = stable.schema.tag(&name).ok_or_else(|| {
+                        Error::with(Code::InvalidAlter, &name)
+                            .hint(format!("{} has no such tag", stable.name))
+                    })?;
+                    let value = parse_tag(tag.data_type, &literal, &name, &literals)?;
+                    Ok((name, value))
+                });
+                TableChange::SetTags(values.collect::<Result<_>>()?)
+            }
+            AlterTable::AddTag(_)
+            | AlterTable::DropTag(_)
+            | AlterTable::ModifyTag { .. }
+            | AlterTable::RenameTag { .. } => {
+                return Err(Error::of(Code::InvalidAlter).hint("tags are defined by the super table"));
+            }
+        })
+    }
+}
+
+fn stable_change(change: ast::AlterTable) -> Result<StableChange> {
+    use ast::AlterTable as From;
+    Ok(match change {
+        From::AddColumn(column) => StableChange::AddColumn(column_spec(column)),
+        From::DropColumn(name) => StableChange::DropColumn(name),
+        From::ModifyColumn { name, data_type } => StableChange::ModifyColumn { name, data_type },
+        From::ModifyStorage { name, storage } => StableChange::ModifyStorage { name, storage },
+        From::RenameColumn { name, new_name } => StableChange::RenameColumn { name, new_name },
+        From::AddTag(tag) => StableChange::AddTag(column_spec(tag)),
+        From::DropTag(name) => StableChange::DropTag(name),
+        From::ModifyTag { name, data_type } => StableChange::ModifyTag { name, data_type },
+        From::RenameTag { name, new_name } => StableChange::RenameTag { name, new_name },
+        From::Options(ast::TableOptions { comment: Some(comment), ttl_days: None }) => {
+            StableChange::Comment(comment)
+        }
+        From::Options(_) => return Err(Error::of(Code::InvalidTableOption)),
+        From::SetTags(_) => return Err(Error::of(Code::InvalidAlter).hint("name a child table")),
+    })
+}

@@ -1,0 +1,78 @@
+//! DDL. Child and normal tables are defined in their vgroups, and everything else in the mnode.
+
+mod alter;
+mod stables;
+mod tables;
+
+use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
+use model::{Error, Result};
+use query::ast::{Right, Statement};
+
+use crate::engine::Engine;
+use crate::routing::MetadataChange;
+use crate::session::{Session, StatementContext};
+
+impl Engine {
+    pub(crate) async fn define(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        statement: Statement,
+    ) -> Result<()> {
+        match statement {
+            Statement::CreateStable { if_not_exists, name, columns, tags, options } => {
+                self.create_stable(session, cx, if_not_exists, name, (columns, tags), options).await
+            }
+            Statement::CreateTable { if_not_exists, name, columns, options } => {
+                self.create_normal(session, cx, if_not_exists, &name, columns, options).await
+            }
+            Statement::CreateChildren(children) => self.create_children(session, cx, children).await,
+            Statement::AlterTable { stable, name, change } => {
+                self.alter_table(session, cx, stable, &name, change).await
+            }
+            Statement::DropTables(tables) => self.drop_tables(session, cx, tables).await,
+            Statement::DropStable { if_exists, name } => {
+                self.drop_stable(session, cx, &name, if_exists).await
+            }
+            Statement::AlterUserPassword { ref name, .. } | Statement::DropUser { ref name, .. } => {
+                let user = name.clone();
+                self.change_metadata(session, metadata_change(statement)?).await?;
+                self.sessions.close_user(&user);
+                Ok(())
+            }
+            _ => self.change_metadata(session, metadata_change(statement)?).await,
+        }
+    }
+}
+
+/// The statements that the mnode authorizes and applies by itself.
+fn metadata_change(statement: Statement) -> Result<MetadataChange> {
+    use MetadataChange as Change;
+    Ok(match statement {
+        Statement::CreateDatabase { if_not_exists, name, options } => {
+            Change::CreateDatabase(Box::new(DatabaseSpec { name, if_not_exists, options: *options }))
+        }
+        Statement::AlterDatabase { name, changes } => Change::AlterDatabase { name, changes },
+        Statement::DropDatabase { if_exists, name } => Change::DropDatabase { name, if_exists },
+        Statement::DropTopic { if_exists, force, name } => {
+            Change::DropTopic(DropTopicSpec { name, if_exists, force })
+        }
+        Statement::DropConsumerGroup { if_exists, force, group, topic } => {
+            Change::DropConsumerGroup(DropGroupSpec { group, topic, if_exists, force })
+        }
+        Statement::CreateUser { name, password } => Change::CreateUser { name, password },
+        Statement::AlterUserPassword { name, password } => Change::AlterUserPassword { name, password },
+        Statement::DropUser { if_exists, name } => Change::DropUser { name, if_exists },
+        Statement::Grant { give: true, right, user } => Change::Grant { user, grant: grant(right) },
+        Statement::Grant { give: false, right, user } => Change::Revoke { user, grant: grant(right) },
+        Statement::AlterConfig { name, value } => Change::AlterConfig { name, value },
+        _ => return Err(Error::internal("the statement has no handler")),
+    })
+}
+
+fn grant(right: Right) -> Grant {
+    match right {
+        Right::Subscribe(topic) => Grant::Subscribe(topic),
+        Right::Database { name, read, write } => Grant::Database { name, access: Access { read, write } },
+    }
+}

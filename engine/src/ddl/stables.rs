@@ -1,0 +1,71 @@
+//! CREATE STABLE and DROP STABLE.
+
+use mnode::StableSpec;
+use model::{Code, Error, Result};
+use query::ast::{ColumnSpec, ObjectName, TableOptions};
+
+use crate::engine::Engine;
+use crate::resolve::Found;
+use crate::routing::MetadataChange;
+use crate::session::{Session, StatementContext};
+
+impl Engine {
+    pub(super) async fn create_stable(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        if_not_exists: bool,
+        name: ObjectName,
+        (columns, tags): (Vec<ColumnSpec>, Vec<ColumnSpec>),
+        options: TableOptions,
+    ) -> Result<()> {
+        let database = cx.database_of(&name)?;
+        self.require_write(session, database)?;
+        // A table of that name only its shard knows.
+        if let Some(Found::Table(_)) = self.find(database, &name.name).await? {
+            return Err(Error::with(Code::TableExists, &name.name));
+        }
+        if options.ttl_days.is_some() {
+            return Err(Error::with(Code::InvalidTableOption, "TTL is for tables, not for super tables"));
+        }
+        let spec = StableSpec {
+            database: database.to_owned(),
+            if_not_exists,
+            columns: columns.into_iter().map(column_spec).collect(),
+            tags: tags.into_iter().map(column_spec).collect(),
+            comment: options.comment,
+            name: name.name,
+        };
+        self.change_metadata(session, MetadataChange::CreateStable(spec)).await
+    }
+
+    pub(super) async fn drop_stable(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        name: &ObjectName,
+        if_exists: bool,
+    ) -> Result<()> {
+        let database = cx.database_of(name)?;
+        self.require_write(session, database)?;
+        let change =
+            MetadataChange::DropStable { database: database.to_owned(), name: name.name.clone(), if_exists };
+        match self.change_metadata(session, change).await {
+            Err(error) if error.code() == Code::StableNotExist => {
+                Err(self.suggest_table(database, name, error).await)
+            }
+            result => result,
+        }
+    }
+}
+
+pub(super) fn column_spec(column: ColumnSpec) -> mnode::ColumnSpec {
+    mnode::ColumnSpec {
+        name: column.name,
+        data_type: column.data_type,
+        encoding: column.encoding,
+        compression: column.compression,
+        level: column.level,
+        is_key: column.is_key,
+    }
+}

@@ -1,0 +1,173 @@
+//! CREATE TABLE and DROP TABLE.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use model::{Code, Error, Result, Retry, StableInfo, Value, VgroupId, VgroupOutcomes};
+use query::ast::{self, ColumnSpec, CreateChild, ObjectName, TableOptions};
+use query::literal::{LiteralContext, parse_tag};
+use vnode::{CreateTable, CreateTableKind, DropTable, TableDdl};
+
+use crate::engine::Engine;
+use crate::privileges::writable;
+use crate::resolve::vgroup_for;
+use crate::session::{Session, StatementContext};
+
+impl Engine {
+    pub(super) async fn create_normal(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        if_not_exists: bool,
+        name: &ObjectName,
+        columns: Vec<ColumnSpec>,
+        options: TableOptions,
+    ) -> Result<()> {
+        let metadata = self.cache.metadata();
+        let database = writable(&metadata, &session.user, cx.database_of(name)?)?;
+        if database.stables.contains_key(&name.name) {
+            return Err(Error::with(Code::TableExists, &name.name));
+        }
+        let table = CreateTable {
+            name: name.name.clone(),
+            if_not_exists,
+            kind: CreateTableKind::Normal(ast::first_schema(columns, Vec::new())),
+            ttl_days: options.ttl_days.unwrap_or(0),
+            comment: options.comment,
+        };
+        let shard = self.vnode(vgroup_for(&database.info, &name.name)?)?;
+        shard.define(TableDdl::Create(vec![table]), session.origin).await
+    }
+
+    /// All children of a statement; those of one vgroup are one record.
+    pub(super) async fn create_children(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        children: Vec<CreateChild>,
+    ) -> Result<()> {
+        let metadata = self.cache.metadata();
+        let mut by_vgroup: BTreeMap<VgroupId, Vec<CreateTable>> = BTreeMap::new();
+        for child in children {
+            let database_name = cx.database_of(&child.name)?;
+            let database = writable(&metadata, &session.user, database_name)?;
+            if child.stable.database.as_deref().is_some_and(|name| name != database_name) {
+                return Err(Error::of(Code::OtherDatabase));
+            }
+            let Some(stable) = database.stables.get(&child.stable.name) else {
+                return Err(self.no_such_table(database_name, &child.stable).await);
+            };
+            if database.stables.contains_key(&child.name.name) {
+                return Err(Error::with(Code::TableExists, &child.name.name));
+            }
+            let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
+            let tags = child_tags(stable, child.tag_names.as_deref(), &child.values, &literals)?;
+            by_vgroup.entry(vgroup_for(&database.info, &child.name.name)?).or_default().push(CreateTable {
+                name: child.name.name,
+                if_not_exists: child.if_not_exists,
+                kind: CreateTableKind::Child { stable: stable.uid, tags },
+                ttl_days: child.options.ttl_days.unwrap_or(0),
+                comment: child.options.comment,
+            });
+        }
+        // Checked first, so that a duplicate name does not leave the statement applied in some vgroups only.
+        let mut must_be_new = Vec::new();
+        for (&vgroup, tables) in &by_vgroup {
+            must_be_new.extend(
+                tables.iter().filter(|table| !table.if_not_exists).map(|table| (vgroup, &*table.name)),
+            );
+        }
+        if let Some(existing) = self.lookup_tables(must_be_new).await?.into_iter().flatten().next() {
+            return Err(Error::with(Code::TableExists, &existing.name));
+        }
+        self.define_parts(session, by_vgroup, TableDdl::Create, Retry::CreateTables).await
+    }
+
+    /// Runs each vgroup's part of a statement to its end, whatever becomes of the others.
+    async fn define_parts<T>(
+        &self,
+        session: &Session,
+        parts: BTreeMap<VgroupId, T>,
+        to_ddl: fn(T) -> TableDdl,
+        retry: Retry,
+    ) -> Result<()> {
+        let mut running = Vec::new();
+        for (vgroup, part) in parts {
+            let (shard, ddl) = (self.vnode(vgroup)?, to_ddl(part));
+            running.push(async move { (vgroup, shard.define(ddl, session.origin).await) });
+        }
+        let mut outcomes = VgroupOutcomes::default();
+        for (vgroup, outcome) in join_all(running).await {
+            outcomes.record(vgroup, outcome.map(|()| 0));
+        }
+        outcomes.finish(retry).map(drop)
+    }
+
+    pub(super) async fn drop_tables(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        tables: Vec<ast::DropTable>,
+    ) -> Result<()> {
+        let metadata = self.cache.metadata();
+        let mut names = Vec::with_capacity(tables.len());
+        for ast::DropTable { name, if_exists } in &tables {
+            let database = writable(&metadata, &session.user, cx.database_of(name)?)?;
+            match database.stables.contains_key(&name.name) {
+                true if tables.len() == 1 => return self.drop_stable(session, cx, name, *if_exists).await,
+                true => return Err(Error::of(Code::DropStableInBatch)),
+                false => names.push((vgroup_for(&database.info, &name.name)?, name.name.as_str())),
+            }
+        }
+        let found = self.lookup_tables(names.clone()).await?;
+        let mut by_vgroup: BTreeMap<VgroupId, Vec<DropTable>> = BTreeMap::new();
+        for ((table, (vgroup, name)), found) in tables.iter().zip(names).zip(found) {
+            if found.is_some() {
+                by_vgroup
+                    .entry(vgroup)
+                    .or_default()
+                    .push(DropTable { name: name.to_owned(), if_exists: table.if_exists });
+            } else if !table.if_exists {
+                return Err(self.no_such_table(cx.database_of(&table.name)?, &table.name).await);
+            }
+        }
+        self.define_parts(session, by_vgroup, TableDdl::Drop, Retry::DropTables).await
+    }
+}
+
+/// A child's tags in the super table's order; those not named are NULL.
+fn child_tags(
+    stable: &StableInfo,
+    names: Option<&[String]>,
+    literals: &[ast::TagLiteral],
+    context: &LiteralContext,
+) -> Result<Vec<Value>> {
+    let tags = &stable.schema.tags;
+    let mut values = vec![Value::Null; tags.len()];
+    let places: Vec<usize> = match names {
+        None => (0..tags.len()).collect(),
+        Some(names) => names
+            .iter()
+            .map(|name| {
+                stable.schema.tag(name).map(|(at, _)| at).ok_or_else(|| Error::with(Code::InvalidTag, name))
+            })
+            .collect::<Result<_>>()?,
+    };
+    if places.len() != literals.len() {
+        let counts = match names {
+            Some(names) => format!("{} tags are named", names.len()),
+            None => {
+                let names: Vec<_> = tags.iter().map(|tag| tag.name.as_str()).collect();
+                format!("{} has the tags {}", stable.name, names.join(", "))
+            }
+        };
+        let error = Error::of(Code::TagsNotMatched);
+        return Err(error.hint(format!("values given: {}; {counts}", literals.len())));
+    }
+    for (&place, literal) in places.iter().zip(literals) {
+        if let (Some(value), Some(tag)) = (values.get_mut(place), tags.get(place)) {
+            *value = parse_tag(tag.data_type, literal, &tag.name, context)?;
+        }
+    }
+    Ok(values)
+}

@@ -1,0 +1,122 @@
+//! The client of an mnode in this process.
+
+use async_trait::async_trait;
+use futures::StreamExt as _;
+use mnode::{
+    ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, Mnode, OwnerCommit,
+    SubscriptionRow,
+};
+use model::{ConsumerId, Epoch, Origin, Result, TopicId};
+
+use crate::routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, WatchMode};
+
+#[derive(Debug)]
+pub(super) struct LocalMnode(pub Mnode);
+
+#[async_trait]
+impl MnodeClient for LocalMnode {
+    fn catalog_cache(&self) -> CatalogCache {
+        CatalogCache::new(self.0.watch_metadata())
+    }
+
+    async fn authenticate(&self, user: &str, password: &str) -> Result<()> {
+        self.0.authenticate(user, password).await.map(drop)
+    }
+
+    async fn execute(&self, by: &str, origin: Origin, change: MetadataChange) -> Result<()> {
+        use MetadataChange as Change;
+        let mnode = &self.0;
+        match change {
+            Change::CreateDatabase(spec) => mnode.create_database(by, *spec).await.map(drop),
+            Change::AlterDatabase { name, changes } => {
+                mnode.alter_database(by, &name, changes).await.map(drop)
+            }
+            Change::DropDatabase { name, if_exists } => {
+                mnode.drop_database(by, &name, if_exists).await.map(drop)
+            }
+            Change::CreateStable(spec) => mnode.create_stable(by, spec, origin).await.map(drop),
+            Change::AlterStable { database, name, change } => {
+                mnode.alter_stable(by, &database, &name, change, origin).await.map(drop)
+            }
+            Change::DropStable { database, name, if_exists } => {
+                mnode.drop_stable(by, &database, &name, if_exists, origin).await.map(drop)
+            }
+            Change::CreateTopic(spec) => mnode.create_topic(by, spec).await.map(drop),
+            Change::ReloadTopic(spec) => mnode.reload_topic(by, spec).await.map(drop),
+            Change::DropTopic(spec) => mnode.drop_topic(by, spec).await.map(drop),
+            Change::DropConsumerGroup(spec) => mnode.drop_group(by, spec).await.map(drop),
+            Change::CreateUser { name, password } => {
+                mnode.create_user(by, &name, &password, true, false).await
+            }
+            Change::AlterUserPassword { name, password } => {
+                mnode.alter_user(by, &name, Some(&password), None, None, None).await
+            }
+            Change::DropUser { name, if_exists } => mnode.drop_user(by, &name, if_exists).await.map(drop),
+            Change::Grant { user, grant } => mnode.grant(by, &user, grant).await,
+            Change::Revoke { user, grant } => mnode.revoke(by, &user, grant).await,
+            Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,
+        }
+    }
+
+    async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {
+        self.0.subscribe(consumer, topics).await
+    }
+
+    async fn unsubscribe(&self, consumer: ConsumerId) -> Result<()> {
+        self.0.unsubscribe(consumer).await
+    }
+
+    async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String> {
+        self.0
+            .consumer_user(consumer)
+            .map_err(|error| self.0.why_removed(asking_user, consumer).unwrap_or(error))
+    }
+
+    async fn check_consume(
+        &self,
+        user: &str,
+        consumer: ConsumerId,
+        topics: &[TopicId],
+    ) -> Result<Vec<Result<()>>> {
+        Ok(topics.iter().map(|&topic| self.0.check_consume(user, consumer, topic)).collect())
+    }
+
+    async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply> {
+        self.0.heartbeat(&heartbeat)
+    }
+
+    async fn report_commits(&self, commits: &[OwnerCommit]) {
+        commits.iter().for_each(|commit| self.0.committed(commit));
+    }
+
+    async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()> {
+        self.0.release(consumer, topic, epoch)
+    }
+
+    async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment> {
+        self.0.assignment(consumer)
+    }
+
+    fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream {
+        let listening = (mode == WatchMode::Member).then(|| self.0.listen(consumer));
+        futures::stream::try_unfold(
+            (self.0.clone(), listening, None),
+            move |(mnode, listening, last)| async move {
+                let next = match last {
+                    None => mnode.assignment(consumer)?,
+                    Some(last) => mnode.wait_assignment(consumer, &last).await?,
+                };
+                Ok(Some((next.clone(), (mnode, listening, Some(next)))))
+            },
+        )
+        .boxed()
+    }
+
+    async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
+        Ok(self.0.show_consumers(user))
+    }
+
+    async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
+        Ok(self.0.show_subscriptions(user))
+    }
+}

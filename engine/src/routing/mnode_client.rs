@@ -1,0 +1,97 @@
+//! Requests to the metadata group.
+
+use std::fmt;
+
+use async_trait::async_trait;
+use futures::stream::BoxStream;
+use mnode::{
+    ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant,
+    Heartbeat, HeartbeatReply, OwnerCommit, ReloadSpec, StableChange, StableSpec, SubscriptionRow, TopicSpec,
+};
+use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId};
+
+use super::catalog_cache::CatalogCache;
+
+/// A client of the mnode leader. Errors are those of the [`mnode::Mnode`] method of the same name.
+#[async_trait]
+pub trait MnodeClient: fmt::Debug + Send + Sync {
+    /// The cache that this client keeps up to date.
+    fn catalog_cache(&self) -> CatalogCache;
+
+    /// Verifies a user's password.
+    async fn authenticate(&self, user: &str, password: &str) -> Result<()>;
+
+    /// Applies a change with the privileges of `user`. The catalog cache shows it before this returns.
+    async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()>;
+
+    /// Replaces a consumer's set of topics.
+    async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()>;
+
+    /// Removes a consumer from its group.
+    async fn unsubscribe(&self, consumer: ConsumerId) -> Result<()>;
+
+    /// The user who owns a consumer. If a consumer of `asking_user` was removed, the error says why.
+    async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String>;
+
+    /// Checks for each topic that the consumer has subscribed to it and that `user` may read it.
+    async fn check_consume(
+        &self,
+        user: &str,
+        consumer: ConsumerId,
+        topics: &[TopicId],
+    ) -> Result<Vec<Result<()>>>;
+
+    /// Records a heartbeat.
+    async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply>;
+
+    /// Reports stored commits for SHOW SUBSCRIPTIONS. Best effort: the next heartbeat reports the positions again.
+    async fn report_commits(&self, commits: &[OwnerCommit]);
+
+    /// Confirms that a consumer has stopped processing the vgroups that the rebalance `epoch` revokes.
+    async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()>;
+
+    /// A consumer's current assignment.
+    async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment>;
+
+    /// Follows a consumer's assignment.
+    fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream;
+
+    /// The rows of SHOW CONSUMERS that `user` may see.
+    async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>>;
+
+    /// The rows of SHOW SUBSCRIPTIONS that `user` may see.
+    async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>>;
+}
+
+/// Yields the current assignment, then each change. Ends with an error when the consumer leaves or is removed.
+pub type AssignmentStream = BoxStream<'static, Result<ConsumerAssignment>>;
+
+/// Who reads an [`AssignmentStream`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchMode {
+    /// The consumer itself. While the stream is open, a rebalance waits for it to release revoked vgroups.
+    Member,
+    /// Anyone else. Rebalances do not wait.
+    Observer,
+}
+
+/// A statement that the mnode applies. It has no `Debug`, because it can hold a password.
+#[expect(missing_docs, reason = "each variant is the SQL statement of the same name")]
+pub enum MetadataChange {
+    CreateDatabase(Box<DatabaseSpec>),
+    AlterDatabase { name: String, changes: Vec<DatabaseChange> },
+    DropDatabase { name: String, if_exists: bool },
+    CreateStable(StableSpec),
+    AlterStable { database: String, name: String, change: StableChange },
+    DropStable { database: String, name: String, if_exists: bool },
+    CreateTopic(TopicSpec),
+    ReloadTopic(ReloadSpec),
+    DropTopic(DropTopicSpec),
+    DropConsumerGroup(DropGroupSpec),
+    CreateUser { name: String, password: String },
+    AlterUserPassword { name: String, password: String },
+    DropUser { name: String, if_exists: bool },
+    Grant { user: String, grant: Grant },
+    Revoke { user: String, grant: Grant },
+    AlterConfig { name: String, value: String },
+}

@@ -1,0 +1,17 @@
+//! The seam between the engine and the nodes that hold its data.
+//!
+//! Code above this module never names a `Vnode` or an `Mnode`. Any async method here may become a network round trip,
+//! so methods take batches, and metadata that every request needs is read from the [`CatalogCache`].
+
+mod catalog_cache;
+mod mnode_client;
+mod router;
+mod vnode_client;
+
+pub use catalog_cache::CatalogCache;
+pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
+pub use router::VnodeRouter;
+pub use vnode_client::{
+    GroupPosition, GroupProgress, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
+    VnodeClient, VnodeStatus,
+};

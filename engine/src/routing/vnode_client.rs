@@ -1,0 +1,153 @@
+//! Requests to one vgroup.
+
+use std::fmt;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use model::{Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
+use query::source::{TableListRequest, TimeRange, VnodeSource};
+use vnode::store::CompactionProgress;
+use vnode::subscribe::{Read, SubscribeRequest};
+use vnode::{
+    CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, KeepVersion, TableDdl, VnodeCounts,
+    VnodePositions, WriteOutcome, WriteRequest,
+};
+
+/// A client of the vnode that serves one vgroup. A method that takes a batch returns one item for each, in order.
+#[async_trait]
+pub trait VnodeClient: fmt::Debug + Send + Sync {
+    /// Queues a write, waiting under backpressure. When this returns, no later write can overtake it.
+    async fn begin_write(&self, request: WriteRequest) -> Result<PendingWrite>;
+
+    /// Creates, alters or drops child and normal tables.
+    async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()>;
+
+    /// Deletes rows.
+    async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome>;
+
+    /// Looks up child and normal tables by name.
+    async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>>;
+
+    /// Looks up a table if that needs no I/O. This lets INSERT resolve names in its single pass over the text.
+    fn try_lookup_table(&self, name: &str) -> TableLookup;
+
+    /// The name of a table that differs from `name` only in case, for error hints.
+    async fn similar_table_name(&self, name: &str) -> Result<Option<String>>;
+
+    /// Up to `limit` tables in uid order, starting at `first`.
+    async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>>;
+
+    /// The child tables that match a tag filter.
+    async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>>;
+
+    /// The handle through which query plans scan this vgroup.
+    fn scan_source(&self) -> Arc<dyn VnodeSource>;
+
+    /// Starts reading a topic for the consumer that owns this vgroup.
+    async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>>;
+
+    /// Commits offsets in order. A refused commit does not stop the others.
+    async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>>;
+
+    /// A consumer group's offsets on each topic.
+    async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>>;
+
+    /// The lag of each consumer group.
+    async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>>;
+
+    /// The state of each topic's source table in this vgroup.
+    async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>>;
+
+    /// Just [`TopicSource::has_table`], which is cheaper.
+    async fn has_topic_table(&self, topic: TopicId) -> Result<bool>;
+
+    /// The version after the last one that consumers can read.
+    async fn log_end(&self) -> Result<Version>;
+
+    /// Positions, sizes and health.
+    async fn status(&self) -> Result<VnodeStatus>;
+
+    /// Runs a maintenance task to completion.
+    async fn maintain(&self, task: Maintenance) -> Result<()>;
+
+    /// Compacts the files within `time`. Updates `progress`, and ends early when it is stopped.
+    async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()>;
+}
+
+/// Resolves when a queued write is applied and as durable as `WAL_LEVEL` requires.
+pub type PendingWrite = BoxFuture<'static, Result<WriteOutcome>>;
+
+/// One consumer's cursor on a topic in one vgroup.
+#[async_trait]
+pub trait TopicReader: Send {
+    /// Reads up to the next batch, the end of the WAL or the deadline. Fails once the consumer is fenced.
+    async fn read(&mut self, deadline_ns: i64) -> Result<Read>;
+
+    /// Waits until [`Self::read`] may find something new. Cancel safe.
+    async fn ready(&mut self);
+}
+
+/// The result of [`VnodeClient::try_lookup_table`].
+#[derive(Clone, Debug)]
+pub enum TableLookup {
+    /// The table, or `None` if it does not exist.
+    Known(Option<Arc<TableInfo>>),
+    /// Only [`VnodeClient::lookup_tables`] can tell.
+    Unknown,
+}
+
+/// A consumer group whose lag is wanted.
+#[derive(Clone, Debug)]
+pub struct GroupPosition {
+    /// The topic.
+    pub topic: TopicId,
+    /// The group's name.
+    pub group: String,
+    /// The position that its consumer last reported. Without one, lag counts from the committed offset.
+    pub position: Option<Version>,
+}
+
+/// A consumer group's progress in one vgroup.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupProgress {
+    /// The committed offset.
+    pub committed: Option<Version>,
+    /// Versions left to read, or `None` if the group has no position yet.
+    pub lag: Option<u64>,
+    /// Versions lost to retention or truncation.
+    pub skipped: u64,
+}
+
+/// The table that a topic reads, as one vgroup has it.
+#[derive(Clone, Debug)]
+pub struct TopicSource {
+    /// Whether the table is in this vgroup. Always true for a database topic.
+    pub has_table: bool,
+    /// Columns and tags that the topic reads and the table no longer has.
+    pub dropped_columns: Vec<String>,
+}
+
+/// What SHOW VGROUPS reports about a vnode.
+#[derive(Clone, Debug)]
+pub struct VnodeStatus {
+    /// Positions in the WAL.
+    pub positions: VnodePositions,
+    /// Numbers and sizes of tables, files and caches.
+    pub counts: VnodeCounts,
+    /// The marker that holds back WAL retention.
+    pub keep_version: Option<KeepVersion>,
+    /// Corruption that a consumer has found in the retained WAL.
+    pub log_damage: Option<Error>,
+}
+
+/// A task for [`VnodeClient::maintain`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Maintenance {
+    /// Write the memtable to data files.
+    Flush,
+    /// Apply `KEEP` and WAL retention now.
+    Trim,
+    /// Apply WAL retention now, ignoring the keep version.
+    TrimWal,
+}

@@ -1,0 +1,223 @@
+//! DESCRIBE and SHOW CREATE.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int32Array, StringArray};
+use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text};
+use query::ast::ObjectName;
+
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::resolve::{Found, FoundTable};
+use crate::session::{Session, StatementContext};
+use crate::system::keep_text;
+
+impl Engine {
+    pub(super) async fn describe(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        name: &ObjectName,
+    ) -> Result<Outcome> {
+        self.require_read_or_write(session, cx.database_of(name)?)?;
+        let schema = match self.require(cx, name).await? {
+            Found::Stable { stable, .. } => Arc::clone(&stable.schema),
+            Found::Table(found) => match &found.table.kind {
+                TableKind::Normal { schema } => Arc::clone(schema),
+                TableKind::Child { stable, .. } => Arc::clone(&self.stable_of(&found, *stable)?.schema),
+            },
+        };
+        let rows: Vec<(&ColumnDef, &str)> = schema
+            .columns
+            .iter()
+            .map(|c| (c, note(c)))
+            .chain(schema.tags.iter().map(|t| (t, "TAG")))
+            .collect();
+        let text = |f: fn(&ColumnDef) -> &str| -> ArrayRef {
+            Arc::new(StringArray::from_iter_values(rows.iter().map(|(column, _)| f(column))))
+        };
+        let lengths = Int32Array::from_iter_values(rows.iter().map(|(c, _)| i32::from(c.data_type.length())));
+        let word = DataType::Varchar(64);
+        Outcome::rows([
+            ("field", word, text(|c| &c.name)),
+            ("type", word, text(|c| c.data_type.name())),
+            ("length", DataType::Int, Arc::new(lengths)),
+            ("note", word, Arc::new(StringArray::from_iter_values(rows.iter().map(|(_, note)| *note)))),
+            ("encode", word, text(|c| c.encoding.map_or("disabled", model::Encoding::as_str))),
+            ("compress", word, text(|c| c.compression.map_or("disabled", model::Compression::as_str))),
+            ("level", word, text(|c| c.level.map_or("disabled", model::Level::as_str))),
+        ])
+    }
+
+    pub(super) fn show_create_database(&self, session: &Session, name: &str) -> Result<Outcome> {
+        self.require_visible(session, name)?;
+        let catalog = self.cache.catalog();
+        let info = &catalog.database(name)?.info;
+        let o = &info.options;
+        let mut sql = format!(
+            "CREATE DATABASE {} BUFFER {} CACHESIZE {} CACHEMODEL '{}' COMP {} DURATION {} WAL_FSYNC_PERIOD {} \
+             MAXROWS {} MINROWS {} STT_TRIGGER {} KEEP {} PAGES {} PAGESIZE {} PRECISION '{}' REPLICA {} WAL_LEVEL {} \
+             VGROUPS {} SINGLE_STABLE {} TABLE_PREFIX {} TABLE_SUFFIX {} TSDB_PAGESIZE {} WAL_RETENTION_PERIOD {} \
+             WAL_RETENTION_SIZE {} KEEP_TIME_OFFSET {}",
+            backticked(&info.name),
+            o.buffer_mib,
+            o.cachesize_mib,
+            o.cache_model.as_str(),
+            o.comp,
+            minutes_text(o.duration_minutes),
+            o.wal.fsync_period_ms,
+            o.maxrows,
+            o.minrows,
+            o.stt_trigger,
+            keep_text(o.keep_minutes),
+            o.pages,
+            o.pagesize_kib,
+            o.precision,
+            o.replica,
+            o.wal.level,
+            o.vgroups,
+            u8::from(o.single_stable),
+            o.table_prefix,
+            o.table_suffix,
+            o.tsdb_pagesize_kib,
+            o.wal.retention_period_s,
+            o.wal.retention_size_kib,
+            o.keep_time_offset_hours,
+        );
+        // Not TDengine's defaults alone: what has another value is told too.
+        for (option, value) in
+            [("WAL_ROLL_PERIOD", o.wal.roll_period_s), ("WAL_SEGMENT_SIZE", o.wal.segment_size_kib)]
+        {
+            if value != 0 {
+                let _ = write!(sql, " {option} {value}");
+            }
+        }
+        Outcome::text([("Database", vec![info.name.clone()]), ("Create Database", vec![sql])])
+    }
+
+    pub(super) async fn show_create_table(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        name: &ObjectName,
+    ) -> Result<Outcome> {
+        self.require_read(session, cx.database_of(name)?)?;
+        let sql = match self.require(cx, name).await? {
+            Found::Stable { stable, .. } => format!(
+                "CREATE STABLE {} ({}) TAGS ({}){}",
+                backticked(&stable.name),
+                definitions(&stable.schema.columns),
+                definitions(&stable.schema.tags),
+                comment(stable.comment.as_deref()),
+            ),
+            Found::Table(found) => self.create_table_text(&found)?,
+        };
+        Outcome::text([("Table", vec![name.name.clone()]), ("Create Table", vec![sql])])
+    }
+
+    fn create_table_text(&self, found: &FoundTable) -> Result<String> {
+        let table = &found.table;
+        let mut sql = match &table.kind {
+            TableKind::Normal { schema } => {
+                format!("CREATE TABLE {} ({})", backticked(&table.name), definitions(&schema.columns))
+            }
+            TableKind::Child { stable, tags } => {
+                let stable = self.stable_of(found, *stable)?;
+                let names: Vec<_> = stable.schema.tags.iter().map(|tag| backticked(&tag.name)).collect();
+                let typed = tags.iter().zip(&stable.schema.tags);
+                let values: Vec<_> = typed.map(|(value, tag)| tag_text(value, tag.data_type)).collect();
+                format!(
+                    "CREATE TABLE {} USING {} ({}) TAGS ({})",
+                    backticked(&table.name),
+                    backticked(&stable.name),
+                    names.join(", "),
+                    values.join(", "),
+                )
+            }
+        };
+        sql += &comment(table.comment.as_deref());
+        if table.ttl_days > 0 {
+            let _ = write!(sql, " TTL {}", table.ttl_days);
+        }
+        Ok(sql)
+    }
+}
+
+/// A literal of the dialect.
+pub(super) fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+/// A quoted name of the dialect.
+pub(super) fn backticked(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+/// How a column of a composite key is marked.
+const KEY_WORDS: &str = "COMPOSITE KEY";
+
+/// What stands beside a data column.
+const fn note(column: &ColumnDef) -> &'static str {
+    if column.is_key { KEY_WORDS } else { "" }
+}
+
+fn definitions(columns: &[ColumnDef]) -> String {
+    let one = |column: &ColumnDef| {
+        let mut text = format!("{} {}", backticked(&column.name), column.data_type);
+        if column.is_key {
+            let _ = write!(text, " {KEY_WORDS}");
+        }
+        if let (Some(e), Some(c), Some(l)) = (column.encoding, column.compression, column.level) {
+            let _ = write!(text, " ENCODE '{e}' COMPRESS '{c}' LEVEL '{l}'");
+        }
+        text
+    };
+    columns.iter().map(one).collect::<Vec<_>>().join(", ")
+}
+
+fn comment(text: Option<&str>) -> String {
+    text.map_or_else(String::new, |text| format!(" COMMENT {}", quoted(text)))
+}
+
+/// A tag value as SHOW CREATE TABLE prints it.
+fn tag_text(value: &Value, data_type: DataType) -> String {
+    match value {
+        Value::Text(text) if data_type == DataType::Json => text.clone(),
+        Value::Bytes(_) => format!("\"{value}\""),
+        Value::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")),
+        Value::Double(v) => scientific(*v),
+        Value::Float(v) => scientific(f64::from(*v)),
+        Value::Timestamp(ticks) => ticks.to_string(),
+        other => other.to_string(),
+    }
+}
+
+/// C's `%e`.
+fn scientific(value: f64) -> String {
+    let text = format!("{value:.6e}");
+    match text.split_once('e') {
+        Some((mantissa, exponent)) => {
+            let (sign, digits) = exponent.strip_prefix('-').map_or(('+', exponent), |digits| ('-', digits));
+            format!("{mantissa}e{sign}{digits:0>2}")
+        }
+        None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_read_as_c_prints_them() {
+        assert_eq!(scientific(1.5), "1.500000e+00");
+        assert_eq!(scientific(-0.000_25), "-2.500000e-04");
+        assert_eq!(scientific(1e120), "1.000000e+120");
+    }
+
+    #[test]
+    fn options_read_as_they_were_written() {
+        assert_eq!(keep_text([14_400, 1_500, 61]), "10d,25h,61m");
+    }
+}

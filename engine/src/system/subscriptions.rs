@@ -1,0 +1,122 @@
+//! `ins_topics`, `ins_subscriptions` and `perf_consumers`.
+
+use mnode::TopicInfo;
+use model::Result;
+
+use super::table::{Cell, Kind, SystemTable};
+use crate::engine::Engine;
+use crate::session::Session;
+use crate::topic_status::{SourceStatus, remedy};
+
+impl Engine {
+    pub(super) async fn ins_topics(&self, session: &Session) -> SystemTable {
+        let mut table = SystemTable::new(&[
+            ("topic_name", Kind::Text),
+            ("db_name", Kind::Text),
+            ("create_time", Kind::Time),
+            ("sql", Kind::Text),
+            ("schema", Kind::Text),
+            ("meta", Kind::Text),
+            ("type", Kind::Text),
+            ("note", Kind::Text),
+        ]);
+        let metadata = self.cache.metadata();
+        let catalog = metadata.catalog();
+        let topics = catalog.topics().map(|topic| topic.id).collect();
+        let sources = self.source_statuses(topics).await;
+        for topic in metadata.show_topics(&session.user) {
+            let note = catalog.topic(&topic.name).ok().and_then(|topic| note(topic, sources.get(&topic.id)?));
+            table.push([
+                topic.name.into(),
+                topic.database.into(),
+                Cell::Time(topic.create_time_ns),
+                topic.sql.into(),
+                topic.schema.into(),
+                topic.meta.into(),
+                topic.kind.into(),
+                note.into(),
+            ]);
+        }
+        table
+    }
+
+    pub(super) async fn ins_subscriptions(&self, session: &Session) -> Result<SystemTable> {
+        let mut table = SystemTable::new(&[
+            ("topic_name", Kind::Text),
+            ("consumer_group", Kind::Text),
+            ("vgroup_id", Kind::Int),
+            ("consumer_id", Kind::Text),
+            ("user", Kind::Text),
+            ("fqdn", Kind::Text),
+            ("offset", Kind::Text),
+            ("rows", Kind::Big),
+            ("committed", Kind::Text),
+            ("lag", Kind::Big),
+            ("skipped", Kind::Big),
+        ]);
+        let rows = self.mnode.subscriptions(&session.user).await?;
+        for (row, progress) in self.with_progress(rows).await {
+            let committed = progress.and_then(|progress| progress.committed);
+            let offset = row.offset();
+            table.push([
+                row.topic.into(),
+                row.group.into(),
+                row.vgroup.0.into(),
+                row.consumer.map(|id| format!("{:#x}", id.0)).into(),
+                row.user.into(),
+                row.host.into(),
+                offset.into(),
+                row.rows.into(),
+                committed.map(|version| format!("wal:{version}")).into(),
+                progress.and_then(|progress| progress.lag).into(),
+                progress.map(|progress| progress.skipped).into(),
+            ]);
+        }
+        Ok(table)
+    }
+
+    pub(super) async fn perf_consumers(&self, session: &Session) -> Result<SystemTable> {
+        let mut table = SystemTable::new(&[
+            ("consumer_id", Kind::Text),
+            ("consumer_group", Kind::Text),
+            ("client_id", Kind::Text),
+            ("user", Kind::Text),
+            ("fqdn", Kind::Text),
+            ("status", Kind::Text),
+            ("topics", Kind::Text),
+            ("end_point", Kind::Text),
+            ("up_time", Kind::Time),
+            ("subscribe_time", Kind::Time),
+            ("rebalance_time", Kind::Time),
+            ("parameters", Kind::Text),
+            ("poll_time", Kind::Time),
+        ]);
+        for row in self.mnode.consumers(&session.user).await? {
+            table.push([
+                format!("{:#x}", row.id.0).into(),
+                row.group.into(),
+                row.client_id.into(),
+                row.user.into(),
+                row.host.into(),
+                row.state.as_str().into(),
+                row.topic.into(),
+                row.end_point.into(),
+                Cell::Time(row.up_time_ns),
+                Cell::Time(row.subscribe_time_ns),
+                row.rebalance_time_ns.map_or(Cell::Null, Cell::Time),
+                row.parameters.into(),
+                row.poll_time_ns.map_or(Cell::Null, Cell::Time),
+            ]);
+        }
+        Ok(table)
+    }
+}
+
+/// A warning for a topic whose table has changed since it was defined.
+fn note(topic: &TopicInfo, source: &SourceStatus) -> Option<String> {
+    if source.is_dropped() {
+        return Some("its table was dropped, so it delivers nothing more".to_owned());
+    }
+    let columns = Vec::from_iter(source.dropped_columns.iter().map(String::as_str)).join(", ");
+    (!columns.is_empty()).then(|| format!("dropped columns read as NULL: {columns}; {}", remedy(topic)))
+}

@@ -1,0 +1,164 @@
+//! Builds a system table row by row.
+
+use std::sync::Arc;
+
+use arrow::array::{
+    Array as _, ArrayRef, BooleanBuilder, Int8Builder, Int16Builder, Int32Builder, Int64Builder,
+    StringBuilder, TimestampMillisecondBuilder,
+};
+use arrow::datatypes::{Field, Schema};
+use arrow::record_batch::RecordBatch;
+use model::{DatabaseInfo, Error, Result};
+use query::source::{Relation, RelationKind};
+
+/// A cell of a system table.
+pub(super) enum Cell {
+    Null,
+    Bool(bool),
+    Int(i64),
+    Text(String),
+    /// Nanoseconds since the epoch.
+    Time(i64),
+}
+
+impl<T: Into<Cell>> From<Option<T>> for Cell {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Null, Into::into)
+    }
+}
+
+impl From<&str> for Cell {
+    fn from(value: &str) -> Self {
+        Self::Text(value.to_owned())
+    }
+}
+
+impl From<String> for Cell {
+    fn from(value: String) -> Self {
+        Self::Text(value)
+    }
+}
+
+macro_rules! int_cells {
+    ($($int:ty),+) => {
+        $(impl From<$int> for Cell {
+            fn from(value: $int) -> Self {
+                Self::Int(i64::try_from(value).unwrap_or(i64::MAX))
+            }
+        })+
+    };
+}
+int_cells!(u8, i16, u16, i32, u32, i64, u64, usize);
+
+/// Type of a system table's column.
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    Bool,
+    Tiny,
+    Small,
+    Int,
+    Big,
+    Text,
+    Time,
+}
+
+/// Columns and rows of a system table.
+pub(super) struct SystemTable {
+    columns: &'static [(&'static str, Kind)],
+    builders: Vec<Builder>,
+}
+
+/// The values of one column so far: there may be a row for each of a million tables.
+enum Builder {
+    Bool(BooleanBuilder),
+    Tiny(Int8Builder),
+    Small(Int16Builder),
+    Int(Int32Builder),
+    Big(Int64Builder),
+    Text(StringBuilder),
+    Time(TimestampMillisecondBuilder),
+}
+
+fn int<T: TryFrom<i64>>(cell: &Cell) -> Option<T> {
+    match cell {
+        Cell::Int(v) => T::try_from(*v).ok(),
+        _ => None,
+    }
+}
+
+impl Builder {
+    fn new(kind: Kind) -> Self {
+        match kind {
+            Kind::Bool => Self::Bool(BooleanBuilder::new()),
+            Kind::Tiny => Self::Tiny(Int8Builder::new()),
+            Kind::Small => Self::Small(Int16Builder::new()),
+            Kind::Int => Self::Int(Int32Builder::new()),
+            Kind::Big => Self::Big(Int64Builder::new()),
+            Kind::Text => Self::Text(StringBuilder::new()),
+            Kind::Time => Self::Time(TimestampMillisecondBuilder::new()),
+        }
+    }
+
+    /// A cell of another kind is NULL.
+    fn push(&mut self, cell: &Cell) {
+        match self {
+            Self::Bool(values) => {
+                values.append_option(if let Cell::Bool(v) = cell { Some(*v) } else { None })
+            }
+            Self::Tiny(values) => values.append_option(int(cell)),
+            Self::Small(values) => values.append_option(int(cell)),
+            Self::Int(values) => values.append_option(int(cell)),
+            Self::Big(values) => values.append_option(int(cell)),
+            Self::Text(values) => values.append_option(if let Cell::Text(v) = cell { Some(v) } else { None }),
+            Self::Time(values) => values.append_option(match cell {
+                Cell::Time(ns) => Some(ns.div_euclid(1_000_000)),
+                _ => None,
+            }),
+        }
+    }
+
+    fn finish(self) -> ArrayRef {
+        match self {
+            Self::Bool(mut values) => Arc::new(values.finish()),
+            Self::Tiny(mut values) => Arc::new(values.finish()),
+            Self::Small(mut values) => Arc::new(values.finish()),
+            Self::Int(mut values) => Arc::new(values.finish()),
+            Self::Big(mut values) => Arc::new(values.finish()),
+            Self::Text(mut values) => Arc::new(values.finish()),
+            Self::Time(mut values) => Arc::new(values.finish()),
+        }
+    }
+}
+
+impl SystemTable {
+    pub(super) fn new(columns: &'static [(&'static str, Kind)]) -> Self {
+        Self { columns, builders: columns.iter().map(|(_, kind)| Builder::new(*kind)).collect() }
+    }
+
+    /// Adds a row; columns that it does not reach to are NULL.
+    pub(super) fn push<const N: usize>(&mut self, row: [Cell; N]) {
+        let cells = row.iter().chain(std::iter::repeat(&Cell::Null));
+        self.builders.iter_mut().zip(cells).for_each(|(builder, cell)| builder.push(cell));
+    }
+
+    fn batch(self) -> Result<RecordBatch> {
+        let arrays: Vec<ArrayRef> = self.builders.into_iter().map(Builder::finish).collect();
+        let fields = self.columns.iter().zip(&arrays);
+        let fields: Vec<_> =
+            fields.map(|((name, _), array)| Field::new(*name, array.data_type().clone(), true)).collect();
+        RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).map_err(Error::internal)
+    }
+
+    /// As what a query reads.
+    pub(super) fn relation(self, database: &str, name: String) -> Result<Relation> {
+        let system = Arc::new(DatabaseInfo {
+            id: model::DatabaseId(0),
+            name: database.to_owned(),
+            options: model::DatabaseOptions::default(),
+            vgroups: Vec::new(),
+            create_time_ns: 0,
+        });
+        let kind = RelationKind::System { name, batch: self.batch()? };
+        Ok(Relation { database: system, kind, vnodes: Vec::new() })
+    }
+}

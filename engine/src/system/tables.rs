@@ -1,0 +1,158 @@
+//! `ins_stables`, `ins_tables` and `ins_tags`.
+
+use std::sync::Arc;
+
+use mnode::{Access, Database};
+use model::{Result, TableInfo, TableKind, TableUid, VgroupId};
+use query::source::Relation;
+
+use super::table::{Cell, Kind, SystemTable};
+use crate::engine::Engine;
+use crate::session::Session;
+
+/// Tables fetched from a vgroup in one request.
+const PAGE_TABLES: usize = 4_096;
+
+impl Engine {
+    pub(super) fn ins_stables(&self, session: &Session) -> SystemTable {
+        let mut table = SystemTable::new(&[
+            ("stable_name", Kind::Text),
+            ("db_name", Kind::Text),
+            ("create_time", Kind::Time),
+            ("columns", Kind::Int),
+            ("tags", Kind::Int),
+            ("last_update", Kind::Time),
+            ("table_comment", Kind::Text),
+            ("watermark", Kind::Text),
+            ("max_delay", Kind::Text),
+            ("rollup", Kind::Text),
+            ("uid", Kind::Big),
+            ("isvirtual", Kind::Bool),
+        ]);
+        for database in self.visible_databases(session, Access::any) {
+            for stable in database.stables.values() {
+                table.push([
+                    stable.name.as_str().into(),
+                    database.info.name.as_str().into(),
+                    Cell::Time(stable.create_time_ns),
+                    stable.schema.columns.len().into(),
+                    stable.schema.tags.len().into(),
+                    Cell::Time(stable.create_time_ns),
+                    stable.comment.as_deref().into(),
+                    Cell::Null,
+                    Cell::Null,
+                    Cell::Null,
+                    stable.uid.0.into(),
+                    Cell::Bool(false),
+                ]);
+            }
+        }
+        table
+    }
+
+    /// Calls `row` for every table of these databases.
+    async fn each_table(
+        &self,
+        databases: &[Arc<Database>],
+        mut row: impl FnMut(&Database, VgroupId, &TableInfo),
+    ) -> Result<()> {
+        for database in databases {
+            for &vgroup in &database.info.vgroups {
+                // Tables of a damaged vgroup are not known; the others are.
+                let Ok(vnode) = self.vnode(vgroup) else { continue };
+                let mut first = TableUid::default();
+                loop {
+                    let tables = vnode.list_tables(first, PAGE_TABLES).await?;
+                    let Some(last) = tables.last() else { break };
+                    first = TableUid(last.uid.0.saturating_add(1));
+                    for table in &tables {
+                        row(database, vgroup, table);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn ins_tables(&self, session: &Session) -> Result<SystemTable> {
+        let mut rows = SystemTable::new(&[
+            ("table_name", Kind::Text),
+            ("db_name", Kind::Text),
+            ("create_time", Kind::Time),
+            ("columns", Kind::Int),
+            ("stable_name", Kind::Text),
+            ("uid", Kind::Big),
+            ("vgroup_id", Kind::Int),
+            ("ttl", Kind::Int),
+            ("table_comment", Kind::Text),
+            ("type", Kind::Text),
+        ]);
+        self.each_table(&self.visible_databases(session, Access::any), |database, vgroup, table| {
+            let (columns, stable, kind) = match &table.kind {
+                TableKind::Normal { schema } => (schema.columns.len(), None, "NORMAL_TABLE"),
+                TableKind::Child { stable, .. } => {
+                    let stable = database.stable_by_uid(*stable);
+                    let columns = stable.map_or(0, |stable| stable.schema.columns.len());
+                    (columns, stable.map(|stable| stable.name.clone()), "CHILD_TABLE")
+                }
+            };
+            rows.push([
+                table.name.as_str().into(),
+                database.info.name.as_str().into(),
+                Cell::Time(table.create_time_ns),
+                columns.into(),
+                stable.into(),
+                table.uid.0.into(),
+                vgroup.0.into(),
+                table.ttl_days.into(),
+                table.comment.as_deref().into(),
+                kind.into(),
+            ]);
+        })
+        .await?;
+        Ok(rows)
+    }
+
+    pub(super) async fn ins_tags(&self, session: &Session) -> Result<SystemTable> {
+        let mut rows = SystemTable::new(TAG_COLUMNS);
+        // Tags are data.
+        self.each_table(&self.visible_databases(session, |access| access.read), |database, _, table| {
+            push_tags(&mut rows, database, table);
+        })
+        .await?;
+        Ok(rows)
+    }
+
+    /// `ins_tags` of one table alone.
+    pub(crate) fn tags_relation(&self, database: &str, table: &TableInfo) -> Result<Relation> {
+        let mut rows = SystemTable::new(TAG_COLUMNS);
+        let catalog = self.cache.catalog();
+        push_tags(&mut rows, catalog.database(database)?, table);
+        rows.relation("information_schema", "information_schema.ins_tags".to_owned())
+    }
+}
+
+const TAG_COLUMNS: &[(&str, Kind)] = &[
+    ("table_name", Kind::Text),
+    ("db_name", Kind::Text),
+    ("stable_name", Kind::Text),
+    ("tag_name", Kind::Text),
+    ("tag_type", Kind::Text),
+    ("tag_value", Kind::Text),
+];
+
+/// A row for each tag of a child.
+fn push_tags(rows: &mut SystemTable, database: &Database, table: &TableInfo) {
+    let TableKind::Child { stable, tags } = &table.kind else { return };
+    let Some(stable) = database.stable_by_uid(*stable) else { return };
+    for (tag, value) in stable.schema.tags.iter().zip(tags.iter()) {
+        rows.push([
+            table.name.as_str().into(),
+            database.info.name.as_str().into(),
+            stable.name.as_str().into(),
+            tag.name.as_str().into(),
+            tag.data_type.to_string().into(),
+            if value.is_null() { Cell::Null } else { value.to_string().into() },
+        ]);
+    }
+}

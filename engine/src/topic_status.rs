@@ -1,0 +1,75 @@
+//! The state of topics and consumer groups, collected from their vgroups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mnode::{SubscriptionRow, TopicInfo, TopicKind};
+use model::TopicId;
+
+use crate::engine::Engine;
+use crate::routing::{GroupPosition, GroupProgress};
+
+/// The table that a topic reads, over all vgroups.
+#[derive(Debug, Default)]
+pub(crate) struct SourceStatus {
+    pub vgroups_with_table: usize,
+    vgroups_offline: usize,
+    pub dropped_columns: BTreeSet<String>,
+}
+
+impl SourceStatus {
+    /// False while an offline vgroup might still have the table.
+    pub(crate) const fn is_dropped(&self) -> bool {
+        self.vgroups_with_table + self.vgroups_offline == 0
+    }
+}
+
+/// How to fix a topic that has lost a column or tag.
+pub(crate) const fn remedy(topic: &TopicInfo) -> &'static str {
+    match topic.kind {
+        TopicKind::Query { .. } => "use RELOAD TOPIC to update its query",
+        TopicKind::Stable(_) | TopicKind::Database => "create the topic again with another filter",
+    }
+}
+
+impl Engine {
+    /// The status of each topic's table. Topics that no longer exist are left out.
+    pub(crate) async fn source_statuses(&self, topics: Vec<TopicId>) -> BTreeMap<TopicId, SourceStatus> {
+        let catalog = self.cache.catalog();
+        let mut parts = Vec::new();
+        for topic in topics {
+            parts.extend(catalog.topic_vgroups(topic).iter().map(|&vgroup| (vgroup, topic)));
+        }
+        let sources = self
+            .router
+            .scatter(parts.clone(), |vnode, topics| async move { vnode.topic_sources(&topics).await })
+            .await;
+        let mut statuses: BTreeMap<TopicId, SourceStatus> = BTreeMap::new();
+        for ((_, topic), source) in parts.into_iter().zip(sources) {
+            let status = statuses.entry(topic).or_default();
+            match source {
+                Ok(source) => {
+                    status.vgroups_with_table += usize::from(source.has_table);
+                    status.dropped_columns.extend(source.dropped_columns);
+                }
+                Err(_) => status.vgroups_offline += 1,
+            }
+        }
+        statuses
+    }
+
+    /// Pairs each row with the group's progress, or with `None` if its vgroup is offline.
+    pub(crate) async fn with_progress(
+        &self,
+        rows: Vec<SubscriptionRow>,
+    ) -> Vec<(SubscriptionRow, Option<GroupProgress>)> {
+        let groups = Vec::from_iter(rows.iter().map(|row| {
+            (
+                row.vgroup,
+                GroupPosition { topic: row.topic_id, group: row.group.clone(), position: row.position() },
+            )
+        }));
+        let progress =
+            self.router.scatter(groups, |vnode, groups| async move { vnode.progress(groups).await }).await;
+        rows.into_iter().zip(progress.into_iter().map(Result::ok)).collect()
+    }
+}

@@ -1,0 +1,199 @@
+//! INSERT statements.
+//!
+//! The parser is synchronous and resolves table names as it reads. If a vgroup cannot answer without I/O, parsing stops,
+//! all tables of the statement are fetched with one request for each vgroup, and the text is parsed again.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use mnode::{Database, Metadata};
+use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid, VgroupId};
+use query::ast::ObjectName;
+use query::insert::{
+    InsertCatalog, InsertContext, InsertTarget, PreparedInsert, TargetKind, parse_insert, prepare_insert,
+    table_names,
+};
+use query::lexer::{Lexer, TokenKind};
+
+use crate::engine::Engine;
+use crate::privileges::writable;
+use crate::resolve::vgroup_for;
+use crate::routing::TableLookup;
+use crate::session::{Session, StatementContext};
+
+impl Engine {
+    /// Runs an INSERT and returns the number of rows.
+    ///
+    /// The whole statement is validated first, so a bad value anywhere writes nothing. There is no transaction across
+    /// vgroups: an overload, a full disk or concurrent DDL can still fail one vgroup's part.
+    pub(crate) async fn insert(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<u64> {
+        let plan = self.bind_insert(session, cx, sql, parse_insert).await?;
+        self.write_plan(session, plan, cx.now_ns, || mentions_clock(sql)).await
+    }
+
+    /// Prepares an INSERT that has a `?` for each value.
+    ///
+    /// # Errors
+    /// If the statement is invalid, or [`Code::NotSupported`] if it is not an INSERT.
+    pub async fn prepare(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+    ) -> Result<PreparedInsert> {
+        if !query::parser::is_insert(sql) {
+            return Err(Error::not_supported("preparing a statement other than INSERT")
+                .hint("execute the statement directly"));
+        }
+        self.bind_insert(session, cx, sql, prepare_insert).await
+    }
+
+    async fn bind_insert<T>(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+        parse: fn(&str, &InsertContext<'_>, &mut dyn InsertCatalog) -> Result<T>,
+    ) -> Result<T> {
+        let context = InsertContext {
+            now_ns: cx.now_ns,
+            zone: cx.zone,
+            database: cx.database.as_deref(),
+            sql_bytes_max: self.sql_bytes_max(),
+        };
+        let metadata = self.cache.metadata();
+        let mut names = Names {
+            engine: self,
+            metadata: &metadata,
+            user: &session.user,
+            fetched: HashMap::new(),
+            to_fetch: BTreeSet::new(),
+            not_found: None,
+        };
+        loop {
+            let parsed = parse(sql, &context, &mut names);
+            let not_found = names.not_found.take();
+            if names.to_fetch.is_empty() {
+                return match (parsed, not_found) {
+                    (Err(error), Some(name)) => {
+                        Err(self.suggest_table(cx.database_of(&name)?, &name, error).await)
+                    }
+                    (parsed, _) => parsed,
+                };
+            }
+            // Each round fetches at least one more of the statement's names, so the loop ends.
+            names.fetch(table_names(sql, &context)).await?;
+        }
+    }
+}
+
+/// Whether an INSERT has NOW or TODAY anywhere, quoted or not.
+fn mentions_clock(sql: &str) -> bool {
+    let mut lexer = Lexer::new(sql);
+    let tokens =
+        std::iter::repeat_with(|| lexer.next_token()).take_while(|token| token.kind != TokenKind::End);
+    tokens.filter_map(|token| sql.get(token.start..token.end)).any(|text| {
+        let word = text.trim_start_matches(['\'', '"', ' ']).split(|c: char| !c.is_alphanumeric()).next();
+        word.is_some_and(|word| word.eq_ignore_ascii_case("now") || word.eq_ignore_ascii_case("today"))
+    })
+}
+
+/// Resolves the table names of one statement.
+struct Names<'a> {
+    engine: &'a Engine,
+    metadata: &'a Metadata,
+    user: &'a str,
+    fetched: HashMap<(VgroupId, String), Option<Arc<TableInfo>>>,
+    /// While this is not empty, the parser's result rests on guesses and must be discarded.
+    to_fetch: BTreeSet<(VgroupId, String)>,
+    /// The name behind a "table does not exist" error.
+    not_found: Option<ObjectName>,
+}
+
+impl<'a> Names<'a> {
+    fn database(&self, name: &ObjectName) -> Result<&'a Database> {
+        let database = name.database.as_deref().ok_or_else(|| Error::of(Code::DatabaseNotSpecified))?;
+        writable(self.metadata, self.user, database)
+    }
+
+    /// A table that has yet to be fetched is noted and reported as missing.
+    fn table(&mut self, database: &DatabaseInfo, name: &str) -> Result<Option<Arc<TableInfo>>> {
+        let vgroup = vgroup_for(database, name)?;
+        if let TableLookup::Known(table) = self.engine.vnode(vgroup)?.try_lookup_table(name) {
+            return Ok(table);
+        }
+        let key = (vgroup, name.to_owned());
+        if let Some(table) = self.fetched.get(&key) {
+            return Ok(table.clone());
+        }
+        self.to_fetch.insert(key);
+        Ok(None)
+    }
+
+    /// Fetches the noted tables, and those of `upcoming` that the parser would have to stop for.
+    async fn fetch(&mut self, upcoming: Vec<ObjectName>) -> Result<()> {
+        for name in upcoming {
+            // The parser reports a bad name, with its position, when it gets there.
+            if let Ok(database) = self.database(&name)
+                && !database.stables.contains_key(&name.name)
+            {
+                let _ = self.table(&database.info, &name.name);
+            }
+        }
+        let keys = std::mem::take(&mut self.to_fetch);
+        let names = keys.iter().map(|(vgroup, name)| (*vgroup, name.as_str())).collect();
+        let tables = self.engine.lookup_tables(names).await?;
+        self.fetched.extend(keys.into_iter().zip(tables));
+        Ok(())
+    }
+
+    fn missing(&mut self, name: &ObjectName) -> Error {
+        self.not_found = Some(name.clone());
+        Error::with(Code::TableNotExist, &name.name)
+    }
+}
+
+impl InsertCatalog for Names<'_> {
+    fn target(&mut self, name: &ObjectName, using: Option<&ObjectName>) -> Result<InsertTarget> {
+        let database = self.database(name)?;
+        let target = |kind| InsertTarget { database: Arc::clone(&database.info), kind };
+        let using = match using {
+            None => None,
+            Some(using) if using.database != name.database => return Err(Error::of(Code::OtherDatabase)),
+            Some(using) => Some(database.stables.get(&using.name).ok_or_else(|| self.missing(using))?),
+        };
+        if let Some(stable) = database.stables.get(&name.name) {
+            return match using {
+                None => Ok(target(TargetKind::Stable(Arc::clone(stable)))),
+                Some(_) => Err(Error::with(Code::TableExists, &name.name)),
+            };
+        }
+        let table = self.table(&database.info, &name.name)?;
+        let stable = match (table.as_deref().map(|table| &table.kind), using) {
+            (None, None) => return Err(self.missing(name)),
+            (None, Some(using)) => using,
+            (Some(TableKind::Child { stable, .. }), Some(using)) if *stable == using.uid => using,
+            (Some(TableKind::Child { stable, .. }), None) => {
+                database.stable_by_uid(*stable).ok_or_else(|| self.missing(name))?
+            }
+            (Some(TableKind::Normal { schema }), None) => {
+                return Ok(target(TargetKind::Normal(Arc::clone(schema))));
+            }
+            (Some(_), Some(_)) => return Err(Error::with(Code::OtherStable, &name.name)),
+        };
+        Ok(target(TargetKind::Child(Arc::clone(stable))))
+    }
+
+    fn check_children(&mut self, database: &DatabaseInfo, stable: TableUid, names: &[&str]) -> Result<()> {
+        let stables = &self.metadata.catalog().database(&database.name)?.stables;
+        for &name in names {
+            match self.table(database, name)?.as_deref().map(|table| &table.kind) {
+                Some(TableKind::Child { stable: of, .. }) if *of == stable => {}
+                Some(_) => return Err(Error::with(Code::OtherStable, name)),
+                None if stables.contains_key(name) => return Err(Error::with(Code::TableExists, name)),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+}

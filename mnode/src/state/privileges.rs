@@ -1,0 +1,118 @@
+//! The rules of authorization, shared by the mnode and by the nodes that cache its metadata.
+//!
+//! A hidden object and a missing one give the same "permission denied" error, so that names cannot be probed. Only super
+//! users, who see everything, are told that an object does not exist.
+
+use std::sync::Arc;
+
+use model::{Code, Error, Result, TopicId, VgroupId};
+
+use super::{Catalog, Database, User};
+use crate::shards::TopicInfo;
+use crate::spec::Access;
+
+/// What one user may see and do. A user who does not exist has no privileges.
+#[derive(Clone, Copy, Debug)]
+pub struct Privileges<'a> {
+    pub(super) catalog: &'a Catalog,
+    pub(super) user: Option<&'a User>,
+}
+
+impl<'a> Privileges<'a> {
+    /// Whether the user is a super user.
+    #[must_use]
+    pub fn is_super(self) -> bool {
+        self.user.is_some_and(|user| user.super_user)
+    }
+
+    fn owns(self, creator: &str) -> bool {
+        self.user.is_some_and(|user| user.super_user || user.name == creator)
+    }
+
+    /// Checks that the user is `creator` or a super user.
+    ///
+    /// # Errors
+    /// [`Code::NoPrivilege`].
+    pub fn require_owner(self, creator: &str) -> Result<()> {
+        if self.owns(creator) { Ok(()) } else { Err(Error::of(Code::NoPrivilege)) }
+    }
+
+    /// Full access for the database's owner, otherwise what was granted.
+    #[must_use]
+    pub fn access(self, database: &Database) -> Access {
+        let Some(user) = self.user else { return Access::default() };
+        if self.owns(&database.creator) {
+            return Access { read: true, write: true };
+        }
+        let granted = user.databases.get(&database.info.id).copied().unwrap_or_default();
+        Access { read: granted.read || user.everywhere.read, write: granted.write || user.everywhere.write }
+    }
+
+    /// Whether the user owns the topic or has SUBSCRIBE on it. Database privileges matter only when a topic is created.
+    #[must_use]
+    pub fn may_subscribe(self, topic: &TopicInfo) -> bool {
+        self.owns(&topic.creator) || self.user.is_some_and(|user| user.topics.contains(&topic.id))
+    }
+
+    /// A database is visible to users who may read or write it, or who own a topic on it.
+    #[must_use]
+    pub fn sees_database(self, database: &Database) -> bool {
+        self.access(database).any()
+            || self.catalog.topics_of(database.info.id).any(|topic| self.owns(&topic.creator))
+    }
+
+    /// A topic is visible to its subscribers, and to the owner of its database because it blocks DROP DATABASE.
+    #[must_use]
+    pub fn sees_topic(self, topic: &TopicInfo) -> bool {
+        self.may_subscribe(topic)
+            || self.catalog.database(&topic.database_name).is_ok_and(|database| self.owns(&database.creator))
+    }
+
+    /// The visible database called `name`.
+    ///
+    /// # Errors
+    /// [`Code::PermissionDenied`], or [`Code::DatabaseNotExist`] for a super user.
+    pub fn database(self, name: &str) -> Result<&'a Arc<Database>> {
+        match self.catalog.database(name) {
+            Ok(database) if self.sees_database(database) => Ok(database),
+            Err(missing) if self.is_super() => Err(missing),
+            Ok(_) | Err(_) => Err(Error::with(Code::PermissionDenied, name)),
+        }
+    }
+
+    /// The visible topic called `name`.
+    ///
+    /// # Errors
+    /// [`Code::NoPrivilege`], or [`Code::TopicNotExist`] for a super user.
+    pub fn topic(self, name: &str) -> Result<&'a Arc<TopicInfo>> {
+        match self.catalog.topic(name) {
+            Ok(topic) if self.sees_topic(topic) => Ok(topic),
+            Err(missing) if self.is_super() => Err(missing),
+            Ok(_) | Err(_) => Err(no_topic(name)),
+        }
+    }
+
+    /// Checks that the user may read a topic's offsets in `vgroup`.
+    ///
+    /// # Errors
+    /// As [`Self::topic`], or [`Code::InvalidVgroup`] if the vgroup is not part of the topic.
+    pub fn check_offsets(self, topic: TopicId, vgroup: VgroupId) -> Result<()> {
+        match self.catalog.topic_by_id(topic) {
+            Some(found) if self.may_subscribe(found) => {}
+            None if self.is_super() => {
+                return Err(Error::with(Code::TopicNotExist, format_args!("id={topic}")));
+            }
+            Some(_) | None => return Err(no_topic(&format!("id {topic}"))),
+        }
+        match self.catalog.topic_vgroups(topic).contains(&vgroup) {
+            true => Ok(()),
+            false => Err(Error::with(Code::InvalidVgroup, format_args!("vgroup={vgroup} topic={topic}"))),
+        }
+    }
+}
+
+/// The error for a topic that is missing, hidden or not readable.
+pub(super) fn no_topic(name: &str) -> Error {
+    Error::with(Code::NoPrivilege, format_args!("topic={name}"))
+        .hint("ask the topic's owner or root to grant SUBSCRIBE; SHOW TOPICS lists the topics you can read")
+}
