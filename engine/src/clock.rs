@@ -1,4 +1,4 @@
-//! The one place that reads the machine's clock on behalf of the server's core.
+//! The only place where the engine reads the system clock.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use model::Clock;
 use tokio::sync::Notify;
 
-/// The system's clock, moved on by what a test has advanced it.
+/// The system clock, plus an offset that tests can advance.
 #[derive(Debug, Default)]
 pub struct SystemClock {
     advanced_ns: AtomicI64,
@@ -15,18 +15,18 @@ pub struct SystemClock {
 }
 
 impl SystemClock {
-    /// One that a test holds: consumers are checked when it is advanced and not by themselves ([`super::held_clock`]).
+    /// A clock for tests. The mnode's timer does not run with it: the test calls [`mnode::Mnode::tick`].
     #[must_use]
     pub fn held() -> Self {
         Self { is_held: true, ..Self::default() }
     }
 
-    /// Whether a test holds it.
+    /// Whether it was created by [`Self::held`].
     pub const fn is_held(&self) -> bool {
         self.is_held
     }
 
-    /// Moves the clock on; only tests do.
+    /// Advances the clock, for tests.
     pub fn advance_ns(&self, by: i64) {
         self.advanced_ns.fetch_add(by, Ordering::SeqCst);
         self.advanced.notify_waiters();

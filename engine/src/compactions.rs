@@ -12,7 +12,7 @@ use vnode::store::CompactionProgress;
 
 use crate::routing::VnodeClient;
 
-/// One vgroup's part.
+/// The progress of a run in one vgroup.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     pub vgroup: VgroupId,
@@ -57,7 +57,7 @@ impl Run {
         self.parts.iter().all(|part| part.state.is_over())
     }
 
-    /// The state that says most: what runs, else what went wrong.
+    /// The overall state. Activity takes precedence over failures.
     pub(crate) fn state(&self) -> State {
         let has = |state| self.parts.iter().any(|part| part.state == state);
         let order = [State::Running, State::Waiting, State::Failed, State::Stopped];
@@ -75,13 +75,13 @@ impl Part {
         match self.state {
             State::Waiting => 0,
             State::Done => 100,
-            // All rows are read before the new file is in its place.
+            // The input is fully read before the output is installed.
             _ => usize::from(self.progress.percent().min(99)),
         }
     }
 }
 
-/// COMPACTs of this process, by id.
+/// The COMPACT runs of this process.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Compactions(Arc<Mutex<Registry>>);
 
@@ -92,14 +92,14 @@ struct Registry {
 }
 
 impl Compactions {
-    /// Takes a new one in; refused while one of the database runs.
+    /// Registers a run and returns its id. A database can have only one active run.
     pub(crate) fn begin(&self, database: &str, start_ns: i64, vgroups: &[VgroupId]) -> Result<u32> {
         let mut registry = self.0.lock();
         if let Some((id, _)) =
             registry.runs.iter().find(|(_, run)| run.database == database && !run.is_over())
         {
-            return Err(Error::with(Code::Conflict, format!("compact {id} of {database} runs"))
-                .hint("SHOW COMPACTS shows it, KILL COMPACT ends it"));
+            return Err(Error::with(Code::Conflict, format!("compact {id} of {database} is still running"))
+                .hint("wait for it (SHOW COMPACTS) or stop it with KILL COMPACT"));
         }
         registry.runs.retain(|_, run| run.database != database);
         registry.last_id += 1;
@@ -122,13 +122,12 @@ impl Compactions {
         Some(Arc::clone(&part.progress))
     }
 
-    /// Merges one vgroup after the other.
+    /// Compacts one vgroup at a time.
     pub(crate) async fn run(self, id: u32, time: TimeRange, vnodes: Vec<(VgroupId, Arc<dyn VnodeClient>)>) {
         for (vgroup, vnode) in vnodes {
             let Some(progress) = self.set(id, vgroup, State::Running) else { return };
             let done = if progress.is_stopped() { Ok(()) } else { vnode.compact(time, &progress).await };
             let state = match done {
-                // What it has merged stays so.
                 Err(error) if matches!(error.code(), Code::ShuttingDown | Code::DatabaseDropping) => {
                     State::Stopped
                 }

@@ -1,4 +1,4 @@
-//! Who is logged in: tokens that a client got for its password and shows with every call.
+//! Sessions and their bearer tokens.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use tokio::sync::watch;
 pub struct Session {
     /// User name.
     pub user: Arc<str>,
-    /// What its changes are marked with in the log.
+    /// How the session's changes are marked in the WAL.
     pub origin: Origin,
     open: watch::Receiver<()>,
 }
 
 impl Session {
-    /// Returns when the session ends: what outlasts a call waits for it.
+    /// Returns when the session ends. Long-lived streams select on this.
     pub async fn closed(&self) {
         let mut open = self.open.clone();
         while open.changed().await.is_ok() {}
@@ -54,14 +54,14 @@ impl StatementContext {
     }
 }
 
-/// A session, for as long as this stands in the table.
+/// Dropping this closes the session.
 #[derive(Debug)]
 struct Open {
     session: Session,
     _open: watch::Sender<()>,
 }
 
-/// Tokens in force. They live as long as the server: after a restart clients log in again by themselves.
+/// The open sessions. They are not persisted: clients log in again after a restart.
 #[derive(Debug, Default)]
 pub struct Sessions {
     by_token: RwLock<HashMap<String, Open>>,
@@ -69,10 +69,10 @@ pub struct Sessions {
 
 impl Sessions {
     const TOKEN_BYTES: usize = 32;
-    /// Tokens kept at most. Whoever logs in a million times without a restart logs everybody out once.
+    /// At this many sessions, all are closed and clients log in again.
     const TOKENS_MAX: usize = 1 << 20;
 
-    /// A token for `user`, who has shown the password.
+    /// Opens a session for an authenticated user and returns its token.
     pub fn open(&self, user: &str, origin: Origin, rng: &mut impl CryptoRng) -> String {
         let mut token = [0; Self::TOKEN_BYTES];
         rng.fill_bytes(&mut token);
@@ -88,15 +88,12 @@ impl Sessions {
         token
     }
 
-    /// Ends every session of `user`: after a new password, or when the user is gone.
+    /// Closes every session of `user`.
     pub fn close_user(&self, user: &str) {
         self.by_token.write().retain(|_, open| &*open.session.user != user);
     }
 
-    /// The session that a call belongs to.
-    ///
-    /// # Errors
-    /// [`Code::AuthFailure`] without a token in force.
+    /// The session of a token.
     pub fn get(&self, token: &str) -> Result<Session> {
         self.by_token.read().get(token).map(|open| open.session.clone()).ok_or_else(not_logged_in)
     }
@@ -111,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_token_in_force_opens_the_door() {
+    fn only_tokens_of_open_sessions_are_accepted() {
         let sessions = Sessions::default();
         let token = sessions.open("root", Origin::Client, &mut StdRng::seed_from_u64(1));
         assert_eq!(&*sessions.get(&token).unwrap().user, "root");

@@ -1,5 +1,4 @@
-//! The server: configuration, data directory, engine, sockets; started by `tidemark serve` and, embedded, by the demo,
-//! the benchmarks and tests.
+//! Wires a data directory, an engine and the listeners into a server.
 
 pub mod config;
 pub(crate) mod descriptors;
@@ -22,7 +21,7 @@ use tokio::task::JoinHandle;
 use wal::ReadMode;
 use wal::disk::DescriptorCache;
 
-/// How long calls that are under way at shutdown may take to end.
+/// How long shutdown waits for calls in progress.
 pub const DRAIN: Duration = Duration::from_secs(2);
 
 /// A running server.
@@ -35,11 +34,11 @@ pub struct Server {
 }
 
 impl Server {
-    /// Opens the data directory and listens. Answers once statements are served.
+    /// Opens the data directory and starts listening.
     ///
     /// # Errors
-    /// Of the data directory, the metadata group or the listener; [`Code::InsecureListen`] for an address beyond
-    /// loopback while root has the default password, unless `insecure`.
+    /// If either fails, or [`Code::InsecureListen`] for a non-loopback address while root has the default password
+    /// and `insecure` is not set.
     pub async fn start(
         data_dir: &Path,
         grpc: SocketAddr,
@@ -48,15 +47,15 @@ impl Server {
         limits: &Limits,
         clock: Arc<SystemClock>,
     ) -> Result<Self> {
-        // An address that is taken is noticed before anything is made.
+        // Bound first, so that a busy port leaves no data directory behind.
         let listener = TcpListener::bind(grpc).await.map_err(|e| {
             Error::text(Code::Io, format!("cannot listen: grpc={grpc} cause={e}"))
-                .hint("stop what listens there, or choose another --grpc")
+                .hint("stop the process that uses this address, or choose another with --grpc")
                 .caused_by(e)
         })?;
         let is_open = !insecure && !grpc.ip().is_loopback();
         if is_open && DataDir::is_new(data_dir) {
-            // Its root would have the default password: nothing is made to find that out.
+            // A new directory would have the default password, so it is not even created.
             return Err(Error::with(Code::InsecureListen, grpc));
         }
         let data_dir = DataDir::open(data_dir)?;
@@ -72,7 +71,7 @@ impl Server {
         Ok(Self { node, engine, grpc, serving })
     }
 
-    /// What is behind the sockets.
+    /// The engine behind the listeners.
     #[must_use]
     pub fn engine(&self) -> &Engine {
         &self.engine
@@ -84,16 +83,16 @@ impl Server {
         &self.node
     }
 
-    /// Where it listens.
+    /// The address of the gRPC listener.
     #[must_use]
     pub fn grpc(&self) -> SocketAddr {
         self.grpc
     }
 
-    /// Stops: no new calls, a moment for those under way, then flush, sync and close.
+    /// Stops accepting calls, waits up to [`DRAIN`] for those in progress, then flushes and closes the data.
     ///
     /// # Errors
-    /// What could not be closed cleanly; everything else is closed all the same.
+    /// The first failure. Everything else is still closed.
     pub async fn stop(mut self) -> Result<()> {
         self.engine.begin_shutdown();
         if tokio::time::timeout(DRAIN, &mut self.serving).await.is_err() {
@@ -103,10 +102,10 @@ impl Server {
         self.node.close().await
     }
 
-    /// Ends when the listener fails by itself.
+    /// Returns if the listener fails.
     ///
     /// # Errors
-    /// Why it failed.
+    /// The listener's error.
     pub async fn failed(&mut self) -> Result<()> {
         (&mut self.serving).await.map_err(Error::internal)?
     }

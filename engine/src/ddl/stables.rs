@@ -21,7 +21,7 @@ impl Engine {
     ) -> Result<()> {
         let database = cx.database_of(&name)?;
         self.require_write(session, database)?;
-        // A table of that name only its shard knows.
+        // The mnode does not know child and normal tables, so it cannot detect this conflict.
         if let Some(Found::Table(_)) = self.find(database, &name.name).await? {
             return Err(Error::with(Code::TableExists, &name.name));
         }

@@ -35,11 +35,11 @@ impl Engine {
             ttl_days: options.ttl_days.unwrap_or(0),
             comment: options.comment,
         };
-        let shard = self.vnode(vgroup_for(&database.info, &name.name)?)?;
-        shard.define(TableDdl::Create(vec![table]), session.origin).await
+        let vnode = self.vnode(vgroup_for(&database.info, &name.name)?)?;
+        vnode.define(TableDdl::Create(vec![table]), session.origin).await
     }
 
-    /// All children of a statement; those of one vgroup are one record.
+    /// Creates child tables with one WAL record for each vgroup.
     pub(super) async fn create_children(
         &self,
         session: &Session,
@@ -83,7 +83,7 @@ impl Engine {
         self.define_parts(session, by_vgroup, TableDdl::Create, Retry::CreateTables).await
     }
 
-    /// Runs each vgroup's part of a statement to its end, whatever becomes of the others.
+    /// Runs each vgroup's part of a statement to completion, even if another part fails.
     async fn define_parts<T>(
         &self,
         session: &Session,
@@ -93,8 +93,8 @@ impl Engine {
     ) -> Result<()> {
         let mut running = Vec::new();
         for (vgroup, part) in parts {
-            let (shard, ddl) = (self.vnode(vgroup)?, to_ddl(part));
-            running.push(async move { (vgroup, shard.define(ddl, session.origin).await) });
+            let (vnode, ddl) = (self.vnode(vgroup)?, to_ddl(part));
+            running.push(async move { (vgroup, vnode.define(ddl, session.origin).await) });
         }
         let mut outcomes = VgroupOutcomes::default();
         for (vgroup, outcome) in join_all(running).await {

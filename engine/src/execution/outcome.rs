@@ -1,4 +1,4 @@
-//! What a statement answers.
+//! The result of a statement.
 
 use std::sync::Arc;
 
@@ -12,32 +12,31 @@ use query::plan::OutputColumn;
 
 use crate::execution::result_memory::ResultMemory;
 
-/// Answer of one statement.
+/// The result of one statement.
 #[derive(Debug)]
 pub enum Outcome {
-    /// Rows, as they come.
+    /// A stream of rows.
     Rows(ResultStream),
     /// Rows written or deleted.
     Affected(u64),
-    /// Done.
+    /// Success without a result.
     Done,
-    /// Done, with a note for people: why nothing changed, or which topics and groups were harmed.
+    /// Success, with a note that says why nothing changed, or which topics and groups are affected.
     Noted(String),
-    /// The current database is another from here on.
+    /// The client should make this its current database.
     Use(String),
 }
 
-/// Rows, and what they hold of the queries' memory on their way.
+/// The rows of a query and their memory reservation.
 #[derive(Debug)]
 pub struct ResultStream {
     /// The rows. Dropping it ends the query.
     pub query: QueryStream,
-    /// For as long as messages are made of the rows and not taken by the client.
+    /// Keep this until the client has received the last message.
     pub memory: Arc<ResultMemory>,
 }
 
 impl ResultStream {
-    /// Of a query that nobody has taken a batch of.
     pub(crate) fn new(query: QueryStream) -> Self {
         let memory = ResultMemory::new(query.memory.clone(), query.batches_between);
         Self { query, memory: Arc::new(memory) }

@@ -1,26 +1,26 @@
-//! The memory of a result on its way from a query to its client.
+//! Memory accounting for a result between the query and the client.
 
 use model::Result;
 use parking_lot::Mutex;
 use query::memory::{QueryMemory, RESULT_ROWS, Reservation, Waiting};
 
-/// Bytes of one message: what a client has to hold at once stays small, and so does what it leaves unread.
+/// The target size of one result message. It bounds what a client has to buffer.
 pub const MESSAGE_BYTES: usize = 512 << 10;
-/// Messages of one result that wait for a slow client; the query waits with them. A short result has three, header, rows
-/// and end, which go in one packet so.
+/// Messages queued for a slow client before the query pauses. Three let a short result (header, rows, end) go out in
+/// one packet.
 pub const MESSAGES_AHEAD: usize = 3;
-/// Messages that are held: those, one that finds no room beside them, and one that the transport has taken.
+/// The queued messages, one waiting to be queued, and one in the transport.
 const MESSAGES_HELD: usize = MESSAGES_AHEAD + 2;
-/// Batches that are ready before anyone asks for them.
+/// Batches computed ahead of the encoder.
 pub(crate) const BATCHES_AHEAD: usize = 1;
-/// Batches that are held: those, one that finds no room beside them, and the one that is being sent.
+/// The queued batches, one waiting to be queued, and one being encoded.
 const BATCHES_HELD: usize = BATCHES_AHEAD + 2;
 
-/// What a result holds of the queries' memory, from its first batch to its last message.
+/// A result's reservation in the query memory pool, from its first batch to its last message.
 ///
-/// Its queues are bounded by counts, so what they hold is that many times its largest batch. That much is reserved when
-/// the batch comes and kept: a result is refused at its first batches or not at all, and never waits for memory that
-/// another one holds.
+/// Its queues are bounded by count, so it holds at most a multiple of its largest batch. That amount is reserved
+/// when the batch arrives. A result is therefore refused early or not at all, and never waits for another result's
+/// memory.
 #[derive(Debug)]
 pub struct ResultMemory {
     memory: QueryMemory,
@@ -35,18 +35,15 @@ struct Rows {
 }
 
 impl ResultMemory {
-    /// Of a query whose operators hold so many batches of it between each other.
+    /// `batches_between` is the number of batches that the plan buffers between operators.
     pub(crate) fn new(memory: QueryMemory, batches_between: usize) -> Self {
         let reservation = memory.reservation(RESULT_ROWS);
         let rows = Rows { reservation, largest_batch_bytes: 0 };
         Self { memory, rows: Mutex::new(rows), batches_held: BATCHES_HELD + batches_between }
     }
 
-    /// A batch of so many bytes is on its way.
-    ///
-    /// # Errors
-    /// [`model::Code::OutOfMemory`].
-    pub(crate) fn carry(&self, batch_bytes: usize) -> Result<()> {
+    /// Grows the reservation if this is the largest batch so far. Fails with [`model::Code::OutOfMemory`].
+    pub(crate) fn reserve(&self, batch_bytes: usize) -> Result<()> {
         let mut rows = self.rows.lock();
         if batch_bytes > rows.largest_batch_bytes {
             rows.reservation.resize(self.batches_held * batch_bytes + messages_bytes(batch_bytes))?;
@@ -55,13 +52,13 @@ impl ResultMemory {
         Ok(())
     }
 
-    /// The query has ended: only messages are held.
+    /// Releases the batches' share once the query has ended.
     pub fn end(&self) -> Result<()> {
         let rows = self.rows.lock();
         rows.reservation.resize(messages_bytes(rows.largest_batch_bytes))
     }
 
-    /// The rows wait for the client until what this answers is dropped; see [`QueryMemory::wait`].
+    /// Marks the result as blocked on its client, and so evictable, until the guard is dropped.
     pub fn wait(&self) -> Waiting {
         self.memory.wait()
     }

@@ -1,4 +1,4 @@
-//! Messages of a statement's answer that wait for its client, and what becomes of them when it does not take them.
+//! The queue between a result's encoder and its transport. It cancels results that the client does not read.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ struct Message<T> {
     is_last: bool,
 }
 
-/// Where messages are put in.
+/// The encoder's end of a result queue.
 #[derive(Debug)]
 pub struct ResultSender<T> {
     messages: mpsc::Sender<Message<T>>,
@@ -29,11 +29,12 @@ pub struct ResultSender<T> {
     idle_timeout: Duration,
 }
 
-/// What the transport takes messages from. The transport asks for one when the client's window has room for it.
+/// The transport's end of a result queue. Poll it only when the client can receive, and drop it when the client
+/// leaves.
 #[derive(Debug)]
 pub struct ResultReceiver<T> {
     queue: Arc<Shared<T>>,
-    /// The last message was taken. Without waiting for whoever put it in, the stream ends in the packet that brings it.
+    /// Set by the last message, so that the end of the stream goes out in the same packet.
     is_over: bool,
 }
 
@@ -43,7 +44,7 @@ struct Shared<T> {
     memory: Mutex<Option<Arc<ResultMemory>>>,
 }
 
-/// A queue for one answer. A client that takes nothing for `idle_timeout` gets an error instead.
+/// Creates the queue for one result.
 pub(crate) fn result_queue<T>(
     clock: Arc<SystemClock>,
     idle_timeout: Duration,
@@ -55,16 +56,16 @@ pub(crate) fn result_queue<T>(
 }
 
 impl<T> ResultSender<T> {
-    /// The messages from here on hold this, until the last is taken.
+    /// Keeps the result's memory reserved for as long as messages are queued.
     pub fn hold(&self, memory: &Arc<ResultMemory>) {
         *self.queue.memory.lock() = Some(Arc::clone(memory));
     }
 
-    /// Puts a message in; waits where the client is behind.
+    /// Queues a message, waiting while the queue is full.
     ///
     /// # Errors
-    /// [`Code::Terminated`] where the client has gone or takes nothing for too long; [`Code::OutOfMemory`] where too much
-    /// waits for clients, and this longest.
+    /// [`Code::Terminated`] if the client has left or the idle timeout has passed, and [`Code::OutOfMemory`] if the
+    /// result is evicted.
     pub async fn send(&self, item: T) -> Result<()> {
         self.put(item, false).await
     }
@@ -93,7 +94,7 @@ impl<T> ResultSender<T> {
     }
 
     async fn drained(&self) -> Result<()> {
-        // One by one: each that is taken is a sign of life.
+        // Each message that is taken restarts the idle timeout.
         for free in 1..=self.messages.max_capacity() {
             if self.messages.capacity() < free {
                 self.while_waiting(self.messages.reserve_many(free)).await?.map(drop).map_err(|_| gone())?;
@@ -108,7 +109,7 @@ impl<T> ResultSender<T> {
         let idle_ns = i64::try_from(self.idle_timeout.as_nanos()).unwrap_or(i64::MAX);
         let until_ns = self.clock.now_ns().saturating_add(idle_ns);
         tokio::select! {
-            // Late is late, also for a client that comes back just then.
+            // The timeout wins a tie.
             biased;
             () = self.clock.sleep_until(until_ns) => Err(self.idle()),
             error = waiting.evicted() => Err(error),
@@ -117,14 +118,12 @@ impl<T> ResultSender<T> {
     }
 
     fn idle(&self) -> Error {
-        let text = format!("nothing of the result was read for {} ms", self.idle_timeout.as_millis());
-        Error::with(Code::Terminated, text).hint(
-            "read results as they come, close those that are not wanted, or raise result_idle_timeout_ms",
-        )
+        let text = format!("the result stayed unread for {} ms", self.idle_timeout.as_millis());
+        Error::with(Code::Terminated, text)
+            .hint("keep reading the result, drop it when done, or raise result_idle_timeout_ms")
     }
 
-    /// Ends the answer with an error. Where there is no room for it, it takes the place of what waits: the client will not
-    /// get the rows after those in any case.
+    /// Ends the result with an error. If the queue is full, the error replaces the queued messages.
     pub fn fail(&self, error: &Error) {
         let message = Message { item: Err(error.clone()), is_last: true };
         let Err(TrySendError::Full(error)) = self.messages.try_send(message) else { return };
@@ -132,11 +131,11 @@ impl<T> ResultSender<T> {
         while waiting.try_recv().is_ok() {}
         drop(waiting);
         self.queue.memory.lock().take();
-        // Refused only where the client has gone.
+        // Fails only if the client has left.
         let _ = self.messages.try_send(error);
     }
 
-    /// Returns when the client has gone.
+    /// Returns when the client has left.
     pub async fn closed(&self) {
         self.messages.closed().await;
     }
@@ -194,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_that_takes_nothing_gets_an_error_instead_of_what_waits() {
+    async fn the_idle_timeout_replaces_queued_messages_with_an_error() {
         let (sender, mut stream, clock) = queue();
         fill(&sender).await;
         let error = {
@@ -214,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_message_that_is_taken_is_a_sign_of_life() {
+    async fn each_read_restarts_the_idle_timeout() {
         let (sender, mut stream, clock) = queue();
         fill(&sender).await;
         let mut taken = std::pin::pin!(sender.drained());
@@ -228,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_is_complete_and_not_taken_ends_too() {
+    async fn a_complete_but_unread_result_times_out() {
         let (sender, _stream, clock) = queue();
         let mut taken = std::pin::pin!(sender.finish("end"));
         assert!(taken.as_mut().now_or_never().is_none());
@@ -236,7 +235,7 @@ mod tests {
         assert_eq!(taken.await.unwrap_err().code(), Code::Terminated);
     }
 
-    /// A client that has to wait for the end once more would rather reset the stream, and its connection with many of them.
+    /// Otherwise clients reset the stream instead of waiting, and too many resets close an HTTP/2 connection.
     #[tokio::test]
     async fn the_stream_ends_with_its_last_message() {
         let (sender, mut stream, _clock) = queue();

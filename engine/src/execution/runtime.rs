@@ -1,5 +1,4 @@
-//! Where queries are planned and run: threads of their own, so that however much one computes between two of its
-//! batches, writes, commits, consumers and logins go on.
+//! Plans and runs queries on a dedicated runtime, so that they cannot delay writes, commits, consumers or logins.
 
 use std::fmt;
 use std::future::Future;
@@ -27,18 +26,16 @@ use crate::execution::result_memory::{BATCHES_AHEAD, ResultMemory};
 
 /// Stack size for threads that call the engine. Statements nest up to 128 levels deep, and plans are walked recursively.
 pub const STACK_BYTES: usize = 8 << 20;
-/// Threads for each that a query may keep busy. Queries take turns at every batch (see `query`'s engine), but what goes
-/// on within one, a sort, the planning of thousands of columns, has no place to stop: beside it there is a thread left,
-/// and the system shares the cores out.
+/// Queries yield after each batch, but not within a sort or a long planning step. A spare thread for each core lets
+/// the OS schedule other queries meanwhile.
 const THREADS_PER_CORE: usize = 2;
-/// A thread looks at every so many tasks for queries that have just come, before it goes on with its own: one that takes
-/// its turns would else come back some sixty times before a new one is seen.
-const TASKS_PER_LOOK: u32 = 2;
+/// How often a worker checks for new queries. With tokio's default, a running query gets about sixty turns first.
+const GLOBAL_QUEUE_INTERVAL: u32 = 2;
 
 /// The query engine and its threads.
 pub(crate) struct QueryRuntime {
     engine: query::engine::Engine,
-    /// Taken when dropped: a runtime cannot be waited for there, and a query is not worth waiting for.
+    /// Taken on drop, to shut it down without blocking.
     runtime: Option<Runtime>,
 }
 
@@ -59,22 +56,21 @@ impl QueryRuntime {
         let runtime = Builder::new_multi_thread()
             .max_blocking_threads(blocking_threads)
             .worker_threads(threads)
-            .global_queue_interval(TASKS_PER_LOOK)
+            .global_queue_interval(GLOBAL_QUEUE_INTERVAL)
             .thread_name("query")
             .thread_stack_size(STACK_BYTES)
             .enable_all()
             .build()
-            .map_err(|e| Error::internal("cannot start the threads of queries").caused_by(e))?;
+            .map_err(|e| Error::internal("cannot start the query threads").caused_by(e))?;
         Ok(Self { engine, runtime: Some(runtime) })
     }
 
-    /// Bytes that all of them hold.
+    /// Bytes reserved by all queries.
     pub(crate) fn memory_used_bytes(&self) -> usize {
         self.engine.memory_used_bytes()
     }
 
-    /// Plans and starts a query. Dropping the stream ends it, or, before there is one, what is waited for: between two
-    /// steps of the planning too.
+    /// Plans and starts a query. Dropping the future or the stream cancels it, also between planning steps.
     pub(crate) async fn start(&self, request: QueryRequest) -> Result<ResultStream> {
         self.run(|engine| async move { engine.answer(request).await }).await
     }
@@ -90,19 +86,19 @@ impl QueryRuntime {
             let result = match begin(engine).await {
                 Ok(query) => ResultStream::new(query),
                 Err(error) => {
-                    let _ = started.send(Err(error)); // Nobody waits: nobody is to be told.
+                    let _ = started.send(Err(error));
                     return;
                 }
             };
             let ResultStream { query, memory } = result;
             let QueryStream { columns, mut stream, memory: shared, batches_between } = query;
-            let carry = |batch: DfResult<RecordBatch>| {
+            let reserve = |batch: DfResult<RecordBatch>| {
                 let batch = batch?;
-                memory.carry(batch_bytes(&batch)).map_err(|e| DataFusionError::External(Box::new(e)))?;
+                memory.reserve(batch_bytes(&batch)).map_err(|e| DataFusionError::External(Box::new(e)))?;
                 Ok(batch)
             };
-            let first = stream.next().await.map(carry);
-            let next = if let Some(Ok(_)) = &first { soon(&mut stream).await } else { Some(None) };
+            let first = stream.next().await.map(reserve);
+            let next = if let Some(Ok(_)) = &first { next_if_ready(&mut stream).await } else { Some(None) };
             let head = Head {
                 columns,
                 schema: stream.schema(),
@@ -120,7 +116,7 @@ impl QueryRuntime {
                 None => stream.next().await,
             };
             while let Some(batch) = next {
-                let batch = carry(batch);
+                let batch = reserve(batch);
                 let is_last = batch.is_err();
                 if sender.send(batch).await.is_err() || is_last {
                     return;
@@ -128,7 +124,7 @@ impl QueryRuntime {
                 next = stream.next().await;
             }
         })?;
-        let mut task = EndOnDrop(task);
+        let mut task = AbortOnDrop(task);
         let head = match start.await {
             Ok(started) => started?,
             Err(_) => return Err(task.failure().await),
@@ -140,7 +136,7 @@ impl QueryRuntime {
         Ok(ResultStream { query, memory })
     }
 
-    /// The plan as EXPLAIN shows it; `analyze` runs it too and adds what each operator did.
+    /// The lines of EXPLAIN. With `analyze`, runs the query and adds each operator's metrics.
     pub(crate) async fn explain(
         &self,
         analyze: bool,
@@ -148,14 +144,14 @@ impl QueryRuntime {
     ) -> Result<Vec<String>> {
         let engine = self.engine.clone();
         let (sender, answer) = oneshot::channel();
-        let mut task = EndOnDrop(self.spawn(async move {
+        let mut task = AbortOnDrop(self.spawn(async move {
             let lines = async {
                 let plan = plan()?;
                 yield_now().await;
                 if analyze { engine.analyze(&plan).await } else { engine.explain(&plan).await }
             };
             let lines = lines.await;
-            let _ = sender.send(lines); // Nobody waits: nobody is to be told.
+            let _ = sender.send(lines);
         })?);
         match answer.await {
             Ok(lines) => lines,
@@ -164,7 +160,8 @@ impl QueryRuntime {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<JoinHandle<()>> {
-        let runtime = self.runtime.as_ref().ok_or_else(|| Error::internal("queries have ended"))?;
+        let runtime =
+            self.runtime.as_ref().ok_or_else(|| Error::internal("the query runtime has stopped"))?;
         Ok(runtime.spawn(task))
     }
 }
@@ -177,12 +174,12 @@ impl Drop for QueryRuntime {
     }
 }
 
-/// How often a query that has given its first batch is asked whether that was all. It may give turns in between.
-const LOOKS: usize = 4;
+/// How often a query is polled for its end after the first batch. It may yield in between.
+const END_POLLS: usize = 4;
 
-/// What comes next, if it comes without being waited for.
-async fn soon(stream: &mut SendableRecordBatchStream) -> Option<Option<DfResult<RecordBatch>>> {
-    for _ in 0..LOOKS {
+/// The next item, if it is ready without waiting.
+async fn next_if_ready(stream: &mut SendableRecordBatchStream) -> Option<Option<DfResult<RecordBatch>>> {
+    for _ in 0..END_POLLS {
         if let Poll::Ready(next) = futures::poll!(stream.next()) {
             return Some(next);
         }
@@ -191,7 +188,8 @@ async fn soon(stream: &mut SendableRecordBatchStream) -> Option<Option<DfResult<
     None
 }
 
-/// What a result begins with, which for a short one is all: to wake who waits for it takes as long as some queries do.
+/// The start of a result. A short result fits in here whole, which saves a wake-up that takes as long as a small
+/// query.
 struct Head {
     columns: Vec<OutputColumn>,
     schema: SchemaRef,
@@ -199,34 +197,34 @@ struct Head {
     shared: QueryMemory,
     batches_between: usize,
     first: Option<DfResult<RecordBatch>>,
-    /// Nothing follows.
+    /// No more batches follow.
     is_over: bool,
 }
 
-struct EndOnDrop(JoinHandle<()>);
+struct AbortOnDrop(JoinHandle<()>);
 
-impl EndOnDrop {
-    /// Why the task ended without an answer.
+impl AbortOnDrop {
+    /// Why the task ended without a result.
     async fn failure(&mut self) -> Error {
         match (&mut self.0).await {
-            Ok(()) => Error::internal("query ended without an answer"),
+            Ok(()) => Error::internal("query ended without a result"),
             Err(error) => Error::internal(format_args!("query: {error}")),
         }
     }
 }
 
-impl Drop for EndOnDrop {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-/// What a query's task sends; its failure if it ends in one.
+/// The batches from a query's task, followed by an error if the task panicked.
 struct Batches {
     first: Option<DfResult<RecordBatch>>,
     batches: mpsc::Receiver<DfResult<RecordBatch>>,
-    /// None once all that it sends has come.
-    task: Option<EndOnDrop>,
+    /// `None` once the last batch has arrived.
+    task: Option<AbortOnDrop>,
 }
 
 impl Stream for Batches {
@@ -241,7 +239,7 @@ impl Stream for Batches {
         {
             return Poll::Ready(Some(batch));
         }
-        let Some(EndOnDrop(task)) = &mut self.task else { return Poll::Ready(None) };
+        let Some(AbortOnDrop(task)) = &mut self.task else { return Poll::Ready(None) };
         let ended = ready!(Pin::new(task).poll(cx));
         self.task = None;
         // Without this a query that panicked would look like one that has no more rows.
@@ -266,12 +264,12 @@ mod tests {
 
     use super::*;
 
-    /// Of one thread.
+    /// A runtime with one thread.
     fn queries() -> QueryRuntime {
         QueryRuntime::with_threads(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }, 1, 1).unwrap()
     }
 
-    /// A shard that takes long to read through, and never waits for anything.
+    /// A source with many batches that are always ready.
     #[derive(Debug)]
     struct Long {
         given: Arc<AtomicUsize>,
@@ -297,7 +295,7 @@ mod tests {
         }
     }
 
-    /// The plan of a query, of which every table is such a shard.
+    /// Plans a query in which every table is a `Long`.
     fn plan_of(sql: &str, given: &Arc<AtomicUsize>) -> Result<Plan> {
         let Statement::Query(query) = query::parser::parse(sql)? else { panic!("not a query: {sql}") };
         let database = DatabaseInfo {
@@ -343,9 +341,9 @@ mod tests {
         }
     }
 
-    /// On one thread, where a query that kept it would have read everything before the other is looked at.
+    /// With one thread, a query that never yielded would finish before the other one starts.
     #[tokio::test]
-    async fn a_short_query_gets_through_beside_a_long_one() {
+    async fn a_long_query_does_not_starve_a_short_one() {
         let queries = queries();
         let given = Arc::new(AtomicUsize::new(0));
         let seen = Arc::clone(&given);
@@ -362,9 +360,9 @@ mod tests {
         assert!(given.load(Ordering::Relaxed) < BATCHES);
     }
 
-    /// On the caller's one thread this would never end: the query waits for what comes after it.
+    /// This would deadlock if the query ran on the caller's thread.
     #[tokio::test]
-    async fn a_query_that_holds_its_thread_holds_no_other() {
+    async fn a_blocked_query_does_not_block_the_caller() {
         let queries = queries();
         let (go_on, wait) = blocking::sync_channel(1);
         let query = queries.run_plan(move || {
@@ -377,7 +375,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_query_that_nobody_waits_for_ends_before_the_next_step_of_its_planning() {
+    async fn a_query_can_be_cancelled_between_planning_steps() {
         let queries = queries();
         let scans = Arc::new(AtomicUsize::new(0));
         let (planning, planned) = oneshot::channel();
@@ -395,7 +393,7 @@ mod tests {
         }
         drop(query);
         go_on.send(()).unwrap();
-        // On the one thread there is, whatever comes after it.
+        // With one thread, this runs after whatever is left of the cancelled query.
         let next = queries.run_plan(|| plan_of("SELECT 1", &Arc::default())).await.unwrap();
         next.query.collect().await.unwrap();
         assert_eq!(scans.load(Ordering::Relaxed), 0, "it was run for nobody");

@@ -1,9 +1,9 @@
-//! The same thing in the words of the next crate: tree to metadata spec, metadata to shard.
+//! Converts the mnode's definitions to the records that vnodes log.
 
 use mnode::{StableChange, TopicInfo};
 use model::{ColumnDef, ColumnId, TableSchema};
 
-/// A change of a super table as its shards log it; `after` is the super table with the change made.
+/// `after` is the super table's schema with the change applied.
 pub(super) fn schema_change(change: &StableChange, after: &TableSchema) -> vnode::record::SchemaChange {
     use vnode::record::SchemaChange as To;
     let added = |columns: &[ColumnDef], spec: &mnode::ColumnSpec| {
@@ -40,7 +40,6 @@ pub(super) fn schema_change(change: &StableChange, after: &TableSchema) -> vnode
     }
 }
 
-/// A topic as its shards know it.
 pub(super) fn topic_definition(topic: &TopicInfo) -> vnode::record::TopicDefinition {
     let kind = match (&topic.kind, topic.stable) {
         (mnode::TopicKind::Query { .. }, _) => vnode::record::TopicKind::Query,

@@ -48,7 +48,7 @@ impl DataDir {
         Ok(Self { path: path.to_owned(), _lock: lock })
     }
 
-    /// Whether `path` is not a data directory yet: the next [`Self::open`] makes one of it.
+    /// Whether `path` has not been initialized as a data directory.
     #[must_use]
     pub fn is_new(path: &Path) -> bool {
         !is_data_dir(path) && !path.join("mnode").exists()
@@ -60,7 +60,7 @@ impl DataDir {
         self.path.join("mnode")
     }
 
-    /// Folder of a vgroup's shard.
+    /// The directory of a vgroup's vnode.
     #[must_use]
     pub fn vnode(&self, vgroup: VgroupId) -> PathBuf {
         self.path.join("vnode").join(vgroup.to_string())
@@ -74,7 +74,7 @@ impl DataDir {
         vnode_folders(&self.path)
     }
 
-    /// That there is metadata where there are vgroups: without it a server would start as new beside their data.
+    /// Refuses vgroups without metadata. The server would otherwise start empty beside their data.
     ///
     /// # Errors
     /// [`Code::Damaged`], [`Code::Io`].
@@ -85,7 +85,7 @@ impl DataDir {
         Err(no_metadata(&self.mnode()))
     }
 
-    /// That the log of a vgroup that has been made is there: without it the vgroup would start again from nothing.
+    /// Refuses a vgroup whose WAL is missing. It would otherwise start empty.
     ///
     /// # Errors
     /// [`Code::Damaged`], [`Code::Io`].
@@ -112,7 +112,6 @@ pub fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
     Ok(found)
 }
 
-/// That the log of a vgroup is there, in the data directory `path`.
 fn check_log(path: &Path, vgroup: VgroupId) -> Result<()> {
     let wal = path.join("vnode").join(vgroup.to_string()).join("wal");
     let mut entries = match std::fs::read_dir(&wal) {
@@ -182,11 +181,10 @@ fn io(what: &str, path: &Path, source: std::io::Error) -> Error {
     Error::text(Code::Io, format!("{what}: path={} cause={source}", path.display())).caused_by(source)
 }
 
-/// Keeps servers off the data directory that `path` lies in, or is, for as long as the answer lives; none if it lies in
-/// no data directory but is a bare copy.
+/// Locks the data directory that contains `path`. Returns `None` if there is none, as for a copy of one WAL.
 ///
 /// # Errors
-/// [`Code::DataDirLocked`] where a server has it, and [`Code::Io`].
+/// [`Code::DataDirLocked`] if a server is using it, and [`Code::Io`].
 pub fn lock_around(path: &Path) -> Result<Option<Lock>> {
     let path = path.canonicalize().map_err(|e| io("cannot resolve the path", path, e))?;
     match path.ancestors().find(|dir| dir.join("LOCK").is_file() || is_data_dir(dir)) {
@@ -195,8 +193,8 @@ pub fn lock_around(path: &Path) -> Result<Option<Lock>> {
     }
 }
 
-/// Who holds it has the directory for itself. The directory is locked, and the file in it: one that was deleted under a
-/// running server would be made anew and lock nothing.
+/// Exclusive use of a data directory. Both `LOCK` and the directory are locked, because the file could be deleted
+/// and recreated under a running server.
 #[derive(Debug)]
 pub struct Lock {
     file: File,
@@ -234,7 +232,7 @@ fn take_lock(path: &Path, dir: &Path) -> Result<Lock> {
         let pid = holder.trim();
         return Err(Error::with(Code::DataDirLocked, format!("path={} pid={pid}", dir.display())));
     }
-    // Who holds it is a help to the reader of the error above, no more: a failure here is no reason not to start.
+    // The pid only improves the error above, so a failure to write it is ignored.
     let _ =
         file.set_len(0).and_then(|()| file.rewind()).and_then(|()| writeln!(file, "{}", std::process::id()));
     Ok(Lock { file, dir: handle })

@@ -1,4 +1,4 @@
-//! The shards of this server: opened at start, made and removed as the metadata group says.
+//! The vnodes of this node. They are opened at startup, and created, altered and dropped on the mnode's orders.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,16 +17,14 @@ use super::data_dir::{DataDir, unknown_vgroup};
 use super::vnode_client::LocalVnode;
 use crate::routing::{VnodeClient, VnodeRouter};
 
-/// A shard, or why there is none.
 #[derive(Clone, Debug)]
 enum Slot {
-    /// Serving.
     Online(Arc<LocalVnode>),
-    /// Its files are damaged, or not readable just now: statements that need it get this error, the server lives on.
+    /// Failed to open. Requests for this vgroup get the error, and the other vgroups keep serving.
     Damaged(Error),
 }
 
-/// Every shard of this server, by vgroup.
+/// The vnodes of this node, by vgroup.
 #[derive(Debug)]
 pub(super) struct Vnodes {
     slots: RwLock<BTreeMap<VgroupId, Slot>>,
@@ -37,7 +35,7 @@ pub(super) struct Vnodes {
 }
 
 impl Vnodes {
-    /// None yet; all that come share `memory`.
+    /// An empty set whose vnodes will share `memory`.
     pub(super) fn new(
         data_dir: DataDir,
         disk: Arc<dyn Disk>,
@@ -47,7 +45,6 @@ impl Vnodes {
         Self { slots: RwLock::default(), data_dir, disk, clock, memory: Arc::new(memory) }
     }
 
-    /// What they hold together.
     pub(super) fn memory(&self) -> &Arc<VnodeMemory> {
         &self.memory
     }
@@ -68,7 +65,7 @@ impl Vnodes {
         self.slots.read().get(&vgroup).cloned()
     }
 
-    /// Opens the shards of a database. One that is damaged takes its vgroup off line and is logged once.
+    /// Opens the vnodes of a database. One that fails is logged and stays offline.
     pub(super) async fn open_database(&self, database: &Arc<DatabaseInfo>) {
         for &vgroup in &database.vgroups {
             let opened = match self.data_dir.check_vnode(vgroup) {
@@ -121,11 +118,9 @@ impl Vnodes {
         Ok(())
     }
 
-    /// Refuses folders of vgroups that the metadata does not know: their rows would be out of reach, and a new database
-    /// could be given their number. A DROP DATABASE that a crash cut short leaves none, its intent knows them.
-    ///
-    /// # Errors
-    /// [`Code::Damaged`] naming the first such folder, [`Code::Io`].
+    /// Refuses vgroup directories that the metadata does not know. Their rows would be unreachable, and a new
+    /// database could reuse their id. An interrupted DROP DATABASE is not affected, because its intent still lists
+    /// them.
     pub(super) fn check_directories(&self, known: impl Fn(VgroupId) -> bool) -> Result<()> {
         match self.data_dir.vnodes()?.into_iter().find(|vgroup| !known(*vgroup)) {
             None => Ok(()),
@@ -133,7 +128,7 @@ impl Vnodes {
         }
     }
 
-    /// Flushes and closes every shard.
+    /// Flushes and closes every vnode.
     pub(super) async fn close(&self) -> Result<()> {
         let slots = std::mem::take(&mut *self.slots.write());
         let closing = slots.into_iter().filter_map(|(vgroup, slot)| match slot {
@@ -187,7 +182,7 @@ impl Shards for Vnodes {
 
     async fn alter_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()> {
         match self.slot(vgroup) {
-            // It is opened with what the catalogue says then.
+            // It gets the catalog's options when it is next opened.
             Some(Slot::Damaged(_)) => {}
             _ => self.get(vgroup)?.alter(Arc::clone(database)),
         }
@@ -220,7 +215,7 @@ impl Shards for Vnodes {
 
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
         let ddl = match ddl {
-            // Told when it is opened, see `catch_up`.
+            // `catch_up` applies this when the vnode is next opened.
             TopicDdl::Create(_) if matches!(self.slot(vgroup), Some(Slot::Damaged(_))) => return Ok(()),
             TopicDdl::Create(topic) => vnode::TopicDdl::Create(topic_definition(topic)),
             TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(topic_definition(topic)),

@@ -85,7 +85,7 @@ impl Engine {
             o.wal.retention_size_kib,
             o.keep_time_offset_hours,
         );
-        // Not TDengine's defaults alone: what has another value is told too.
+        // TDengine does not print these options, so they appear only when set.
         for (option, value) in
             [("WAL_ROLL_PERIOD", o.wal.roll_period_s), ("WAL_SEGMENT_SIZE", o.wal.segment_size_kib)]
         {
@@ -144,12 +144,12 @@ impl Engine {
     }
 }
 
-/// A literal of the dialect.
+/// `text` as a string literal.
 pub(super) fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// A quoted name of the dialect.
+/// `name` as a quoted identifier.
 pub(super) fn backticked(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
@@ -157,7 +157,7 @@ pub(super) fn backticked(name: &str) -> String {
 /// How a column of a composite key is marked.
 const KEY_WORDS: &str = "COMPOSITE KEY";
 
-/// What stands beside a data column.
+/// The `note` of a data column in DESCRIBE.
 const fn note(column: &ColumnDef) -> &'static str {
     if column.is_key { KEY_WORDS } else { "" }
 }

@@ -39,7 +39,7 @@ impl Engine {
         Err(Error::text(error.code(), text).hint(hint).caused_by(error))
     }
 
-    /// COMPACT: answers at once.
+    /// Starts a compaction in the background and returns its id.
     pub(super) fn compact(
         &self,
         session: &Session,
@@ -68,14 +68,14 @@ impl Engine {
         accepted(id)
     }
 
-    /// KILL COMPACT: what is merged by then stays.
+    /// Stops a compaction. Files that are already merged are kept.
     pub(super) fn kill_compact(&self, session: &Session, id: u64) -> Result<Outcome> {
         let runs = self.compactions.list();
         let is_shown = |run: &&Run| !run.is_over() && self.require_visible(session, &run.database).is_ok();
         let run = u32::try_from(id).ok().and_then(|id| runs.get(&id)).filter(is_shown);
         let run = run.ok_or_else(|| {
-            Error::with(Code::InvalidParameters, format!("compact {id} does not run"))
-                .hint("SHOW COMPACTS lists them")
+            Error::with(Code::InvalidParameters, format!("compact {id} is not running"))
+                .hint("SHOW COMPACTS lists the running compactions")
         })?;
         self.require_write(session, &run.database)?;
         run.parts.iter().for_each(|part| part.progress.stop());
@@ -94,12 +94,12 @@ fn time_range(info: &DatabaseInfo, cx: &StatementContext, compact: &ast::Compact
     let range =
         TimeRange { first: first.unwrap_or(i64::MIN), last_inclusive: last_inclusive.unwrap_or(i64::MAX) };
     if range.is_empty() {
-        return Err(Error::with(Code::InvalidParameters, "START WITH is behind END WITH"));
+        return Err(Error::with(Code::InvalidParameters, "START WITH is later than END WITH"));
     }
     Ok(range)
 }
 
-/// As TDengine answers.
+/// The result of COMPACT, in TDengine's shape.
 fn accepted(id: u32) -> Result<Outcome> {
     Outcome::rows([
         ("result", DataType::Varchar(32), Arc::new(StringArray::from(vec!["accepted"]))),

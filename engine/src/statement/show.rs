@@ -13,7 +13,7 @@ use crate::execution::outcome::Outcome;
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 
-/// The database that SHOW lists things of: the one it names, else the session's.
+/// The database that SHOW names, or else the current one.
 fn listed_database(cx: &StatementContext, named: Option<String>, what: &str) -> Result<String> {
     named.or_else(|| cx.database.clone()).ok_or_else(|| {
         Error::of(Code::DatabaseNotSpecified).hint(format!("USE a database or write SHOW db.{what}"))
@@ -114,7 +114,7 @@ impl Engine {
         self.select_from(session, cx, query, relations).await
     }
 
-    /// The query that SHOW TABLE TAGS is.
+    /// Rewrites SHOW TABLE TAGS as a query.
     async fn table_tags(
         &self,
         session: &Session,

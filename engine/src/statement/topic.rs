@@ -1,4 +1,5 @@
-//! CREATE TOPIC and RELOAD TOPIC: the statement is checked and compiled here, kept and handed to the shards by the metadata group.
+//! CREATE TOPIC and RELOAD TOPIC. The definition is compiled here, and the mnode stores it and sends it to the
+//! vnodes.
 
 use std::fmt::Write as _;
 
@@ -23,7 +24,7 @@ impl Engine {
         topic: CreateTopic,
     ) -> Result<Outcome> {
         if let Ok(known) = self.visible_topic(session, &topic.name) {
-            // An existing name answers before anything else is looked at; not to those who may not know of it.
+            // A name conflict with a visible topic takes precedence over all other errors.
             return if topic.if_not_exists {
                 let with = if is_defined_by(&known.sql, &topic) { "" } else { " with another definition" };
                 Ok(Outcome::Noted(format!("topic {} exists{with}, nothing was changed", topic.name)))
@@ -68,7 +69,7 @@ impl Engine {
         Ok(Outcome::Done)
     }
 
-    /// RELOAD TOPIC: another query under the same name, for the groups and at the positions that there are.
+    /// Replaces a topic's query. Its groups and offsets are kept.
     pub(super) async fn reload_topic(
         &self,
         session: &Session,
@@ -122,8 +123,8 @@ struct QueryTopic {
     definition: String,
 }
 
-/// Whether the statement that defines a topic that exists says what `topic` does. Texts are compared by what they mean, not
-/// letter by letter; a table with and without its database counts as another.
+/// Whether the stored statement `sql` has the same definition as `topic`. Syntax trees are compared, so formatting
+/// does not matter, but `db.t` differs from `t`.
 fn is_defined_by(sql: &str, topic: &CreateTopic) -> bool {
     match query::parser::parse(sql) {
         Ok(Statement::CreateTopic(known)) => (&known.source, known.meta) == (&topic.source, topic.meta),

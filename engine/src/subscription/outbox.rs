@@ -12,8 +12,7 @@ use proto::v1;
 use proto::v1::consume_response::Event;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-/// Bytes that answers may take while they wait for the transport: a client that does not read costs no more, but for one
-/// answer that is larger.
+/// Bounds the memory that a client which does not read can hold. A larger message is queued alone.
 const QUEUED_BYTES_MAX: u32 = 2 << 20;
 
 #[derive(Debug)]
@@ -22,7 +21,7 @@ struct Queued {
     _room: OwnedSemaphorePermit,
 }
 
-/// Where answers are put in.
+/// The readers' end.
 #[derive(Debug)]
 pub(super) struct Sender {
     queue: mpsc::Sender<Queued>,
@@ -35,10 +34,7 @@ impl Sender {
         self.queue.closed().await;
     }
 
-    /// Puts an answer in; waits where the client is behind.
-    ///
-    /// # Errors
-    /// [`Code::Terminated`]: the client is gone.
+    /// Queues an event, waiting while the queue is full. Fails if the client has left.
     pub(super) async fn send(&self, event: Event) -> Result<()> {
         let gone = || Error::of(Code::Terminated);
         let response = v1::ConsumeResponse { event: Some(event) };
@@ -52,13 +48,12 @@ impl Sender {
 struct Outlet {
     /// `None` once closed.
     queue: Option<mpsc::Receiver<Queued>>,
-    /// Why it was closed, until the transport has taken it.
+    /// The reason for closing, until the transport has taken it.
     error: Option<Error>,
     transport: Option<Waker>,
 }
 
-/// A queue of `capacity` receiver. The transport takes nothing of it while its client does not read: whoever closes it drops
-/// what is queued without waiting for that.
+/// Creates a queue of up to `capacity` messages.
 pub(super) fn channel(capacity: usize) -> (Sender, Receiver, Closer) {
     let (sender, queue) = mpsc::channel(capacity);
     let sender = Sender { queue: sender, room: Arc::new(Semaphore::new(QUEUED_BYTES_MAX as usize)) };
@@ -87,17 +82,17 @@ impl Stream for Receiver {
 
 impl Drop for Receiver {
     fn drop(&mut self) {
-        // Senders learn by it that the client is gone.
+        // Wakes the senders.
         self.0.lock().queue = None;
     }
 }
 
-/// Ends the answers early.
+/// Ends the stream and frees the queue, even while the transport is not polling it.
 #[derive(Debug)]
 pub(super) struct Closer(Arc<Mutex<Outlet>>);
 
 impl Closer {
-    /// Drops what is queued; the client is told `error` next.
+    /// Discards the queued messages. The client receives `error` next.
     pub(super) fn close(self, error: Error) {
         let (queue, transport) = {
             let mut outlet = self.0.lock();
@@ -139,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_wait_are_bounded_by_their_bytes() {
+    fn the_queue_is_bounded_by_bytes() {
         let message = |bytes| {
             let block = v1::RowBlock { frame: vec![7; bytes].into(), ..v1::RowBlock::default() };
             let message = v1::Message { blocks: vec![block], ..v1::Message::default() };

@@ -1,13 +1,12 @@
-//! Replay's pace: messages go out with the gaps that lay between their writes.
+//! Replay pacing: messages are sent with the same intervals as their writes.
 
-/// When the last message was due and when its write had come, in nanoseconds.
+/// The due time and the write time of the previous message, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Pace(Option<(i64, i64)>);
 
 impl Pace {
-    /// When the next message, whose write came at `written_ns`, is due: the first one at once, each other one as long
-    /// after the one before as their writes lay apart. Counted from when that one was due, not from when it went out:
-    /// lateness does not add up.
+    /// The due time of the next message. The first is due at once. Intervals count from the previous due time rather
+    /// than the send time, so delays do not accumulate.
     pub(super) fn due_ns(&mut self, now_ns: i64, written_ns: i64) -> i64 {
         let due_ns = match self.0 {
             None => now_ns,

@@ -7,12 +7,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use proto::v1;
 use vnode::subscribe::BlockSchema;
 
-/// Numbers of one stream, shared by its readers.
+/// Allocates the schema ids of one stream.
 #[derive(Debug, Default)]
 pub struct SchemaNumbers(AtomicU32);
 
-/// What one reader has announced on its stream. Readers of one stream announce by themselves, so that none depends on
-/// the other's message being sent first.
+/// The schemas that one reader has announced. Each reader announces its own, so that readers need no ordering.
 #[derive(Debug)]
 pub struct Announced {
     numbers: Arc<SchemaNumbers>,
@@ -22,7 +21,6 @@ pub struct Announced {
 }
 
 impl Announced {
-    /// Nothing yet.
     pub fn new(numbers: Arc<SchemaNumbers>) -> Self {
         Self { numbers, known: HashMap::new(), last: None }
     }
@@ -34,7 +32,7 @@ impl Announced {
         {
             return (*number, None);
         }
-        let (number, news) = match self.known.get(schema) {
+        let (number, announcement) = match self.known.get(schema) {
             Some(&number) => (number, None),
             None => {
                 let id = self.numbers.0.fetch_add(1, Ordering::Relaxed);
@@ -49,7 +47,7 @@ impl Announced {
             }
         };
         self.last = Some((Arc::clone(schema), number));
-        (number, news)
+        (number, announcement)
     }
 }
 
@@ -60,15 +58,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schema_is_announced_once_whoever_holds_it() {
+    fn equal_schemas_are_announced_once() {
         let schema = || Arc::new(BlockSchema { columns: vec![("ts".into(), DataType::Timestamp)] });
         let other = Arc::new(BlockSchema { columns: vec![("v".into(), DataType::Int)] });
         let mut announced = Announced::new(Arc::default());
-        let (first, news) = announced.number(&schema(), 1);
-        assert_eq!(news.map(|n| (n.id, n.columns[0].precision)), Some((first, 1)));
+        let (first, announcement) = announced.number(&schema(), 1);
+        assert_eq!(announcement.map(|n| (n.id, n.columns[0].precision)), Some((first, 1)));
         assert_eq!(announced.number(&schema(), 1), (first, None));
-        let (second, news) = announced.number(&other, 1);
-        assert!(second != first && news.is_some());
+        let (second, announcement) = announced.number(&other, 1);
+        assert!(second != first && announcement.is_some());
         assert_eq!(announced.number(&schema(), 1), (first, None));
     }
 }

@@ -52,7 +52,7 @@ impl Engine {
                 let passed_s = (now_ns - run.start_ns) / 1_000_000_000;
                 let remain_s = match (part.state.is_over(), i64::try_from(percent)) {
                     (true, _) => Cell::Int(0),
-                    // Nothing to reckon with yet.
+                    // No estimate yet.
                     (false, Ok(0) | Err(_)) => Cell::Null,
                     (false, Ok(percent)) => Cell::Int(passed_s * (100 - percent) / percent),
                 };

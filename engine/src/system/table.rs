@@ -68,7 +68,7 @@ pub(super) struct SystemTable {
     builders: Vec<Builder>,
 }
 
-/// The values of one column so far: there may be a row for each of a million tables.
+/// Cells go straight into Arrow builders, because a table can have millions of rows.
 enum Builder {
     Bool(BooleanBuilder),
     Tiny(Int8Builder),
@@ -135,7 +135,7 @@ impl SystemTable {
         Self { columns, builders: columns.iter().map(|(_, kind)| Builder::new(*kind)).collect() }
     }
 
-    /// Adds a row; columns that it does not reach to are NULL.
+    /// Adds a row. Missing trailing cells are NULL.
     pub(super) fn push<const N: usize>(&mut self, row: [Cell; N]) {
         let cells = row.iter().chain(std::iter::repeat(&Cell::Null));
         self.builders.iter_mut().zip(cells).for_each(|(builder, cell)| builder.push(cell));
@@ -149,7 +149,6 @@ impl SystemTable {
         RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).map_err(Error::internal)
     }
 
-    /// As what a query reads.
     pub(super) fn relation(self, database: &str, name: String) -> Result<Relation> {
         let system = Arc::new(DatabaseInfo {
             id: model::DatabaseId(0),

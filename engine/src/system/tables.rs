@@ -58,7 +58,7 @@ impl Engine {
     ) -> Result<()> {
         for database in databases {
             for &vgroup in &database.info.vgroups {
-                // Tables of a damaged vgroup are not known; the others are.
+                // Offline vgroups are left out.
                 let Ok(vnode) = self.vnode(vgroup) else { continue };
                 let mut first = TableUid::default();
                 loop {
@@ -115,7 +115,7 @@ impl Engine {
 
     pub(super) async fn ins_tags(&self, session: &Session) -> Result<SystemTable> {
         let mut rows = SystemTable::new(TAG_COLUMNS);
-        // Tags are data.
+        // Tag values are data, so they take READ.
         self.each_table(&self.visible_databases(session, |access| access.read), |database, _, table| {
             push_tags(&mut rows, database, table);
         })

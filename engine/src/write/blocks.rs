@@ -1,4 +1,4 @@
-//! Rows on their way to the shards: INSERT text, lines and columnar writes, one path from the blocks on.
+//! Routes write blocks to their vgroups.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -19,7 +19,7 @@ use crate::resolve::{Found, FoundTable};
 use crate::routing::PendingWrite;
 use crate::session::Session;
 
-/// A write that stands in its shards' queues, in order; [`StartedWrite::finish`] waits for it.
+/// A write that is queued in its vgroups. [`StartedWrite::finish`] waits for it.
 pub struct StartedWrite {
     pending: Vec<(VgroupId, PendingWrite)>,
     /// Has the parts that could not be queued.
@@ -27,7 +27,7 @@ pub struct StartedWrite {
 }
 
 impl StartedWrite {
-    /// Waits until all of it is written, as durable as the database's WAL level says; answers the rows.
+    /// Waits until the write is as durable as `WAL_LEVEL` requires, and returns the number of rows.
     ///
     /// # Errors
     /// The first failure, which says so if other vgroups were written.
@@ -43,7 +43,7 @@ impl StartedWrite {
     }
 }
 
-/// What a columnar writer must know of its table.
+/// The schema and placement that a columnar writer needs.
 #[derive(Debug)]
 pub struct WriteTarget {
     /// Database.
@@ -55,17 +55,18 @@ pub struct WriteTarget {
 }
 
 impl WriteTarget {
-    /// Ticks that a row may carry at `now_ns`, as the shards check it.
+    /// The timestamps that vnodes accept at `now_ns`.
     pub fn times(&self, now_ns: i64) -> RangeInclusive<i64> {
         self.database.options.accepted_ticks(now_ns)
     }
 }
 
 impl Engine {
-    /// Hands blocks to their shards. When this answers, their order against later writes is fixed.
+    /// Queues blocks in their vgroups. When this returns, no later write can overtake them.
     ///
     /// # Errors
-    /// A shard that is off-line: nothing is written then. What a shard refuses is reported by [`StartedWrite::finish`].
+    /// If the user lacks WRITE or a vgroup is offline; nothing is written then. [`StartedWrite::finish`] reports
+    /// rejected rows.
     pub async fn start_write(
         &self,
         session: &Session,
@@ -77,29 +78,28 @@ impl Engine {
         for (vgroup, block) in blocks {
             if !info.vgroups.contains(&vgroup) {
                 return Err(Error::with(Code::InvalidVgroup, format!("vgroup={vgroup} database={database}"))
-                    .hint("ask for the database's vgroups again"));
+                    .hint("the database may have been recreated: create a new writer"));
             }
             by_vgroup.entry(vgroup).or_default().push(block);
         }
         self.begin_parts(session, by_vgroup.into_iter().collect(), self.clock.now_ns()).await
     }
 
-    /// Hands the parts of one write to their shards, which all judge times as of `as_of_ns`. Every shard is looked up
-    /// before the first of them gets anything.
+    /// Routes all parts before it queues the first. Every vgroup checks timestamps against the same `as_of_ns`.
     async fn begin_parts(
         &self,
         session: &Session,
         parts: Vec<(VgroupId, Vec<WriteBlock>)>,
         as_of_ns: i64,
     ) -> Result<StartedWrite> {
-        let shards = parts.iter().map(|(vgroup, _)| self.vnode(*vgroup)).collect::<Result<Vec<_>>>()?;
+        let vnodes = parts.iter().map(|(vgroup, _)| self.vnode(*vgroup)).collect::<Result<Vec<_>>>()?;
         let mut pending = Vec::with_capacity(parts.len());
         let mut outcomes = VgroupOutcomes::default();
-        let mut parts = shards.into_iter().zip(parts);
-        while let Some((shard, (vgroup, blocks))) = parts.next() {
+        let mut parts = vnodes.into_iter().zip(parts);
+        while let Some((vnode, (vgroup, blocks))) = parts.next() {
             let replicated = session.origin.is_replication();
             let request = WriteRequest { blocks, replicated, as_of_ns: Some(as_of_ns) };
-            match shard.begin_write(request).await {
+            match vnode.begin_write(request).await {
                 Ok(write) => pending.push((vgroup, write)),
                 Err(error) => {
                     outcomes.fail(parts.by_ref().map(|(_, (unsent, _))| unsent).chain([vgroup]), error)
@@ -109,10 +109,10 @@ impl Engine {
         Ok(StartedWrite { pending, outcomes })
     }
 
-    /// What a columnar writer must know of `database.table`.
+    /// Describes `database.table` to a columnar writer.
     ///
     /// # Errors
-    /// [`Code::TableNotExist`]; for a child table too: rows of children are written through their super table.
+    /// [`Code::TableNotExist`], also for a child table: its rows are written through the super table.
     pub async fn write_target(&self, session: &Session, database: &str, table: &str) -> Result<WriteTarget> {
         self.require_write(session, database)?;
         match self.find(database, table).await? {
@@ -130,8 +130,8 @@ impl Engine {
         }
     }
 
-    /// Writes what was planned at `as_of_ns`, one write a vgroup; answers the rows. `is_server_timed` is asked after a
-    /// failure whether some timestamps came from the clock.
+    /// Writes a plan made at `as_of_ns` and returns the number of rows. After a failure, `is_server_timed` tells
+    /// whether a retry would get other timestamps.
     pub(super) async fn write_plan(
         &self,
         session: &Session,

@@ -1,4 +1,4 @@
-//! Lines of the line protocol: what they need is made as SQL would make it, then their rows are written.
+//! Line protocol writes. Missing super tables, columns and tags are created first.
 
 use model::{Error, Result, TimeUnit, Zone};
 use query::ast::{ObjectName, Statement, TableOptions};
@@ -9,11 +9,11 @@ use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    /// Writes lines into a database; answers the rows. `unit` is that of their times.
+    /// Writes lines whose timestamps are in `unit`, and returns the number of rows.
     ///
     /// # Errors
-    /// What is wrong with a line: nothing is made or written then. What was made for lines whose rows are refused later
-    /// stays; writing the same lines again is safe if each has a time.
+    /// An invalid line changes nothing. If rows are rejected later, schema changes are kept. A retry is safe if
+    /// every line has a timestamp.
     pub async fn write_lines(
         &self,
         session: &Session,
@@ -50,7 +50,7 @@ impl Engine {
         written
     }
 
-    /// Makes what a super table lacks, one thing after another: others may be at the same.
+    /// Extends a super table one change at a time, because other clients may be altering it too.
     async fn evolve_schema(
         &self,
         session: &Session,
@@ -61,16 +61,18 @@ impl Engine {
         let mut tried: Option<(Statement, Option<Error>)> = None;
         while let Some(statement) = self.next_schema_change(database, wanted)? {
             if let Some((_, error)) = tried.take().filter(|(last, _)| *last == statement) {
-                return Err(error.unwrap_or_else(|| Error::internal("what was just made is not there")));
+                return Err(error.unwrap_or_else(|| {
+                    Error::internal("a schema change succeeded but is not in the catalog")
+                }));
             }
-            // Whether it failed for being made by someone else meanwhile, the next look tells.
+            // An error counts only if the change is still needed afterwards.
             let error = self.define(session, cx, statement.clone()).await.err();
             tried = Some((statement, error));
         }
         Ok(())
     }
 
-    /// The statement that makes the first thing that a super table lacks.
+    /// The next statement that the super table needs to hold the lines.
     fn next_schema_change(&self, database: &str, wanted: &Wanted) -> Result<Option<Statement>> {
         let catalog = self.cache.catalog();
         let stable = catalog.database(database)?.stables.get(&wanted.stable);

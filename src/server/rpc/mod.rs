@@ -1,4 +1,4 @@
-//! The gRPC services: thin layers that turn messages into calls of the engine and errors into statuses.
+//! The gRPC adapter: turns messages into engine calls, and errors into statuses.
 
 mod accept;
 mod call;
@@ -22,7 +22,7 @@ use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 
-/// Bytes that a stream may have in flight: enough that it is not bound by the round trip.
+/// Large enough that round trips do not limit a stream's throughput.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 /// Room for 128 full streams, so that write streams under backpressure do not stall the other calls of their connection.
 const CONNECTION_WINDOW_BYTES: u32 = 128 * STREAM_WINDOW_BYTES;
@@ -36,7 +36,7 @@ const KEEPALIVE: Duration = Duration::from_secs(20);
 /// # Errors
 /// [`Code::Io`] of the listener.
 pub async fn serve(engine: Arc<Engine>, listener: TcpListener) -> Result<()> {
-    // Before a message is read: whoever has not logged in shall not have the server hold one.
+    // Checked before the body is read, so that unauthenticated clients cannot make the server buffer messages.
     let sessions = Arc::clone(&engine);
     let known = move |request: Request<()>| call::session(&sessions, &request).map(|_| request);
     Server::builder()

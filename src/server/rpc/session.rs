@@ -1,4 +1,4 @@
-//! Login and the bare round trip.
+//! The `Session` service: login and ping.
 
 use std::sync::Arc;
 
@@ -9,7 +9,6 @@ use tonic::{Request, Response};
 
 use super::call::{Reply, reply, session};
 
-/// The `Session` service.
 #[derive(Debug)]
 pub(super) struct SessionService(pub Arc<Engine>);
 

@@ -1,4 +1,4 @@
-//! Statements over the wire: rows as columnar frames, as they come.
+//! The `Sql` service: runs statements and streams their rows as columnar frames.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -22,13 +22,12 @@ use tonic::{Request, Response, Status};
 
 use super::call::{Reply, session, with_statuses};
 
-/// How long after the server was told to stop a statement may go on; then its client is told. Less than what the server
-/// gives its connections ([`crate::server::DRAIN`]), so that the word arrives.
+/// How long a statement may run after shutdown begins. Shorter than [`crate::server::DRAIN`], so that the error
+/// reaches the client.
 const GRACE_NS: i64 = 1_500_000_000;
-/// Rows of one message at most.
+/// The most rows in one message.
 const ROWS_PER_BATCH: usize = 65_536;
 
-/// The `Sql` service.
 #[derive(Debug)]
 pub(super) struct SqlService(pub Arc<Engine>);
 
@@ -43,7 +42,7 @@ impl v1::sql_server::Sql for SqlService {
         let (answers, stream) = self.0.result_queue();
         let engine = Arc::clone(&self.0);
         tokio::spawn(async move {
-            // A client that has gone (or pressed Ctrl-C) ends its statement, also one that has no rows to send yet.
+            // A client that leaves cancels its statement, even before the first row.
             tokio::select! {
                 outcome = run(&engine, &session, &cx, &request.sql, &answers) => {
                     if let Err(error) = outcome {
@@ -79,7 +78,7 @@ impl v1::sql_server::Sql for SqlService {
     }
 }
 
-/// Returns when the server stops and what is under way has had its time to end.
+/// Returns when shutdown has begun and the grace period has passed.
 async fn grace_period(engine: &Engine) {
     engine.shutting_down().await;
     let clock = engine.clock();
@@ -87,11 +86,8 @@ async fn grace_period(engine: &Engine) {
 }
 
 fn stopping() -> Error {
-    Error::text(
-        Code::ShuttingDown,
-        "the server is stopping: a statement that was under way may or may not have been carried out",
-    )
-    .hint("connect again when it is back, and look before repeating what writes")
+    Error::text(Code::ShuttingDown, "the server is stopping: the statement may or may not have been executed")
+        .hint("reconnect when it is back, and check the data before repeating a write")
 }
 
 fn parameter_to_wire(parameter: Parameter) -> v1::Parameter {
@@ -145,7 +141,7 @@ async fn run(
     answers.finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note })).await
 }
 
-/// Sends header and batches; answers how many rows there were.
+/// Sends the header and the batches, and returns the number of rows.
 async fn send_rows(result: ResultStream, answers: &ResultSender<Part>) -> Result<u64> {
     let ResultStream { mut query, memory } = result;
     answers.hold(&memory);
@@ -174,7 +170,7 @@ fn column_to_wire(column: &OutputColumn) -> v1::ResultColumn {
     }
 }
 
-/// Rows in the Arrow types of their dialect types: dictionaries and views, which only the engine knows, end here.
+/// Encodes a batch, casting dictionaries and views to the plain Arrow type of each column.
 fn to_frame(columns: &[OutputColumn], batch: &RecordBatch) -> Result<Bytes> {
     let arrays = batch.columns().iter().zip(columns).map(|(array, column)| {
         let wanted = column.data_type.arrow(column.precision);

@@ -1,4 +1,4 @@
-//! Columnar writes, and lines.
+//! The `Writer` service: columnar writes and line protocol.
 
 use std::sync::Arc;
 
@@ -17,10 +17,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::call::{Reply, session};
 
-/// Writes of one connection that are under way at once; more wait in the transport's window.
+/// Concurrent writes on one stream. Further ones wait in the HTTP/2 window.
 const WRITES_IN_FLIGHT: usize = 256;
 
-/// The `Writer` service.
 #[derive(Debug)]
 pub(super) struct WriterService(pub Arc<Engine>);
 
@@ -75,8 +74,7 @@ fn unit_from_wire(unit: &str) -> Result<TimeUnit> {
     letter.and_then(TimeUnit::from_letter).ok_or_else(|| Error::with(Code::LinePrecision, unit))
 }
 
-/// Answers the writes of one stream until it ends. Each is answered by itself: one that is refused does not end the
-/// others. Writes are handed to their shards in the order they came, their answers come as they are ready.
+/// Queues writes in arrival order and replies in completion order. A rejected write does not end the stream.
 async fn serve_writes(
     engine: Arc<Engine>,
     session: Session,
