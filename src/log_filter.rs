@@ -45,8 +45,18 @@ pub(crate) fn parse(setting: &str) -> Result<EnvFilter> {
             default = level(directive).ok_or_else(|| no_level(directive))?;
         }
     }
+    // Placed first, so that an explicit directive for `engine` overrides them.
+    let aliases: Vec<_> = directives.iter().filter_map(|directive| engine_alias(directive)).collect();
+    directives.splice(0..0, aliases);
     directives.push(default.to_string());
     EnvFilter::try_new(directives.join(",")).map_err(|e| invalid(e.to_string()))
+}
+
+/// Release 0.1 logged the engine under `tidemark::server::engine`. Filters that covered it there keep covering it.
+fn engine_alias(directive: &str) -> Option<String> {
+    let (module, level) = directive.split_at(directive.find('=').unwrap_or(directive.len()));
+    matches!(module, "tidemark" | "tidemark::server" | "tidemark::server::engine")
+        .then(|| format!("engine{level}"))
 }
 
 /// A level, also by the names that syslog and other loggers use.
@@ -63,6 +73,12 @@ fn level(word: &str) -> Option<LevelFilter> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn filters_for_the_server_cover_the_engine() {
+        assert_eq!(parse("tidemark=info").unwrap().to_string(), "tidemark=info,engine=info,error");
+        assert_eq!(parse("engine=off,tidemark").unwrap().to_string(), "tidemark=trace,engine=off,error");
+    }
 
     #[test]
     fn i07_only_off_silences_errors() {
