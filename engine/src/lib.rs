@@ -41,3 +41,6 @@ pub use execution::runtime::STACK_BYTES;
 pub use session::{Session, StatementContext};
 pub use subscription::Subscriptions;
 pub use write::{StartedWrite, WriteTarget};
+
+#[cfg(test)]
+mod tests;

@@ -54,7 +54,7 @@ fn flush_writes_files_and_compact_makes_them_one() {
     assert_eq!(files(&server).len(), 1);
     assert_eq!(server.sql("SELECT a, b FROM d.s ORDER BY ts"), expected);
 
-    assert!(server.sql_error("KILL COMPACT 1").contains("does not run"));
+    assert!(server.sql_error("KILL COMPACT 1").contains("is not running"));
     assert!(server.sql_error("COMPACT d.VGROUPS IN (77)").contains("vgroup=77"));
     assert!(server.sql_error("COMPACT DATABASE d START WITH 'x'").contains("error["));
     server.sql("COMPACT d.VGROUPS IN (2) START WITH '2020-01-01' END WITH '2021-01-01'");

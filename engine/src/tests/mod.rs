@@ -1,0 +1,85 @@
+//! The engine without a socket, over vnode clients that behave like remote ones.
+
+mod consumer;
+mod recording;
+mod routing;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::util::display::array_value_to_string;
+use model::{Origin, Result, Zone};
+use query::engine::EngineSettings;
+use recording::RecordingRouter;
+
+use crate::local::LocalNode;
+use crate::local::data_dir::DataDir;
+use crate::{Components, Engine, Limits, Outcome, Session};
+
+const PASSWORD: &str = "Secret_123";
+
+/// Has the database `d` with three vgroups and the super table `s`, and the user `u` without privileges.
+struct Fixture {
+    engine: Arc<Engine>,
+    router: Arc<RecordingRouter>,
+    root: Session,
+    _node: LocalNode,
+    _dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let limits = Limits {
+            memory_bytes: 256 << 20,
+            queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
+            result_idle_timeout: Duration::from_secs(600),
+            blocking_threads: 4,
+        };
+        let node = LocalNode::open(
+            DataDir::open(dir.path()).unwrap(),
+            Arc::new(wal::StdDisk),
+            Arc::default(),
+            &limits,
+        )
+        .await
+        .unwrap();
+        let router = Arc::new(RecordingRouter::new(node.components().router));
+        let engine =
+            Engine::new(Components { router: router.clone(), ..node.components() }, &limits).unwrap();
+        let root = log_in(&engine, "root", mnode::DEFAULT_PASSWORD).await;
+        let fixture = Self { engine, router, root, _node: node, _dir: dir };
+        fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;
+        fixture.sql("CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+        fixture.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
+        fixture
+    }
+
+    async fn sql(&self, sql: &str) -> Vec<String> {
+        self.try_sql(&self.root, sql).await.unwrap()
+    }
+
+    /// The first column of the result.
+    async fn try_sql(&self, session: &Session, sql: &str) -> Result<Vec<String>> {
+        let cx = self.engine.context(Some("d".into()), Zone::UTC);
+        let mut values = Vec::new();
+        if let Outcome::Rows(rows) = Box::pin(self.engine.execute(session, &cx, sql)).await? {
+            for batch in rows.query.collect().await? {
+                values.extend(
+                    (0..batch.num_rows()).map(|row| array_value_to_string(batch.column(0), row).unwrap()),
+                );
+            }
+        }
+        Ok(values)
+    }
+}
+
+async fn log_in(engine: &Engine, user: &str, password: &str) -> Session {
+    engine.session(&engine.log_in(user, password, Origin::Client).await.unwrap()).unwrap()
+}
+
+/// `head`, then `item` for 60 tables, with `#` replaced by the table's number.
+fn for_60_tables(head: &str, item: &str) -> String {
+    let items: String = (0..60).map(|table| item.replace('#', &table.to_string())).collect();
+    format!("{head} {}", items.trim_end_matches(','))
+}

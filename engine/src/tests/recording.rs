@@ -1,0 +1,94 @@
+//! A router whose clients count their requests, can fail them, and know no table without asking.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
+use parking_lot::Mutex;
+use query::source::{TableListRequest, TimeRange, VnodeSource};
+use vnode::store::CompactionProgress;
+use vnode::subscribe::SubscribeRequest;
+use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, WriteRequest};
+
+use crate::routing::*;
+
+#[derive(Debug)]
+pub struct RecordingRouter {
+    inner: Arc<dyn VnodeRouter>,
+    requests: Arc<Mutex<BTreeMap<&'static str, usize>>>,
+    pub unreachable: Mutex<Option<VgroupId>>,
+}
+
+impl RecordingRouter {
+    pub fn new(inner: Arc<dyn VnodeRouter>) -> Self {
+        Self { inner, requests: Arc::default(), unreachable: Mutex::default() }
+    }
+
+    /// The number of requests by method since the last call.
+    pub fn take_requests(&self) -> Vec<(&'static str, usize)> {
+        std::mem::take(&mut *self.requests.lock()).into_iter().collect()
+    }
+}
+
+impl VnodeRouter for RecordingRouter {
+    fn route(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
+        let is_unreachable = *self.unreachable.lock() == Some(vgroup);
+        Ok(Arc::new(Client {
+            inner: self.inner.route(vgroup)?,
+            requests: self.requests.clone(),
+            is_unreachable,
+        }))
+    }
+}
+
+#[derive(Debug)]
+struct Client {
+    inner: Arc<dyn VnodeClient>,
+    requests: Arc<Mutex<BTreeMap<&'static str, usize>>>,
+    is_unreachable: bool,
+}
+
+macro_rules! forward {
+    ($($method:ident($($arg:ident: [$($type:tt)*]),*) -> $output:ty;)*) => {
+        #[async_trait]
+        impl VnodeClient for Client {
+            fn try_lookup_table(&self, _: &str) -> TableLookup {
+                TableLookup::Unknown
+            }
+
+            fn scan_source(&self) -> Arc<dyn VnodeSource> {
+                self.inner.scan_source()
+            }
+
+            $(async fn $method(&self, $($arg: $($type)*),*) -> Result<$output> {
+                *self.requests.lock().entry(stringify!($method)).or_default() += 1;
+                tokio::task::yield_now().await;
+                if self.is_unreachable {
+                    return Err(Error::of(Code::Unreachable));
+                }
+                self.inner.$method($($arg),*).await
+            })*
+        }
+    };
+}
+
+forward! {
+    begin_write(request: [WriteRequest]) -> PendingWrite;
+    define(ddl: [TableDdl], origin: [Origin]) -> ();
+    delete(request: [DeleteRequest]) -> DeleteOutcome;
+    lookup_tables(names: [&[&str]]) -> Vec<Option<Arc<TableInfo>>>;
+    similar_table_name(name: [&str]) -> Option<String>;
+    list_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
+    select_children(request: [TableListRequest]) -> Vec<TableUid>;
+    subscribe(request: [SubscribeRequest]) -> Box<dyn TopicReader>;
+    commit(commits: [Vec<CommitRequest>]) -> Vec<Result<()>>;
+    offsets(group: [&str], topics: [&[TopicId]]) -> Vec<GroupOffsets>;
+    progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
+    topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
+    has_topic_table(topic: [TopicId]) -> bool;
+    log_end() -> Version;
+    status() -> VnodeStatus;
+    maintain(task: [Maintenance]) -> ();
+    compact(time: [TimeRange], progress: [&Arc<CompactionProgress>]) -> ();
+}
