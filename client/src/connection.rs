@@ -1,4 +1,4 @@
-//! A logged-in way to one server that mends itself.
+//! An authenticated connection to one server that reconnects automatically.
 
 use std::fmt;
 use std::io;
@@ -20,7 +20,7 @@ use crate::channels::{CONNECTION_WINDOW_BYTES, Channels, Lease, STREAM_WINDOW_BY
 use crate::retry::{RetryPolicy, is_server_gone};
 use crate::sql::QueryResult;
 
-/// Where to connect and as whom.
+/// Server address, credentials and session settings.
 #[derive(Clone)]
 pub struct ConnectOptions {
     /// `host:port`, or just the host with the default port 6030.
@@ -29,16 +29,15 @@ pub struct ConnectOptions {
     pub user: String,
     /// Password; never logged.
     pub password: String,
-    /// Database that unqualified names are in; empty: none.
+    /// Default database for unqualified names; empty for none.
     pub database: String,
-    /// Zone of times without an offset, as `UTC`, `+08:00` or `Europe/Berlin`; empty: UTC.
+    /// Time zone of timestamps without an offset, such as `UTC`, `+08:00` or `Europe/Berlin`; empty for UTC.
     pub zone: String,
-    /// How long one attempt to connect may take.
+    /// Timeout of one connection attempt.
     pub connect_timeout: Duration,
-    /// How calls after the first are tried again while the server cannot be reached.
+    /// How calls are retried while the server is unreachable. [`Connection::connect`] is not retried.
     pub retry: RetryPolicy,
-    /// What this connection writes was written elsewhere first, and is brought here by replication: the server's log marks
-    /// it so, and consumers with `msg.consume.excluded` leave it out.
+    /// Marks this connection's writes as replicated in the WAL. Consumers with `msg.consume.excluded` skip them.
     pub replicates: bool,
 }
 
@@ -74,13 +73,13 @@ const DEFAULT_PORT: u16 = 6030;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A session with one server. Clones share it: the login, the current database, the channel.
+/// A session with one server. Clones share the login, the current database and the TCP connections.
 ///
-/// An unread result buffers up to 8 MiB and delays no other call. Every 64 calls in progress share a TCP connection.
+/// An unread result buffers up to 8 MiB and delays no other call. Up to 64 concurrent calls share a TCP connection.
 ///
-/// The channel is made anew when it broke, and the login is repeated when a restarted server no longer knows it. A call
-/// that did not reach the server is tried again as [`ConnectOptions::retry`] says. One that may have reached it is
-/// repeated only where that cannot do harm; else the caller learns that its fate is unknown.
+/// It reconnects after a lost connection and logs in again after a server restart. A call that never reached the server
+/// is retried according to [`ConnectOptions::retry`]. A call that may have reached it is retried only if it is
+/// idempotent; otherwise the error says that the outcome is unknown.
 #[derive(Clone)]
 pub struct Connection {
     inner: Arc<Inner>,
@@ -145,11 +144,11 @@ pub(crate) enum Repeat {
 }
 
 impl Connection {
-    /// Connects and logs in, in one attempt.
+    /// Connects and logs in, without retries.
     ///
     /// # Errors
-    /// [`Code::Unreachable`] without a server, [`Code::AuthFailure`] for a wrong user or password,
-    /// [`Code::InvalidParameters`] for an address or zone that is none.
+    /// [`Code::Unreachable`] if no server answers, [`Code::AuthFailure`] for a wrong user or password,
+    /// [`Code::InvalidParameters`] for an invalid address or time zone.
     pub async fn connect(options: ConnectOptions) -> Result<Self> {
         if !options.zone.is_empty() && Zone::parse(&options.zone).is_none() {
             return Err(Error::with(Code::InvalidParameters, format!("zone={}", options.zone)));
@@ -179,22 +178,21 @@ impl Connection {
         connection.session().await.map_err(|status| match status.details().is_empty() {
             true => Error::with(
                 Code::Unreachable,
-                format!("host={host}: something listens, and no Tidemark server answers"),
+                format!("host={host}: the port is open, but no Tidemark server answers"),
             )
-            .hint("give the gRPC address that `tidemark serve` prints; TLS is not spoken")
+            .hint("use the gRPC address that `tidemark serve` prints; TLS is not supported")
             .caused_by(status),
             false => proto::status::from_status(&status),
         })?;
         Ok(connection)
     }
 
-    /// Runs one statement. Rows stream in as they are read from the result; dropping it, or this call's future, cancels
-    /// the statement.
+    /// Runs one statement and streams its result. Dropping the result or this future cancels the statement.
     ///
     /// # Errors
-    /// What the server says of the statement. [`Code::Unreachable`] when the connection broke, [`Code::ShuttingDown`] when
-    /// the server stops: a statement that only reads has then been tried again, any other may or may not have been carried
-    /// out.
+    /// The server's error for the statement. [`Code::Unreachable`] if the connection is lost, or [`Code::ShuttingDown`]
+    /// if the server is stopping. In those two cases a read-only statement has already been retried, and any other
+    /// statement may or may not have been executed.
     pub async fn sql(&self, sql: &str) -> Result<QueryResult> {
         if sql.len() > model::limits::STATEMENT_BYTES_MAX {
             return Err(model::limits::statement_too_long());
@@ -220,12 +218,12 @@ impl Connection {
         }
     }
 
-    /// Writes lines of InfluxDB's line protocol into the current database; answers the rows. `unit` is that of their times:
-    /// an hour, a minute, a second or a part of one. Super tables, columns and tags that they need are made.
+    /// Writes InfluxDB line protocol to the current database and returns the number of rows written. `unit` is the
+    /// timestamp precision, from nanoseconds to hours. Creates missing super tables, columns and tags.
     ///
     /// # Errors
-    /// What is wrong with a line, with its place: nothing is written then. [`Code::Unreachable`] when the connection broke:
-    /// the lines may or may not have been written, and where each has a time writing them again does no harm.
+    /// An invalid line is reported with its position, and nothing is written. After [`Code::Unreachable`] the lines may
+    /// or may not have been written; retrying is safe if every line has a timestamp.
     pub async fn write_lines(&self, lines: &str, unit: TimeUnit) -> Result<u64> {
         if lines.len() > proto::MESSAGE_BYTES_MAX {
             let text = format!(
@@ -247,10 +245,10 @@ impl Connection {
         written.await.map_err(of_unknown_fate)
     }
 
-    /// One bare round trip.
+    /// Makes one round trip to the server.
     ///
     /// # Errors
-    /// [`Code::Unreachable`] when there is none.
+    /// [`Code::Unreachable`] if the server does not respond.
     pub async fn ping(&self) -> Result<()> {
         self.call(Repeat::Always, |session| async move {
             let request = session.request(v1::PingRequest::default());
@@ -259,10 +257,10 @@ impl Connection {
         .await
     }
 
-    /// Names to complete what a user types: databases, and tables and columns of the current one.
+    /// Returns names for tab completion: all databases, and the tables and columns of the current one.
     ///
     /// # Errors
-    /// What the server says.
+    /// The request failed.
     pub async fn complete(&self) -> Result<Vec<String>> {
         let database = self.database();
         self.call(Repeat::Always, |session| {
@@ -288,7 +286,7 @@ impl Connection {
         self.inner.server_version.lock().clone()
     }
 
-    /// What it was opened with.
+    /// Returns the options that the connection was opened with.
     #[must_use]
     pub fn options(&self) -> &ConnectOptions {
         &self.inner.options
@@ -360,7 +358,7 @@ impl Connection {
         let login = SessionClient::new(lease.channel()).login(request).await?.into_inner();
         let token: MetadataValue<Ascii> = format!("Bearer {}", login.token)
             .parse()
-            .map_err(|_| Status::internal("the token does not fit a header"))?;
+            .map_err(|_| Status::internal("the session token is not a valid header value"))?;
         *self.inner.server_version.lock() = login.server_version;
         *self.inner.token.lock() = Some(token.clone());
         Ok(Session { lease, token })
@@ -374,7 +372,7 @@ async fn unreachable(endpoint: &Endpoint, error: &tonic::transport::Error) -> (S
     let host = host.trim_start_matches('[').trim_end_matches(']');
     if let Err(unknown) = tokio::net::lookup_host((host, port)).await {
         return (
-            format!("the name is not resolved ({unknown})"),
+            format!("the host name cannot be resolved ({unknown})"),
             "check the spelling of the host, or give its address",
         );
     }
@@ -389,12 +387,12 @@ async fn unreachable(endpoint: &Endpoint, error: &tonic::transport::Error) -> (S
             ("connection refused", "nothing listens there: start `tidemark serve`, or check host and port")
         }
         Some(io::ErrorKind::TimedOut) => {
-            ("no answer in time", "check host and port, and that no firewall is in between")
+            ("connection timed out", "check host and port, and that no firewall is in between")
         }
         Some(io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable) => {
-            ("no way to that host", "check the address and this machine's network")
+            ("no route to host", "check the address and this machine's network")
         }
-        _ => ("the connection broke", Code::Unreachable.help()),
+        _ => ("connection failed", Code::Unreachable.help()),
     };
     (why.to_owned(), cure)
 }
@@ -403,7 +401,7 @@ fn endpoint(options: &ConnectOptions) -> Result<Endpoint> {
     let wrong = || {
         let error = Error::with(Code::InvalidParameters, format!("host={}", options.host));
         match options.host.split_once("://") {
-            Some(("https", _)) => error.hint("TLS is not spoken: write HOST:PORT, such as 127.0.0.1:6030"),
+            Some(("https", _)) => error.hint("TLS is not supported: write HOST:PORT, such as 127.0.0.1:6030"),
             _ => error.hint("write HOST:PORT, such as 127.0.0.1:6030 or [::1]:6030"),
         }
     };
@@ -446,7 +444,7 @@ fn of_unknown_fate(error: Error) -> Error {
     if !is_server_gone(&error) {
         return error;
     }
-    error.hint("the statement may or may not have been carried out: look before repeating it")
+    error.hint("the statement may or may not have been executed: check before retrying it")
 }
 
 /// Whether the statement changes nothing, by its first word.
@@ -505,8 +503,8 @@ mod tests {
             let options = ConnectOptions { host: host.into(), ..ConnectOptions::default() };
             Connection::connect(options).await.unwrap_err().to_string()
         };
-        assert!(fails("no-such-host.invalid:6030").await.contains("the name is not resolved"));
-        assert!(fails("https://127.0.0.1:6030").await.contains("TLS is not spoken"));
+        assert!(fails("no-such-host.invalid:6030").await.contains("the host name cannot be resolved"));
+        assert!(fails("https://127.0.0.1:6030").await.contains("TLS is not supported"));
         assert!(fails("127.0.0.1:99999").await.contains("write HOST:PORT"));
         // Neither a web server nor one that speaks TLS answers in HTTP/2.
         for answer in [&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], b"\x15\x03\x01\x00\x02\x02\x46"] {

@@ -2,7 +2,7 @@
 //!
 //! The structs that the server works with ("live" types) are converted to and from storage types, so a change to a live
 //! type is a compile error here instead of a change on disk. [`v2`] is the current format, defined in `proto/`. [`v1`]
-//! is read only. `docs/upgrading.md` explains how to change a format.
+//! is read only. `docs/internals/format-changes.md` explains how to change a format.
 //!
 //! This crate does no I/O. Framing and checksums belong to the owner of each file.
 

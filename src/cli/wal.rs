@@ -19,7 +19,7 @@ use super::output::json_string;
 #[derive(Debug, Args)]
 #[command(after_help = "PATH is a segment file, a WAL directory, a data directory, or a copy of one.\n\
                   verify and dump are safe while the server is running; repair requires it to be stopped.\n\
-                  See docs/operations.md.\n\n\
+                  See docs/recovery.md.\n\n\
                   Exit status: 0 intact or repaired, 1 damage found.")]
 pub struct WalArgs {
     /// What to do

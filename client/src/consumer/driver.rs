@@ -142,7 +142,7 @@ async fn watch_assignment(shared: &Shared, mut watch: BoxStream<'static, Result<
 /// A target of its own: a program that tells its users by itself mutes it.
 fn tell_offline(offline: &OfflineVgroup) {
     let OfflineVgroup { topic, vgroup, error } = offline;
-    tracing::warn!(target: "client::offline", topic, vgroup, %error, "vgroup is offline, nothing of it is delivered");
+    tracing::warn!(target: "client::offline", topic, vgroup, %error, "vgroup is offline and delivers no messages");
 }
 
 /// Gives up what hand-overs take, each once the application is done with it.
@@ -316,7 +316,7 @@ impl Shared {
         if !commits.is_empty() {
             let done = self.commit(commits).await;
             if let Err(error) = &done {
-                tracing::info!(group = self.config.group, %error, "commit before a hand-over failed");
+                tracing::info!(group = self.config.group, %error, "cannot commit revoked vgroups");
             }
             if let Some(told) = &self.config.on_auto_commit {
                 told(done);
@@ -324,7 +324,7 @@ impl Shared {
         }
         let message = v1::ReleaseRequest { consumer: self.consumer, topic, hand_over };
         if let Err(error) = self.service.release(message).await {
-            tracing::debug!(%error, "a hand-over was not answered");
+            tracing::debug!(%error, "cannot release revoked vgroups");
         }
     }
 
@@ -345,7 +345,7 @@ impl Shared {
         let answer = self.retrying(|| self.service.commit(message.clone()));
         let answer = answer.await.and_then(|answer| match answer.results.len() == commits.len() {
             true => Ok(answer.results),
-            false => Err(Error::with(Code::InvalidMessage, "not every commit was answered")),
+            false => Err(Error::with(Code::InvalidMessage, "the commit response is incomplete")),
         });
         match answer {
             Ok(results) => results

@@ -119,7 +119,8 @@ fn records(versions: &[u64], rows: &[u32], blocks: &[Block]) -> Result<Vec<Recor
     let (told, there): (usize, usize) =
         (records.iter().map(|run| run.rows).sum(), blocks.iter().map(Block::rows_len).sum());
     if versions.len() != rows.len() || told != there {
-        let text = format!("records={} rows={told} of the message={there}", versions.len());
+        let text =
+            format!("row counts differ: records={} record_rows={told} block_rows={there}", versions.len());
         return Err(Error::with(Code::InvalidMessage, text));
     }
     Ok(records)
