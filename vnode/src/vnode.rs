@@ -298,12 +298,6 @@ impl Vnode {
         names.find(|known| *known != name && known.eq_ignore_ascii_case(name)).map(str::to_owned)
     }
 
-    /// The first of `names` that an existing table uses.
-    pub fn first_taken<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-        let state = self.replica.state.read();
-        names.into_iter().find(|name| state.tables.find(name).is_some())
-    }
-
     /// Up to `tables_max` child and normal tables in uid order, starting at `first`.
     #[must_use]
     pub fn tables_from(&self, first: TableUid, tables_max: usize) -> Vec<Arc<TableInfo>> {

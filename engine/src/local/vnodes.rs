@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use mnode::{Database, Mnode, OwnerChange, Shards, StableDdl, TopicDdl};
+use mnode::{Database, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 use model::{Clock, Code, DatabaseInfo, Error, Origin, Result, TopicId, VgroupId};
 use parking_lot::RwLock;
 use vnode::{Vnode, VnodeMemory, VnodeOptions};
@@ -153,7 +153,7 @@ impl VnodeRouter for Vnodes {
 }
 
 #[async_trait]
-impl Shards for Vnodes {
+impl VnodeControl for Vnodes {
     async fn ready(&self, vgroup: VgroupId) -> Result<()> {
         self.get(vgroup).map(|_| ())
     }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use model::{ConsumerId, Epoch, Error, Result, VgroupId};
 
 use super::Coordinator;
-use crate::shards::TopicInfo;
 use crate::spec::OffsetReset;
 use crate::state::{ConsumerState, Group, GroupKey, MnodeState};
+use crate::vnode_control::TopicInfo;
 
 /// What a consumer owns: everything, never a part.
 #[derive(Clone, Debug, PartialEq, Eq)]

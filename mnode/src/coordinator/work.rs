@@ -3,8 +3,8 @@
 use model::TopicId;
 
 use super::Coordinator;
-use crate::shards::TopicDdl;
 use crate::state::{GroupKey, IntentKind, MnodeState};
+use crate::vnode_control::TopicDdl;
 
 /// Something that is done by one job at a time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{Code, ConsumerId, DatabaseOptions, Epoch, Error, Result, TopicId, Version, VgroupId};
 
 use super::{Coordinator, Heartbeat};
-use crate::shards::OwnerChange;
 use crate::spec::{
     ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, TopicKind, TopicMeta,
     TopicSpec,
 };
 use crate::state::{Command, Event, Group, GroupKey, MnodeState, Owner, Snapshot};
+use crate::vnode_control::OwnerChange;
 
 pub(crate) const TICK_NS: i64 = 2_000_000_000;
 

@@ -1,4 +1,4 @@
-//! Statements: submitted, carried to every shard, answered when all have applied them.
+//! Statements: submitted, carried to every vnode, answered when all have applied them.
 
 use std::time::Duration;
 
@@ -14,33 +14,33 @@ use crate::state::settings::setting;
 
 /// How long a statement waits for another one on the same database before it answers 0x03D3.
 const CONFLICT_WAIT: Duration = Duration::from_secs(10);
-/// How long a statement waits for its shards. It goes on after that.
-const SHARDS_WAIT: Duration = Duration::from_secs(60);
+/// How long a statement waits for its vnodes. It goes on after that.
+const VNODES_WAIT: Duration = Duration::from_secs(60);
 
 /// How a statement ended well.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DdlOutcome {
-    /// Carried out, on every shard that it concerns.
+    /// Carried out, on every vnode that it concerns.
     Done,
     /// IF NOT EXISTS or IF EXISTS: nothing was changed, even if the definitions differ.
     Unchanged,
 }
 
 /// Statements. `by` is the session's user; each checks their rights: 0x0303 without, and 0x2644 or 0x0303 in place of "not
-/// exist" where they may not know of the database or topic (`state/rights.rs`). All answer once every shard has
+/// exist" where they may not know of the database or topic (`state/rights.rs`). All answer once every vnode has
 /// applied the change; a second statement on the same database waits for the first, for ten seconds, then answers
 /// 0x03D3. Dropping the future does not take the statement back. After an error that may be retried the outcome is
 /// unknown, and the statement may still be carried out.
 impl Mnode {
-    /// CREATE DATABASE: makes its shards. Its vgroup numbers are new for ever.
+    /// CREATE DATABASE: makes its vnodes. Its vgroup numbers are new for ever.
     ///
     /// # Errors
-    /// 0x2617, 0x0209 name; 0x0381 exists; 0x2619 options; errors of the shards, after which it is taken back.
+    /// 0x2617, 0x0209 name; 0x0381 exists; 0x2619 options; errors of the vnodes, after which it is taken back.
     pub async fn create_database(&self, by: &str, spec: DatabaseSpec) -> Result<DdlOutcome> {
         self.inner.statement(Command::CreateDatabase { by: by.into(), spec }).await
     }
 
-    /// ALTER DATABASE. Also while a shard does not serve: it is given the options when it is opened.
+    /// ALTER DATABASE. Also while a vnode does not serve: it is given the options when it is opened.
     ///
     /// # Errors
     /// 0x0388 unknown; 0x038A no difference; 0x038C retention 0 with topics.
@@ -62,7 +62,7 @@ impl Mnode {
         self.inner.statement(Command::DropDatabase { by: by.into(), name: name.into(), if_exists }).await
     }
 
-    /// CREATE STABLE. Whether a child or normal table has the name only the shards know: ask them before.
+    /// CREATE STABLE. Whether a child or normal table has the name only the vnodes know: ask them before.
     ///
     /// # Errors
     /// 0x0388; 0x0360 exists; 0x03C5; 0x2641, 0x263F, 0x2640, 0x263E, 0x263C, 0x2642, 0x2643, 0x263D definition;
@@ -108,8 +108,8 @@ impl Mnode {
         self.inner.statement_on(database, command.brought_by(origin)).await
     }
 
-    /// CREATE TOPIC, its statement already checked and compiled. Also while a shard does not serve: it is told of its topics
-    /// when it is opened, and a topic shows all that a shard's log holds, whenever the shard learned of it.
+    /// CREATE TOPIC, its statement already checked and compiled. Also while a vnode does not serve: it is told of its topics
+    /// when it is opened, and a topic shows all that a vnode's log holds, whenever the vnode learned of it.
     ///
     /// # Errors
     /// In this order: 0x03E0 exists; 0x0388; 0x038C; 0x4004; 0x0303; 0x03E5; 0x0362.
@@ -178,8 +178,8 @@ impl Inner {
         catalog.database(database).map(|d| d.info.vgroups.clone()).unwrap_or_default()
     }
 
-    /// A statement that some shard cannot take now is refused before anything is begun; after its own checks, so that
-    /// whoever may not give it learns nothing of the shards.
+    /// A statement that some vnode cannot take now is refused before anything is begun; after its own checks, so that
+    /// whoever may not give it learns nothing of the vnodes.
     async fn statement_on(&self, database: &str, command: Command) -> Result<DdlOutcome> {
         match self.read(|state| state.check(&command)) {
             // That is worth waiting for.
@@ -188,7 +188,7 @@ impl Inner {
         }
         self.check_not_stale(database)?;
         for vgroup in self.vgroups_of(database) {
-            self.shards.ready(vgroup).await?;
+            self.vnodes.ready(vgroup).await?;
         }
         self.statement(command).await
     }
@@ -218,7 +218,7 @@ impl Inner {
     async fn intent_done(&self, id: u64) -> Result<()> {
         let mut changes = self.notices.changes();
         let mut stop = self.stop.subscribe();
-        let done = timeout(SHARDS_WAIT, async {
+        let done = timeout(VNODES_WAIT, async {
             loop {
                 changes.mark_unchanged();
                 let (undoing, can_undo) =

@@ -22,7 +22,7 @@ const JOBS_MAX: usize = 64;
 struct Done {
     work: Work,
     failed: bool,
-    /// Shards that took no owner.
+    /// Vnodes that took no owner.
     refusals: Vec<(VgroupId, Mark)>,
 }
 
@@ -148,7 +148,7 @@ impl Inner {
         self.checkpoint_if_due().await
     }
 
-    /// Asks the shards whose time has come whether they serve.
+    /// Asks the vnodes whose time has come whether they serve.
     async fn probe_due(&self) {
         let probes = self.notices.coordinator.lock().probes();
         for vgroup in probes {
@@ -156,13 +156,13 @@ impl Inner {
         }
     }
 
-    /// Asks a shard whether it serves.
+    /// Asks a vnode whether it serves.
     async fn probe(&self, vgroup: VgroupId) {
-        let ready = self.shards.ready(vgroup).await;
+        let ready = self.vnodes.ready(vgroup).await;
         self.notices.shard_answered(|coordinator| coordinator.probed(vgroup, ready));
     }
 
-    /// Asks every shard that some group reads: those that were damaged before this start have owners in the state.
+    /// Asks every vnode that some group reads: those that were damaged before this start have owners in the state.
     pub(super) async fn probe_all(&self) {
         let vgroups: BTreeSet<VgroupId> = self.read(|state| {
             let topics = state.groups().map(|(key, _)| key.topic);

@@ -1,4 +1,4 @@
-//! The two kinds of work on shards: a statement's intent, and the hand-over of a group's vgroups.
+//! The two kinds of work on vnodes: a statement's intent, and the hand-over of a group's vgroups.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -11,25 +11,25 @@ use tracing::{info, warn};
 
 use super::Inner;
 use super::refusals::Mark;
-use crate::shards::{Shards, StableDdl, TopicDdl};
 use crate::state::{Command, GroupKey, Intent, IntentKind};
+use crate::vnode_control::{StableDdl, TopicDdl, VnodeControl};
 
-/// Shards that one job asks at once.
+/// Vnodes that one job asks at once.
 const AT_ONCE: usize = 16;
-/// A shard that has not answered by then counts as failed; the call is repeated later.
+/// A vnode that has not answered by then counts as failed; the call is repeated later.
 const CALL_MAX: Duration = Duration::from_secs(30);
 
 impl Inner {
-    /// Drives an intent through its shards and finishes it. A failing CREATE is taken back; the rest is tried again.
+    /// Drives an intent through its vnodes and finishes it. A failing CREATE is taken back; the rest is tried again.
     pub(super) async fn drive_intent(self: &Arc<Self>, id: u64) -> Result<()> {
         let found = self.read(|state| {
             state.intent(id).map(|intent| (Arc::new(intent.clone()), state.intent_vgroups(intent)))
         });
         let Some((intent, vgroups)) = found else { return Ok(()) };
-        let shards = &self.shards;
+        let vnodes = &self.vnodes;
         let failures = on_each(vgroups, |vgroup| {
-            let (shards, intent) = (Arc::clone(shards), Arc::clone(&intent));
-            async move { carry_out(&*shards, &intent, vgroup).await }
+            let (vnodes, intent) = (Arc::clone(vnodes), Arc::clone(&intent));
+            async move { carry_out(&*vnodes, &intent, vgroup).await }
         })
         .await;
         let Some((vgroup, error)) = failures.into_iter().next() else {
@@ -46,21 +46,21 @@ impl Inner {
         Err(error)
     }
 
-    /// Tells the shards their new owners, then puts the assignment in force. Members learn nothing before: a consumer
-    /// that lost a vgroup is fenced when the one that got it hears of it. Returns the shards that took no owner.
+    /// Tells the vnodes their new owners, then puts the assignment in force. Members learn nothing before: a consumer
+    /// that lost a vgroup is fenced when the one that got it hears of it. Returns the vnodes that took no owner.
     pub(super) async fn drive_switch(self: &Arc<Self>, key: &GroupKey) -> Result<Vec<(VgroupId, Mark)>> {
         let (epoch, changes) =
             self.read(|state| (state.group(key).map(|g| g.last_epoch()), state.owner_changes(key)));
         let vgroups: Vec<VgroupId> = changes.iter().map(|(vgroup, _)| *vgroup).collect();
-        // Before they are asked: what a shard takes while another is waited for counts.
-        let mark = |vgroup: &VgroupId| Some((*vgroup, Mark::of(&*self.shards, *vgroup)?));
+        // Before they are asked: what a vnode takes while another is waited for counts.
+        let mark = |vgroup: &VgroupId| Some((*vgroup, Mark::of(&*self.vnodes, *vgroup)?));
         let mut marks: Vec<_> = vgroups.iter().filter_map(mark).collect();
         let changes = Arc::new(changes.into_iter().collect::<std::collections::BTreeMap<_, _>>());
         let failures = on_each(vgroups, |vgroup| {
             let (inner, changes) = (Arc::clone(self), Arc::clone(&changes));
             async move {
                 let Some(change) = changes.get(&vgroup) else { return Ok(()) };
-                inner.shards.set_owner(vgroup, change).await?;
+                inner.vnodes.set_owner(vgroup, change).await?;
                 inner.notices.shard_answered(|coordinator| coordinator.switched(vgroup));
                 Ok(())
             }
@@ -73,7 +73,7 @@ impl Inner {
                 warn!(group = key.group, topic, %vgroup, %error, "vnode failed to record its assigned consumer");
                 self.notices.shard_answered(|coordinator| coordinator.switch_failed(key, vgroup, error));
             }
-            // The guard is released: the next plan replaces this switch by one without these shards.
+            // The guard is released: the next plan replaces this switch by one without these vnodes.
             self.notices.look_at_membership();
             return Ok(marks);
         }
@@ -96,28 +96,28 @@ impl Inner {
     }
 }
 
-/// One intent on one shard.
-async fn carry_out(shards: &dyn Shards, intent: &Intent, vgroup: VgroupId) -> Result<()> {
+/// One intent on one vnode.
+async fn carry_out(vnodes: &dyn VnodeControl, intent: &Intent, vgroup: VgroupId) -> Result<()> {
     match (&intent.kind, intent.undo) {
-        (IntentKind::CreateDatabase { database, .. }, false) => shards.create_vnode(database, vgroup).await,
+        (IntentKind::CreateDatabase { database, .. }, false) => vnodes.create_vnode(database, vgroup).await,
         (IntentKind::CreateDatabase { .. }, true) | (IntentKind::DropDatabase { .. }, _) => {
-            shards.drop_vnode(vgroup).await
+            vnodes.drop_vnode(vgroup).await
         }
-        (IntentKind::AlterDatabase { database }, _) => shards.alter_vnode(database, vgroup).await,
-        (IntentKind::Stable(ddl), undo) => apply_stable(shards, vgroup, ddl, undo, Origin::Client).await,
+        (IntentKind::AlterDatabase { database }, _) => vnodes.alter_vnode(database, vgroup).await,
+        (IntentKind::Stable(ddl), undo) => apply_stable(vnodes, vgroup, ddl, undo, Origin::Client).await,
         (IntentKind::ReplicatedStable(ddl), undo) => {
-            apply_stable(shards, vgroup, ddl, undo, Origin::Replication).await
+            apply_stable(vnodes, vgroup, ddl, undo, Origin::Replication).await
         }
         (IntentKind::Topic(TopicDdl::Create(topic)), true) => {
-            shards.apply_topic(vgroup, &TopicDdl::Drop(topic.id)).await
+            vnodes.apply_topic(vgroup, &TopicDdl::Drop(topic.id)).await
         }
-        (IntentKind::Topic(ddl), _) => shards.apply_topic(vgroup, ddl).await,
-        (IntentKind::DropGroup { key }, _) => shards.drop_group(vgroup, key.topic, &key.group).await,
+        (IntentKind::Topic(ddl), _) => vnodes.apply_topic(vgroup, ddl).await,
+        (IntentKind::DropGroup { key }, _) => vnodes.drop_group(vgroup, key.topic, &key.group).await,
     }
 }
 
 async fn apply_stable(
-    shards: &dyn Shards,
+    vnodes: &dyn VnodeControl,
     vgroup: VgroupId,
     ddl: &StableDdl,
     undo: bool,
@@ -126,13 +126,13 @@ async fn apply_stable(
     match ddl {
         StableDdl::Create(stable) if undo => {
             let undo = StableDdl::Drop { uid: stable.uid, name: stable.name.clone() };
-            shards.apply_stable(vgroup, &undo, origin).await
+            vnodes.apply_stable(vgroup, &undo, origin).await
         }
-        ddl => shards.apply_stable(vgroup, ddl, origin).await,
+        ddl => vnodes.apply_stable(vgroup, ddl, origin).await,
     }
 }
 
-/// Runs a call for each shard, some at once, and gathers what failed. All are asked, so that one bad shard does not
+/// Runs a call for each vnode, some at once, and gathers what failed. All are asked, so that one bad vnode does not
 /// leave the others waiting.
 async fn on_each<F>(vgroups: Vec<VgroupId>, call: impl Fn(VgroupId) -> F) -> Vec<(VgroupId, Error)>
 where
@@ -155,7 +155,7 @@ where
             None => return failures,
             Some(Ok((_, Ok(())))) => {}
             Some(Ok((vgroup, Err(error)))) => failures.push((vgroup, error)),
-            // A call that panicked: its shard is unknown, so nothing may rest on this pass.
+            // A call that panicked: its vnode is unknown, so nothing may rest on this pass.
             Some(Err(e)) => failures.push((VgroupId(0), Error::internal(format_args!("vnode request: {e}")))),
         }
     }

@@ -33,9 +33,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wal::{Disk, OpenReport};
 
-use crate::shards::{OwnerChange, Shards};
 use crate::state::settings::REBALANCE_INTERVAL_S;
 use crate::state::{Catalog, Command, Metadata, MnodeState};
+use crate::vnode_control::{OwnerChange, VnodeControl};
 
 pub use consumers::Listening;
 pub use ddl::DdlOutcome;
@@ -92,7 +92,7 @@ struct Inner {
     options: MnodeOptions,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
-    shards: Arc<dyn Shards>,
+    vnodes: Arc<dyn VnodeControl>,
     group: Group<Machine>,
     machine: Arc<RwLock<Machine>>,
     notices: Arc<Notices>,
@@ -113,8 +113,8 @@ impl fmt::Debug for Mnode {
 }
 
 impl Mnode {
-    /// Reads snapshot and log, and makes user `root` with [`DEFAULT_PASSWORD`] at the first start. Calls no shard yet:
-    /// open the shards that [`catalog`](Self::catalog) lists, then [`start`](Self::start).
+    /// Reads snapshot and log, and makes user `root` with [`DEFAULT_PASSWORD`] at the first start. Calls no vnode yet:
+    /// open the vnodes that [`catalog`](Self::catalog) lists, then [`start`](Self::start).
     ///
     /// # Errors
     /// I/O errors; 0x6F01 damaged, 0x6F02 written by a later release.
@@ -122,7 +122,7 @@ impl Mnode {
         options: MnodeOptions,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
-        shards: Arc<dyn Shards>,
+        vnodes: Arc<dyn VnodeControl>,
     ) -> Result<Self> {
         let snapshot = checkpoint::read(&options, &disk).await?;
         let (state, start) = snapshot.map_or_else(Default::default, |s| (s.state, Some(s.checkpoint)));
@@ -145,7 +145,7 @@ impl Mnode {
             options,
             disk,
             clock,
-            shards,
+            vnodes,
             group,
             machine,
             notices,
@@ -161,7 +161,7 @@ impl Mnode {
         Ok(Self { inner })
     }
 
-    /// Looks which shards serve, then begins to drive: finishes statements and hand-overs that a crash interrupted, then
+    /// Looks which vnodes serve, then begins to drive: finishes statements and hand-overs that a crash interrupted, then
     /// ticks. Once is enough.
     pub async fn start(&self) {
         self.inner.probe_all().await;

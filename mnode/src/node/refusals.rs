@@ -1,4 +1,4 @@
-//! Shards that took no owner, watched until they take a record: the sign that they can be told one again.
+//! Vnodes that took no owner, watched until they take a record: the sign that they can be told one again.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -9,9 +9,9 @@ use std::task::Poll;
 use model::{Version, VgroupId};
 use wal::Watermark;
 
-use crate::shards::Shards;
+use crate::vnode_control::VnodeControl;
 
-/// Where a shard's log stood before it was asked for something.
+/// Where a vnode's log stood before it was asked for something.
 #[derive(Clone, Debug)]
 pub(super) struct Mark {
     applied: Arc<Watermark>,
@@ -19,9 +19,9 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    /// `None` for a shard that does not serve.
-    pub(super) fn of(shards: &dyn Shards, vgroup: VgroupId) -> Option<Self> {
-        let applied = shards.applied(vgroup)?;
+    /// `None` for a vnode that does not serve.
+    pub(super) fn of(vnodes: &dyn VnodeControl, vgroup: VgroupId) -> Option<Self> {
+        let applied = vnodes.applied(vgroup)?;
         let seen = applied.get();
         Some(Self { applied, seen })
     }
@@ -36,7 +36,7 @@ impl Refusals {
         self.0.extend(refusals);
     }
 
-    /// Waits for the next shard that has taken a record since it refused, and forgets it. Safe to drop.
+    /// Waits for the next vnode that has taken a record since it refused, and forgets it. Safe to drop.
     pub(super) async fn over(&mut self) -> VgroupId {
         let marks = self.0.iter();
         let mut waiting: Vec<_> =

@@ -3,10 +3,10 @@
 use model::{ConsumerId, Epoch, StableInfo, TopicId, Version, VgroupId};
 
 use super::Mnode;
-use crate::shards::TopicInfo;
 use crate::spec::{ConsumerParameters, TopicKind, TopicMeta};
 use crate::state::settings::{SETTINGS, SettingDef};
 use crate::state::{Catalog, ConsumerState, Metadata, MnodeState, Place, ReportedOffset};
+use crate::vnode_control::TopicInfo;
 
 /// `information_schema.ins_topics`; SHOW TOPICS shows `name` only.
 #[derive(Clone, Debug, PartialEq, Eq)]

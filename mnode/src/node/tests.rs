@@ -1,4 +1,4 @@
-//! The shell over a real log in a temporary directory and shards that are maps. Time is paused: nothing sleeps.
+//! The shell over a real log in a temporary directory and vnodes that are maps. Time is paused: nothing sleeps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,14 +16,14 @@ use wal::{Disk, StdDisk, Watermark};
 
 use super::{DEFAULT_PASSWORD, DdlOutcome, Mnode, MnodeOptions, PasswordCost};
 use crate::coordinator::{ConsumerAssignment, Heartbeat, PlaceReport};
-use crate::shards::{OwnerChange, Shards, StableDdl, TopicDdl};
 use crate::spec::{
     ColumnSpec, ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, ReloadSpec,
     StableChange, StableSpec, TopicKind, TopicMeta, TopicSpec,
 };
 use crate::state::{Command, ConsumerState, Place, ReportedOffset};
+use crate::vnode_control::{OwnerChange, StableDdl, TopicDdl, VnodeControl};
 
-/// What shards hold, and what they refuse.
+/// What vnodes hold, and what they refuse.
 #[derive(Debug, Default)]
 struct Held {
     vnodes: BTreeSet<VgroupId>,
@@ -38,9 +38,9 @@ struct Held {
 }
 
 #[derive(Debug, Default)]
-struct TestShards(Mutex<Held>);
+struct TestVnodes(Mutex<Held>);
 
-impl TestShards {
+impl TestVnodes {
     fn call<T>(&self, vgroup: VgroupId, change: impl FnOnce(&mut Held) -> T) -> Result<T> {
         let mut held = self.0.lock();
         held.calls += 1;
@@ -58,7 +58,7 @@ impl TestShards {
 }
 
 #[async_trait]
-impl Shards for TestShards {
+impl VnodeControl for TestVnodes {
     async fn ready(&self, vgroup: VgroupId) -> Result<()> {
         let held = self.0.lock();
         let down = held.broken.contains(&vgroup) && !held.secretly;
@@ -128,27 +128,27 @@ impl Shards for TestShards {
 
 struct Node {
     mnode: Mnode,
-    shards: Arc<TestShards>,
+    vnodes: Arc<TestVnodes>,
 }
 
-async fn open(dir: &Path, shards: &Arc<TestShards>) -> Mnode {
+async fn open(dir: &Path, vnodes: &Arc<TestVnodes>) -> Mnode {
     let mut options = MnodeOptions::new(dir);
     options.password_cost = PasswordCost { memory_kib: 8, passes: 1 };
     options.ticking = false;
     let disk: Arc<dyn Disk> = Arc::new(StdDisk);
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::at(1_700_000_000_000_000_000));
-    Mnode::open(options, disk, clock, Arc::clone(shards) as Arc<dyn Shards>).await.unwrap()
+    Mnode::open(options, disk, clock, Arc::clone(vnodes) as Arc<dyn VnodeControl>).await.unwrap()
 }
 
 impl Node {
     async fn start(dir: &Path) -> Self {
-        let shards = Arc::new(TestShards::default());
-        let mnode = open(dir, &shards).await;
+        let vnodes = Arc::new(TestVnodes::default());
+        let mnode = open(dir, &vnodes).await;
         mnode.start().await;
-        Self { mnode, shards }
+        Self { mnode, vnodes }
     }
 
-    /// Stops without farewell: no checkpoint, jobs cut off wherever they are. The shards live on.
+    /// Stops without farewell: no checkpoint, jobs cut off wherever they are. The vnodes live on.
     async fn crash_and_restart(self, dir: &Path) -> Self {
         let inner = &self.mnode.inner;
         inner.stop.send_replace(true);
@@ -157,9 +157,9 @@ impl Node {
             driver.await.unwrap();
         }
         inner.group.close().await.unwrap();
-        let mnode = open(dir, &self.shards).await;
+        let mnode = open(dir, &self.vnodes).await;
         mnode.start().await;
-        Self { mnode, shards: self.shards }
+        Self { mnode, vnodes: self.vnodes }
     }
 
     async fn database(&self, name: &str, vgroups: u32) -> Result<DdlOutcome> {
@@ -252,7 +252,7 @@ async fn a_life_of_statements_survives_restarts() {
     let keep = vec![DatabaseChange::WalRetentionPeriodS(60)];
     node.mnode.alter_database("root", "d", keep).await.unwrap();
     {
-        let held = node.shards.0.lock();
+        let held = node.vnodes.0.lock();
         assert_eq!(held.vnodes.len(), 3);
         assert!((2..5).all(|v| held.stables[&(VgroupId(v), "m".into())] == 2));
         assert_eq!(held.topics.len(), 3);
@@ -262,14 +262,14 @@ async fn a_life_of_statements_survives_restarts() {
     let node = node.crash_and_restart(dir.path()).await;
     assert_eq!(*node.mnode.catalog(), before);
     node.mnode.close().await.unwrap();
-    let mnode = open(dir.path(), &node.shards).await;
+    let mnode = open(dir.path(), &node.vnodes).await;
     assert_eq!(*mnode.catalog(), before);
     mnode.start().await;
-    let node = Node { mnode, shards: node.shards };
+    let node = Node { mnode, vnodes: node.vnodes };
     let drop = DropTopicSpec { name: "t".into(), if_exists: false, force: false };
     node.mnode.drop_topic("root", drop).await.unwrap();
     node.mnode.drop_database("root", "d", false).await.unwrap();
-    assert!(node.shards.0.lock().vnodes.is_empty());
+    assert!(node.vnodes.0.lock().vnodes.is_empty());
     node.database("d", 1).await.unwrap();
     let vgroups = node.mnode.catalog().database("d").unwrap().info.vgroups.clone();
     assert_eq!(vgroups, [VgroupId(5)], "numbers are not used again");
@@ -300,7 +300,7 @@ async fn consumers_share_at_once_and_are_woken() {
     let told = waiting.await.unwrap().unwrap();
     assert_eq!(told.topics[0].vgroups.len(), 2);
     for (vgroup, token) in &told.topics[0].vgroups {
-        let fence = node.shards.0.lock().owners[&(*vgroup, told.topics[0].topic.id, "g".into())];
+        let fence = node.vnodes.0.lock().owners[&(*vgroup, told.topics[0].topic.id, "g".into())];
         assert_eq!(fence, (*token, Some(ConsumerId(1))));
     }
     // Whoever waits when its consumer is deleted learns that.
@@ -354,9 +354,9 @@ async fn a_shard_out_of_reach_does_not_hold_the_others_back() {
     let node = Node::start(dir.path()).await;
     node.database("d", 4).await.unwrap();
     node.topic("t", QUERY).await.unwrap();
-    node.shards.0.lock().broken.insert(VgroupId(3));
+    node.vnodes.0.lock().broken.insert(VgroupId(3));
     assert_eq!(node.join(1).await, 3);
-    node.shards.0.lock().broken.clear();
+    node.vnodes.0.lock().broken.clear();
     for _ in 0..2 {
         node.mnode.tick().await.unwrap();
         node.mnode.settled().await.unwrap();
@@ -365,7 +365,7 @@ async fn a_shard_out_of_reach_does_not_hold_the_others_back() {
     node.mnode.close().await.unwrap();
 }
 
-/// No tick comes: a write that the shard takes is the sign.
+/// No tick comes: a write that the vnode takes is the sign.
 #[tokio::test]
 async fn a_shard_that_takes_a_record_is_told_its_owner_at_once() {
     let dir = tempfile::tempdir().unwrap();
@@ -373,13 +373,13 @@ async fn a_shard_that_takes_a_record_is_told_its_owner_at_once() {
     node.database("d", 4).await.unwrap();
     node.topic("t", QUERY).await.unwrap();
     {
-        let mut held = node.shards.0.lock();
+        let mut held = node.vnodes.0.lock();
         held.broken.insert(VgroupId(3));
         held.secretly = true;
     }
     assert_eq!(node.join(1).await, 3);
-    node.shards.0.lock().broken.clear();
-    node.shards.takes_record(VgroupId(3));
+    node.vnodes.0.lock().broken.clear();
+    node.vnodes.takes_record(VgroupId(3));
     let mut known = node.mnode.assignment(ConsumerId(1)).unwrap();
     while known.topics[0].vgroups.len() < 4 {
         known = node.mnode.wait_assignment(ConsumerId(1), &known).await.unwrap();
@@ -392,14 +392,14 @@ async fn a_statement_that_a_shard_cannot_take_is_refused_or_taken_back() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;
     node.database("d", 2).await.unwrap();
-    node.shards.0.lock().broken.insert(VgroupId(3));
+    node.vnodes.0.lock().broken.insert(VgroupId(3));
     assert_eq!(node.stable("m").await.unwrap_err().code(), Code::InvalidVgroup, "refused before it began");
     // One that fails in the middle is taken back: nothing is left, and the name is free.
-    node.shards.0.lock().broken = [VgroupId(4)].into();
+    node.vnodes.0.lock().broken = [VgroupId(4)].into();
     assert_eq!(node.database("e", 2).await.unwrap_err().code(), Code::InvalidVgroup);
     node.mnode.settled().await.unwrap();
-    assert_eq!(node.shards.0.lock().vnodes.len(), 2);
-    node.shards.0.lock().broken.clear();
+    assert_eq!(node.vnodes.0.lock().vnodes.len(), 2);
+    node.vnodes.0.lock().broken.clear();
     node.database("e", 2).await.unwrap();
     node.mnode.close().await.unwrap();
 }
@@ -411,18 +411,18 @@ async fn a_statement_cut_off_by_a_crash_is_finished_at_the_start() {
     node.database("d", 2).await.unwrap();
     node.stable("m").await.unwrap();
     {
-        let mut held = node.shards.0.lock();
+        let mut held = node.vnodes.0.lock();
         held.broken.insert(VgroupId(3));
         held.secretly = true;
     }
     let error = node.mnode.drop_stable("root", "d", "m", false, Origin::Client).await.unwrap_err();
     assert_eq!(error.code(), Code::InvalidVgroup);
     assert!(error.help().contains("continues in the background"), "{error}");
-    assert_eq!(node.shards.0.lock().stables.len(), 1, "one shard of two has it still");
-    node.shards.0.lock().broken.clear();
+    assert_eq!(node.vnodes.0.lock().stables.len(), 1, "one vnode of two has it still");
+    node.vnodes.0.lock().broken.clear();
     let node = node.crash_and_restart(dir.path()).await;
     node.mnode.settled().await.unwrap();
-    assert!(node.shards.0.lock().stables.is_empty());
+    assert!(node.vnodes.0.lock().stables.is_empty());
     assert!(node.mnode.catalog().stable("d", "m").is_err());
     node.mnode.close().await.unwrap();
 }
@@ -433,11 +433,11 @@ async fn a_database_with_a_damaged_shard_can_be_dropped() {
     let node = Node::start(dir.path()).await;
     node.database("d", 2).await.unwrap();
     node.topic("t", QUERY).await.unwrap();
-    node.shards.0.lock().broken.insert(VgroupId(2));
+    node.vnodes.0.lock().broken.insert(VgroupId(2));
     let drop = DropTopicSpec { name: "t".into(), if_exists: false, force: false };
     assert!(node.mnode.drop_topic("root", drop).await.is_err(), "continues in the background");
     node.mnode.drop_database("root", "d", false).await.unwrap();
-    assert!(node.shards.0.lock().vnodes.is_empty());
+    assert!(node.vnodes.0.lock().vnodes.is_empty());
     node.mnode.settled().await.unwrap();
     node.mnode.close().await.unwrap();
 }
@@ -476,7 +476,7 @@ async fn a_listening_consumer_is_told_before_it_loses_vgroups() {
     let hand_over = told.topics[0].hand_over.clone().unwrap();
     assert_eq!(hand_over.revoked.len(), 2);
     let topic = told.topics[0].topic.id;
-    let owner = |vgroup| node.shards.0.lock().owners[&(vgroup, topic, "g".into())].1;
+    let owner = |vgroup| node.vnodes.0.lock().owners[&(vgroup, topic, "g".into())].1;
     assert!(hand_over.revoked.iter().all(|vgroup| owner(*vgroup) == Some(ConsumerId(1))));
     node.mnode.release(ConsumerId(1), topic, hand_over.epoch).unwrap();
     node.mnode.wait_ready(ConsumerId(2)).await.unwrap();
@@ -503,7 +503,7 @@ async fn members_learn_which_vgroups_are_off_line() {
     node.join(1).await;
     // Found so at a start: its owner could do nothing with it.
     let down = VgroupId(3);
-    node.shards.0.lock().broken.insert(down);
+    node.vnodes.0.lock().broken.insert(down);
     let node = node.crash_and_restart(dir.path()).await;
     node.mnode.settled().await.unwrap();
     assert_eq!(node.join(2).await, 1, "the two that serve are shared");
@@ -513,7 +513,7 @@ async fn members_learn_which_vgroups_are_off_line() {
         assert_eq!(topic.offline.iter().map(|o| o.vgroup).collect::<Vec<_>>(), [down]);
         assert_eq!(topic.offline[0].error.code(), Code::InvalidVgroup);
     }
-    node.shards.0.lock().broken.clear();
+    node.vnodes.0.lock().broken.clear();
     let known = node.mnode.assignment(ConsumerId(1)).unwrap();
     for _ in 0..4 {
         for id in [1, 2] {
@@ -535,7 +535,7 @@ fn look<T>(call: &mut Pin<Box<impl Future<Output = T>>>) -> Poll<T> {
     call.as_mut().poll(&mut Context::from_waker(Waker::noop()))
 }
 
-/// A shard that goes, and one that comes back before any rebalance has taken it from its owner, is told at once: nothing
+/// A vnode that goes, and one that comes back before any rebalance has taken it from its owner, is told at once: nothing
 /// else would wake a member whose owners in force stay what they are.
 #[tokio::test]
 async fn members_are_woken_when_a_shard_goes_and_comes_back() {
@@ -558,31 +558,31 @@ async fn members_are_woken_when_a_shard_goes_and_comes_back() {
     };
     let down = kept(&known).unwrap();
     {
-        let mut held = node.shards.0.lock();
+        let mut held = node.vnodes.0.lock();
         held.broken.insert(down);
         held.secretly = true;
     }
     node.subscribe(2, &["u"]).await.unwrap();
     node.mnode.wait_ready(ConsumerId(2)).await.unwrap();
-    node.shards.0.lock().secretly = false;
+    node.vnodes.0.lock().secretly = false;
 
     let mut gone = Box::pin(node.mnode.wait_assignment(ConsumerId(1), &known));
     assert!(look(&mut gone).is_pending(), "its owner may go on reading it");
     node.mnode.tick().await.unwrap();
-    let Poll::Ready(Ok(gone)) = look(&mut gone) else { panic!("not woken when the shard went") };
+    let Poll::Ready(Ok(gone)) = look(&mut gone) else { panic!("not woken when the vnode went") };
     assert_eq!((kept(&gone), gone.topics[0].offline[0].vgroup), (None, down));
     assert_eq!(gone.topics[0].hand_over, known.topics[0].hand_over, "still running");
 
-    node.shards.0.lock().broken.clear();
+    node.vnodes.0.lock().broken.clear();
     let mut back = Box::pin(node.mnode.wait_assignment(ConsumerId(1), &gone));
     assert!(look(&mut back).is_pending());
     node.mnode.inner.notices.shard_answered(|coordinator| coordinator.probed(down, Ok(())));
-    let Poll::Ready(Ok(back)) = look(&mut back) else { panic!("not woken when the shard came back") };
+    let Poll::Ready(Ok(back)) = look(&mut back) else { panic!("not woken when the vnode came back") };
     assert_eq!((kept(&back), back.topics[0].offline.len()), (Some(down), 0));
     node.mnode.close().await.unwrap();
 }
 
-/// A shard that takes no new owner, its disk being full say, is off-line for the group that it should be told of alone.
+/// A vnode that takes no new owner, its disk being full say, is off-line for the group that it should be told of alone.
 #[tokio::test]
 async fn a_vgroup_that_is_read_is_not_off_line() {
     let dir = tempfile::tempdir().unwrap();
@@ -593,7 +593,7 @@ async fn a_vgroup_that_is_read_is_not_off_line() {
     node.join(1).await;
     let stuck = node.mnode.assignment(ConsumerId(1)).unwrap().topics[0].vgroups[0].0;
     {
-        let mut held = node.shards.0.lock();
+        let mut held = node.vnodes.0.lock();
         held.broken.insert(stuck);
         held.secretly = true;
     }
@@ -700,7 +700,7 @@ async fn a_checkpoint_shortens_the_replay_and_numbers_go_on() {
     bytes[20] ^= 1;
     wal::write_file_atomic(&disk, &file, &bytes).unwrap();
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::at(0));
-    let shards = Arc::new(TestShards::default());
-    let refused = Mnode::open(MnodeOptions::new(dir.path()), Arc::new(disk), clock, shards).await;
+    let vnodes = Arc::new(TestVnodes::default());
+    let refused = Mnode::open(MnodeOptions::new(dir.path()), Arc::new(disk), clock, vnodes).await;
     assert_eq!(refused.unwrap_err().code(), Code::Damaged);
 }

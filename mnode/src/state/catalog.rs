@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableUid, TopicId, VgroupId};
 
-use crate::shards::TopicInfo;
+use crate::vnode_control::TopicInfo;
 
 /// A database with its super tables.
 #[derive(Clone, Debug, PartialEq)]

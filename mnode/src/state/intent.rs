@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Origin, Result, VgroupId};
 
 use super::{Event, GroupKey, MnodeState};
-use crate::shards::{StableDdl, TopicDdl};
+use crate::vnode_control::{StableDdl, TopicDdl};
 
 /// A statement under way.
 #[derive(Clone, Debug, PartialEq)]

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use model::{Code, Error, Result, TopicId, VgroupId};
 
 use super::{Catalog, Database, User};
-use crate::shards::TopicInfo;
 use crate::spec::Access;
+use crate::vnode_control::TopicInfo;
 
 /// What one user may see and do. A user who does not exist has no privileges.
 #[derive(Clone, Copy, Debug)]

@@ -6,8 +6,8 @@ use model::{Code, ConsumerId, Error, Result, TopicId};
 
 use super::privileges::{Privileges, no_topic};
 use super::{Database, MnodeState, ROOT};
-use crate::shards::TopicInfo;
 use crate::spec::Access;
+use crate::vnode_control::TopicInfo;
 
 impl MnodeState {
     /// What `user` may see and do.

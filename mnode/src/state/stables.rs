@@ -6,8 +6,8 @@ use model::{Code, DatabaseId, Error, Origin, Result, StableInfo, TableUid};
 
 use super::alter::{altered, check_comment, new_schema};
 use super::{Event, IntentKind, MnodeState};
-use crate::shards::StableDdl;
 use crate::spec::{StableChange, StableSpec};
+use crate::vnode_control::StableDdl;
 
 const NAME_BYTES_MAX: usize = 192;
 /// Issuer part of the uids given out here; the shards use their vgroup's number.

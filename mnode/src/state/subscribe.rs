@@ -7,8 +7,8 @@ use model::{Code, ConsumerId, Epoch, Error, Result, TopicId};
 
 use super::topics::NAME_BYTES_MAX;
 use super::{Consumer, ConsumerState, Event, Group, GroupKey, MnodeState};
-use crate::shards::TopicInfo;
 use crate::spec::{ConsumerParameters, ConsumerSpec, TopicKind};
+use crate::vnode_control::TopicInfo;
 
 /// Groups a topic may have.
 pub const GROUPS_MAX: usize = 100;

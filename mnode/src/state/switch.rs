@@ -8,7 +8,7 @@ use super::command::Rebalance;
 use super::group::{GroupKey, Owner, Pending, Settled};
 use super::intent::stale;
 use super::{Event, Group, MnodeState};
-use crate::shards::OwnerChange;
+use crate::vnode_control::OwnerChange;
 
 impl MnodeState {
     /// Every group, topic by topic.

@@ -10,11 +10,11 @@ use model::{
 use proptest::prelude::*;
 
 use super::*;
-use crate::shards::{StableDdl, TopicDdl};
 use crate::spec::{
     Access, ColumnSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange,
     StableSpec, TopicKind, TopicMeta, TopicSpec,
 };
+use crate::vnode_control::{StableDdl, TopicDdl};
 
 const NOW: i64 = 1_700_000_000_000_000_000;
 

@@ -7,8 +7,8 @@ use model::{Code, Error, Result, TopicId};
 
 use super::settings::TOPICS_MAX;
 use super::{Consumer, Event, Farewell, GroupKey, IntentKind, MnodeState};
-use crate::shards::{TopicDdl, TopicInfo};
 use crate::spec::{Access, DropGroupSpec, DropTopicSpec, ReloadSpec, TopicKind, TopicMeta, TopicSpec};
+use crate::vnode_control::{TopicDdl, TopicInfo};
 
 pub(super) const NAME_BYTES_MAX: usize = 192;
 

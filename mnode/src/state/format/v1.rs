@@ -12,7 +12,7 @@ use formats::{FromStored, frozen};
 use model::Result;
 use serde::Deserialize;
 
-use crate::{rebalance, shards, spec, state};
+use crate::{rebalance, spec, state, vnode_control};
 
 frozen!(struct Snapshot => state::Snapshot { checkpoint: Checkpoint, state: MnodeState });
 frozen!(struct Counters => state::Counters {
@@ -150,7 +150,7 @@ frozen!(struct User => state::User {
     everywhere: Access,
 });
 frozen!(struct Assignment => rebalance::Assignment { owners: BTreeMap<u32, Option<u64>> });
-frozen!(struct TopicInfo => shards::TopicInfo {
+frozen!(struct TopicInfo => vnode_control::TopicInfo {
     id: u64,
     name: String,
     database: u32,
@@ -165,12 +165,12 @@ frozen!(struct TopicInfo => shards::TopicInfo {
     creator: String,
     create_time_ns: i64,
 });
-frozen!(enum StableDdl => shards::StableDdl {
+frozen!(enum StableDdl => vnode_control::StableDdl {
     Create(value: StableInfo),
     Alter { stable: StableInfo, change: StableChange },
     Drop { uid: u64, name: String },
 });
-frozen!(enum TopicDdl => shards::TopicDdl {
+frozen!(enum TopicDdl => vnode_control::TopicDdl {
     Create(value: TopicInfo),
     Reload(value: TopicInfo),
     Drop(value: u64),

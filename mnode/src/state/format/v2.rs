@@ -3,7 +3,7 @@
 use formats::pb::mnode as pb;
 use formats::{enumeration, message, oneof};
 
-use crate::{rebalance, shards, spec, state};
+use crate::{rebalance, spec, state, vnode_control};
 
 message!(state::Snapshot = pb::Snapshot { checkpoint, state });
 message!(state::Counters = pb::Counters { database, vgroup, stable, topic, intent });
@@ -94,7 +94,7 @@ message!(
 );
 message!(rebalance::Assignment = pb::Assignment { owners });
 message!(
-    shards::TopicInfo = pb::TopicInfo {
+    vnode_control::TopicInfo = pb::TopicInfo {
         id,
         name,
         database,
@@ -110,12 +110,12 @@ message!(
         create_time_ns,
     }
 );
-oneof!(shards::StableDdl = pb::StableDdl in stable_ddl {
+oneof!(vnode_control::StableDdl = pb::StableDdl in stable_ddl {
     Create(value),
     Alter { stable, change },
     Drop { uid, name },
 });
-oneof!(shards::TopicDdl = pb::TopicDdl in topic_ddl { Create(value), Reload(value), Drop(value) });
+oneof!(vnode_control::TopicDdl = pb::TopicDdl in topic_ddl { Create(value), Reload(value), Drop(value) });
 message!(spec::DatabaseSpec = pb::DatabaseSpec { name, if_not_exists, options });
 message!(spec::ColumnSpec = pb::ColumnSpec { name, data_type, encoding, compression, level, is_key });
 message!(spec::StableSpec = pb::StableSpec { database, name, if_not_exists, columns, tags, comment });

@@ -1,4 +1,4 @@
-//! The seam to the shards: what the mnode asks of vnodes. The server implements it over its vnodes, tests over maps.
+//! The requests that the mnode makes of vnodes. The engine implements them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::spec::{StableChange, TopicKind, TopicMeta};
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicInfo {
-    /// Never reused: shards key offsets and groups by it, so that a topic made again remembers nothing.
+    /// Never reused: vnodes key offsets and groups by it, so that a topic made again remembers nothing.
     pub id: TopicId,
     /// Name, literal.
     pub name: String,
@@ -40,14 +40,14 @@ pub struct TopicInfo {
     pub create_time_ns: i64,
 }
 
-/// A change of a super table, to be applied by every shard of its database.
+/// A change of a super table, to be applied by every vnode of its database.
 #[derive(Clone, Debug, PartialEq)]
 pub enum StableDdl {
-    /// CREATE STABLE. A shard that has this uid with this schema version or a later one has nothing to do.
+    /// CREATE STABLE. A vnode that has this uid with this schema version or a later one has nothing to do.
     Create(Arc<StableInfo>),
     /// ALTER STABLE.
     Alter {
-        /// The super table after the change; its schema's version says whether a shard has it already.
+        /// The super table after the change; its schema's version says whether a vnode has it already.
         stable: Arc<StableInfo>,
         /// The change, for the event that meta topics show.
         change: StableChange,
@@ -61,7 +61,7 @@ pub enum StableDdl {
     },
 }
 
-/// A change of a topic, to be applied by every shard of its database.
+/// A change of a topic, to be applied by every vnode of its database.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TopicDdl {
     /// CREATE TOPIC.
@@ -72,51 +72,51 @@ pub enum TopicDdl {
     Drop(TopicId),
 }
 
-/// Who owns a vgroup for a (topic, group): what an Owner record in the shard's log says.
+/// Who owns a vgroup for a (topic, group): what an Owner record in the vnode's log says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnerChange {
     /// Topic.
     pub topic: TopicId,
     /// Consumer group.
     pub group: String,
-    /// The fencing token. A shard takes a change only if it is above the epoch that it holds, or equal to it and names
+    /// The fencing token. A vnode takes a change only if it is above the epoch that it holds, or equal to it and names
     /// the same owner; from then on it serves polls and commits of exactly this (owner, epoch) and refuses all others.
     pub epoch: Epoch,
     /// The consumer; `None` fences whoever owned it, and says that the group has no members.
     pub owner: Option<ConsumerId>,
 }
 
-/// What the mnode asks of the shards.
+/// What the mnode asks of the vnodes.
 ///
-/// Every call but [`ready`](Self::ready) and [`applied`](Self::applied) answers once the shard's log holds the change. Every call is *idempotent*:
-/// after a crash, or an error whose outcome is unknown, the same call comes again. A shard that is gone answers
+/// Every call but [`ready`](Self::ready) and [`applied`](Self::applied) answers once the vnode's log holds the change. Every call is *idempotent*:
+/// after a crash, or an error whose outcome is unknown, the same call comes again. A vnode that is gone answers
 /// `drop_*` calls with success, so that nothing becomes undroppable.
 #[async_trait]
-pub trait Shards: Send + Sync + fmt::Debug {
-    /// Whether the shard takes changes now. Asked before a change to several shards is begun, so that one damaged
-    /// shard refuses a statement rather than leaving it half done.
+pub trait VnodeControl: Send + Sync + fmt::Debug {
+    /// Whether the vnode takes changes now. Asked before a change to several vnodes is begun, so that one damaged
+    /// vnode refuses a statement rather than leaving it half done.
     ///
     /// # Errors
     /// Why not.
     async fn ready(&self, vgroup: VgroupId) -> Result<()>;
 
-    /// The last version that the shard has applied: one that took no owner is tried again when this moves. `None` for one
+    /// The last version that the vnode has applied: one that took no owner is tried again when this moves. `None` for one
     /// that does not serve.
     fn applied(&self, vgroup: VgroupId) -> Option<Arc<Watermark>>;
 
-    /// Makes the shard `vgroup` of a new database.
+    /// Makes the vnode `vgroup` of a new database.
     ///
     /// # Errors
-    /// The shard could not be made; called again or undone by [`drop_vnode`](Self::drop_vnode).
+    /// The vnode could not be made; called again or undone by [`drop_vnode`](Self::drop_vnode).
     async fn create_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()>;
 
-    /// Takes over altered options. Success of a shard that does not serve: it has them when it is opened.
+    /// Takes over altered options. Success of a vnode that does not serve: it has them when it is opened.
     ///
     /// # Errors
-    /// Of the shard's log.
+    /// Of the vnode's log.
     async fn alter_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()>;
 
-    /// Removes the shard with all its files, damaged ones too.
+    /// Removes the vnode with all its files, damaged ones too.
     ///
     /// # Errors
     /// Of the disk.
@@ -125,27 +125,27 @@ pub trait Shards: Send + Sync + fmt::Debug {
     /// Applies a change of a super table.
     ///
     /// # Errors
-    /// Of the shard's log.
+    /// Of the vnode's log.
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()>;
 
-    /// Applies a change of a topic. Success of CREATE on a shard that does not serve: whoever opens it tells it of the
+    /// Applies a change of a topic. Success of CREATE on a vnode that does not serve: whoever opens it tells it of the
     /// catalogue's topics.
     ///
     /// # Errors
-    /// Of the shard's log.
+    /// Of the vnode's log.
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()>;
 
     /// Forgets a group's offsets, owner and remembered start on one topic.
     ///
     /// # Errors
-    /// Of the shard's log.
+    /// Of the vnode's log.
     async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()>;
 
     /// Switches the owner of the vgroup for a (topic, group), having waited for a fetch being executed and released a
     /// parked one.
     ///
     /// # Errors
-    /// Of the shard's log. An epoch below the one it holds is success without effect: a later switch has overtaken
+    /// Of the vnode's log. An epoch below the one it holds is success without effect: a later switch has overtaken
     /// this one.
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()>;
 }
