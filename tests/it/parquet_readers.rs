@@ -1,5 +1,6 @@
 //! Data files are plain Parquet. The `parquet` crate always checks this, and so do DuckDB and pyarrow if pip can install them.
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -89,7 +90,11 @@ fn standard_readers_read_data_files() {
     assert_eq!(read, written);
     match python() {
         Some(python) => check_with_python(&python, &dir),
-        None => eprintln!("pyarrow and duckdb cannot be installed: checked with the parquet crate only"),
+        // Not `eprintln!`, whose output the test harness hides when a test passes.
+        None => {
+            writeln!(std::io::stderr(), "warning: cannot install pyarrow and duckdb, so they are not tested")
+                .unwrap()
+        }
     }
 }
 
