@@ -215,15 +215,6 @@ fn scans_are_told_what_they_may_leave_out() {
     assert!(plan.contains("limit=2"), "{plan}");
 }
 
-/// Prints what planning alone costs (`--nocapture` shows it); asserts nothing, for a busy machine would fail it.
-#[test]
-fn planning_time_is_reported() {
-    let s = fixture();
-    let sql = "SELECT avg(f) FROM a WHERE ts>='2024-03-01' AND ts<'2024-03-02' INTERVAL(1h)";
-    let (logical, physical) = s.planning_us(sql, 50);
-    println!("planning: logical {logical} us, physical {physical} us");
-}
-
 /// The parser bounds the height of a tree; planning the tallest one must not exhaust a thread's stack.
 #[test]
 fn tall_expressions_leave_the_process_alive() {
