@@ -338,30 +338,37 @@ fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
     }
 }
 
-/// Its place was the end of the log when it came, and stays that although nothing was committed.
+/// The server forgets where `latest` began when the last member is removed, so the command has to remember it.
 #[test]
-fn who_stood_still_before_anything_came_misses_nothing() {
+fn rejoining_skips_no_rows_of_a_vgroup_that_was_idle() {
     use rustix::process::{Pid, Signal, kill_process};
-    let mut server = start_on(Server::start_on_held_clock(), "");
-    insert(&server, 0..2);
+    let server = Server::start_on_held_clock();
+    server.sql("CREATE DATABASE d VGROUPS 2; CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (k INT); CREATE TOPIC t AS SELECT v FROM d.s");
+    let table_in =
+        |slot| (0..).map(|n| format!("c{n}")).find(|name| model::vgroup_slot(name, 2) == Some(slot));
+    let write = |server: &Server, slot, v: i32| {
+        server
+            .sql(&format!("INSERT INTO d.{} USING d.s TAGS (1) VALUES (now, {v})", table_in(slot).unwrap()));
+    };
+    write(&server, 1, 1);
     let short = ["--set", "session.timeout.ms=6000", "--set", "heartbeat.interval.ms=1000"];
     let mut child = spawn(&server, &[&["t", "-g", "g", "--commit", "never"][..], &short[..]].concat());
     let printed = lines_of(child.stdout.take().expect("stdout"));
-    let notes = lines_of(child.stderr.take().expect("stderr"));
     let signal = |signal| kill_process(Pid::from_child(&child), signal).expect("a signal");
-    let lag = "SELECT COUNT(lag) FROM information_schema.ins_subscriptions WHERE consumer_group = 'g'";
-    while !server.sql(lag).lines().any(|line| line.trim() == "1") {}
-    // The command saves its position after an empty poll, and prints notes between polls. This note is the sentinel.
-    server.kill_and_restart_on_the_same_port();
-    while notes.recv_timeout(PATIENCE).expect("a note") != "connected again" {}
+
+    // One vgroup stays busy, so that no poll is empty, until the command has reported both positions.
+    while server.sql("SHOW SUBSCRIPTIONS").matches("wal:").count() < 2 {
+        write(&server, 0, 0);
+    }
     signal(Signal::STOP);
     while server.sql("SHOW CONSUMERS").lines().count() > 1 {
         server.advance(std::time::Duration::from_secs(2));
     }
-    insert(&server, 2..3);
+    write(&server, 1, 2);
     signal(Signal::CONT);
-    let line = printed.recv_timeout(PATIENCE).expect("a row");
-    assert!(line.contains("\"v\":2"), "{line}");
+    let line =
+        std::iter::from_fn(|| printed.recv_timeout(PATIENCE).ok()).find(|line| !line.contains("\"v\":0"));
     signal(Signal::INT);
     child.wait().expect("it ends");
+    assert!(line.as_ref().is_some_and(|line| line.contains("\"v\":2")), "{line:?}");
 }

@@ -17,6 +17,7 @@ mod state;
 mod state_tests;
 mod wire;
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -539,6 +540,15 @@ impl Consumer {
     /// [`Code::VgroupNotAssigned`].
     pub fn position(&self, topic: &str, vgroup: u32) -> Result<i64> {
         self.shared.state.lock().position(topic, vgroup)
+    }
+
+    /// Returns the positions, by topic and vgroup, that the consumer had when it was last removed from its group.
+    ///
+    /// After subscribing again, [`Self::seek`] to them. Otherwise `latest` skips the rows written in between to vgroups
+    /// that have no committed offset.
+    #[must_use]
+    pub fn positions_at_removal(&self) -> BTreeMap<(String, u32), i64> {
+        self.shared.state.lock().positions_at_removal.clone()
     }
 
     /// Returns the assigned vgroups of `topic` with their offsets, fetching the WAL ranges from the server. A vgroup

@@ -278,6 +278,8 @@ pub(crate) struct State {
     lost: Option<Error>,
     /// Topics whose table is in no shard.
     without_table: BTreeSet<u64>,
+    /// By topic name and vgroup.
+    pub(super) positions_at_removal: BTreeMap<(String, u32), i64>,
 }
 
 impl State {
@@ -308,6 +310,7 @@ impl State {
             connections: 0,
             lost: None,
             without_table: BTreeSet::new(),
+            positions_at_removal: BTreeMap::new(),
         }
     }
 
@@ -353,6 +356,13 @@ impl State {
 
     /// The coordinator no longer knows the consumer, or its connection is not to be mended.
     pub(crate) fn gone(&mut self, error: &Error) {
+        // A removal can be reported twice, and the second time no vgroups are left.
+        if !self.parts.is_empty() {
+            let position = |(key, part): (&Key, &Part)| {
+                Some(((self.topics.get(&key.topic)?.name.clone(), key.vgroup), part.position?))
+            };
+            self.positions_at_removal = self.parts.iter().filter_map(position).collect();
+        }
         self.forget_all();
         if !self.is_shut() {
             self.phase = Phase::Closed(Closed::by(error));

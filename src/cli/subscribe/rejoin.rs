@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Connection, Consumer, Message};
+use client::{AutoOffsetReset, Connection, Consumer, Message};
 use model::{Code, Error, Result};
 
 use crate::cli::common::{note, text_literal};
@@ -35,34 +35,32 @@ impl Printed {
             Err(error) if error.code() == Code::ConsumerNotExist && consumer.config().reconnect => {
                 self.join_again(topic, consumer, error).await.map(|()| None)
             }
-            Ok(None) => {
-                self.add_all(consumer);
-                Ok(None)
-            }
             polled => polled,
         }
     }
 
-    /// Nothing is there that was not printed: a group that began at the latest record may have committed nothing yet, and
-    /// would begin at what is the latest then.
-    fn add_all(&mut self, consumer: &Consumer) {
-        for (topic, vgroup) in consumer.membership().vgroups {
-            if let Ok(position) = consumer.position(&topic, vgroup) {
-                self.0.insert(vgroup, position);
-            }
-        }
-    }
-
-    async fn join_again(&self, topic: &str, consumer: &Consumer, error: Error) -> Result<()> {
+    async fn join_again(&mut self, topic: &str, consumer: &Consumer, error: Error) -> Result<()> {
         if !has_group(topic, consumer).await? {
             return Err(error);
         }
         note(&format!("rejoining the group: {}", error.message()));
+        // These include vgroups that have delivered nothing yet.
+        self.0.extend(
+            consumer.positions_at_removal().into_iter().map(|((_, vgroup), position)| (vgroup, position)),
+        );
         consumer.subscribe([topic]).await?;
         for part in consumer.assignment(topic).await? {
-            let Some(printed) = self.0.get(&part.vgroup) else { continue };
-            // Further is what another member has done meanwhile.
             let committed = consumer.committed(topic, part.vgroup).await.ok();
+            let Some(printed) = self.0.get(&part.vgroup) else {
+                if committed.is_none() && consumer.config().auto_offset_reset == AutoOffsetReset::Latest {
+                    note(&format!(
+                        "vgroup {} has no known position: rows written before rejoining may be skipped",
+                        part.vgroup
+                    ));
+                }
+                continue;
+            };
+            // A later commit comes from another member.
             if committed.is_none_or(|committed| committed < *printed) {
                 // Refused where the log has lost it meanwhile: then the server says where the group goes on.
                 let _ = consumer.seek(topic, part.vgroup, *printed);
