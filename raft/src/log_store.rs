@@ -15,7 +15,7 @@ use model::{Error, Result};
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
-use wal::{Disk, Kind, LastRecord, NewRecord, Reader, Version};
+use wal::{Disk, Kind, LastRecord, NewRecord, Version};
 
 use crate::entry::{Content, Entry};
 use crate::error::{of_io, of_wal, to_read_error, to_vote_error, to_write_error};
@@ -38,8 +38,6 @@ pub(crate) struct LogStore {
 pub(crate) struct LogReader {
     shared: Arc<Shared>,
     recent: Arc<Mutex<Recent>>,
-    /// Where the last read ended, since the next one mostly goes on there.
-    from_disk: Option<Reader>,
 }
 
 /// The last entries of the log, those that are not applied yet at least: their versions have no gaps and end with the
@@ -75,7 +73,7 @@ impl Recent {
 impl LogStore {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         let last_time_ns = shared.wal.last().map_or(i64::MIN, |last| last.time_ns);
-        let reader = LogReader { shared: Arc::clone(&shared), recent: Arc::default(), from_disk: None };
+        let reader = LogReader { shared: Arc::clone(&shared), recent: Arc::default() };
         Self { shared, reader, last_time_ns, batch: Vec::new() }
     }
 
@@ -152,26 +150,20 @@ pub(crate) fn to_entry(record: wal::Record) -> Result<Entry> {
 }
 
 impl LogReader {
-    fn read(&mut self, from: Version, end: Version) -> Result<Vec<Entry>> {
+    fn read(&self, from: Version, end: Version) -> Result<Vec<Entry>> {
         if from >= end {
             return Ok(Vec::new());
         }
         if let Some(entries) = self.recent.lock().get(from, end) {
             return Ok(entries);
         }
-        // These entries reach the state machine, which keeps their bodies.
-        let reader = self.from_disk.get_or_insert_with(|| self.shared.wal.reader(from).unmapped());
-        reader.seek(from);
+        // Unmapped, because the state machine keeps these bodies. Not kept for the next read, because an idle reader
+        // would hold on to its segment's disk space after retention has deleted it.
+        let mut reader = self.shared.wal.reader(from).unmapped();
         let mut entries = Vec::new();
         while reader.position() < end {
-            match reader.next() {
-                Ok(Some(record)) => entries.push(to_entry(record)?),
-                Ok(None) => break,
-                Err(e) => {
-                    self.from_disk = None;
-                    return Err(of_wal(e));
-                }
-            }
+            let Some(record) = reader.next().map_err(of_wal)? else { break };
+            entries.push(to_entry(record)?);
         }
         Ok(entries)
     }
@@ -219,7 +211,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_reader(&mut self) -> LogReader {
         let (shared, recent) = (Arc::clone(&self.shared), Arc::clone(&self.reader.recent));
-        LogReader { shared, recent, from_disk: None }
+        LogReader { shared, recent }
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
@@ -254,7 +246,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
         let from = Version(since.index);
         self.reader.recent.lock().drop_from(from);
-        self.reader.from_disk = None;
         let cut = self
             .shared
             .blocking(move |shared| shared.wal.cut_from(from, shared.clock.now_ns()).map_err(of_wal));

@@ -84,3 +84,18 @@ fn the_soft_limit_is_raised_to_the_hard_limit() {
     let line = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
     assert_eq!(line.split_whitespace().collect::<Vec<_>>(), ["512", "512", "files"]);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn retention_frees_the_disk_space_of_the_first_segment() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1 WAL_RETENTION_PERIOD 0; CREATE TABLE d.t (ts TIMESTAMP, v INT);
+         INSERT INTO d.t VALUES (now, 1); FLUSH DATABASE d",
+    );
+    let segment = "vnode/2/wal/00000000000000000000.log";
+    assert!(!server.data_dir().join(segment).exists());
+    let descriptors = std::fs::read_dir(format!("/proc/{}/fd", server.pid())).unwrap().flatten();
+    let open: Vec<_> = descriptors.filter_map(|fd| std::fs::read_link(fd.path()).ok()).collect();
+    assert!(!open.iter().any(|path| path.to_string_lossy().contains(segment)), "{open:?}");
+}
