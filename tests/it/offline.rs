@@ -62,7 +62,7 @@ async fn retention_is_lengthened_rows_flushed_and_topics_made_while_a_vgroup_is_
     for statement in ["FLUSH DATABASE d", "TRIM DATABASE d", "TRIM DATABASE d WAL"] {
         let error = root.sql(statement).await.expect_err("one vgroup cannot");
         assert_eq!(error.code(), Code::Damaged, "{error}");
-        assert!(error.message().contains("vgroups=3 done=1"), "{statement}: {error}");
+        assert!(error.message().contains("vgroups=3 (completed: 1)"), "{statement}: {error}");
     }
     let files = std::fs::read_dir(server.data_dir().join("vnode/2/data")).expect("the folder of files");
     assert!(files.count() > 0, "the other vgroup is flushed");
@@ -91,5 +91,25 @@ async fn retention_is_lengthened_rows_flushed_and_topics_made_while_a_vgroup_is_
             rows += message.rows_len();
         }
         reader.close().await.expect("close");
+    }
+}
+
+#[test]
+fn table_listings_name_the_offline_vgroups_that_they_omit() {
+    let (mut server, ..) = without_a_vgroup();
+    server.start_again();
+    for (sql, is_partial) in [
+        ("SHOW d.TABLES", true),
+        ("SELECT COUNT(*) FROM information_schema.ins_tags", true),
+        ("SHOW d.STABLES", false),
+    ] {
+        let output = server.run("sql", &["-s", sql]);
+        let notes = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{notes}");
+        assert_eq!(
+            notes.contains("offline vgroups are not listed: database=d vgroups=3"),
+            is_partial,
+            "{sql}"
+        );
     }
 }

@@ -34,12 +34,14 @@ pub struct ResultStream {
     pub query: QueryStream,
     /// Keep this until the client has received the last message.
     pub memory: Arc<ResultMemory>,
+    /// A warning for the user about these rows. Usually empty.
+    pub note: String,
 }
 
 impl ResultStream {
     pub(crate) fn new(query: QueryStream) -> Self {
         let memory = ResultMemory::new(query.memory.clone(), query.batches_between);
-        Self { query, memory: Arc::new(memory) }
+        Self { query, memory: Arc::new(memory), note: String::new() }
     }
 }
 

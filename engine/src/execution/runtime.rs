@@ -90,7 +90,7 @@ impl QueryRuntime {
                     return;
                 }
             };
-            let ResultStream { query, memory } = result;
+            let ResultStream { query, memory, .. } = result;
             let QueryStream { columns, mut stream, memory: shared, batches_between } = query;
             let reserve = |batch: DfResult<RecordBatch>| {
                 let batch = batch?;
@@ -133,7 +133,7 @@ impl QueryRuntime {
         let batches = Batches { first, batches, task: (!is_over).then_some(task) };
         let stream = RecordBatchStreamAdapter::new(schema, batches);
         let query = QueryStream { columns, stream: Box::pin(stream), memory: shared, batches_between };
-        Ok(ResultStream { query, memory })
+        Ok(ResultStream { query, memory, note: String::new() })
     }
 
     /// The lines of EXPLAIN. With `analyze`, runs the query and adds each operator's metrics.

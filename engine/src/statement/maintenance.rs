@@ -34,7 +34,7 @@ impl Engine {
         let names: Vec<String> = failed.iter().map(|(vgroup, _)| vgroup.to_string()).collect();
         let Some((_, error)) = failed.into_iter().next() else { return Ok(Outcome::Done) };
         let (names, done) = (names.join(","), vgroups.len() - names.len());
-        let text = format!("not done vgroups={names} done={done} because: {}", error.message());
+        let text = format!("skipped vgroups={names} (completed: {done}): {}", error.message());
         let hint = error.help().to_owned();
         Err(Error::text(error.code(), text).hint(hint).caused_by(error))
     }
@@ -56,8 +56,10 @@ impl Engine {
             None => info.vgroups.clone(),
             Some(ids) => {
                 let known = |id: &u64| info.vgroups.iter().copied().find(|vgroup| u64::from(vgroup.0) == *id);
-                let unknown =
-                    |id: &u64| Error::with(Code::InvalidVgroup, format!("vgroup={id} database={name}"));
+                let unknown = |id: &u64| {
+                    Error::with(Code::InvalidVgroup, format!("vgroup={id} database={name}"))
+                        .hint("SHOW VGROUPS lists the vgroups")
+                };
                 ids.iter().map(|id| known(id).ok_or_else(|| unknown(id))).collect::<Result<_>>()?
             }
         };

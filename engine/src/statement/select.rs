@@ -9,7 +9,7 @@ use query::plan::{Relations, no_table, relations_named};
 use query::source::{Relation, RelationKind};
 
 use crate::engine::Engine;
-use crate::execution::outcome::Outcome;
+use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 use crate::system;
@@ -31,7 +31,10 @@ impl Engine {
         query: Query,
     ) -> Result<Outcome> {
         let relations = self.relations(session, cx, &query, Purpose::Read).await?;
-        self.select_from(session, cx, query, relations).await
+        let lists_tables =
+            relations_named(&query).iter().any(|name| relations.get(name).is_ok_and(system::lists_tables));
+        let note = if lists_tables { self.offline_note(session) } else { String::new() };
+        Ok(Outcome::Rows(ResultStream { note, ..self.select_from(session, cx, query, relations).await? }))
     }
 
     /// Runs a query whose tables are already resolved.
@@ -41,9 +44,9 @@ impl Engine {
         cx: &StatementContext,
         query: Query,
         relations: Relations,
-    ) -> Result<Outcome> {
+    ) -> Result<ResultStream> {
         let session = self.plan_session(session, cx);
-        Ok(Outcome::Rows(self.queries.start(QueryRequest { query, relations, session }).await?))
+        self.queries.start(QueryRequest { query, relations, session }).await
     }
 
     pub(super) async fn explain(

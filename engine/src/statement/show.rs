@@ -111,7 +111,7 @@ impl Engine {
         let query = parser::parse_query("select * from information_schema.ins_tags")?;
         let mut relations = Relations::new();
         relations_named(&query).into_iter().for_each(|name| relations.insert(name, tags.clone()));
-        self.select_from(session, cx, query, relations).await
+        self.select_from(session, cx, query, relations).await.map(Outcome::Rows)
     }
 
     /// Rewrites SHOW TABLE TAGS as a query.

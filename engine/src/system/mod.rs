@@ -15,6 +15,7 @@ use query::plan::no_table;
 use query::source::Relation;
 
 pub(crate) use databases::keep_text;
+pub(crate) use tables::lists_tables;
 
 use crate::engine::Engine;
 use crate::session::Session;

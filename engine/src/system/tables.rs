@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use mnode::{Access, Database};
 use model::{Result, TableInfo, TableKind, TableUid, VgroupId};
-use query::source::Relation;
+use query::source::{Relation, RelationKind};
 
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
@@ -13,7 +13,26 @@ use crate::session::Session;
 /// Tables fetched from a vgroup in one request.
 const PAGE_TABLES: usize = 4_096;
 
+/// Whether `relation` is a system table that is collected from the vgroups' tables.
+pub(crate) fn lists_tables(relation: &Relation) -> bool {
+    let RelationKind::System { name, .. } = &relation.kind else { return false };
+    matches!(name.as_str(), "information_schema.ins_tables" | "information_schema.ins_tags")
+}
+
 impl Engine {
+    /// One line for each of the user's databases whose table listing is incomplete.
+    pub(crate) fn offline_note(&self, session: &Session) -> String {
+        let line = |database: &Arc<Database>| {
+            let offline = database.info.vgroups.iter().filter(|&&vgroup| self.vnode(vgroup).is_err());
+            let (name, vgroups) =
+                (&database.info.name, Vec::from_iter(offline.map(VgroupId::to_string)).join(","));
+            (!vgroups.is_empty()).then(|| {
+                format!("tables of offline vgroups are not listed: database={name} vgroups={vgroups}")
+            })
+        };
+        Vec::from_iter(self.visible_databases(session, Access::any).iter().filter_map(line)).join("\n")
+    }
+
     pub(super) fn ins_stables(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("stable_name", Kind::Text),

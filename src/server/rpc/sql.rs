@@ -126,7 +126,10 @@ async fn run(
     let mut affected_rows = None;
     let mut note = String::new();
     match engine.execute(session, cx, sql).await? {
-        Outcome::Rows(result) => rows = send_rows(result, answers).await?,
+        Outcome::Rows(mut result) => {
+            note = std::mem::take(&mut result.note);
+            rows = send_rows(result, answers).await?;
+        }
         other => {
             answers.send(Part::Header(v1::ResultHeader::default())).await?;
             match other {
@@ -143,7 +146,7 @@ async fn run(
 
 /// Sends the header and the batches, and returns the number of rows.
 async fn send_rows(result: ResultStream, answers: &ResultSender<Part>) -> Result<u64> {
-    let ResultStream { mut query, memory } = result;
+    let ResultStream { mut query, memory, .. } = result;
     answers.hold(&memory);
     let columns = query.columns.iter().map(column_to_wire).collect();
     answers.send(Part::Header(v1::ResultHeader { columns })).await?;
