@@ -180,7 +180,7 @@ impl Connection {
                 Code::Unreachable,
                 format!("host={host}: the port is open, but no Tidemark server answers"),
             )
-            .hint("use the gRPC address that `tidemark serve` prints; TLS is not supported")
+            .hint("retry if the server is restarting, or use the gRPC address that `tidemark serve` prints; TLS is not supported")
             .caused_by(status),
             false => proto::status::from_status(&status),
         })?;

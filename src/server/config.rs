@@ -69,9 +69,9 @@ pub struct Config {
     pub insecure: Setting<bool>,
     /// Memory for rows that are not yet in files, caches and queries together, in bytes.
     pub memory_bytes: Setting<usize>,
-    /// Memory of all queries together, in bytes, a part of the former; past it a query ends with [`Code::OutOfMemory`].
+    /// The share of `memory_bytes` for queries. A query that exceeds it fails with [`Code::OutOfMemory`].
     pub query_memory_bytes: Setting<usize>,
-    /// A result of which the client reads nothing for so long, in milliseconds, ends with [`Code::Terminated`].
+    /// Queries whose results stay unread this long are cancelled with [`Code::Terminated`].
     pub result_idle_timeout_ms: Setting<u64>,
     /// How sealed WAL segments are read.
     pub wal_read_mode: Setting<ReadMode>,
@@ -119,7 +119,7 @@ impl Layer {
                     "the line has the character U+{:04X}: TOML takes only plain spaces and straight quotes",
                     u32::from(c)
                 ),
-                None => "write `name = value` with text in quotes, as tidemark serve --print-config does"
+                None => "write `name = value` with quotes around text but not numbers, as tidemark serve --print-config does"
                     .to_owned(),
             };
             Error::with(Code::InvalidConfig, detail).hint(hint)

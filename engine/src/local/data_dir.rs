@@ -188,7 +188,10 @@ fn io(what: &str, path: &Path, source: std::io::Error) -> Error {
 pub fn lock_around(path: &Path) -> Result<Option<Lock>> {
     let path = path.canonicalize().map_err(|e| io("cannot resolve the path", path, e))?;
     match path.ancestors().find(|dir| dir.join("LOCK").is_file() || is_data_dir(dir)) {
-        Some(dir) => take_lock(&dir.join("LOCK"), dir).map(Some),
+        Some(dir) => take_lock(&dir.join("LOCK"), dir).map(Some).map_err(|error| match error.code() {
+            Code::DataDirLocked => error.hint("stop the server first"),
+            _ => error,
+        }),
         None => Ok(None),
     }
 }

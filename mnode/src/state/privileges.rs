@@ -34,7 +34,11 @@ impl<'a> Privileges<'a> {
     /// # Errors
     /// [`Code::NoPrivilege`].
     pub fn require_owner(self, creator: &str) -> Result<()> {
-        if self.owns(creator) { Ok(()) } else { Err(Error::of(Code::NoPrivilege)) }
+        if self.owns(creator) {
+            Ok(())
+        } else {
+            Err(Error::of(Code::NoPrivilege).hint("only the owner or root can do this"))
+        }
     }
 
     /// Full access for the database's owner, otherwise what was granted.

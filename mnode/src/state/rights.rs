@@ -71,12 +71,16 @@ impl MnodeState {
     }
 
     pub(super) fn require_super(&self, by: &str) -> Result<()> {
-        if self.privileges(by).is_super() { Ok(()) } else { Err(Error::of(Code::NoPrivilege)) }
+        if self.privileges(by).is_super() {
+            Ok(())
+        } else {
+            Err(Error::of(Code::NoPrivilege).hint("only root can do this"))
+        }
     }
 
     pub(super) fn require_createdb(&self, by: &str) -> Result<()> {
         let allowed = self.users.get(by).is_some_and(|u| u.super_user || u.createdb);
-        if allowed { Ok(()) } else { Err(Error::of(Code::NoPrivilege)) }
+        if allowed { Ok(()) } else { Err(Error::of(Code::NoPrivilege).hint("only root can do this")) }
     }
 
     pub(super) fn require_access(&self, by: &str, database: &Database, need: Access) -> Result<()> {
