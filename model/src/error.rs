@@ -321,6 +321,9 @@ codes! {
     InsecureListen = 0x6F08, Denied, false, "refusing to listen beyond loopback with the default password",
         "change root's password or pass --insecure";
     InvalidConfig = 0x6F09, Invalid, false, "invalid configuration", "tidemark serve --print-config shows the effective settings";
+    RequestTooLarge = 0x6F0A, Limit, false, "request too large", "send smaller batches";
+    RequestTimeout = 0x6F0B, Unavailable, true, "the request arrived too slowly", "nothing was executed: send it again, or raise http_timeout_ms";
+    ForeignOrigin = 0x6F0C, Denied, false, "request from another origin", "add the page's origin to http_allowed_origins if you trust it";
 }
 
 impl Code {

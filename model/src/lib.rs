@@ -43,3 +43,6 @@ pub use types::{
 };
 pub use tzdb::NamedZone;
 pub use value::Value;
+
+/// The TDengine version that the server announces. Connectors require four numbers, and at least 3.3.6.0.
+pub const DIALECT_VERSION: &str = "3.3.6.0";

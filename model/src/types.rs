@@ -45,7 +45,17 @@ pub enum DataType {
     Geometry(u16),
     /// JSON, the only tag of its super table: the document as compact text
     Json,
+    /// DECIMAL(precision, scale)
+    Decimal {
+        /// Digits in all, 1 to 38.
+        precision: u8,
+        /// Digits after the point, at most `precision`.
+        scale: u8,
+    },
 }
+
+/// The greatest precision of a DECIMAL that counts as eight bytes.
+const DECIMAL64_DIGITS_MAX: u8 = 18;
 
 /// Longest JSON tag in bytes.
 pub const JSON_BYTES_MAX: u16 = 4_095;
@@ -81,6 +91,8 @@ impl DataType {
             Self::Json => 15,
             Self::Varbinary(_) => 16,
             Self::Geometry(_) => 20,
+            Self::Decimal { precision: ..=DECIMAL64_DIGITS_MAX, .. } => 21,
+            Self::Decimal { .. } => 17,
         }
     }
 
@@ -105,6 +117,7 @@ impl DataType {
             Self::Varbinary(_) => "VARBINARY",
             Self::Geometry(_) => "GEOMETRY",
             Self::Json => "JSON",
+            Self::Decimal { .. } => "DECIMAL",
         }
     }
 
@@ -118,6 +131,8 @@ impl DataType {
             Self::BigInt | Self::UBigInt | Self::Double | Self::Timestamp => 8,
             Self::Varchar(n) | Self::NChar(n) | Self::Varbinary(n) | Self::Geometry(n) => n,
             Self::Json => JSON_BYTES_MAX,
+            Self::Decimal { precision: ..=DECIMAL64_DIGITS_MAX, .. } => 8,
+            Self::Decimal { .. } => 16,
         }
     }
 
@@ -222,6 +237,7 @@ impl DataType {
             Self::USmallInt => Arrow::UInt16,
             Self::UInt => Arrow::UInt32,
             Self::UBigInt => Arrow::UInt64,
+            Self::Decimal { precision, scale } => Arrow::Decimal128(precision, scale.cast_signed()),
         }
     }
 }
@@ -243,6 +259,7 @@ impl fmt::Display for DataType {
             Self::Varchar(n) | Self::NChar(n) | Self::Varbinary(n) | Self::Geometry(n) => {
                 write!(f, "{}({n})", self.name())
             }
+            Self::Decimal { precision, scale } => write!(f, "DECIMAL({precision}, {scale})"),
             _ => f.write_str(self.name()),
         }
     }

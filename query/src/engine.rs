@@ -188,6 +188,12 @@ impl Engine {
         Ok(Self { narrow, wide, budget, plans: Arc::default() })
     }
 
+    /// Access to the budget for memory that belongs to no query.
+    #[must_use]
+    pub fn memory(&self) -> QueryMemory {
+        QueryMemory::new(self.budget.query())
+    }
+
     /// Bytes that all queries hold.
     #[must_use]
     pub fn memory_used_bytes(&self) -> usize {

@@ -88,6 +88,11 @@ impl Reservation {
         self.0.try_grow(bytes).map_err(from_datafusion)
     }
 
+    /// Adds bytes even beyond the budget, for holders that have their own limit.
+    pub fn force_grow(&self, bytes: usize) {
+        self.0.grow(bytes);
+    }
+
     /// Another one of the same holder, of so many bytes.
     ///
     /// # Errors

@@ -8,16 +8,13 @@ use super::call::Call;
 use super::registry::Registry;
 use crate::expr::{Ty, Typed};
 
-/// Connectors parse `major.minor.patch.build` and want at least 3.3.
-const VERSION: &str = "3.3.6.0";
-
 pub(super) fn register(registry: &mut Registry) {
     registry.rewrite("database", 0..=0, |call| {
         let name = ScalarValue::Utf8(call.cx.session.database.clone());
         Ok(Typed::literal(name, Ty::plain(DataType::Varchar(65))))
     });
-    registry.rewrite("server_version", 0..=0, |_| Ok(text(VERSION)));
-    registry.rewrite("client_version", 0..=0, |_| Ok(text(VERSION)));
+    registry.rewrite("server_version", 0..=0, |_| Ok(text(model::DIALECT_VERSION)));
+    registry.rewrite("client_version", 0..=0, |_| Ok(text(model::DIALECT_VERSION)));
     registry.rewrite("server_status", 0..=0, |_| Ok(Typed::new(lit(1_i32), Ty::plain(DataType::Int))));
     registry.rewrite("current_user", 0..=0, |call| Ok(text(&call.cx.session.user)));
     registry.rewrite("user", 0..=0, |call| Ok(text(&call.cx.session.user)));
