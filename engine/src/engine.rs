@@ -1,5 +1,6 @@
 //! The state that all requests share.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use model::{Clock as _, Origin, Result, Zone};
@@ -13,8 +14,9 @@ use crate::compactions::Compactions;
 use crate::config::{Components, Limits};
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::runtime::QueryRuntime;
+use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::routing::{CatalogCache, MetadataChange, MnodeClient, VnodeRouter};
-use crate::session::{Session, Sessions, StatementContext};
+use crate::session::{Credentials, Session, Sessions, StatementContext};
 use crate::stream_registry::StreamRegistry;
 
 /// A running database without listeners.
@@ -33,6 +35,7 @@ pub struct Engine {
     /// Line protocol writes share this lock, and take it exclusively to change a schema. Otherwise rows encoded for one
     /// schema could arrive after it has changed.
     pub(crate) schemaless_lock: RwLock<()>,
+    requests: RequestBudget,
     shutdown: watch::Sender<bool>,
 }
 
@@ -43,6 +46,7 @@ impl Engine {
     /// If the threads cannot be started.
     pub fn new(components: Components, limits: &Limits) -> Result<Arc<Self>> {
         let Components { mnode, router, clock, storage_memory } = components;
+        let queries = QueryRuntime::new(&limits.queries, limits.blocking_threads)?;
         Ok(Arc::new(Self {
             cache: mnode.catalog_cache(),
             mnode,
@@ -50,7 +54,8 @@ impl Engine {
             clock,
             storage_memory,
             limits: *limits,
-            queries: QueryRuntime::new(&limits.queries, limits.blocking_threads)?,
+            requests: RequestBudget::new(queries.memory(), limits.queries.memory_bytes),
+            queries,
             sessions: Sessions::default(),
             compactions: Compactions::default(),
             streams: Arc::default(),
@@ -66,6 +71,24 @@ impl Engine {
     pub async fn log_in(&self, user: &str, password: &str, origin: Origin) -> Result<String> {
         self.mnode.authenticate(user, password).await?;
         Ok(self.sessions.open(user, origin, &mut OsRng.unwrap_err()))
+    }
+
+    /// The session for a request or socket that carries its own credentials.
+    ///
+    /// # Errors
+    /// As [`Self::log_in`].
+    pub async fn authenticate(
+        &self,
+        credentials: Credentials<'_>,
+        peer: Option<SocketAddr>,
+    ) -> Result<Session> {
+        tracing::trace!(?peer, "authenticating");
+        match credentials {
+            Credentials::Password { user, password } => {
+                self.session(&self.log_in(user, password, Origin::Client).await?)
+            }
+            Credentials::Token(token) => self.session(token),
+        }
     }
 
     /// The session of a token. Call this for each request, because a password change ends the user's sessions.
@@ -84,6 +107,14 @@ impl Engine {
     /// A queue for the encoded messages of one result. It enforces the idle timeout and the memory budget.
     pub fn result_queue<T>(&self) -> (ResultSender<T>, ResultReceiver<T>) {
         result_queue(Arc::clone(&self.clock), self.limits.result_idle_timeout)
+    }
+
+    /// Reserves memory for a request's body or its decoded form, waiting up to 10 s for other requests.
+    ///
+    /// # Errors
+    /// [`model::Code::RequestTooLarge`] if it can never fit, and [`model::Code::Overloaded`] if it does not fit now.
+    pub async fn reserve_request(&self, bytes: usize) -> Result<RequestMemory> {
+        self.requests.reserve(bytes).await
     }
 
     /// The engine's clock.

@@ -21,6 +21,7 @@ mod engine;
 mod execution;
 pub mod local;
 mod privileges;
+mod request_memory;
 mod resolve;
 pub mod routing;
 mod session;
@@ -38,7 +39,8 @@ pub use execution::outcome::{Outcome, ResultStream};
 pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
-pub use session::{Session, StatementContext};
+pub use request_memory::RequestMemory;
+pub use session::{Credentials, Session, StatementContext};
 pub use subscription::Subscriptions;
 pub use write::{StartedWrite, WriteTarget};
 

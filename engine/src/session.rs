@@ -9,6 +9,20 @@ use query::ast::ObjectName;
 use rand::CryptoRng;
 use tokio::sync::watch;
 
+/// What a client proves its identity with. It has no `Debug`, so that secrets cannot reach a log.
+#[derive(Clone, Copy)]
+pub enum Credentials<'a> {
+    /// A user's password.
+    Password {
+        /// User name.
+        user: &'a str,
+        /// The password in plain text.
+        password: &'a str,
+    },
+    /// A bearer token.
+    Token(&'a str),
+}
+
 /// A logged-in user.
 #[derive(Clone, Debug)]
 pub struct Session {
@@ -26,7 +40,11 @@ impl Session {
         while open.changed().await.is_ok() {}
     }
 
-    pub(crate) fn check_open(&self) -> Result<()> {
+    /// Checks that the session has not ended.
+    ///
+    /// # Errors
+    /// [`Code::AuthFailure`].
+    pub fn check_open(&self) -> Result<()> {
         self.open.has_changed().map(drop).map_err(|_| not_logged_in())
     }
 }

@@ -65,6 +65,11 @@ impl QueryRuntime {
         Ok(Self { engine, runtime: Some(runtime) })
     }
 
+    /// Access to the query memory pool.
+    pub(crate) fn memory(&self) -> QueryMemory {
+        self.engine.memory()
+    }
+
     /// Bytes reserved by all queries.
     pub(crate) fn memory_used_bytes(&self) -> usize {
         self.engine.memory_used_bytes()
