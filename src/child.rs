@@ -92,7 +92,7 @@ impl ServerProcess {
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log);
         let log = log.map_err(|e| io_error("cannot open the server's log", e))?;
         let mut command = tidemark()?;
-        command.args(["serve", "--grpc", address, "--data-dir"]).arg(data_dir);
+        command.args(["serve", "--grpc", address, "--http", "off", "--data-dir"]).arg(data_dir);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
         let mut process = Process::spawn(&mut command)?;
         let (ready, wait) = sync_channel(1);

@@ -5,10 +5,11 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 /// Crates that may be named without a level.
-const CRATES: [&str; 16] = [
+const CRATES: [&str; 17] = [
     "tidemark",
     "client",
     "engine",
+    "gateway",
     "mnode",
     "model",
     "proto",

@@ -9,12 +9,10 @@ use super::common::ConnectArgs;
 /// `tidemark serve`. Flags override `TIDEMARK_*` variables, which override the configuration file.
 #[derive(Debug, Default, Args)]
 #[command(
-    after_help = "Prints `ready grpc=ADDR http=-` on stdout when it accepts requests, and logs to stderr.\n\
+    after_help = "Prints `ready grpc=ADDR http=ADDR` on stdout when it accepts requests, and logs to stderr.\n\
                   SIGTERM and Ctrl-C shut down cleanly. Acknowledged writes survive SIGKILL.\n\n\
-                  Flags override environment variables, which override the configuration file. The variables are\n\
-                  TIDEMARK_DATA_DIR, TIDEMARK_GRPC, TIDEMARK_HTTP, TIDEMARK_INSECURE, TIDEMARK_MEMORY_BYTES,\n\
-                  TIDEMARK_QUERY_MEMORY_BYTES, TIDEMARK_RESULT_IDLE_TIMEOUT_MS, TIDEMARK_WAL_READ_MODE and\n\
-                  TIDEMARK_LOG.\n\
+                  Flags override environment variables, which override the configuration file. Each flag that\n\
+                  is a setting has a variable, such as TIDEMARK_DATA_DIR for --data-dir. TIDEMARK_LOG sets the log filter.\n\
                   The output of --print-config is a valid configuration file. See docs/configuration.md.\n\n\
                   Example:\n\
                   tidemark serve --data-dir /var/lib/tidemark --config /etc/tidemark.toml"
@@ -26,7 +24,7 @@ pub struct ServeArgs {
     /// gRPC listen address; port 0 picks a free port [default: 127.0.0.1:6030]
     #[arg(long, value_name = "ADDR")]
     pub grpc: Option<String>,
-    /// HTTP listen address; reserved, HTTP is not served yet [default: 127.0.0.1:6041]
+    /// HTTP and WebSocket listen address, or `off` [default: 127.0.0.1:6041]
     #[arg(long, value_name = "ADDR")]
     pub http: Option<String>,
     /// Configuration file (TOML)
@@ -47,6 +45,27 @@ pub struct ServeArgs {
     /// Read sealed WAL segments with pread or mmap; with mmap a disk error can crash the server [default: pread]
     #[arg(long, value_name = "MODE")]
     pub wal_read_mode: Option<String>,
+    /// Largest HTTP body or WebSocket message, also after decompression [default: 67108864]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    pub http_body_bytes_max: Option<usize>,
+    /// Most open HTTP and WebSocket connections [default: 10000]
+    #[arg(long, value_name = "N")]
+    pub http_connections_max: Option<usize>,
+    /// Disconnect HTTP clients that are idle or stalled this long [default: 60000]
+    #[arg(long, value_name = "MS")]
+    pub http_timeout_ms: Option<u64>,
+    /// Origins of web pages that may call the server, separated by commas
+    #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
+    pub http_allowed_origins: Option<Vec<String>>,
+    /// Serve /metrics without credentials on a non-loopback address
+    #[arg(long)]
+    pub public_metrics: bool,
+    /// Certificate chain (PEM); with --tls-key, every port requires TLS
+    #[arg(long, value_name = "FILE")]
+    pub tls_cert: Option<PathBuf>,
+    /// Private key of the certificate (PEM)
+    #[arg(long, value_name = "FILE")]
+    pub tls_key: Option<PathBuf>,
     /// Advance the clock only by the milliseconds read from stdin (for tests)
     #[arg(long, hide = true)]
     pub held_clock: bool,

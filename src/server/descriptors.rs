@@ -40,3 +40,8 @@ pub fn blocking_threads() -> usize {
     let least = std::thread::available_parallelism().map_or(1, usize::from) + 8;
     (limit() / 8).min(BLOCKING_THREADS_MAX).max(least)
 }
+
+/// How many descriptors are left for connections.
+pub fn connections() -> usize {
+    limit() / 2
+}

@@ -1,14 +1,16 @@
 //! Wires a data directory, an engine and the listeners into a server.
 
+mod accept;
 pub mod config;
 pub(crate) mod descriptors;
 pub mod held_clock;
+mod listeners;
 mod machine;
 pub mod rpc;
 pub mod serve;
+mod tls;
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,10 +18,11 @@ use engine::local::LocalNode;
 use engine::local::data_dir::DataDir;
 use engine::{Engine, Limits, SystemClock};
 use model::{Code, Error, Result};
-use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
-use wal::ReadMode;
 use wal::disk::DescriptorCache;
+
+use self::config::Config;
+use self::listeners::{Listeners, is_loopback};
 
 /// How long shutdown waits for calls in progress.
 pub const DRAIN: Duration = Duration::from_secs(2);
@@ -30,6 +33,7 @@ pub struct Server {
     node: LocalNode,
     engine: Arc<Engine>,
     grpc: SocketAddr,
+    http: Option<SocketAddr>,
     serving: JoinHandle<Result<()>>,
 }
 
@@ -39,36 +43,31 @@ impl Server {
     /// # Errors
     /// If either fails, or [`Code::InsecureListen`] for a non-loopback address while root has the default password
     /// and `insecure` is not set.
-    pub async fn start(
-        data_dir: &Path,
-        grpc: SocketAddr,
-        insecure: bool,
-        wal_read_mode: ReadMode,
-        limits: &Limits,
-        clock: Arc<SystemClock>,
-    ) -> Result<Self> {
+    pub async fn start(config: &Config, limits: &Limits, clock: Arc<SystemClock>) -> Result<Self> {
         // Bound first, so that a busy port leaves no data directory behind.
-        let listener = TcpListener::bind(grpc).await.map_err(|e| {
-            Error::text(Code::Io, format!("cannot listen: grpc={grpc} cause={e}"))
-                .hint("stop the process that uses this address, or choose another with --grpc")
-                .caused_by(e)
-        })?;
-        let is_open = !insecure && !grpc.ip().is_loopback();
-        if is_open && DataDir::is_new(data_dir) {
+        let listeners = Listeners::bind(config).await?;
+        let mut addresses = [Some(config.grpc.value), config.http.value].into_iter().flatten();
+        let exposed = addresses.find(|address| !config.insecure.value && !is_loopback(*address));
+        if let Some(address) = exposed
+            && DataDir::is_new(&config.data_dir.value)
+        {
             // A new directory would have the default password, so it is not even created.
-            return Err(Error::with(Code::InsecureListen, grpc));
+            return Err(Error::with(Code::InsecureListen, address));
         }
-        let data_dir = DataDir::open(data_dir)?;
-        let disk = Arc::new(DescriptorCache::new(wal_read_mode.disk(), descriptors::cache_capacity()));
+        let data_dir = DataDir::open(&config.data_dir.value)?;
+        let disk =
+            Arc::new(DescriptorCache::new(config.wal_read_mode.value.disk(), descriptors::cache_capacity()));
         let node = LocalNode::open(data_dir, disk, clock, limits).await?;
-        if is_open && node.mnode().root_has_default_password().await? {
+        if let Some(address) = exposed
+            && node.mnode().root_has_default_password().await?
+        {
             node.close().await?;
-            return Err(Error::with(Code::InsecureListen, grpc));
+            return Err(Error::with(Code::InsecureListen, address));
         }
-        let grpc = listener.local_addr().map_err(Error::internal)?;
+        let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
         let engine = Engine::new(node.components(), limits)?;
-        let serving = tokio::spawn(rpc::serve(Arc::clone(&engine), listener));
-        Ok(Self { node, engine, grpc, serving })
+        let serving = tokio::spawn(listeners.serve(Arc::clone(&engine)));
+        Ok(Self { node, engine, grpc, http, serving })
     }
 
     /// The engine behind the listeners.
@@ -89,6 +88,12 @@ impl Server {
         self.grpc
     }
 
+    /// The address of the HTTP listener, unless it is off.
+    #[must_use]
+    pub fn http(&self) -> Option<SocketAddr> {
+        self.http
+    }
+
     /// Stops accepting calls, waits up to [`DRAIN`] for those in progress, then flushes and closes the data.
     ///
     /// # Errors
@@ -102,7 +107,7 @@ impl Server {
         self.node.close().await
     }
 
-    /// Returns if the listener fails.
+    /// Returns if a listener fails.
     ///
     /// # Errors
     /// The listener's error.

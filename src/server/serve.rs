@@ -46,17 +46,15 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
     engine::local::permissions::restrict_new_files();
-    let Config { data_dir, grpc, insecure, wal_read_mode, .. } = &config;
-    let mut server =
-        Server::start(&data_dir.value, grpc.value, insecure.value, wal_read_mode.value, &limits, clock)
-            .await?;
+    let mut server = Server::start(&config, &limits, clock).await?;
+    let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
     // Scripts wait for this line: from here on statements are answered.
-    let ready = writeln!(stdout, "ready grpc={} http=-", server.grpc()).and_then(|()| stdout.flush());
+    let ready = writeln!(stdout, "ready grpc={} http={http}", server.grpc()).and_then(|()| stdout.flush());
     if let Err(error) = ready {
         tracing::warn!(%error, "cannot print the ready line");
     }
     let open_files_max = super::descriptors::limit();
-    tracing::info!(grpc = %server.grpc(), data_dir = %config.data_dir.value.display(), open_files_max, "ready");
+    tracing::info!(grpc = %server.grpc(), %http, data_dir = %config.data_dir.value.display(), open_files_max, "ready");
     let ended = loop {
         tokio::select! {
             failed = server.failed() => break failed,
@@ -97,6 +95,13 @@ fn load(args: &ServeArgs) -> Result<Config> {
         result_idle_timeout_ms: args.result_idle_timeout_ms,
         wal_read_mode: args.wal_read_mode.clone(),
         log: None,
+        http_body_bytes_max: args.http_body_bytes_max,
+        http_connections_max: args.http_connections_max,
+        http_timeout_ms: args.http_timeout_ms,
+        http_allowed_origins: args.http_allowed_origins.clone(),
+        public_metrics: args.public_metrics.then_some(true),
+        tls_cert: args.tls_cert.clone(),
+        tls_key: args.tls_key.clone(),
     };
     layers.push((Origin::Flag, flags));
     Config::merge(layers)

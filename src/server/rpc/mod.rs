@@ -1,6 +1,5 @@
 //! The gRPC adapter: turns messages into engine calls, and errors into statuses.
 
-mod accept;
 mod call;
 mod session;
 mod sql;
@@ -11,16 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
+use futures::{Stream, StreamExt as _};
 use model::{Code, Error, Result};
 use proto::MESSAGE_BYTES_MAX;
 use proto::v1::session_server::SessionServer;
 use proto::v1::sql_server::SqlServer;
 use proto::v1::subscription_server::SubscriptionServer;
 use proto::v1::writer_server::WriterServer;
-use tokio::net::TcpListener;
+use tokio::net::TcpStream;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Server;
+use tonic::transport::{Server, ServerTlsConfig};
 
 /// Large enough that round trips do not limit a stream's throughput.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
@@ -35,11 +35,19 @@ const KEEPALIVE: Duration = Duration::from_secs(20);
 ///
 /// # Errors
 /// [`Code::Io`] of the listener.
-pub async fn serve(engine: Arc<Engine>, listener: TcpListener) -> Result<()> {
+pub async fn serve(
+    engine: Arc<Engine>,
+    tls: Option<ServerTlsConfig>,
+    connections: impl Stream<Item = TcpStream>,
+) -> Result<()> {
     // Checked before the body is read, so that unauthenticated clients cannot make the server buffer messages.
     let sessions = Arc::clone(&engine);
     let known = move |request: Request<()>| call::session(&sessions, &request).map(|_| request);
-    Server::builder()
+    let mut server = Server::builder();
+    if let Some(tls) = tls {
+        server = server.tls_config(tls).map_err(Error::internal)?;
+    }
+    server
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -61,7 +69,7 @@ pub async fn serve(engine: Arc<Engine>, listener: TcpListener) -> Result<()> {
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             known,
         ))
-        .serve_with_incoming_shutdown(accept::incoming(listener), engine.shutting_down())
+        .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), engine.shutting_down())
         .await
         .map_err(|e| Error::text(Code::Io, format!("the gRPC listener failed: {e}")).caused_by(e))
 }

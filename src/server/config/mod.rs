@@ -1,27 +1,27 @@
 //! Settings of `tidemark serve`: file, then environment, then flags; the last that speaks wins.
 
+mod layer;
+
 use std::fmt;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::str::FromStr;
 
-use model::{Code, Error, Place, Result};
+use model::{Code, Error, Result};
 use query::engine::EngineSettings;
-use serde::Deserialize;
 use wal::ReadMode;
 
+pub use self::layer::Layer;
 use super::machine;
-use crate::text_reader::TextReader;
 
 /// Assumed where the machine's memory cannot be read.
 const ASSUMED_MACHINE_BYTES: usize = 4 << 30;
-/// Longest configuration file.
-const FILE_BYTES_MAX: usize = 1 << 20;
 /// With less no file could be written, and no query answered.
 const MEMORY_BYTES_MIN: usize = 32 << 20;
 const QUERY_MEMORY_BYTES_MIN: usize = 1 << 20;
 /// Ten minutes: longer than anybody looks at a page of rows before asking for the next.
 const RESULT_IDLE_TIMEOUT_MS: u64 = 600_000;
+const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 6041);
 
 /// Where a setting's value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,12 @@ pub struct Setting<T> {
     pub origin: Origin,
 }
 
+impl<T> Setting<T> {
+    const fn by_default(value: T) -> Self {
+        Self { value, origin: Origin::Default }
+    }
+}
+
 /// Settings in force.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -63,8 +69,8 @@ pub struct Config {
     pub data_dir: Setting<PathBuf>,
     /// Address of the gRPC listener; port 0 lets the system choose.
     pub grpc: Setting<SocketAddr>,
-    /// Address of the HTTP listener. Accepted, not yet served.
-    pub http: Setting<SocketAddr>,
+    /// Address of the HTTP listener, or `None` if it is off.
+    pub http: Setting<Option<SocketAddr>>,
     /// Listen beyond loopback although root still has the default password.
     pub insecure: Setting<bool>,
     /// Memory for rows that are not yet in files, caches and queries together, in bytes.
@@ -77,85 +83,20 @@ pub struct Config {
     pub wal_read_mode: Setting<ReadMode>,
     /// Filter of the log on stderr, as `tracing` writes it.
     pub log: Setting<String>,
-}
-
-/// One source of settings: what it says, and nothing of what it does not.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Layer {
-    /// See [`Config`].
-    pub data_dir: Option<PathBuf>,
-    /// See [`Config`].
-    pub grpc: Option<String>,
-    /// See [`Config`].
-    pub http: Option<String>,
-    /// See [`Config`].
-    pub insecure: Option<bool>,
-    /// See [`Config`].
-    pub memory_bytes: Option<usize>,
-    /// See [`Config`].
-    pub query_memory_bytes: Option<usize>,
-    /// See [`Config`].
-    pub result_idle_timeout_ms: Option<u64>,
-    /// See [`Config`].
-    pub wal_read_mode: Option<String>,
-    /// See [`Config`].
-    pub log: Option<String>,
-}
-
-impl Layer {
-    /// The layer of a TOML file.
-    ///
-    /// # Errors
-    /// [`Code::InvalidConfig`] naming file, line and cause; [`Code::Io`].
-    pub fn from_file(path: &Path) -> Result<Self> {
-        let text = read_file(path)?;
-        toml::from_str(&text).map_err(|e| {
-            let Place { line, column } = Place::of(&text, e.span().map_or(0, |span| span.start));
-            let detail = format!("path={} line={line} column={column} cause={}", path.display(), e.message());
-            let written = text.lines().nth((line as usize).saturating_sub(1)).unwrap_or_default();
-            let hint = match written.chars().find(|c| !c.is_ascii() && !c.is_alphanumeric()) {
-                Some(c) => format!(
-                    "the line has the character U+{:04X}: TOML takes only plain spaces and straight quotes",
-                    u32::from(c)
-                ),
-                None => "write `name = value` with quotes around text but not numbers, as tidemark serve --print-config does"
-                    .to_owned(),
-            };
-            Error::with(Code::InvalidConfig, detail).hint(hint)
-        })
-    }
-
-    /// The layer of the environment; `lookup` answers for a variable.
-    ///
-    /// # Errors
-    /// [`Code::InvalidConfig`] naming the variable.
-    pub fn from_environment(lookup: impl Fn(&str) -> Option<String>) -> Result<Self> {
-        let insecure = match lookup("TIDEMARK_INSECURE").as_deref() {
-            None => None,
-            Some("1" | "true") => Some(true),
-            Some("0" | "false" | "") => Some(false),
-            Some(other) => {
-                return Err(Error::with(Code::InvalidConfig, format!("TIDEMARK_INSECURE={other}"))
-                    .hint("write true or false"));
-            }
-        };
-        Ok(Self {
-            data_dir: lookup("TIDEMARK_DATA_DIR").map(PathBuf::from),
-            grpc: lookup("TIDEMARK_GRPC"),
-            http: lookup("TIDEMARK_HTTP"),
-            insecure,
-            memory_bytes: number(&lookup, "TIDEMARK_MEMORY_BYTES", "bytes, such as 8589934592")?,
-            query_memory_bytes: number(&lookup, "TIDEMARK_QUERY_MEMORY_BYTES", "bytes, such as 1073741824")?,
-            result_idle_timeout_ms: number(
-                &lookup,
-                "TIDEMARK_RESULT_IDLE_TIMEOUT_MS",
-                "milliseconds, such as 600000",
-            )?,
-            wal_read_mode: lookup("TIDEMARK_WAL_READ_MODE"),
-            log: lookup("TIDEMARK_LOG"),
-        })
-    }
+    /// The largest HTTP body or WebSocket message.
+    pub http_body_bytes_max: Setting<usize>,
+    /// The most open connections on the HTTP port.
+    pub http_connections_max: Setting<usize>,
+    /// How long an HTTP client may be idle or stalled.
+    pub http_timeout_ms: Setting<u64>,
+    /// Origins of web pages that may call the server, in lower case.
+    pub http_allowed_origins: Setting<Vec<String>>,
+    /// Serve `/metrics` without credentials on any address.
+    pub public_metrics: Setting<bool>,
+    /// The certificate chain of all ports. Set together with `tls_key`.
+    pub tls_cert: Setting<Option<PathBuf>>,
+    /// The certificate's private key.
+    pub tls_key: Setting<Option<PathBuf>>,
 }
 
 impl Config {
@@ -169,35 +110,72 @@ impl Config {
 
     fn merge_for(machine_bytes: usize, layers: Vec<(Origin, Layer)>) -> Result<Self> {
         let mut config = Self {
-            data_dir: Setting { value: PathBuf::from("tidemark-data"), origin: Origin::Default },
-            grpc: Setting { value: SocketAddr::from(([127, 0, 0, 1], 6030)), origin: Origin::Default },
-            http: Setting { value: SocketAddr::from(([127, 0, 0, 1], 6041)), origin: Origin::Default },
-            insecure: Setting { value: false, origin: Origin::Default },
-            memory_bytes: Setting {
-                value: (machine_bytes / 2).max(MEMORY_BYTES_MIN),
-                origin: Origin::Default,
-            },
-            query_memory_bytes: Setting {
-                value: EngineSettings::default().memory_bytes,
-                origin: Origin::Default,
-            },
-            result_idle_timeout_ms: Setting { value: RESULT_IDLE_TIMEOUT_MS, origin: Origin::Default },
-            wal_read_mode: Setting { value: ReadMode::default(), origin: Origin::Default },
-            log: Setting { value: "info,openraft=warn".to_owned(), origin: Origin::Default },
+            data_dir: Setting::by_default(PathBuf::from("tidemark-data")),
+            grpc: Setting::by_default(SocketAddr::from(([127, 0, 0, 1], 6030))),
+            http: Setting::by_default(Some(HTTP)),
+            insecure: Setting::by_default(false),
+            memory_bytes: Setting::by_default((machine_bytes / 2).max(MEMORY_BYTES_MIN)),
+            query_memory_bytes: Setting::by_default(EngineSettings::default().memory_bytes),
+            result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
+            wal_read_mode: Setting::by_default(ReadMode::default()),
+            log: Setting::by_default("info,openraft=warn".to_owned()),
+            http_body_bytes_max: Setting::by_default(64 << 20),
+            http_connections_max: Setting::by_default(10_000),
+            http_timeout_ms: Setting::by_default(60_000),
+            http_allowed_origins: Setting::by_default(Vec::new()),
+            public_metrics: Setting::by_default(false),
+            tls_cert: Setting::by_default(None),
+            tls_key: Setting::by_default(None),
         };
         for (origin, layer) in layers {
             lay(&mut config.data_dir, origin, layer.data_dir);
             lay(&mut config.grpc, origin, address("grpc", layer.grpc)?);
-            lay(&mut config.http, origin, address("http", layer.http)?);
+            lay(&mut config.http, origin, optional_address("http", layer.http)?);
             lay(&mut config.insecure, origin, layer.insecure);
             lay(&mut config.memory_bytes, origin, layer.memory_bytes);
             lay(&mut config.query_memory_bytes, origin, layer.query_memory_bytes);
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
             lay(&mut config.wal_read_mode, origin, read_mode(layer.wal_read_mode)?);
             lay(&mut config.log, origin, layer.log);
+            lay(&mut config.http_body_bytes_max, origin, layer.http_body_bytes_max);
+            lay(&mut config.http_connections_max, origin, layer.http_connections_max);
+            lay(&mut config.http_timeout_ms, origin, layer.http_timeout_ms);
+            lay(
+                &mut config.http_allowed_origins,
+                origin,
+                layer.http_allowed_origins.map(web_origins).transpose()?,
+            );
+            lay(&mut config.public_metrics, origin, layer.public_metrics);
+            lay(&mut config.tls_cert, origin, layer.tls_cert.map(non_empty));
+            lay(&mut config.tls_key, origin, layer.tls_key.map(non_empty));
         }
         config.share_memory()?;
+        config.check_listeners()?;
         Ok(config)
+    }
+
+    /// Whether nobody chose the HTTP address. A file saved from `--print-config` merely repeats the default.
+    #[must_use]
+    pub fn is_http_default(&self) -> bool {
+        self.http.value == Some(HTTP) && matches!(self.http.origin, Origin::Default | Origin::File)
+    }
+
+    fn check_listeners(&self) -> Result<()> {
+        for (name, value, range) in [
+            ("http_body_bytes_max", self.http_body_bytes_max.value as u64, 1_024..=1 << 30),
+            ("http_connections_max", self.http_connections_max.value as u64, 1..=1_000_000),
+            ("http_timeout_ms", self.http_timeout_ms.value, 100..=86_400_000),
+        ] {
+            if !range.contains(&value) {
+                let hint = format!("write a number from {} to {}", range.start(), range.end());
+                return Err(Error::with(Code::InvalidConfig, format!("{name}={value}")).hint(hint));
+            }
+        }
+        if self.tls_cert.value.is_some() != self.tls_key.value.is_some() {
+            return Err(Error::with(Code::InvalidConfig, "only one of tls_cert and tls_key is set")
+                .hint("set both to serve TLS, or neither"));
+        }
+        Ok(())
     }
 
     /// Queries have a part of the memory, and leave one.
@@ -225,40 +203,10 @@ impl Config {
     }
 }
 
-/// The text of a configuration file, with LF line ends.
-fn read_file(path: &Path) -> Result<String> {
-    let name = path.display().to_string();
-    let file = std::fs::File::open(path).map_err(|e| {
-        Error::text(Code::Io, format!("cannot read the configuration: path={name} cause={e}")).caused_by(e)
-    })?;
-    let mut reader = TextReader::new(file, &name, None);
-    let mut text = String::new();
-    while let Some(chunk) = reader.next_chunk()? {
-        text.push_str(&chunk);
-        if text.len() > FILE_BYTES_MAX {
-            let detail = format!("path={name} is longer than the limit of {FILE_BYTES_MAX} bytes");
-            return Err(
-                Error::with(Code::InvalidConfig, detail).hint("check that --config names the right file")
-            );
-        }
-    }
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
-}
-
 /// `text` as a TOML basic string, which is always one line in double quotes.
-fn toml_string(text: &str) -> String {
+fn quoted(text: &impl fmt::Display) -> String {
     // TOML has all the escapes that JSON uses, and needs one for DEL as well.
-    serde_json::Value::from(text).to_string().replace('\x7f', r"\u007F")
-}
-
-/// The whole number in a variable of the environment.
-fn number<T: FromStr>(lookup: &impl Fn(&str) -> Option<String>, name: &str, unit: &str) -> Result<Option<T>> {
-    let Some(text) = lookup(name) else { return Ok(None) };
-    match text.parse() {
-        Ok(number) => Ok(Some(number)),
-        Err(_) => Err(Error::with(Code::InvalidConfig, format!("{name}={text}"))
-            .hint(format!("write a number of {unit}"))),
-    }
+    serde_json::Value::from(text.to_string()).to_string().replace('\x7f', r"\u007F")
 }
 
 fn lay<T>(setting: &mut Setting<T>, origin: Origin, value: Option<T>) {
@@ -277,6 +225,31 @@ fn address(name: &str, text: Option<String>) -> Result<Option<SocketAddr>> {
     }
 }
 
+/// The address of a listener that can be `off`.
+fn optional_address(name: &str, text: Option<String>) -> Result<Option<Option<SocketAddr>>> {
+    if text.as_deref() == Some("off") { Ok(Some(None)) } else { Ok(address(name, text)?.map(Some)) }
+}
+
+fn non_empty(path: PathBuf) -> Option<PathBuf> {
+    (!path.as_os_str().is_empty()).then_some(path)
+}
+
+/// Origins in the form that browsers send.
+fn web_origins(texts: Vec<String>) -> Result<Vec<String>> {
+    let normalize = |text: String| {
+        let origin = text.trim().trim_end_matches('/').to_ascii_lowercase();
+        match origin.split_once("://") {
+            Some((scheme, host)) if !host.contains(['/', '*']) => {
+                let default_port = if scheme == "https" { ":443" } else { ":80" };
+                Ok(origin.trim_end_matches(default_port).to_owned())
+            }
+            _ => Err(Error::with(Code::InvalidConfig, format!("http_allowed_origins={text}"))
+                .hint("write each origin as SCHEME://HOST[:PORT], without a path or wildcard")),
+        }
+    };
+    texts.into_iter().map(normalize).collect()
+}
+
 fn read_mode(text: Option<String>) -> Result<Option<ReadMode>> {
     let Some(text) = text else { return Ok(None) };
     let invalid = |hint| Error::with(Code::InvalidConfig, format!("wal_read_mode={text}")).hint(hint);
@@ -286,29 +259,35 @@ fn read_mode(text: Option<String>) -> Result<Option<ReadMode>> {
 impl fmt::Display for Config {
     /// The settings as a configuration file, each with its source as a comment.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            f,
-            "data_dir = {}  # {}",
-            toml_string(&self.data_dir.value.to_string_lossy()),
-            self.data_dir.origin
-        )?;
-        writeln!(f, "grpc = \"{}\"  # {}", self.grpc.value, self.grpc.origin)?;
-        writeln!(f, "http = \"{}\"  # {}", self.http.value, self.http.origin)?;
-        writeln!(f, "insecure = {}  # {}", self.insecure.value, self.insecure.origin)?;
-        writeln!(f, "memory_bytes = {}  # {}", self.memory_bytes.value, self.memory_bytes.origin)?;
-        writeln!(
-            f,
-            "query_memory_bytes = {}  # {}",
-            self.query_memory_bytes.value, self.query_memory_bytes.origin
-        )?;
-        writeln!(
-            f,
-            "result_idle_timeout_ms = {}  # {}",
-            self.result_idle_timeout_ms.value, self.result_idle_timeout_ms.origin
-        )?;
-        writeln!(f, "wal_read_mode = \"{}\"  # {}", self.wal_read_mode.value, self.wal_read_mode.origin)?;
-        writeln!(f, "log = {}  # {}", toml_string(&self.log.value), self.log.origin)
+        let path = |path: &Option<PathBuf>| quoted(&path.clone().unwrap_or_default().display());
+        print(f, "data_dir", &self.data_dir, |dir| quoted(&dir.display()))?;
+        print(f, "grpc", &self.grpc, quoted)?;
+        print(f, "http", &self.http, |address| address.as_ref().map_or_else(|| quoted(&"off"), quoted))?;
+        print(f, "insecure", &self.insecure, ToString::to_string)?;
+        print(f, "memory_bytes", &self.memory_bytes, ToString::to_string)?;
+        print(f, "query_memory_bytes", &self.query_memory_bytes, ToString::to_string)?;
+        print(f, "result_idle_timeout_ms", &self.result_idle_timeout_ms, ToString::to_string)?;
+        print(f, "wal_read_mode", &self.wal_read_mode, quoted)?;
+        print(f, "log", &self.log, quoted)?;
+        print(f, "http_body_bytes_max", &self.http_body_bytes_max, ToString::to_string)?;
+        print(f, "http_connections_max", &self.http_connections_max, ToString::to_string)?;
+        print(f, "http_timeout_ms", &self.http_timeout_ms, ToString::to_string)?;
+        print(f, "http_allowed_origins", &self.http_allowed_origins, |list| {
+            serde_json::json!(list).to_string()
+        })?;
+        print(f, "public_metrics", &self.public_metrics, ToString::to_string)?;
+        print(f, "tls_cert", &self.tls_cert, path)?;
+        print(f, "tls_key", &self.tls_key, path)
     }
+}
+
+fn print<T>(
+    f: &mut fmt::Formatter<'_>,
+    name: &str,
+    setting: &Setting<T>,
+    to_toml: impl Fn(&T) -> String,
+) -> fmt::Result {
+    writeln!(f, "{name} = {}  # {}", to_toml(&setting.value), setting.origin)
 }
 
 #[cfg(test)]

@@ -10,14 +10,14 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The connections of `listener`. It yields no errors, which tonic would retry without a pause.
-pub(super) fn incoming(listener: TcpListener) -> impl Stream<Item = io::Result<TcpStream>> {
+pub(super) fn incoming(listener: TcpListener) -> impl Stream<Item = TcpStream> {
     futures::stream::unfold(listener, |listener| async {
         let (socket, _) = with_backoff(|| listener.accept(), tokio::time::sleep).await;
-        // tonic sets this only on listeners that it opened. Without it small answers wait for acknowledgements.
+        // Without this, small answers wait for acknowledgements.
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
-        Some((Ok(socket), listener))
+        Some((socket, listener))
     })
 }
 

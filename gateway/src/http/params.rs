@@ -1,0 +1,50 @@
+//! The parameters of a query string.
+
+use axum::http::Uri;
+use model::{Code, Error, Result, Zone};
+
+/// Decoded parameters. It has no `Debug`, because they can hold a password.
+pub(crate) struct Params(Vec<(String, String)>);
+
+impl Params {
+    pub fn of(uri: &Uri) -> Self {
+        Self(form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned().collect())
+    }
+
+    /// The first value of a parameter. An empty value counts as absent.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(key, value)| key == name && !value.is_empty()).map(|(_, value)| value.as_str())
+    }
+
+    /// Parses a parameter if it is present. `expected` completes the hint "write ...".
+    pub fn parse<T>(
+        &self,
+        name: &str,
+        expected: &str,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Result<Option<T>> {
+        let invalid = |text| {
+            Error::with(Code::InvalidParameters, format!("{name}={text}")).hint(format!("write {expected}"))
+        };
+        self.get(name).map(|text| parse(text).ok_or_else(|| invalid(text))).transpose()
+    }
+
+    /// A boolean parameter, false by default.
+    pub fn flag(&self, name: &str) -> Result<bool> {
+        let flag = self.parse(name, "true or false", |text| match text.to_ascii_lowercase().as_str() {
+            "1" | "t" | "true" => Some(true),
+            "0" | "f" | "false" => Some(false),
+            _ => None,
+        });
+        flag.map(Option::unwrap_or_default)
+    }
+}
+
+/// Parses the time zone that a client gave as the option `name`.
+pub(crate) fn parse_zone(name: &str, text: &str) -> Result<Zone> {
+    // A query string decodes the unescaped sign of `+08:00` as a space.
+    Zone::parse(&text.replace(' ', "+")).ok_or_else(|| {
+        Error::with(Code::InvalidParameters, format!("{name}={text}"))
+            .hint("write UTC, an offset such as +08:00, or a name such as Asia/Shanghai")
+    })
+}

@@ -1,0 +1,20 @@
+//! The protocols of existing clients, as adapters over the engine.
+//!
+//! An adapter authenticates, decodes a request, calls the engine and encodes the result. It never builds SQL text from a
+//! request, and leaves authorization to the engine. The wire quirks of other products are confined to this crate.
+//!
+//! Each layer imports only those below it:
+//!
+//! 1. `routes`: the route table of the HTTP port.
+//! 2. One module for each protocol.
+//! 3. `http`: connections, limits, credentials and the origin check.
+//! 4. `batch`, `state`: what the protocols share.
+
+mod batch;
+mod http;
+mod rest;
+mod routes;
+mod state;
+
+pub use routes::serve;
+pub use state::Settings;

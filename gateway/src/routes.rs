@@ -1,0 +1,45 @@
+//! The route table of the HTTP port.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::http::{Method, StatusCode, Uri};
+use axum::middleware::from_fn_with_state;
+use axum::response::Response;
+use engine::Engine;
+use futures::Stream;
+use model::{Code, Error};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+
+use crate::http;
+use crate::state::{Gateway, Settings};
+
+/// Serves HTTP on `connections` until the engine's shutdown has begun and the requests in progress have ended.
+pub async fn serve(
+    engine: Arc<Engine>,
+    settings: Settings,
+    tls: Option<TlsAcceptor>,
+    connections: impl Stream<Item = TcpStream>,
+) {
+    let gateway = Gateway { engine, settings: Arc::new(settings) };
+    let router = Router::new()
+        .merge(crate::rest::routes())
+        .fallback(no_route)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(from_fn_with_state(gateway.clone(), http::origin::guard))
+        .with_state(gateway.clone());
+    http::server::serve(gateway, router, tls, connections).await;
+}
+
+async fn no_route(uri: Uri) -> Response {
+    let error = Error::with(Code::BadRequest, format!("no route for path={}", uri.path()))
+        .hint("see docs/http.md for the routes");
+    http::refusal(StatusCode::NOT_FOUND, &error)
+}
+
+async fn wrong_method(method: Method) -> Response {
+    let error = Error::with(Code::BadRequest, format!("this route does not accept method={method}"))
+        .hint("use a method that the Allow header names");
+    http::refusal(StatusCode::METHOD_NOT_ALLOWED, &error)
+}

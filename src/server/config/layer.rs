@@ -1,0 +1,130 @@
+//! Reads settings from a file or the environment.
+
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use model::{Code, Error, Place, Result};
+use serde::Deserialize;
+
+use crate::text_reader::TextReader;
+
+/// Longest configuration file.
+const FILE_BYTES_MAX: usize = 1 << 20;
+
+/// The settings that one source gives.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[expect(missing_docs, reason = "`Config` documents the same fields")]
+pub struct Layer {
+    pub data_dir: Option<PathBuf>,
+    pub grpc: Option<String>,
+    pub http: Option<String>,
+    pub insecure: Option<bool>,
+    pub memory_bytes: Option<usize>,
+    pub query_memory_bytes: Option<usize>,
+    pub result_idle_timeout_ms: Option<u64>,
+    pub wal_read_mode: Option<String>,
+    pub log: Option<String>,
+    pub http_body_bytes_max: Option<usize>,
+    pub http_connections_max: Option<usize>,
+    pub http_timeout_ms: Option<u64>,
+    pub http_allowed_origins: Option<Vec<String>>,
+    pub public_metrics: Option<bool>,
+    pub tls_cert: Option<PathBuf>,
+    pub tls_key: Option<PathBuf>,
+}
+
+impl Layer {
+    /// The layer of a TOML file.
+    ///
+    /// # Errors
+    /// [`Code::InvalidConfig`] naming file, line and cause; [`Code::Io`].
+    pub fn from_file(path: &Path) -> Result<Self> {
+        let text = read_file(path)?;
+        toml::from_str(&text).map_err(|e| {
+            let Place { line, column } = Place::of(&text, e.span().map_or(0, |span| span.start));
+            let detail = format!("path={} line={line} column={column} cause={}", path.display(), e.message());
+            let written = text.lines().nth((line as usize).saturating_sub(1)).unwrap_or_default();
+            let hint = match written.chars().find(|c| !c.is_ascii() && !c.is_alphanumeric()) {
+                Some(c) => format!(
+                    "the line has the character U+{:04X}: TOML takes only plain spaces and straight quotes",
+                    u32::from(c)
+                ),
+                None => "write `name = value` with quotes around text but not numbers, as tidemark serve --print-config does"
+                    .to_owned(),
+            };
+            Error::with(Code::InvalidConfig, detail).hint(hint)
+        })
+    }
+
+    /// The layer of the environment; `lookup` answers for a variable.
+    ///
+    /// # Errors
+    /// [`Code::InvalidConfig`] naming the variable.
+    pub fn from_environment(lookup: impl Fn(&str) -> Option<String>) -> Result<Self> {
+        Ok(Self {
+            data_dir: lookup("TIDEMARK_DATA_DIR").map(PathBuf::from),
+            grpc: lookup("TIDEMARK_GRPC"),
+            http: lookup("TIDEMARK_HTTP"),
+            insecure: boolean(&lookup, "TIDEMARK_INSECURE")?,
+            memory_bytes: number(&lookup, "TIDEMARK_MEMORY_BYTES", "bytes, such as 8589934592")?,
+            query_memory_bytes: number(&lookup, "TIDEMARK_QUERY_MEMORY_BYTES", "bytes, such as 1073741824")?,
+            result_idle_timeout_ms: number(
+                &lookup,
+                "TIDEMARK_RESULT_IDLE_TIMEOUT_MS",
+                "milliseconds, such as 600000",
+            )?,
+            wal_read_mode: lookup("TIDEMARK_WAL_READ_MODE"),
+            log: lookup("TIDEMARK_LOG"),
+            http_body_bytes_max: number(&lookup, "TIDEMARK_HTTP_BODY_BYTES_MAX", "bytes, such as 67108864")?,
+            http_connections_max: number(&lookup, "TIDEMARK_HTTP_CONNECTIONS_MAX", "connections")?,
+            http_timeout_ms: number(&lookup, "TIDEMARK_HTTP_TIMEOUT_MS", "milliseconds, such as 60000")?,
+            http_allowed_origins: lookup("TIDEMARK_HTTP_ALLOWED_ORIGINS")
+                .map(|list| list.split_terminator(',').map(str::to_owned).collect()),
+            public_metrics: boolean(&lookup, "TIDEMARK_PUBLIC_METRICS")?,
+            tls_cert: lookup("TIDEMARK_TLS_CERT").map(PathBuf::from),
+            tls_key: lookup("TIDEMARK_TLS_KEY").map(PathBuf::from),
+        })
+    }
+}
+
+/// The text of a configuration file, with LF line ends.
+fn read_file(path: &Path) -> Result<String> {
+    let name = path.display().to_string();
+    let file = std::fs::File::open(path).map_err(|e| {
+        Error::text(Code::Io, format!("cannot read the configuration: path={name} cause={e}")).caused_by(e)
+    })?;
+    let mut reader = TextReader::new(file, &name, None);
+    let mut text = String::new();
+    while let Some(chunk) = reader.next_chunk()? {
+        text.push_str(&chunk);
+        if text.len() > FILE_BYTES_MAX {
+            let detail = format!("path={name} is longer than the limit of {FILE_BYTES_MAX} bytes");
+            return Err(
+                Error::with(Code::InvalidConfig, detail).hint("check that --config names the right file")
+            );
+        }
+    }
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// The whole number in a variable of the environment.
+fn number<T: FromStr>(lookup: &impl Fn(&str) -> Option<String>, name: &str, unit: &str) -> Result<Option<T>> {
+    let Some(text) = lookup(name) else { return Ok(None) };
+    match text.parse() {
+        Ok(number) => Ok(Some(number)),
+        Err(_) => Err(Error::with(Code::InvalidConfig, format!("{name}={text}"))
+            .hint(format!("write a number of {unit}"))),
+    }
+}
+
+fn boolean(lookup: &impl Fn(&str) -> Option<String>, name: &str) -> Result<Option<bool>> {
+    match lookup(name).as_deref() {
+        None => Ok(None),
+        Some("1" | "true") => Ok(Some(true)),
+        Some("0" | "false" | "") => Ok(Some(false)),
+        Some(other) => {
+            Err(Error::with(Code::InvalidConfig, format!("{name}={other}")).hint("write true or false"))
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Binds the server's ports and serves them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::Engine;
+use model::{Code, Error, Result};
+use tokio::net::TcpListener;
+
+use super::config::Config;
+use super::tls::Tls;
+use super::{accept, descriptors, rpc};
+
+/// A bound port.
+pub(super) struct Listener {
+    pub address: SocketAddr,
+    socket: TcpListener,
+}
+
+impl Listener {
+    async fn bind(setting: &str, address: SocketAddr) -> Result<Self> {
+        let socket = TcpListener::bind(address).await.map_err(|e| {
+            Error::text(Code::Io, format!("cannot listen: {setting}={address} cause={e}"))
+                .hint(format!("stop the process that uses this address, or choose another with --{setting}"))
+                .caused_by(e)
+        })?;
+        Ok(Self { address: socket.local_addr().map_err(Error::internal)?, socket })
+    }
+}
+
+/// The ports, before the engine exists.
+pub(super) struct Listeners {
+    pub grpc: Listener,
+    pub http: Option<Listener>,
+    tls: Option<Tls>,
+    settings: gateway::Settings,
+}
+
+impl Listeners {
+    /// A default HTTP address that is taken is not an error, so that servers need to differ only in `grpc`.
+    pub async fn bind(config: &Config) -> Result<Self> {
+        let files = config.tls_cert.value.as_ref().zip(config.tls_key.value.as_ref());
+        let tls = files.map(|(cert, key)| Tls::load(cert, key)).transpose()?;
+        let grpc = Listener::bind("grpc", config.grpc.value).await?;
+        let mut http = None;
+        if let Some(address) = config.http.value {
+            match Listener::bind("http", address).await {
+                Ok(listener) => http = Some(listener),
+                Err(error) if config.is_http_default() => {
+                    tracing::warn!("HTTP stays off: {}; {}", error.message(), error.help());
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let settings = gateway::Settings {
+            body_bytes_max: config.http_body_bytes_max.value,
+            connections_max: config.http_connections_max.value.min(descriptors::connections()),
+            timeout: Duration::from_millis(config.http_timeout_ms.value),
+            allowed_origins: config.http_allowed_origins.value.clone(),
+            is_loopback: config.http.value.is_some_and(is_loopback),
+            public_metrics: config.public_metrics.value,
+        };
+        Ok(Self { grpc, http, tls, settings })
+    }
+
+    /// Serves until the engine has shut down or a listener fails.
+    pub async fn serve(self, engine: Arc<Engine>) -> Result<()> {
+        let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
+        let grpc = rpc::serve(Arc::clone(&engine), grpc_tls, accept::incoming(self.grpc.socket));
+        let http = async {
+            if let Some(listener) = self.http {
+                gateway::serve(engine, self.settings, http_tls, accept::incoming(listener.socket)).await;
+            }
+            Ok(())
+        };
+        tokio::try_join!(grpc, http).map(drop)
+    }
+}
+
+pub(super) fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}

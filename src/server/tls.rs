@@ -1,0 +1,73 @@
+//! The server's certificate, which both ports present.
+
+use std::fmt::Display;
+use std::io::Read as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Code, Error, Result};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tonic::transport::{Identity, ServerTlsConfig};
+
+const PEM_BYTES_MAX: u64 = 1 << 20;
+const GRPC_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// TLS 1.2 and 1.3 for each listener.
+pub(super) struct Tls {
+    pub grpc: ServerTlsConfig,
+    pub http: TlsAcceptor,
+}
+
+impl Tls {
+    /// Reads a certificate chain and its key, and checks that they belong together.
+    pub fn load(cert_path: &Path, key_path: &Path) -> Result<Self> {
+        let bad_cert = |cause: &dyn Display| {
+            invalid("tls_cert", cert_path, cause)
+                .hint("name a PEM file that starts with the server's certificate")
+        };
+        let bad_key = |cause: &dyn Display| {
+            invalid("tls_key", key_path, cause)
+                .hint("name a PEM file with the unencrypted private key of tls_cert")
+        };
+        let cert_pem = read(cert_path).map_err(|e| bad_cert(&e))?;
+        let key_pem = read(key_path).map_err(|e| bad_key(&e))?;
+        let chain: Vec<_> =
+            CertificateDer::pem_slice_iter(&cert_pem).collect::<Result<_, _>>().map_err(|e| bad_cert(&e))?;
+        if chain.is_empty() {
+            return Err(bad_cert(&"no certificate found"));
+        }
+        let key = PrivateKeyDer::from_pem_slice(&key_pem).map_err(|e| bad_key(&e))?;
+        #[expect(
+            deprecated,
+            reason = "ring lacks post-quantum key exchange, but builds much faster than aws-lc"
+        )]
+        let provider = tokio_rustls::rustls::crypto::ring::default_provider();
+        let builder = ServerConfig::builder_with_provider(Arc::new(provider))
+            .with_safe_default_protocol_versions()
+            .map_err(Error::internal)?;
+        let mut http = builder.with_no_client_auth().with_single_cert(chain, key).map_err(|e| match e {
+            tokio_rustls::rustls::Error::InvalidCertificate(_) => bad_cert(&e),
+            _ => bad_key(&e),
+        })?;
+        http.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        let grpc = ServerTlsConfig::new()
+            .identity(Identity::from_pem(cert_pem, key_pem))
+            .timeout(GRPC_HANDSHAKE_TIMEOUT);
+        Ok(Self { grpc, http: Arc::new(http).into() })
+    }
+}
+
+/// The file as UTF-8. Windows editors add a byte order mark or save UTF-16.
+fn read(path: &Path) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?.take(PEM_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned().into_bytes())
+}
+
+fn invalid(setting: &str, path: &Path, cause: &dyn Display) -> Error {
+    Error::with(Code::InvalidConfig, format!("{setting}={} cause={cause}", path.display()))
+}
