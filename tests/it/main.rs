@@ -20,6 +20,7 @@ mod field_subscriptions;
 mod field_topics;
 #[cfg(target_os = "linux")]
 mod full_disk;
+mod gateway;
 mod hand_over;
 mod import;
 mod last_cache;

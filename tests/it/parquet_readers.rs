@@ -1,7 +1,6 @@
-//! Data files are plain Parquet. The `parquet` crate always checks this, and so do DuckDB and pyarrow if pip can install them.
+//! Data files are plain Parquet: the `parquet` crate, DuckDB and pyarrow read them.
 
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use arrow::datatypes::{DataType, TimeUnit};
@@ -10,29 +9,7 @@ use parquet::basic::Compression;
 use parquet::file::reader::SerializedFileReader;
 use parquet::record::Field;
 
-use crate::support::Server;
-
-/// A Python with pyarrow and duckdb: fetched once into the build's folder, from the registry that pip is set up for.
-fn python() -> Option<PathBuf> {
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("a target folder");
-    let home = target.join("parquet-readers");
-    let python = home.join("bin/python");
-    let works = || {
-        Command::new(&python)
-            .args(["-c", "import pyarrow, duckdb"])
-            .output()
-            .is_ok_and(|o| o.status.success())
-    };
-    if works() {
-        return Some(python);
-    }
-    let made = Command::new("python3").args(["-m", "venv"]).arg(&home).status().is_ok_and(|s| s.success())
-        && Command::new(&python)
-            .args(["-m", "pip", "install", "--quiet", "pyarrow", "duckdb"])
-            .status()
-            .is_ok_and(|s| s.success());
-    (made && works()).then_some(python)
-}
+use crate::support::{Server, fetch};
 
 /// What a script says, run over the files of the super table that has `tbname` among its columns.
 const SCRIPT: &str = r#"
@@ -88,14 +65,7 @@ fn standard_readers_read_data_files() {
     read.sort();
     written.sort();
     assert_eq!(read, written);
-    match python() {
-        Some(python) => check_with_python(&python, &dir),
-        // Not `eprintln!`, whose output the test harness hides when a test passes.
-        None => {
-            writeln!(std::io::stderr(), "warning: cannot install pyarrow and duckdb, so they are not tested")
-                .unwrap()
-        }
-    }
+    check_with_python(&fetch(&["python"]), &dir);
 }
 
 fn check_metadata(path: &Path) {

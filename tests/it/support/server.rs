@@ -17,6 +17,7 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Server {
     child: Child,
     grpc: String,
+    http: String,
     /// What it says on stdout after its ready line.
     said: Mutex<Receiver<String>>,
     dir: Arc<TempDir>,
@@ -35,9 +36,9 @@ impl Server {
     pub fn start_with(args: &[&str]) -> Self {
         let dir = Arc::new(tempfile::tempdir().expect("a temporary folder"));
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
-        let Spawned { child, grpc, said } =
+        let Spawned { child, grpc, http, said } =
             spawn(&dir.path().join("data"), &args, None).expect("the server starts");
-        Self { child, grpc, said: Mutex::new(said), dir, args, ulimit: None }
+        Self { child, grpc, http, said: Mutex::new(said), dir, args, ulimit: None }
     }
 
     /// Starts one in a new folder on a clock that [`Self::advance`] moves: no consumer times out by itself.
@@ -89,6 +90,11 @@ impl Server {
         &self.grpc
     }
 
+    /// The HTTP address, `127.0.0.1:PORT`.
+    pub fn http_address(&self) -> &str {
+        &self.http
+    }
+
     /// The data directory.
     pub fn data_dir(&self) -> PathBuf {
         self.dir.path().join("data")
@@ -135,7 +141,7 @@ impl Server {
     pub fn kill_and_restart_on_the_same_port(&mut self) {
         self.kill();
         let mut args = self.args.clone();
-        args.extend(["--grpc".to_owned(), self.grpc.clone()]);
+        args.extend(["--grpc".to_owned(), self.grpc.clone(), "--http".to_owned(), self.http.clone()]);
         self.spawn_again(&args).expect("the server starts again");
     }
 
@@ -145,8 +151,8 @@ impl Server {
     }
 
     fn spawn_again(&mut self, args: &[String]) -> Result<(), String> {
-        let Spawned { child, grpc, said } = spawn(&self.data_dir(), args, self.ulimit.as_deref())?;
-        (self.child, self.grpc, self.said) = (child, grpc, Mutex::new(said));
+        let Spawned { child, grpc, http, said } = spawn(&self.data_dir(), args, self.ulimit.as_deref())?;
+        (self.child, self.grpc, self.http, self.said) = (child, grpc, http, Mutex::new(said));
         Ok(())
     }
 
@@ -186,12 +192,14 @@ pub fn tidemark() -> Command {
 struct Spawned {
     child: Child,
     grpc: String,
+    http: String,
     said: Receiver<String>,
 }
 
 /// Starts a server and waits for its ready line; `Err` is what it wrote to stderr when it ended before that.
 fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawned, String> {
     let grpc: &[&str] = if args.iter().any(|a| a == "--grpc") { &[] } else { &["--grpc", "127.0.0.1:0"] };
+    let http: &[&str] = if args.iter().any(|a| a == "--http") { &[] } else { &["--http", "127.0.0.1:0"] };
     let mut command = match ulimit {
         None => tidemark(),
         Some(arguments) => {
@@ -206,6 +214,7 @@ fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawn
         .args(["serve", "--data-dir"])
         .arg(data_dir)
         .args(grpc)
+        .args(http)
         .args(args)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -232,10 +241,11 @@ fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawn
     let line = said.recv_timeout(PATIENCE).ok();
     let address = line.as_deref().and_then(|line| {
         let rest = line.strip_prefix("ready grpc=")?;
-        Some(rest.split(' ').next()?.to_owned())
+        let (grpc, http) = rest.split_once(" http=")?;
+        Some((grpc.to_owned(), http.to_owned()))
     });
     match address {
-        Some(grpc) => Ok(Spawned { child, grpc, said }),
+        Some((grpc, http)) => Ok(Spawned { child, grpc, http, said }),
         None => {
             let _ = child.kill();
             let _ = child.wait();

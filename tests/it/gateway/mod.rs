@@ -1,0 +1,3 @@
+//! The protocols of existing clients. Most of these tests run real clients from `tests/clients`.
+
+mod rest;

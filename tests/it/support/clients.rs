@@ -1,0 +1,38 @@
+//! Foreign clients and servers, fetched into the target directory on first use.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::Server;
+
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients");
+
+/// Runs `tests/clients/fetch` and returns the path that it prints.
+pub fn fetch(arguments: &[&str]) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("clients");
+    let output = Command::new(format!("{SCRIPTS}/fetch")).arg(dir).args(arguments).output().unwrap();
+    assert!(
+        output.status.success(),
+        "cannot fetch {arguments:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8(output.stdout).unwrap().trim_end().into()
+}
+
+/// Runs the tests of one file in `tests/clients` against `server`.
+pub fn pytest(server: &Server, file: &str) {
+    let output = Command::new(fetch(&["python"]))
+        .args(["-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", "-p", "pytest_timeout"])
+        // A signal cannot interrupt a connector that hangs in native code.
+        .args(["--timeout=300", "--timeout-method=thread", file])
+        .current_dir(SCRIPTS)
+        .env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+        .env("no_proxy", "127.0.0.1,localhost")
+        .env("TIDEMARK_TEST_HTTP", server.http_address())
+        .env("TIDEMARK_TEST_GRPC", server.address())
+        .env("TIDEMARK_TEST_PID", server.pid().to_string())
+        .output()
+        .unwrap();
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    assert!(output.status.success(), "{stdout}\n{stderr}");
+}
