@@ -41,7 +41,7 @@ pub use consumer::{
     Message, MessageKind, Messages, OfflineVgroup, Skipped, VgroupAssignment,
 };
 pub use decode::Column;
-pub use model::{Code, DataType, Error, Precision, Result, TimeUnit, Value};
+pub use model::{Code, DataType, Decimal, Error, Precision, Result, TimeUnit, Value};
 pub use prepare::PreparedInsert;
 pub use retry::RetryPolicy;
 pub use row::{FromValue, Row, Rows, value_at};

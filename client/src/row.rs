@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{
-    Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, TimestampMicrosecondType,
-    TimestampMillisecondType, TimestampNanosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
+    Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
+    TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, UInt8Type, UInt16Type,
+    UInt32Type, UInt64Type,
 };
 use arrow_array::{Array, RecordBatch};
 use arrow_schema::{DataType as Arrow, TimeUnit};
-use model::{Code, Error, Result, Value};
+use model::{Code, Decimal, DecimalText, Error, Result, Value};
 
 use crate::decode::Column;
 
 /// Returns the value at `row` of `array`, or NULL if `row` is out of bounds or Tidemark does not use the array's type.
+/// A DECIMAL is returned as [`Value::Text`] with every digit of its scale.
 #[must_use]
 pub fn value_at(array: &dyn Array, row: usize) -> Value {
     if row >= array.len() || array.is_null(row) {
@@ -32,6 +34,10 @@ pub fn value_at(array: &dyn Array, row: usize) -> Value {
         Arrow::UInt64 => Value::UInt(array.as_primitive::<UInt64Type>().value(row)),
         Arrow::Float32 => Value::Float(array.as_primitive::<Float32Type>().value(row)),
         Arrow::Float64 => Value::Double(array.as_primitive::<Float64Type>().value(row)),
+        Arrow::Decimal128(_, scale @ 0..) => {
+            let unscaled = array.as_primitive::<Decimal128Type>().value(row);
+            Value::Text(Decimal { unscaled, scale: scale.cast_unsigned() }.to_string())
+        }
         Arrow::Utf8 => Value::Text(array.as_string::<i32>().value(row).to_owned()),
         Arrow::Binary => Value::Bytes(array.as_binary::<i32>().value(row).to_vec()),
         Arrow::Timestamp(TimeUnit::Millisecond, _) => {
@@ -191,6 +197,12 @@ impl FromValue for f64 {
 impl FromValue for f32 {
     fn from_value(value: &Value) -> Option<Self> {
         if let Value::Float(v) = value { Some(*v) } else { None }
+    }
+}
+
+impl FromValue for Decimal {
+    fn from_value(value: &Value) -> Option<Self> {
+        if let Value::Text(text) = value { DecimalText::parse(text)?.exact() } else { None }
     }
 }
 

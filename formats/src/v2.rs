@@ -100,8 +100,7 @@ required!(DataType = pb::DataType);
 
 impl ToStored<pb::DataType> for DataType {
     fn to_stored(&self) -> pb::DataType {
-        let length = if self.has_length() { self.length() } else { 0 };
-        pb::DataType { id: self.wire_id().into(), length: length.into() }
+        pb::DataType { id: self.wire_id().into(), length: self.wire_parameter().unwrap_or(0) }
     }
 }
 

@@ -97,6 +97,8 @@ codes! {
         "use 'YYYY-MM-DD HH:MM:SS.fff' or an epoch time in the database's precision";
     NoDiskSpace = 0x012B, Unavailable, true, "No disk space", "free space on the data directory's file system, then try again";
     ShuttingDown = 0x0131, Unavailable, true, "Database is closing down", "reconnect after the server restarts";
+    DecimalOverflow = 0x013D, Invalid, false, "Decimal value overflow", "DECIMAL(p,s) holds p - s digits before the point";
+    DivisionByZero = 0x013E, Invalid, false, "Division by zero error", "divide by NULLIF(divisor, 0) to get NULL instead";
     InvalidOperation = 0x0200, Invalid, false, "Invalid operation", "";
     InvalidUserName = 0x0207, Invalid, false, "Invalid user name", "";
     DatabaseNameTooLong = 0x0209, Invalid, false, "Database name too long", "at most 64 bytes";

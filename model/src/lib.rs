@@ -7,6 +7,7 @@
 
 mod catalog;
 mod clock;
+mod decimal;
 mod duration;
 mod error;
 mod ids;
@@ -25,6 +26,7 @@ mod value;
 
 pub use catalog::{DatabaseInfo, StableInfo, TableInfo, TableKind};
 pub use clock::{Clock, ManualClock};
+pub use decimal::{DECIMAL_DIGITS_MAX, Decimal, DecimalText};
 pub use duration::{DurationLiteral, TimeUnit};
 pub use error::{Code, Error, ErrorKind, Place, Result};
 pub use ids::{ColumnId, ConsumerId, DatabaseId, Epoch, SchemaVersion, TableUid, TopicId, Version, VgroupId};

@@ -50,11 +50,16 @@ pub fn check_columns<'c>(
 /// Checks the tags of a super table as [`check_columns`] does its columns.
 ///
 /// # Errors
-/// `TagCount`, `TagsTooLong`, with what there is, the limit and the tag.
+/// `TagCount`, `TagsTooLong`, with what there is, the limit and the tag. `WrongValueType` for a DECIMAL.
 pub fn check_tags<'c>(
     tags: impl IntoIterator<Item = (&'c str, DataType)>,
     changed: Option<&str>,
 ) -> Result<()> {
+    let tags: Vec<_> = tags.into_iter().collect();
+    if let Some((tag, _)) = tags.iter().find(|(_, data_type)| data_type.is_decimal()) {
+        return Err(Error::with(Code::WrongValueType, format!("a tag cannot be DECIMAL: tag={tag}"))
+            .hint("make it a column, or use BIGINT or VARCHAR"));
+    }
     let sizes = Sizes::of(tags, TAGS_MAX, TAG_BYTES_MAX);
     if sizes.count == 0 {
         return Err(Error::of(Code::TagCount));

@@ -5,7 +5,7 @@ use std::fmt;
 use arrow_schema::{DataType as Arrow, TimeUnit as ArrowUnit};
 use serde::{Deserialize, Serialize};
 
-use crate::Precision;
+use crate::{DECIMAL_DIGITS_MAX, Precision};
 
 /// Type of a column or tag. Lengths are declared lengths: bytes for VARCHAR, characters for NCHAR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -70,6 +70,14 @@ pub const VARCHAR_TAG_BYTES_MAX: u16 = 16_382;
 pub const NCHAR_TAG_CHARS_MAX: u16 = 4_095;
 
 impl DataType {
+    /// DECIMAL(precision, scale), or `None` if either is out of range.
+    #[must_use]
+    pub fn decimal(precision: impl TryInto<u8>, scale: impl TryInto<u8>) -> Option<Self> {
+        let (precision, scale) = (precision.try_into().ok()?, scale.try_into().ok()?);
+        ((1..=DECIMAL_DIGITS_MAX).contains(&precision) && scale <= precision)
+            .then_some(Self::Decimal { precision, scale })
+    }
+
     /// Type number in TDengine's protocols and metadata JSON.
     #[must_use]
     pub const fn wire_id(self) -> u8 {
@@ -96,7 +104,30 @@ impl DataType {
         }
     }
 
-    /// Name without length, as DESCRIBE prints it.
+    /// The length that accompanies [`Self::wire_id`]: [`Self::length`], or for DECIMAL
+    /// `length << 24 | precision << 8 | scale`.
+    #[must_use]
+    pub const fn wire_length(self) -> u32 {
+        let length = self.length() as u32;
+        match self {
+            Self::Decimal { precision, scale } => length << 24 | (precision as u32) << 8 | scale as u32,
+            _ => length,
+        }
+    }
+
+    /// [`Self::wire_length`], for the types that [`Self::wire_id`] alone does not identify.
+    #[must_use]
+    pub const fn wire_parameter(self) -> Option<u32> {
+        if self.has_length() || self.is_decimal() { Some(self.wire_length()) } else { None }
+    }
+
+    /// Name as DESCRIBE prints it: without a length, but with the precision and scale of a DECIMAL.
+    #[must_use]
+    pub fn described_name(self) -> String {
+        if self.is_decimal() { self.to_string() } else { self.name().to_owned() }
+    }
+
+    /// Name without length, precision or scale.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -192,10 +223,16 @@ impl DataType {
         )
     }
 
-    /// An integer, FLOAT or DOUBLE.
+    /// DECIMAL of any precision and scale.
+    #[must_use]
+    pub const fn is_decimal(self) -> bool {
+        matches!(self, Self::Decimal { .. })
+    }
+
+    /// An integer, FLOAT, DOUBLE or DECIMAL.
     #[must_use]
     pub const fn is_numeric(self) -> bool {
-        self.is_integer() || matches!(self, Self::Float | Self::Double)
+        self.is_integer() || matches!(self, Self::Float | Self::Double | Self::Decimal { .. })
     }
 
     /// Whether `text` fits the declared length; always true for types without one.
@@ -259,7 +296,7 @@ impl fmt::Display for DataType {
             Self::Varchar(n) | Self::NChar(n) | Self::Varbinary(n) | Self::Geometry(n) => {
                 write!(f, "{}({n})", self.name())
             }
-            Self::Decimal { precision, scale } => write!(f, "DECIMAL({precision}, {scale})"),
+            Self::Decimal { precision, scale } => write!(f, "DECIMAL({precision},{scale})"),
             _ => f.write_str(self.name()),
         }
     }

@@ -22,7 +22,7 @@ pub enum Value {
     Double(f64),
     /// TIMESTAMP in ticks of the database's precision.
     Timestamp(i64),
-    /// VARCHAR, NCHAR or JSON
+    /// VARCHAR, NCHAR or JSON, or a DECIMAL in plain notation
     Text(String),
     /// VARBINARY or GEOMETRY
     Bytes(Vec<u8>),

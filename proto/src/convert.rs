@@ -32,12 +32,13 @@ pub fn precision_from_wire(number: u32) -> Result<Precision> {
     }
 }
 
-/// A type from its wire id and declared length.
+/// A type from its [`DataType::wire_id`] and [`DataType::wire_length`].
 ///
 /// # Errors
 /// [`Code::BadRequest`] for an id that stands for none, or a length out of range.
 pub fn type_from_wire(id: u32, length: u32) -> Result<DataType> {
     let bad = || Error::with(Code::BadRequest, format!("type={id} length={length}"));
+    let [scale, precision, ..] = length.to_le_bytes();
     let length = || u16::try_from(length).map_err(|_| bad());
     Ok(match id {
         1 => DataType::Bool,
@@ -56,6 +57,7 @@ pub fn type_from_wire(id: u32, length: u32) -> Result<DataType> {
         14 => DataType::UBigInt,
         15 => DataType::Json,
         16 => DataType::Varbinary(length()?),
+        17 | 21 => DataType::decimal(precision, scale).ok_or_else(bad)?,
         20 => DataType::Geometry(length()?),
         _ => return Err(bad()),
     })
@@ -68,7 +70,7 @@ pub fn column_to_wire(column: &ColumnDef) -> v1::ColumnDef {
         id: u32::from(column.id.0),
         name: column.name.clone(),
         r#type: u32::from(column.data_type.wire_id()),
-        length: u32::from(column.data_type.length()),
+        length: column.data_type.wire_length(),
         is_key: column.is_key,
     }
 }

@@ -7,21 +7,22 @@
 //! ```text
 //! u32 rows | u16 columns | u16 zero
 //! per column: u8 physical type | u8 flags (bit 0: has a validity bitmap) | Utf8, Binary: u16 zero, u32 data length
+//!             | Decimal128: u8 precision, u8 scale
 //! then per column: [validity bitmap] [values, or 32-bit offsets and data]
 //! ```
 //!
-//! A buffer starts on 8 bytes, on 64 where it has 4 KiB or more, counted from the start of the byte string that the
-//! frame lies in. Bits of a bitmap past the last row are zero.
+//! A buffer starts on 8 bytes, on 16 for decimals, on 64 where it has 4 KiB or more, counted from the start of the
+//! byte string that the frame lies in. Bits of a bitmap past the last row are zero.
 
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{
-    ArrowPrimitiveType, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
+    ArrowPrimitiveType, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
     TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, UInt8Type, UInt16Type,
     UInt32Type, UInt64Type,
 };
-use arrow_array::{Array, ArrayRef, BooleanArray, PrimitiveArray, make_array};
+use arrow_array::{Array, ArrayRef, BooleanArray, Decimal128Array, PrimitiveArray, make_array};
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow_data::ArrayData;
 use arrow_schema::{DataType, TimeUnit};
@@ -77,6 +78,9 @@ pub struct SomeColumns {
 
 const HEADER_BYTES: usize = 8;
 const HAS_VALIDITY: u8 = 1;
+const DECIMAL: u8 = 17;
+/// Width and alignment of a decimal value.
+const DECIMAL_BYTES: usize = size_of::<i128>();
 const WIDE_BUFFER_BYTES: usize = 4_096;
 
 fn align(position: usize, buffer_bytes: usize) -> usize {
@@ -102,6 +106,9 @@ fn type_number(data_type: &DataType) -> Option<u8> {
         DataType::Timestamp(TimeUnit::Microsecond, None) => 14,
         DataType::Timestamp(TimeUnit::Nanosecond, None) => 15,
         DataType::Binary => 16,
+        DataType::Decimal128(precision, scale) => {
+            model::DataType::decimal(*precision, *scale).map(|_| DECIMAL)?
+        }
         _ => return None,
     })
 }
@@ -212,7 +219,8 @@ pub fn bytes_of(column: &ArrayRef) -> usize {
     let values = rows_bytes(column, 0..column.len());
     let validity = if column.null_count() > 0 { column.len() / 8 + 8 } else { 0 };
     let buffers = 1 + usize::from(variable(column).is_some());
-    values + validity + buffers * align(1, values)
+    let padding = if matches!(column.data_type(), DataType::Decimal128(..)) { DECIMAL_BYTES } else { 0 };
+    values + validity + buffers * align(1, values) + padding
 }
 
 fn encode_descriptor(columns: &[ArrayRef], out: &mut Vec<u8>) -> Result<(), FrameError> {
@@ -231,6 +239,9 @@ fn encode_descriptor(columns: &[ArrayRef], out: &mut Vec<u8>) -> Result<(), Fram
             .ok_or_else(|| FrameError::UnsupportedType(column.data_type().clone()))?;
         let flags = if column.null_count() > 0 { HAS_VALIDITY } else { 0 };
         out.extend_from_slice(&[number, flags]);
+        if let DataType::Decimal128(precision, scale) = column.data_type() {
+            out.extend_from_slice(&[*precision, scale.cast_unsigned()]);
+        }
         if let Some((offsets, _)) = variable(column) {
             let bytes = offsets.last().copied().unwrap_or(0) - offsets.first().copied().unwrap_or(0);
             out.extend_from_slice(&[0; 2]);
@@ -277,6 +288,11 @@ fn encode_column(column: &ArrayRef, out: &mut Vec<u8>) -> Result<(), FrameError>
         put(data.get(range).unwrap_or_default(), out);
         return Ok(());
     }
+    if let Some(decimals) = column.as_primitive_opt::<Decimal128Type>() {
+        out.resize(out.len().next_multiple_of(DECIMAL_BYTES), 0);
+        put(decimals.values().inner().as_slice(), out);
+        return Ok(());
+    }
     with_primitive!(column.data_type(), Err(FrameError::UnsupportedType(column.data_type().clone())), |T| {
         put(column.as_primitive::<T>().values().inner().as_slice(), out);
         Ok(())
@@ -312,7 +328,7 @@ pub fn decode_some(
     let mut descriptors = Vec::with_capacity(usize::from(count).min(HEADER_BYTES * 512));
     for _ in 0..count {
         let [number, flags] = reader.u16()?.to_le_bytes();
-        let data_type = data_type_of(number).ok_or(FrameError::UnknownType(number))?;
+        let data_type = reader.data_type(number)?;
         let data_len = if matches!(data_type, DataType::Utf8 | DataType::Binary) {
             reader.u16()?;
             usize::try_from(reader.u32()?).map_err(|_| FrameError::Shape("too much text"))?
@@ -354,6 +370,25 @@ impl Reader<'_> {
         self.take().map(u32::from_le_bytes)
     }
 
+    /// The type with this number, and its parameters if it has any.
+    fn data_type(&mut self, number: u8) -> Result<DataType, FrameError> {
+        if number != DECIMAL {
+            return data_type_of(number).ok_or(FrameError::UnknownType(number));
+        }
+        let [precision, scale] = self.take()?;
+        let data_type = DataType::Decimal128(precision, scale.cast_signed());
+        if type_number(&data_type).is_some() {
+            Ok(data_type)
+        } else {
+            Err(FrameError::UnsupportedType(data_type))
+        }
+    }
+
+    fn decimals(&mut self, rows: usize, alignment: usize) -> Result<Buffer, FrameError> {
+        self.position = self.position.next_multiple_of(DECIMAL_BYTES);
+        self.buffer(rows.saturating_mul(DECIMAL_BYTES), alignment)
+    }
+
     /// The next buffer of `len` bytes, aligned in memory for values of `alignment` bytes.
     fn buffer(&mut self, len: usize, alignment: usize) -> Result<Buffer, FrameError> {
         let start = align(self.position, len);
@@ -392,6 +427,10 @@ impl Reader<'_> {
                 let builder = ArrayData::builder(data_type).len(rows).add_buffer(offsets).add_buffer(data);
                 Ok(make_array(builder.nulls(nulls).build()?))
             }
+            DataType::Decimal128(..) => {
+                let values = ScalarBuffer::new(self.decimals(rows, DECIMAL_BYTES)?, 0, rows);
+                Ok(Arc::new(Decimal128Array::try_new(values, nulls)?.with_data_type(data_type)))
+            }
             other => with_primitive!(&other, Err(FrameError::UnsupportedType(other.clone())), |T| {
                 self.primitive::<T>(rows, nulls)
             }),
@@ -412,6 +451,7 @@ impl Reader<'_> {
         }
         let len = match data_type {
             DataType::Boolean => bits,
+            DataType::Decimal128(..) => return self.decimals(rows, 1).map(drop),
             DataType::Utf8 | DataType::Binary => {
                 self.buffer(rows.saturating_add(1).saturating_mul(size_of::<i32>()), 1)?;
                 data_len
@@ -583,6 +623,47 @@ mod tests {
             }
             bytes.truncate(cut.index(bytes.len() + 1));
             let _ = decode(&Bytes::from(bytes), 0);
+        }
+    }
+
+    fn decimal_frame() -> (Vec<ArrayRef>, Vec<u8>) {
+        let decimals = Decimal128Array::from(vec![Some(-2), None]).with_precision_and_scale(20, 3).unwrap();
+        let columns: Vec<ArrayRef> = vec![Arc::new(decimals), Arc::new(BooleanArray::from(vec![true, true]))];
+        let mut bytes = Vec::new();
+        encode(&columns, &mut bytes).unwrap();
+        (columns, bytes)
+    }
+
+    #[test]
+    fn golden_decimal_frame_decodes_at_any_address() {
+        let (columns, bytes) = decimal_frame();
+        let descriptor = [2, 0, 0, 0, 2, 0, 0, 0, 17, 1, 20, 3, 1, 0, 0, 0];
+        assert_eq!(bytes, [&descriptor[..], &[1], &[0; 15], &[0xFE], &[0xFF; 15], &[0; 16], &[3]].concat());
+        for shift in 0..16 {
+            let shifted = Bytes::from([vec![0; shift], bytes.clone()].concat()).slice(shift..);
+            assert_eq!(decode(&shifted, 0).unwrap().columns, columns);
+            assert_eq!(
+                decode_some(&shifted, 0, |at| at == 1).unwrap().columns,
+                [None, Some(columns[1].clone())]
+            );
+        }
+    }
+
+    #[test]
+    fn fuzz_every_byte_of_a_decimal_frame() {
+        let (_, bytes) = decimal_frame();
+        for at in 0..bytes.len() {
+            assert!(decode(&Bytes::copy_from_slice(&bytes[..at]), 0).is_err());
+            for byte in 0..=u8::MAX {
+                let mut changed = bytes.clone();
+                changed[at] = byte;
+                let is_valid = decode(&changed.into(), 0).is_ok();
+                match at {
+                    10 => assert_eq!(is_valid, (3..=38).contains(&byte), "precision={byte}"),
+                    11 => assert_eq!(is_valid, byte <= 20, "scale={byte}"),
+                    _ => {}
+                }
+            }
         }
     }
 }

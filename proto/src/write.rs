@@ -7,8 +7,10 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::Decimal128Type;
 use arrow_array::{Array, ArrayRef};
-use model::{ColumnId, TableUid, Value};
+use model::{ColumnId, DataType, Decimal, Result, TableUid, Value};
 
 /// Rows of one super table (any number of its children) or of one normal table, all with the same supplied columns, all
 /// for one vgroup.
@@ -61,6 +63,20 @@ impl WriteBlock {
     #[must_use]
     pub fn rows(&self) -> usize {
         self.columns.first().map_or(0, |(_, column)| column.len())
+    }
+}
+
+/// Checks the values of a DECIMAL column against its precision, which Arrow does not enforce. Other types pass.
+///
+/// # Errors
+/// [`model::Code::DecimalOverflow`] with the first value that is too large.
+pub fn check_precision(column: &str, data_type: DataType, values: &dyn Array) -> Result<()> {
+    let DataType::Decimal { precision, scale } = data_type else { return Ok(()) };
+    let Some(values) = values.as_primitive_opt::<Decimal128Type>() else { return Ok(()) };
+    let limit = 10_u128.saturating_pow(precision.into());
+    match values.iter().flatten().find(|value| value.unsigned_abs() >= limit) {
+        Some(unscaled) => Err(Decimal::overflow(column, data_type, Decimal { unscaled, scale })),
+        None => Ok(()),
     }
 }
 

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use arrow_array::builder::{
-    ArrayBuilder, BinaryBuilder, BooleanBuilder, Float32Builder, Float64Builder, Int8Builder, Int16Builder,
-    Int32Builder, Int64Builder, StringBuilder, TimestampMicrosecondBuilder, TimestampMillisecondBuilder,
-    TimestampNanosecondBuilder, UInt8Builder, UInt16Builder, UInt32Builder, UInt64Builder,
+    ArrayBuilder, BinaryBuilder, BooleanBuilder, Decimal128Builder, Float32Builder, Float64Builder,
+    Int8Builder, Int16Builder, Int32Builder, Int64Builder, StringBuilder, TimestampMicrosecondBuilder,
+    TimestampMillisecondBuilder, TimestampNanosecondBuilder, UInt8Builder, UInt16Builder, UInt32Builder,
+    UInt64Builder,
 };
 use arrow_array::{Array, ArrayRef};
-use model::{Code, DataType, Error, Precision, Result, Value};
+use model::{Code, DataType, Decimal, DecimalText, Error, Precision, Result, Value};
+use proto::write::check_precision;
 
 use crate::decode::Column;
 
@@ -64,7 +66,8 @@ pending! {
     Bool(BooleanBuilder), Int8(Int8Builder), Int16(Int16Builder), Int32(Int32Builder), Int64(Int64Builder),
     UInt8(UInt8Builder), UInt16(UInt16Builder), UInt32(UInt32Builder), UInt64(UInt64Builder),
     Float(Float32Builder), Double(Float64Builder), Text(StringBuilder), Bytes(BinaryBuilder),
-    Ms(TimestampMillisecondBuilder), Us(TimestampMicrosecondBuilder), Ns(TimestampNanosecondBuilder)
+    Ms(TimestampMillisecondBuilder), Us(TimestampMicrosecondBuilder), Ns(TimestampNanosecondBuilder),
+    Decimal(Decimal128Builder)
 }
 
 impl Pending {
@@ -86,6 +89,7 @@ impl Pending {
             (DataType::Timestamp, Precision::Ms) => Self::Ms(empty!(TimestampMillisecondBuilder)),
             (DataType::Timestamp, Precision::Us) => Self::Us(empty!(TimestampMicrosecondBuilder)),
             (DataType::Timestamp, Precision::Ns) => Self::Ns(empty!(TimestampNanosecondBuilder)),
+            (DataType::Decimal { .. }, _) => Self::Decimal(empty!(Decimal128Builder)),
             (other, _) => return Err(Error::not_supported(format!("writing columns of type {other}"))),
         })
     }
@@ -123,7 +127,8 @@ impl ColumnBuilder {
     /// Appends an integer to a numeric column, or an epoch time in the database's precision to a TIMESTAMP column.
     ///
     /// # Errors
-    /// [`Code::OutOfRange`] if the value does not fit, [`Code::WrongValueType`] for any other column.
+    /// [`Code::OutOfRange`] if the value does not fit ([`Code::DecimalOverflow`] for DECIMAL),
+    /// [`Code::WrongValueType`] for any other column.
     pub fn append_i64(&mut self, value: i64) -> Result<()> {
         let column = &self.column;
         macro_rules! narrow {
@@ -148,6 +153,7 @@ impl ColumnBuilder {
             Pending::Float(b) => b.append_value(value as f32),
             #[expect(clippy::cast_precision_loss, reason = "what a float column is for")]
             Pending::Double(b) => b.append_value(value as f64),
+            Pending::Decimal(_) => return self.append_decimal_text(&value.to_string()),
             Pending::Bool(_) | Pending::Text(_) | Pending::Bytes(_) => {
                 return Err(self.column_error(Code::WrongValueType, &value));
             }
@@ -155,7 +161,7 @@ impl ColumnBuilder {
         Ok(())
     }
 
-    /// Appends a number to a FLOAT or DOUBLE column.
+    /// Appends a number to a FLOAT or DOUBLE column, or to a DECIMAL column as [`Self::append_decimal`] does.
     ///
     /// # Errors
     /// [`Code::WrongValueType`] for any other column.
@@ -164,12 +170,42 @@ impl ColumnBuilder {
             #[expect(clippy::cast_possible_truncation, reason = "FLOAT keeps what 32 bits hold")]
             Pending::Float(b) => b.append_value(value as f32),
             Pending::Double(b) => b.append_value(value),
+            Pending::Decimal(_) => return self.append_decimal_text(&format!("{value:?}")),
             _ => return Err(self.column_error(Code::WrongValueType, &value)),
         }
         Ok(())
     }
 
-    /// Appends text to a VARCHAR or NCHAR column.
+    /// Appends to a DECIMAL column. Digits past its scale are rounded half away from zero.
+    ///
+    /// # Errors
+    /// [`Code::DecimalOverflow`] if the value does not fit, [`Code::WrongValueType`] for any other column.
+    pub fn append_decimal(&mut self, value: Decimal) -> Result<()> {
+        match (&mut self.pending, self.column.data_type) {
+            (Pending::Decimal(b), DataType::Decimal { precision, scale })
+                if value.scale == scale && value.fits(precision) =>
+            {
+                b.append_value(value.unscaled);
+                Ok(())
+            }
+            _ => self.append_decimal_text(&value.to_string()),
+        }
+    }
+
+    fn append_decimal_text(&mut self, text: &str) -> Result<()> {
+        let (Pending::Decimal(b), DataType::Decimal { precision, scale }, Some(number)) =
+            (&mut self.pending, self.column.data_type, DecimalText::parse(text))
+        else {
+            return Err(self.column_error(Code::WrongValueType, &text));
+        };
+        let value = number
+            .round(precision, scale)
+            .ok_or_else(|| refusal(&self.column, Code::DecimalOverflow, &text))?;
+        b.append_value(value.unscaled);
+        Ok(())
+    }
+
+    /// Appends text to a VARCHAR or NCHAR column, or numeric text to a DECIMAL column as [`Self::append_decimal`] does.
     ///
     /// # Errors
     /// [`Code::ValueTooLong`] past the declared length, [`Code::WrongValueType`] for any other column.
@@ -179,6 +215,7 @@ impl ColumnBuilder {
         }
         match &mut self.pending {
             Pending::Text(b) => b.append_value(value),
+            Pending::Decimal(_) => return self.append_decimal_text(value),
             _ => return Err(self.column_error(Code::WrongValueType, &value)),
         }
         Ok(())
@@ -223,9 +260,13 @@ impl ColumnBuilder {
             Value::Int(v) | Value::Timestamp(v) => self.append_i64(*v)?,
             Value::UInt(v) => match (&mut self.pending, i64::try_from(*v)) {
                 (Pending::UInt64(b), _) => b.append_value(*v),
+                (Pending::Decimal(_), _) => self.append_decimal_text(&v.to_string())?,
                 (_, Ok(v)) => self.append_i64(v)?,
                 (_, Err(_)) => return Err(self.column_error(Code::OutOfRange, v)),
             },
+            Value::Float(v) if self.column.data_type.is_decimal() => {
+                self.append_decimal_text(&format!("{v:?}"))?
+            }
             Value::Float(v) => self.append_f64(f64::from(*v))?,
             Value::Double(v) => self.append_f64(*v)?,
             Value::Text(v) => self.append_str(v)?,
@@ -238,10 +279,9 @@ impl ColumnBuilder {
     ///
     /// # Errors
     /// [`Code::WrongValueType`] if the array does not have the column's [Arrow type](DataType::arrow).
+    /// [`Code::DecimalOverflow`] if a value has more digits than a DECIMAL column.
     pub fn append_array(&mut self, array: ArrayRef) -> Result<()> {
-        if *array.data_type() != self.column.data_type.arrow(self.column.precision) {
-            return Err(self.column_error(Code::WrongValueType, array.data_type()));
-        }
+        self.takes(&array, array.len())?;
         self.seal();
         self.chunk_rows += array.len();
         self.chunks.push(array);
@@ -256,7 +296,7 @@ impl ColumnBuilder {
         if array.len() != rows {
             return Err(self.column_error(Code::ColumnCount, &format!("{} of {rows} rows", array.len())));
         }
-        Ok(())
+        check_precision(&self.column.name, self.column.data_type, array)
     }
 
     /// The values given so far; the column goes on without them.
@@ -279,10 +319,20 @@ impl ColumnBuilder {
         Ok(())
     }
 
+    fn finish_pending(&mut self) -> ArrayRef {
+        match &mut self.pending {
+            Pending::Decimal(b) => {
+                Arc::new(b.finish().with_data_type(self.column.data_type.arrow(self.column.precision)))
+            }
+            pending => pending.finish(),
+        }
+    }
+
     fn seal(&mut self) {
         if self.pending.len() > 0 {
             self.chunk_rows += self.pending.len();
-            self.chunks.push(self.pending.finish());
+            let chunk = self.finish_pending();
+            self.chunks.push(chunk);
         }
     }
 
@@ -292,7 +342,7 @@ impl ColumnBuilder {
         self.chunk_rows = 0;
         let mut chunks = std::mem::take(&mut self.chunks);
         match (chunks.len(), chunks.pop()) {
-            (_, None) => Ok(self.pending.finish()),
+            (_, None) => Ok(self.finish_pending()),
             (1, Some(only)) => Ok(only),
             (_, Some(last)) => {
                 chunks.push(last);

@@ -38,10 +38,11 @@ impl Engine {
             Arc::new(StringArray::from_iter_values(rows.iter().map(|(column, _)| f(column))))
         };
         let lengths = Int32Array::from_iter_values(rows.iter().map(|(c, _)| i32::from(c.data_type.length())));
+        let types = StringArray::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_name()));
         let word = DataType::Varchar(64);
         Outcome::rows([
             ("field", word, text(|c| &c.name)),
-            ("type", word, text(|c| c.data_type.name())),
+            ("type", word, Arc::new(types)),
             ("length", DataType::Int, Arc::new(lengths)),
             ("note", word, Arc::new(StringArray::from_iter_values(rows.iter().map(|(_, note)| *note)))),
             ("encode", word, text(|c| c.encoding.map_or("disabled", model::Encoding::as_str))),

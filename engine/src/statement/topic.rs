@@ -164,7 +164,7 @@ fn schema_json(columns: &[OutputColumn]) -> String {
     for (at, column) in columns.iter().enumerate() {
         let comma = if at == 0 { "" } else { "," };
         let name = serde_json::Value::from(column.name.as_str());
-        let (data_type, length) = (column.data_type.name(), column.data_type.length());
+        let (data_type, length) = (column.data_type.described_name(), column.data_type.length());
         // Writing to a string cannot fail.
         let _ = write!(text, "{comma}{{\"name\":{name},\"type\":\"{data_type}\",\"length\":{length}}}");
     }

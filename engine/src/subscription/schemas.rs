@@ -40,7 +40,7 @@ impl Announced {
                 let columns = schema.columns.iter().map(|(name, data_type)| v1::ResultColumn {
                     name: name.clone(),
                     r#type: u32::from(data_type.wire_id()),
-                    length: u32::from(data_type.length()),
+                    length: data_type.wire_length(),
                     precision,
                 });
                 (id, Some(v1::StreamSchema { id, columns: columns.collect() }))

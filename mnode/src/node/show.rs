@@ -233,7 +233,11 @@ fn topic_row(catalog: &Catalog, topic: &TopicInfo) -> TopicRow {
 fn columns_json(stable: &StableInfo) -> String {
     let column = |c: &model::ColumnDef| {
         let name = serde_json::Value::from(c.name.as_str());
-        format!(r#"{{"name":{name},"type":"{}","length":{}}}"#, c.data_type.name(), c.data_type.length())
+        format!(
+            r#"{{"name":{name},"type":"{}","length":{}}}"#,
+            c.data_type.described_name(),
+            c.data_type.length()
+        )
     };
     let columns: Vec<_> = stable.schema.columns.iter().map(column).collect();
     format!("[{}]", columns.join(","))

@@ -168,7 +168,7 @@ fn column_to_wire(column: &OutputColumn) -> v1::ResultColumn {
     v1::ResultColumn {
         name: column.name.clone(),
         r#type: u32::from(column.data_type.wire_id()),
-        length: u32::from(column.data_type.length()),
+        length: column.data_type.wire_length(),
         precision: precision_to_wire(column.precision),
     }
 }

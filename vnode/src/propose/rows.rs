@@ -6,7 +6,7 @@ use arrow_array::{Array, ArrayRef};
 use arrow_schema::{DataType as Arrow, TimeUnit};
 use model::{Code, ColumnId, DataType, Error, Precision, Result, TableSchema};
 use proto::keys::RowKeys;
-use proto::write::TableRun;
+use proto::write::{TableRun, check_precision};
 
 use super::Context;
 
@@ -50,6 +50,7 @@ pub(super) fn shape_columns(
             return Err(bad(format!("columns differ in length: {}", column.name)));
         }
         check_lengths(column.data_type, values, &column.name)?;
+        check_precision(&column.name, column.data_type, values)?;
         placed.push((at, *id, values.clone()));
     }
     placed.sort_by_key(|(at, ..)| *at);
@@ -134,4 +135,31 @@ pub(crate) fn ticks(values: &ArrayRef) -> Option<&[i64]> {
         }
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow_array::{Decimal128Array, TimestampMillisecondArray};
+
+    use super::*;
+
+    #[test]
+    fn decimals_must_have_the_scale_and_fit_the_precision() {
+        let columns =
+            vec![("ts".into(), DataType::Timestamp), ("v".into(), DataType::decimal(4, 2).unwrap())];
+        let schema = TableSchema::new(columns, vec![]);
+        let refusal = |value, scale| {
+            let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![1]));
+            let values = Decimal128Array::from_value(value, 1).with_precision_and_scale(4, scale).unwrap();
+            let columns = [(ColumnId::TIMESTAMP, times), (schema.columns[1].id, Arc::new(values))];
+            shape_columns(&schema, Precision::Ms, &columns).err().map(|error| error.code())
+        };
+        assert_eq!(refusal(-9_999, 2), None);
+        assert_eq!(refusal(1, 3), Some(Code::WrongValueType));
+        for value in [10_000, -10_000, i128::MIN] {
+            assert_eq!(refusal(value, 2), Some(Code::DecimalOverflow));
+        }
+    }
 }

@@ -76,8 +76,8 @@ fn put_column(column: &ColumnDef, out: &mut String) {
     out.push_str(r#"{"name":"#);
     put_str(&column.name, out);
     out.push_str(&format!(r#","type":{}"#, column.data_type.wire_id()));
-    if column.data_type.has_length() {
-        out.push_str(&format!(r#","length":{}"#, column.data_type.length()));
+    if let Some(length) = column.data_type.wire_parameter() {
+        out.push_str(&format!(r#","length":{length}"#));
     }
 }
 
@@ -206,8 +206,8 @@ fn put_member(name: &str, value: &str, out: &mut String) {
 fn put_typed(name: &str, data_type: DataType, out: &mut String) {
     put_member("colName", name, out);
     out.push_str(&format!(r#","colType":{}"#, data_type.wire_id()));
-    if data_type.has_length() {
-        out.push_str(&format!(r#","colLength":{}"#, data_type.length()));
+    if let Some(length) = data_type.wire_parameter() {
+        out.push_str(&format!(r#","colLength":{length}"#));
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Like the table index, they are stored between the last row group and the footer; the footer key
 //! `tidemark.blocks` locates them. Tables with few rows in the file have no blocks, because reading the rows is as
-//! fast and the sums would be larger than the data.
+//! fast and the sums would be larger than the data. DECIMAL columns have no sums, because these are 64 bits wide.
 
 use std::ops::Range;
 
@@ -65,7 +65,7 @@ impl BlockSumsWriter {
             let id = field.metadata().get(PARQUET_FIELD_ID_META_KEY).and_then(|id| id.parse::<i32>().ok());
             let id = id.filter(|id| !matches!(*id, FIELD_TBNAME | FIELD_PRESENCE));
             if let Some(id) = id.and_then(|id| u16::try_from(id).ok())
-                && field.data_type().is_numeric()
+                && (field.data_type().is_integer() || field.data_type().is_floating())
             {
                 indexes.push(index);
                 columns.push(ColumnId(id));

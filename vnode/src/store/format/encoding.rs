@@ -55,12 +55,15 @@ fn candidates(data_type: &DataType) -> &'static [Choice] {
         | DataType::UInt16
         | DataType::UInt32
         | DataType::UInt64
+        | DataType::Decimal128(..=18, _)
         | DataType::Timestamp(..) => &[
             Plain(Encoding::DELTA_BINARY_PACKED),
             Dictionary,
             Plain(Encoding::BYTE_STREAM_SPLIT),
             Plain(Encoding::PLAIN),
         ],
+        // Past 18 digits, Parquet stores decimals as fixed-length byte arrays instead of integers.
+        DataType::Decimal128(..) => &[Plain(Encoding::BYTE_STREAM_SPLIT), Dictionary, Plain(Encoding::PLAIN)],
         DataType::Utf8 | DataType::Binary => {
             &[Dictionary, Plain(Encoding::DELTA_LENGTH_BYTE_ARRAY), Plain(Encoding::DELTA_BYTE_ARRAY)]
         }

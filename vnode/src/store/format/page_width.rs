@@ -1,13 +1,14 @@
 //! Estimates decoded row sizes from the page index. Decoded rows can be far larger than encoded ones, so readers
 //! need this to bound the memory of a batch.
 
-use parquet::basic::Type;
+use parquet::basic::{ConvertedType, Type};
 use parquet::file::metadata::ParquetMetaData;
 
 /// Average decoded bytes per row in the widest page of a leaf column. Single rows within a page may be wider.
 pub(crate) fn row_bytes_max(metadata: &ParquetMetaData, leaf: usize) -> u64 {
     let column = metadata.file_metadata().schema_descr().column(leaf);
     match column.physical_type() {
+        _ if column.converted_type() == ConvertedType::DECIMAL => size_of::<i128>() as u64,
         Type::BOOLEAN => 1,
         Type::INT32 | Type::FLOAT => 4,
         Type::INT64 | Type::DOUBLE => 8,

@@ -287,6 +287,7 @@ impl BatchBuilder {
             DataType::UInt64 => UInt64Type,
             DataType::Float32 => Float32Type,
             DataType::Float64 => Float64Type,
+            DataType::Decimal128(..) => Decimal128Type,
             DataType::Timestamp(TimeUnit::Millisecond, _) => TimestampMillisecondType,
             DataType::Timestamp(TimeUnit::Microsecond, _) => TimestampMicrosecondType,
             DataType::Timestamp(TimeUnit::Nanosecond, _) => TimestampNanosecondType,
