@@ -722,6 +722,13 @@ pub enum Expr {
     },
     /// A literal: [`Value::Int`] ([`Value::UInt`] from 2^63), Double, Text, Bool or Null.
     Literal(Value),
+    /// A number with more digits than BIGINT UNSIGNED or DOUBLE is sure to hold.
+    LongNumber {
+        /// The clipped integer or nearest DOUBLE.
+        value: Value,
+        /// As written, for use with a DECIMAL.
+        text: String,
+    },
     /// A string that begins with `\x`, unescaped: hexadecimal beside a binary value, ordinary text elsewhere.
     HexText(String),
     /// A duration as a value: BIGINT ticks.

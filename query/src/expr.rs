@@ -8,7 +8,7 @@ use datafusion::execution::context::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, lit};
 use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
-use model::{DataType, Error, Precision, Result};
+use model::{DataType, Decimal, Error, Precision, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::error::from_datafusion;
@@ -71,6 +71,10 @@ impl Ty {
         self.data.is_some_and(DataType::is_integer)
     }
 
+    pub(crate) fn is_decimal(self) -> bool {
+        self.data.is_some_and(DataType::is_decimal)
+    }
+
     pub(crate) fn is_float(self) -> bool {
         matches!(self.data, Some(DataType::Float | DataType::Double))
     }
@@ -100,11 +104,13 @@ pub(crate) struct Typed {
     pub(crate) timeline: bool,
     /// It is a text constant written as `'\x..'`.
     pub(crate) hex: bool,
+    /// The exact text of a numeric constant whose value in `expr` may be rounded or clipped.
+    pub(crate) digits: Option<Arc<str>>,
 }
 
 impl Typed {
     pub(crate) fn new(expr: Expr, ty: Ty) -> Self {
-        Self { expr, ty, timeline: false, hex: false }
+        Self { expr, ty, timeline: false, hex: false, digits: None }
     }
 
     pub(crate) fn null() -> Self {
@@ -154,6 +160,18 @@ impl Typed {
         }
     }
 
+    /// A numeric constant as text with all of its digits.
+    pub(crate) fn number_text(&self) -> Option<String> {
+        let constant = self.constant().filter(|value| self.ty.is_numeric() && !value.is_null())?;
+        Some(match (&self.digits, constant) {
+            (Some(digits), _) => digits.to_string(),
+            (None, &ScalarValue::Decimal128(Some(unscaled), _, scale)) => {
+                Decimal { unscaled, scale: scale.cast_unsigned() }.to_string()
+            }
+            (None, other) => other.to_string(),
+        })
+    }
+
     /// A text constant.
     pub(crate) fn text(&self) -> Option<&str> {
         match self.constant()? {
@@ -185,7 +203,7 @@ impl Typed {
     pub(crate) fn arrow_cast(self, to: DataType) -> Result<Self> {
         let ty = Ty::of(to, self.ty.precision);
         if self.ty.arrow() == ty.arrow() {
-            return Ok(Self { ty, ..self });
+            return Ok(Self { ty, digits: None, ..self });
         }
         if let Some(value) = self.constant() {
             let value = value.cast_to(&ty.arrow()).map_err(from_datafusion)?;

@@ -11,7 +11,7 @@ mod time;
 
 use std::borrow::Cow;
 
-use model::{Code, DataType, DurationLiteral, Error, Value};
+use model::{Code, DataType, Decimal, DurationLiteral, Error, Value};
 
 pub use builder::ColumnBuilder;
 pub use time::LiteralContext;
@@ -74,6 +74,8 @@ pub enum Misfit {
     Invalid(&'static str),
     /// A number outside the type's range.
     Overflow(&'static str),
+    /// Too many digits before the point for this DECIMAL type.
+    DecimalOverflow(DataType),
     /// An empty string for an integer.
     Empty,
     /// No number that FLOAT or DOUBLE hold.
@@ -105,6 +107,7 @@ impl Misfit {
         match self {
             Self::Invalid(word) => format!("invalid {word} data").into(),
             Self::Overflow(word) => format!("{word} data overflow").into(),
+            Self::DecimalOverflow(_) => "decimal value overflow".into(),
             Self::Empty => "invalid numeric data".into(),
             Self::IllegalFloat => "illegal float data".into(),
             Self::IllegalDouble => "illegal double data".into(),
@@ -124,6 +127,9 @@ impl Misfit {
     pub fn into_error(self, near: &str, column: &str) -> Error {
         match self {
             Self::TooLong => Error::with(Code::ValueTooLong, column),
+            Self::DecimalOverflow(data_type) => {
+                Decimal::overflow(column, data_type, near.split([',', ')', ' ']).next().unwrap_or(near))
+            }
             Self::OutOfRange => Error::of(Code::TimestampOutOfRange),
             Self::Hex => Error::with(Code::InvalidVarbinary, column),
             _ => Error::text(Code::InsertSyntax, format!("syntax error near '{near}' ({})", self.reason()))
@@ -160,6 +166,9 @@ pub fn parse_value(data_type: DataType, raw: Raw<'_>, context: &LiteralContext) 
         DataType::UBigInt => Value::UInt(number::integer::<u64>(raw)?),
         DataType::Float => Value::Float(number::float(raw)?),
         DataType::Double => Value::Double(number::double(raw)?),
+        DataType::Decimal { precision, scale } => {
+            Value::Text(number::decimal(raw, precision, scale)?.to_string())
+        }
         DataType::Timestamp => Value::Timestamp(context.ticks(raw)?),
         _ => return Err(Misfit::Symbol),
     })

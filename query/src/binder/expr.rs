@@ -10,6 +10,7 @@ use crate::binder::scope::Scope;
 use crate::expr::{Ty, Typed, binary};
 use crate::function::coerce::{self, to_double};
 use crate::function::compare::{compare, null_as_false, to_condition, unify};
+use crate::function::decimal::{self, unary::Unary};
 use crate::function::{
     self, BindContext, Call, Function, Kind, cast, conditional, long_integers, math, pattern, time,
 };
@@ -63,6 +64,9 @@ impl<'a> Binder<'a, '_> {
         }
         match expr {
             Expr::Literal(value) => Ok(self.literal(value)),
+            Expr::LongNumber { value, text } => {
+                Ok(Typed { digits: Some(text.as_str().into()), ..self.literal(value) })
+            }
             Expr::HexText(text) => Ok(Typed { hex: true, ..self.literal(&Value::Text(text.clone())) }),
             Expr::Duration(duration) => self.duration(*duration),
             Expr::TypedTimestamp(text) => {
@@ -130,15 +134,21 @@ impl<'a> Binder<'a, '_> {
 
     fn negate(&mut self, inner: &Expr) -> Result<Typed> {
         let value = self.value(inner)?;
+        if value.ty.is_decimal() {
+            return Unary::Negate.bind(value, None);
+        }
+        let digits = value.number_text().filter(|_| value.digits.is_some() || value.ty.is_unsigned());
+        let digits =
+            digits.map(|text| text.strip_prefix('-').map_or_else(|| format!("-{text}").into(), Into::into));
         if let Some(constant) = value.constant()
             && value.ty.is_numeric()
             && !value.ty.is_unsigned()
             && let Ok(negated) = constant.arithmetic_negate()
         {
-            return Ok(Typed::literal(negated, value.ty));
+            return Ok(Typed { digits, ..Typed::literal(negated, value.ty) });
         }
         let double = to_double(value)?;
-        Typed::double(DfExpr::Negative(Box::new(double.expr))).folded()
+        Typed { digits, ..Typed::double(DfExpr::Negative(Box::new(double.expr))) }.folded()
     }
 
     fn arithmetic(&mut self, left: &Expr, op: Operator, right: &Expr) -> Result<Typed> {
@@ -146,6 +156,9 @@ impl<'a> Binder<'a, '_> {
             return Ok(time);
         }
         let (l, r) = (self.value(left)?, self.value(right)?);
+        if let Some(exact) = decimal::arithmetic::bind(&l, op, &r)? {
+            return Ok(exact);
+        }
         let zone = self.cx.session.zone;
         match op {
             Operator::BitwiseAnd | Operator::BitwiseOr => {

@@ -159,7 +159,7 @@ fn argument_text(arg: &Expr) -> String {
     match arg {
         Expr::Column { qualifier: Some(q), name, .. } => format!("{q}.{name}"),
         Expr::Column { qualifier: None, name, .. } => name.clone(),
-        Expr::Literal(value) => value.to_string(),
+        Expr::Literal(value) | Expr::LongNumber { value, .. } => value.to_string(),
         _ => "..".to_owned(),
     }
 }

@@ -11,6 +11,7 @@ pub(crate) fn walk(expr: &Expr, f: &mut dyn FnMut(&Expr) -> bool) {
     match expr {
         Expr::Column { .. }
         | Expr::Literal(_)
+        | Expr::LongNumber { .. }
         | Expr::Duration(_)
         | Expr::HexText(_)
         | Expr::TypedTimestamp(_)

@@ -9,6 +9,7 @@ use model::{Code, Error, Result};
 use super::call::{Aggregation, Call, type_error, unit_ticks};
 use super::cast::ticks;
 use super::coerce::to_double;
+use super::decimal::{self, types::Digits, wide::wide_type};
 use super::json;
 use super::registry::Registry;
 use super::selector::{RowOrder, SelectorUdaf};
@@ -74,6 +75,11 @@ fn elapsed(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> 
 
 /// MAX minus MIN as DOUBLE. 64-bit integers are subtracted as decimals, which is exact and cannot overflow.
 fn range(value: Typed, aggregation: &mut Aggregation<'_>) -> Result<Expr> {
+    if let Some(Digits { scale, .. }) = Digits::of_decimal(value.ty) {
+        let [max, min] =
+            [df::max, df::min].map(|udaf| cast(aggregation.add(udaf(value.expr.clone())), wide_type(scale)));
+        return Ok(decimal::convert::to_double(binary(max, Operator::Minus, min)).expr);
+    }
     let wide = is_wide(value.ty);
     let value = if wide { value.expr } else { to_double(value)?.expr };
     let [max, min] = [df::max(value.clone()), df::min(value)].map(|aggregate| {

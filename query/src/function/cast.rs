@@ -1,4 +1,5 @@
 //! CAST, which never fails on bad data: numbers wrap, text gives the number it begins with, bad times are the epoch.
+//! The exception is a value that overflows a DECIMAL.
 
 use std::sync::Arc;
 
@@ -7,13 +8,14 @@ use arrow::array::{
     PrimitiveArray, StringArray,
 };
 use arrow::datatypes::{
-    Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, UInt8Type, UInt16Type, UInt32Type,
-    UInt64Type,
+    Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, UInt8Type,
+    UInt16Type, UInt32Type, UInt64Type,
 };
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue};
-use model::{Code, DataType, Error, Precision, Result, Zone};
+use model::{Code, DataType, Decimal, Error, Precision, Result, Zone};
 
+use super::decimal;
 use super::kernel::Kernel;
 use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
 use super::registry::Registry;
@@ -47,6 +49,9 @@ pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
     }
     if from.is_binary() || from.is_json() || to.is_json() {
         return Err(not_castable());
+    }
+    if to.is_decimal() {
+        return decimal::convert::to_decimal(value, to);
     }
     if from.is_timestamp() && to.is_timestamp() {
         return rescaled(value, to.precision);
@@ -118,7 +123,7 @@ fn lossless(from: Ty, to: DataType) -> bool {
             bytes <= u32::from(b)
         }
         (DataType::Varchar(a) | DataType::NChar(a), DataType::NChar(b)) => a <= b,
-        (a, DataType::Double) => a.is_numeric(),
+        (a, DataType::Double) => a.is_numeric() && !a.is_decimal(),
         (a, DataType::BigInt) => (a.is_integer() && a != DataType::UBigInt) || a == DataType::Timestamp,
         (DataType::UTinyInt | DataType::USmallInt | DataType::UInt, DataType::UBigInt) => true,
         _ => false,
@@ -162,6 +167,7 @@ fn to_integer(array: &ArrayRef) -> DfResult<Int64Array> {
         Arrow::Float32 => array.as_primitive::<Float32Type>().iter().map(|v| v.map(|v| v as i64)).collect(),
         Arrow::Float64 => array.as_primitive::<Float64Type>().iter().map(|v| v.map(|v| v as i64)).collect(),
         Arrow::UInt64 => array.as_primitive::<UInt64Type>().iter().map(|v| v.map(u64::cast_signed)).collect(),
+        Arrow::Decimal128(..) => decimal::convert::integers(array)?,
         _ => arrow::compute::cast(array, &Arrow::Int64)?.as_primitive::<Int64Type>().clone(),
     })
 }
@@ -187,6 +193,7 @@ fn to_double(array: &ArrayRef) -> DfResult<Float64Array> {
             let ticks = arrow::compute::cast(array, &Arrow::Int64)?;
             arrow::compute::cast(&ticks, &Arrow::Float64)?.as_primitive::<Float64Type>().clone()
         }
+        Arrow::Decimal128(..) => decimal::convert::doubles(array)?,
         _ => arrow::compute::cast(array, &Arrow::Float64)?.as_primitive::<Float64Type>().clone(),
     })
 }
@@ -231,6 +238,10 @@ fn to_text(array: &ArrayRef, target: DataType) -> DfResult<StringArray> {
             .collect(),
         Arrow::UInt64 => {
             array.as_primitive::<UInt64Type>().iter().map(|v| v.map(|d| cut(d.to_string()))).collect()
+        }
+        Arrow::Decimal128(_, scale) => {
+            let text = |unscaled| cut(Decimal { unscaled, scale: scale.cast_unsigned() }.to_string());
+            array.as_primitive::<Decimal128Type>().iter().map(|v| v.map(text)).collect()
         }
         _ => to_integer(array)?.iter().map(|v| v.map(|d| cut(d.to_string()))).collect(),
     })

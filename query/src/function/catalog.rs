@@ -6,7 +6,7 @@ use model::{Code, Error, Result};
 
 use super::registry::{Category, Function, Kind, Registry};
 use super::{
-    aggregate, cast, coerce, conditional, encoding, hyperloglog, json, long_integers, math, pattern,
+    aggregate, cast, coerce, conditional, decimal, encoding, hyperloglog, json, long_integers, math, pattern,
     percentile, random, string, sum, system, time, time_format, unsupported, week, window,
 };
 
@@ -16,6 +16,7 @@ pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
     cast::register(&mut registry);
     coerce::register(&mut registry);
     conditional::register(&mut registry);
+    decimal::register(&mut registry);
     encoding::register(&mut registry);
     hyperloglog::register(&mut registry);
     json::register(&mut registry);

@@ -8,7 +8,7 @@ use model::{Code, DataType, Error, Precision, Result, Zone};
 use super::kernel::Kernel;
 use super::number_text::prefix_double;
 use super::registry::Registry;
-use super::{cast, json};
+use super::{cast, decimal, json};
 use crate::error::to_datafusion;
 use crate::expr::{Ty, Typed};
 
@@ -31,7 +31,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.kernel(CHECKED_BIGINT);
 }
 
-/// As DOUBLE: the type of all arithmetic. Text gives the number that it begins with.
+/// As DOUBLE: the type of arithmetic without a DECIMAL. Text gives the number that it begins with.
 pub(crate) fn to_double(value: Typed) -> Result<Typed> {
     let ty = Ty::plain(DataType::Double);
     match value.ty.data {
@@ -47,6 +47,7 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
         Some(DataType::Timestamp | DataType::Bool) => {
             value.arrow_cast(DataType::BigInt)?.arrow_cast(DataType::Double)
         }
+        Some(DataType::Decimal { .. }) => decimal::convert::to_double(value.expr).folded(),
         Some(_) => value.arrow_cast(DataType::Double),
     }
 }
@@ -58,7 +59,7 @@ pub(crate) fn to_bigint(value: Typed, zone: Zone) -> Result<Typed> {
 
 /// A number as BIGINT, without its fraction. One that does not fit ends the query with `Code::OutOfRange`.
 pub(crate) fn checked_bigint(value: Typed) -> Result<Typed> {
-    if !value.ty.is_float() && value.ty.data != Some(DataType::UBigInt) {
+    if !value.ty.is_float() && !value.ty.is_decimal() && value.ty.data != Some(DataType::UBigInt) {
         return value.arrow_cast(DataType::BigInt);
     }
     CHECKED_BIGINT.call((), Ty::plain(DataType::BigInt), vec![value.expr]).folded()
@@ -72,6 +73,9 @@ pub(crate) fn finer(a: Precision, b: Precision) -> Precision {
 /// The type that several values of one result column share: CASE, COALESCE, GREATEST.
 pub(crate) fn common<'v>(values: impl Iterator<Item = &'v Typed> + Clone) -> Ty {
     let values = values.filter(|value| !value.ty.is_null());
+    if let Some(ty) = decimal::types::common(values.clone()) {
+        return ty;
+    }
     // Integer constants are BIGINT, but the 0 in `IFNULL(u, 0)` must not make the result signed.
     if values.clone().any(|value| value.ty.data == Some(DataType::UBigInt))
         && values.clone().all(|value| value.ty.is_unsigned() || value.integer().is_some_and(|n| n >= 0))

@@ -7,7 +7,7 @@ use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use super::cast::{self, rescaled, ticks};
 use super::coerce::{finer, to_double};
-use super::{json, long_integers};
+use super::{decimal, json, long_integers};
 use crate::expr::{Ty, Typed, binary};
 
 /// A comparison that is NULL if an operand is. Wrap it in [`null_as_false`] unless NULL is treated as false.
@@ -81,6 +81,9 @@ pub(crate) fn unify(left: Typed, right: Typed, zone: Zone) -> Result<Option<(Typ
     }
     if left.ty.is_bool() && right.ty.is_bool() {
         return Ok(Some((left, right)));
+    }
+    if let Some(exact) = decimal::compare::unify(&left, &right)? {
+        return Ok(Some(exact));
     }
     if let Some(constant) = as_float(&right, &left) {
         return Ok(Some((left, constant)));
@@ -177,6 +180,11 @@ fn unify_time(left: Typed, right: Typed, zone: Zone) -> Result<(Typed, Typed)> {
     }
     if let Some(ticks) = right.integer() {
         return Ok((left, Typed::timestamp(Some(ticks), precision)));
+    }
+    if right.ty.is_decimal()
+        && let Some(exact) = decimal::compare::unify(&ticks(left.clone())?, &right)?
+    {
+        return Ok(exact);
     }
     if right.ty.is_integer() || right.ty.is_bool() {
         return unify_integers(ticks(left)?, right);

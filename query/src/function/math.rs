@@ -8,11 +8,13 @@ use arrow::compute::{self, cast};
 use arrow::datatypes::{Decimal128Type, Float32Type, Float64Type, Int64Type, UInt64Type};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue};
-use datafusion::logical_expr::lit;
+use datafusion::logical_expr::{Operator, lit};
 use model::{DataType, Result, Zone};
 
 use super::call::Call;
 use super::coerce::{self, to_double};
+use super::decimal::arithmetic;
+use super::decimal::unary::Unary::{self, Abs, Ceil, Floor, Round, Sign, Truncate};
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
 use crate::error::from_datafusion;
@@ -35,16 +37,16 @@ pub(super) fn register(registry: &mut Registry) {
     registry.scalar("ln", 1..=1, bind_doubles, |(), args| unary(args, f64::ln));
     registry.scalar("log", 1..=2, bind_doubles, |(), args| log(args));
     registry.scalar("pow", 2..=2, bind_doubles, |(), args| binary(args, |a, b| finite(a.powf(b))));
-    registry.scalar("abs", 1..=1, bind_same_type, |(), args| abs(args));
-    registry.scalar("sign", 1..=1, bind_same_type, |(), args| sign(args));
-    registry.scalar("ceil", 1..=1, bind_whole, |(), args| map_floats(args, f64::ceil));
-    registry.scalar("floor", 1..=1, bind_whole, |(), args| map_floats(args, f64::floor));
-    registry.scalar("round", 1..=2, bind_rounding, |(), args| round(args, true));
-    registry.scalar("truncate", 2..=2, bind_rounding, |(), args| round(args, false));
-    registry.scalar("trunc", 2..=2, bind_rounding, |(), args| round(args, false));
+    registry.scalar("abs", 1..=1, |c, k| bind_same_type(c, k, Abs), |(), args| abs(args));
+    registry.scalar("sign", 1..=1, |c, k| bind_same_type(c, k, Sign), |(), args| sign(args));
+    registry.scalar("ceil", 1..=1, |c, k| bind_whole(c, k, Ceil), |(), args| map_floats(args, f64::ceil));
+    registry.scalar("floor", 1..=1, |c, k| bind_whole(c, k, Floor), |(), args| map_floats(args, f64::floor));
+    registry.scalar("round", 1..=2, |c, k| bind_rounding(c, k, Round), |(), args| round(args, true));
+    registry.scalar("truncate", 2..=2, |c, k| bind_rounding(c, k, Truncate), |(), args| round(args, false));
+    registry.scalar("trunc", 2..=2, |c, k| bind_rounding(c, k, Truncate), |(), args| round(args, false));
     registry.scalar("greatest", 2..=usize::MAX, bind_extreme, |(), args| extreme(args, Ordering::Greater));
     registry.scalar("least", 2..=usize::MAX, bind_extreme, |(), args| extreme(args, Ordering::Less));
-    registry.rewrite("mod", 2..=2, |call| divide(call.number(0)?.clone(), call.number(1)?.clone(), true));
+    registry.rewrite("mod", 2..=2, bind_mod);
     registry.rewrite("pi", 0..=0, |_| Ok(Typed::double(lit(std::f64::consts::PI))));
     registry.kernel(DIVIDE);
     registry.kernel(MODULO);
@@ -56,6 +58,12 @@ pub(crate) fn divide(left: Typed, right: Typed, remainder: bool) -> Result<Typed
     Ok(kernel.call((), Ty::plain(DataType::Double), vec![to_double(left)?.expr, to_double(right)?.expr]))
 }
 
+fn bind_mod(call: &Call<'_>) -> Result<Typed> {
+    let (left, right) = (call.number(0)?, call.number(1)?);
+    arithmetic::bind(left, Operator::Modulo, right)?
+        .map_or_else(|| divide(left.clone(), right.clone(), true), Ok)
+}
+
 /// Binds a function from numbers to DOUBLE.
 fn bind_doubles(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     let args = (0..call.args.len()).map(|index| Ok(to_double(call.number(index)?.clone())?.expr));
@@ -63,28 +71,35 @@ fn bind_doubles(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
 }
 
 /// Binds a function that returns the type of its argument.
-fn bind_same_type(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+fn bind_same_type(call: &Call<'_>, kernel: &Kernel, decimal: Unary) -> Result<Typed> {
     let value = call.number(0)?.clone();
+    if value.ty.is_decimal() {
+        return decimal.bind(value, None);
+    }
     if value.ty.is_null() { null_like(&value) } else { Ok(kernel.call((), value.ty, vec![value.expr])) }
 }
 
 /// Binds CEIL or FLOOR, which leave integers unchanged.
-fn bind_whole(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+fn bind_whole(call: &Call<'_>, kernel: &Kernel, decimal: Unary) -> Result<Typed> {
     let value = call.arg(0)?;
     if value.ty.is_integer() {
         Ok(Typed::new(value.expr.clone(), value.ty))
     } else {
-        bind_same_type(call, kernel)
+        bind_same_type(call, kernel, decimal)
     }
 }
 
-fn bind_rounding(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+fn bind_rounding(call: &Call<'_>, kernel: &Kernel, decimal: Unary) -> Result<Typed> {
     let value = call.number(0)?.clone();
     let digits = if call.args.len() == 2 { call.number(1)?.clone() } else { Typed::bigint(lit(0_i64)) };
     if digits.ty.is_null() || value.ty.is_null() {
         return null_like(&value);
     }
-    Ok(kernel.call((), value.ty, vec![value.expr, coerce::checked_bigint(digits)?.expr]))
+    let digits = coerce::checked_bigint(digits)?.expr;
+    if value.ty.is_decimal() {
+        return decimal.bind(value, Some(digits));
+    }
+    Ok(kernel.call((), value.ty, vec![value.expr, digits]))
 }
 
 /// Binds GREATEST or LEAST. A mix of text and numbers is compared as text.

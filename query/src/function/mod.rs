@@ -21,6 +21,7 @@ pub(crate) mod coerce;
 pub(crate) mod compare;
 pub(crate) mod conditional;
 mod context;
+pub(crate) mod decimal;
 mod encoding;
 mod hyperloglog;
 pub(crate) mod json;

@@ -2,6 +2,11 @@
 
 /// The number that `text` begins with, 0 where it begins with none.
 pub(crate) fn prefix_double(text: &str) -> f64 {
+    number_prefix(text).parse().unwrap_or(0.0)
+}
+
+/// The text of the number that `text` begins with, or `"0"`.
+pub(crate) fn number_prefix(text: &str) -> &str {
     let text = text.trim_start();
     let bytes = text.as_bytes();
     let digits = |mut at: usize| {
@@ -20,7 +25,7 @@ pub(crate) fn prefix_double(text: &str) -> f64 {
         end = fraction;
     }
     if !any {
-        return 0.0;
+        return "0";
     }
     if matches!(bytes.get(end), Some(b'e' | b'E')) {
         let sign = usize::from(matches!(bytes.get(end + 1), Some(b'+' | b'-')));
@@ -29,7 +34,7 @@ pub(crate) fn prefix_double(text: &str) -> f64 {
             end = exponent;
         }
     }
-    text.get(..end).and_then(|t| t.trim_end_matches('.').parse().ok()).unwrap_or(0.0)
+    text.get(..end).unwrap_or("0")
 }
 
 /// The integer that `text` begins with, 0 where it begins with none; clipped to 64 bits.

@@ -14,6 +14,7 @@ use model::{Code, DataType, Error, Result};
 
 use super::call::{Aggregation, Call};
 use super::coerce::to_double;
+use super::decimal::{arithmetic, types::Digits};
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
 use crate::error::to_datafusion;
@@ -37,12 +38,18 @@ pub(super) fn register(registry: &mut Registry) {
 
 fn bind_sum(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
     let value = call.number(0)?;
+    if let Some(digits) = Digits::of_decimal(value.ty) {
+        return Ok(arithmetic::sum(&value.expr, digits, aggregation));
+    }
     let (sum, ty) = (aggregation.add(sum_call(value)?), Ty::plain(sum_type(value.ty)));
     Ok(if is_wide(value.ty) { NARROW_SUM.call((), ty, vec![sum]) } else { Typed::new(sum, ty) })
 }
 
 fn bind_avg(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
     let value = call.number(0)?;
+    if let Some(digits) = Digits::of_decimal(value.ty) {
+        return Ok(arithmetic::average(&value.expr, digits, aggregation));
+    }
     if !value.ty.is_integer() {
         return Ok(Typed::double(aggregation.add(df::avg(to_double(value.clone())?.expr))));
     }

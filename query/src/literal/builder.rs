@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use arrow_array::builder::{BinaryBuilder, BooleanBuilder, PrimitiveBuilder, StringBuilder};
 use arrow_array::types::{
-    Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, TimestampMicrosecondType,
-    TimestampMillisecondType, TimestampNanosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
+    Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
+    TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, UInt8Type, UInt16Type,
+    UInt32Type, UInt64Type,
 };
 use arrow_array::{ArrayRef, Int64Array};
 use model::{DataType, Precision};
@@ -33,6 +34,7 @@ enum Values {
     Float(PrimitiveBuilder<Float32Type>),
     Double(PrimitiveBuilder<Float64Type>),
     Timestamp(PrimitiveBuilder<Int64Type>),
+    Decimal { builder: PrimitiveBuilder<Decimal128Type>, precision: u8, scale: u8 },
     Text(StringBuilder),
     Bytes(BinaryBuilder),
 }
@@ -52,6 +54,7 @@ macro_rules! each {
             Values::UBigInt($builder) => $body,
             Values::Float($builder) => $body,
             Values::Double($builder) => $body,
+            Values::Decimal { builder: $builder, .. } => $body,
             Values::Text($builder) => $body,
             Values::Bytes($builder) => $body,
         }
@@ -74,6 +77,10 @@ impl ColumnBuilder {
             DataType::UBigInt => Values::UBigInt(PrimitiveBuilder::new()),
             DataType::Float => Values::Float(PrimitiveBuilder::new()),
             DataType::Double => Values::Double(PrimitiveBuilder::new()),
+            DataType::Decimal { precision, scale } => {
+                let builder = PrimitiveBuilder::new().with_data_type(data_type.arrow(Precision::Ms));
+                Values::Decimal { builder, precision, scale }
+            }
             DataType::Timestamp => Values::Timestamp(PrimitiveBuilder::new()),
             DataType::Varbinary(_) | DataType::Geometry(_) => Values::Bytes(BinaryBuilder::new()),
             _ => Values::Text(StringBuilder::new()),
@@ -114,6 +121,9 @@ impl ColumnBuilder {
             Values::UBigInt(b) => b.append_value(number::integer(raw)?),
             Values::Float(b) => b.append_value(number::float(raw)?),
             Values::Double(b) => b.append_value(number::double(raw)?),
+            Values::Decimal { builder, precision, scale } => {
+                builder.append_value(number::decimal(raw, *precision, *scale)?.unscaled);
+            }
             Values::Timestamp(b) => b.append_value(context.ticks(raw)?),
             Values::Text(_) | Values::Bytes(_) => return Err(Misfit::Symbol),
         }

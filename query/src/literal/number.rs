@@ -1,5 +1,7 @@
 //! Numbers and bools.
 
+use model::{DataType, Decimal, DecimalText};
+
 use super::{Misfit, Raw};
 
 /// A number as written: integers exact, the rest as DOUBLE.
@@ -123,6 +125,18 @@ fn radix(digits: &str, radix: u32) -> Option<i128> {
 /// Whether `text` is a number.
 pub(super) fn is_number(text: &str) -> bool {
     number(text).is_some()
+}
+
+/// The DECIMAL that `raw` is, rounded half away from zero.
+pub(super) fn decimal(raw: Raw<'_>, precision: u8, scale: u8) -> Result<Decimal, Misfit> {
+    let invalid = Misfit::Invalid("decimal");
+    let (Raw::Bare(text) | Raw::Quoted(text)) = raw else { return Err(invalid) };
+    let Some(digits) = DecimalText::parse(text) else {
+        // `0x1F` or `0b11`
+        let Some(Number::Integer(value)) = number(text) else { return Err(invalid) };
+        return decimal(Raw::Bare(&value.to_string()), precision, scale);
+    };
+    digits.round(precision, scale).ok_or(Misfit::DecimalOverflow(DataType::Decimal { precision, scale }))
 }
 
 /// The DOUBLE that `raw` is.

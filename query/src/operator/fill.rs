@@ -10,6 +10,7 @@ use datafusion::common::{Result as DfResult, ScalarValue};
 
 use crate::calendar::grid::Grid;
 use crate::error::to_datafusion;
+use crate::function::decimal::wide::divide_rounded;
 use crate::memory::Reservation;
 use crate::operator::node::{Operator, Running};
 use crate::operator::partition::{row_key, runs};
@@ -273,16 +274,23 @@ fn linear(values: &mut [ScalarValue], places: &[Place]) -> DfResult<()> {
 }
 
 /// The value `part / span` of the way from one number to another. Integers are exact, truncated toward zero.
+/// Decimals are rounded to their scale.
 #[expect(clippy::cast_precision_loss, reason = "a share of a span needs no exact ticks")]
 fn interpolate(from: &ScalarValue, to: &ScalarValue, part: u64, span: u64) -> DfResult<ScalarValue> {
     use arrow_schema::DataType::{Decimal128, Float64};
     let kind = from.data_type();
-    let wide = if kind.is_integer() { Decimal128(20, 0) } else { Float64 };
+    let wide = match kind {
+        Decimal128(..) => kind.clone(),
+        _ if kind.is_integer() => Decimal128(20, 0),
+        _ => Float64,
+    };
     let value = match (from.cast_to(&wide)?, to.cast_to(&wide)?) {
-        (ScalarValue::Decimal128(Some(a), ..), ScalarValue::Decimal128(Some(b), ..)) => {
+        (ScalarValue::Decimal128(Some(a), precision, scale), ScalarValue::Decimal128(Some(b), ..)) => {
             let [a, b, part, span] = [a, b, part.into(), span.into()].map(i256::from_i128);
-            let value = (a * (span - part) + b * part).checked_div(span);
-            ScalarValue::Decimal128(value.and_then(i256::to_i128), 20, 0)
+            let weighted = a * (span - part) + b * part;
+            let value =
+                if kind.is_integer() { weighted.checked_div(span) } else { divide_rounded(weighted, span) };
+            ScalarValue::Decimal128(value.and_then(i256::to_i128), precision, scale)
         }
         (ScalarValue::Float64(Some(a)), ScalarValue::Float64(Some(b))) => {
             ScalarValue::Float64(Some(a + (b - a) * (part as f64 / span as f64)))

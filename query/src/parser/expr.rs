@@ -230,8 +230,8 @@ impl Parser<'_> {
         let token = self.peek();
         let text = self.text_of(token);
         let expr = match token.kind {
-            TokenKind::Integer => Expr::Literal(integer_literal(text)),
-            TokenKind::Float => Expr::Literal(Value::Double(text.parse().unwrap_or(f64::INFINITY))),
+            TokenKind::Integer => integer_literal(text),
+            TokenKind::Float => float_literal(text),
             TokenKind::Text if is_hex_text(text) => Expr::HexText(unquote_text(text).into_owned()),
             TokenKind::Text => Expr::Literal(Value::Text(unquote_text(text).into_owned())),
             TokenKind::Duration => {
@@ -323,10 +323,20 @@ impl Parser<'_> {
 }
 
 /// BIGINT, above that BIGINT UNSIGNED, clipped at its end.
-fn integer_literal(text: &str) -> Value {
+fn integer_literal(text: &str) -> Expr {
     match text.parse::<u64>() {
-        Ok(value) => i64::try_from(value).map_or(Value::UInt(value), Value::Int),
-        Err(_) => Value::UInt(u64::MAX),
+        Ok(value) => Expr::Literal(i64::try_from(value).map_or(Value::UInt(value), Value::Int)),
+        Err(_) => Expr::LongNumber { value: Value::UInt(u64::MAX), text: text.to_owned() },
+    }
+}
+
+fn float_literal(text: &str) -> Expr {
+    let double = text.parse().unwrap_or(f64::INFINITY);
+    let is_out_of_range = !double.is_normal() && text.contains(['e', 'E']);
+    if is_out_of_range || text.bytes().filter(u8::is_ascii_digit).count() > f64::DIGITS as usize {
+        Expr::LongNumber { value: Value::Double(double), text: text.to_owned() }
+    } else {
+        Expr::Literal(Value::Double(double))
     }
 }
 
@@ -347,6 +357,7 @@ pub(super) fn find(expr: &Expr, test: &dyn Fn(&Expr) -> bool) -> bool {
         || match expr {
             Expr::Column { .. }
             | Expr::Literal(_)
+            | Expr::LongNumber { .. }
             | Expr::Duration(_)
             | Expr::HexText(_)
             | Expr::TypedTimestamp(_)

@@ -1,8 +1,8 @@
 //! Column types and their lengths.
 
 use model::{
-    Code, DataType, Error, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, Result, VARCHAR_BYTES_MAX,
-    VARCHAR_TAG_BYTES_MAX,
+    Code, DECIMAL_DIGITS_MAX, DataType, Error, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, Result,
+    VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX,
 };
 
 use super::Parser;
@@ -17,11 +17,11 @@ pub(super) enum TypePlace {
 }
 
 /// Types of the dialect that Tidemark does not store.
-const UNSUPPORTED: &[&str] = &["DECIMAL", "BLOB", "MEDIUMBLOB"];
+const UNSUPPORTED: &[&str] = &["BLOB", "MEDIUMBLOB"];
 
 /// What a word that is no type is told.
 const TYPES: &str = "types are TIMESTAMP, BOOL, TINYINT, SMALLINT, INT and BIGINT with or without UNSIGNED, FLOAT, DOUBLE, \
-    VARCHAR(n), NCHAR(n), VARBINARY(n), GEOMETRY(n), and JSON for a tag";
+    DECIMAL(p,s), VARCHAR(n), NCHAR(n), VARBINARY(n), GEOMETRY(n), and JSON for a tag";
 
 impl Parser<'_> {
     /// The type behind AS in CAST; VARCHAR and NCHAR may omit their length.
@@ -69,6 +69,7 @@ impl Parser<'_> {
                 let max = if place == TypePlace::Tag { NCHAR_TAG_CHARS_MAX } else { NCHAR_CHARS_MAX };
                 return self.length(place, max).map(DataType::NChar);
             }
+            "DECIMAL" => return self.decimal_type(),
             "JSON" => {
                 self.bump();
                 return Ok(DataType::Json);
@@ -77,6 +78,25 @@ impl Parser<'_> {
         };
         self.bump();
         Ok(self.signedness(data_type))
+    }
+
+    /// `DECIMAL(precision [, scale])`
+    fn decimal_type(&mut self) -> Result<DataType> {
+        let at = self.spot(self.peek());
+        self.bump();
+        if !self.take(TokenKind::LeftParen) {
+            return Err(self.unexpected().hint("the type needs a precision, as in DECIMAL(10,2)"));
+        }
+        let precision = self.integer()?;
+        let scale = if self.take(TokenKind::Comma) { self.integer()? } else { 0 };
+        self.expect(TokenKind::RightParen)?;
+        DataType::decimal(precision, scale).ok_or_else(|| {
+            Error::with(Code::InvalidParameters, format_args!("DECIMAL({precision},{scale})"))
+                .hint(format!(
+                    "use a precision of 1 to {DECIMAL_DIGITS_MAX} and a scale of 0 to the precision"
+                ))
+                .or_at(at.0)
+        })
     }
 
     fn signedness(&mut self, data_type: DataType) -> DataType {

@@ -6,12 +6,13 @@ use model::{Code, DataType, Error, NCHAR_CHARS_MAX, Result, VARCHAR_BYTES_MAX};
 
 use crate::error::from_datafusion;
 use crate::expr::{Ty, Typed};
-use crate::function::cast;
+use crate::function::{cast, decimal};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::output::{Output, Planned};
 
 /// Columns are named and typed as on the left, text as wide as the wider side; NULL without a type takes the right's.
+/// A DECIMAL and another number get a type that holds both.
 pub(super) fn union(cx: &Context<'_>, left: Planned, right: Planned, all: bool) -> Result<Planned> {
     if left.columns.len() != right.columns.len() {
         return Err(Error::of(Code::ResultColumns));
@@ -66,6 +67,6 @@ fn united(left: Ty, right: Ty) -> Ty {
         (Varchar(l), _) if !right.is_string() => Ty::plain(Varchar(l.max(TEXT_BYTES))),
         (NChar(l), _) if !right.is_string() => Ty::plain(NChar(l.max(TEXT_BYTES))),
         (DataType::Json, DataType::Json) if right.json_member => right,
-        _ => left,
+        _ => decimal::types::united(left, right).unwrap_or(left),
     }
 }

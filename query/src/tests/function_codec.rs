@@ -43,6 +43,7 @@ const CORPUS: &[&str] = &[
     "SELECT j->'k', j->'k' = 'x', j->'k' > 1, j->'b' = true, j->'k' + 1 FROM t ORDER BY j->'k'",
     "SELECT count(*), sum(i), avg(d), spread(i), elapsed(ts, 1s), hyperloglog(d), percentile(d, 33.3) FROM t",
     "SELECT std(d), stddev(d), stddev_pop(d), stddev_samp(d), variance(d), var_pop(d), var_samp(d) FROM t",
+    "SELECT CAST(d AS DECIMAL(9,2)) * i, round(CAST(s AS DECIMAL(30,4)), 1) + d FROM t",
     "SELECT first(i), last(s) FROM t",
     "SELECT min(d), last_row(i) FROM t",
     "SELECT max(d), s FROM t",

@@ -4,6 +4,7 @@
 mod acceptance;
 mod comparisons;
 mod cooperative;
+mod decimals;
 mod functions;
 mod groups;
 mod insert;

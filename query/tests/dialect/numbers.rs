@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::acceptance::{answer, refused};
 use crate::store::Store;
 
-fn column(data_type: &str, values: &[&str]) -> Store {
+pub(crate) fn column(data_type: &str, values: &[&str]) -> Store {
     let rows: String = values.iter().enumerate().map(|(ts, value)| format!("({ts},{value})")).collect();
     let create = format!("CREATE TABLE t (ts TIMESTAMP, v {data_type})");
     Store::with("UTC", &[&create, &format!("INSERT INTO t VALUES {rows}")])

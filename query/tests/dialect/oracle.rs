@@ -227,6 +227,9 @@ fn cell(array: &dyn Array, row: usize) -> Json {
         Arrow::UInt16 => Json::from(array.as_primitive::<UInt16Type>().value(row)),
         Arrow::UInt32 => Json::from(array.as_primitive::<UInt32Type>().value(row)),
         Arrow::UInt64 => Json::from(array.as_primitive::<UInt64Type>().value(row)),
+        Arrow::Decimal128(..) => {
+            Json::from(array.as_primitive::<arrow::datatypes::Decimal128Type>().value_as_string(row))
+        }
         Arrow::Float32 => {
             let value = array.as_primitive::<Float32Type>().value(row);
             value.to_string().parse::<f64>().map_or(Json::Null, Json::from)

@@ -8,7 +8,7 @@ use model::Code;
 use crate::store::Store;
 
 /// Name, type, a low and a high value.
-const COLUMNS: [[&str; 4]; 16] = [
+const COLUMNS: [[&str; 4]; 19] = [
     ["b", "BOOL", "false", "true"],
     ["i8", "TINYINT", "-128", "127"],
     ["i16", "SMALLINT", "-32768", "32767"],
@@ -20,6 +20,9 @@ const COLUMNS: [[&str; 4]; 16] = [
     ["u64", "BIGINT UNSIGNED", "18446744073709551614", "18446744073709551615"],
     ["f32", "FLOAT", "-3e38", "3e38"],
     ["f64", "DOUBLE", "-1.7e308", "1.7e308"],
+    ["d9", "DECIMAL(9,2)", "-9999999.99", "0"],
+    ["d38", "DECIMAL(38)", "-9.9e37", "99999999999999999999999999999999999999"],
+    ["frac", "DECIMAL(38,38)", "-0.99", "1e-38"],
     ["vc", "VARCHAR(16)", "''", "'2024-01-01'"],
     ["nc", "NCHAR(8)", "'-1'", "'日本'"],
     ["t2", "TIMESTAMP", "-9223372036854775807", "9223372036854775807"],
@@ -139,8 +142,8 @@ fn grouped_aggregates() {
 #[test]
 fn operators_and_casts() {
     let mut sweep = Sweep::new();
-    for other in ["?", "b", "1", "u64", "f32", "vc", "t2", "vb", "j", "j->'n'"] {
-        for operator in ["+", "-", "%", "&", "<", "LIKE"] {
+    for other in ["?", "b", "1", "u64", "f32", "d38", "frac", "vc", "t2", "vb", "j", "j->'n'"] {
+        for operator in ["+", "-", "*", "/", "%", "&", "<", "LIKE"] {
             sweep.run(&format!("SELECT {other} {operator} ? FROM c"));
         }
         sweep.run(&format!("SELECT ts FROM c WHERE ? IN ({other}, ?, {other}, {other})"));

@@ -202,7 +202,7 @@ fn create_table_rules() {
         assert_eq!(refused(sql), (Code::Syntax, format!("syntax error near \"{near}\"")), "{sql}");
     }
     for (sql, construct) in [
-        ("CREATE TABLE q (ts TIMESTAMP,v DECIMAL(10,2))", "type DECIMAL"),
+        ("CREATE TABLE q (ts TIMESTAMP,v MEDIUMBLOB)", "type MEDIUMBLOB"),
         ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(g INT) KEEP 10d", "KEEP of a super table"),
         ("CREATE TABLE USING m (tbname, g) FILE 'x.csv'", "CREATE TABLE USING .. FILE"),
     ] {

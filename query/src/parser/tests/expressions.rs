@@ -17,7 +17,7 @@ fn show(expr: &Expr) -> String {
         Expr::Column { name, .. } => name.clone(),
         Expr::Literal(Value::Text(text)) | Expr::HexText(text) => format!("'{text}'"),
         Expr::Literal(Value::Double(v)) => format!("{v:?}"),
-        Expr::Literal(value) => value.to_string(),
+        Expr::Literal(value) | Expr::LongNumber { value, .. } => value.to_string(),
         Expr::Duration(duration) => duration.to_string(),
         Expr::TypedTimestamp(text) => format!("timestamp '{text}'"),
         Expr::Negate(e) => format!("(-{})", show(e)),
@@ -110,7 +110,6 @@ fn literals() {
         ("9223372036854775807", Value::Int(i64::MAX)),
         ("9223372036854775808", Value::UInt(1 << 63)),
         ("-9223372036854775808", Value::Int(i64::MIN)),
-        ("99999999999999999999", Value::UInt(u64::MAX)),
         ("1.", Value::Double(1.0)),
         (".5", Value::Double(0.5)),
         ("1e-3", Value::Double(0.001)),
@@ -120,6 +119,11 @@ fn literals() {
         ("\"c\\\"d\"", Value::Text("c\"d".into())),
     ] {
         assert_eq!(parse_expr(sql).unwrap(), Expr::Literal(expected), "{sql}");
+    }
+    for (sql, value) in
+        [("99999999999999999999", Value::UInt(u64::MAX)), ("1.00000000000000000001", Value::Double(1.0))]
+    {
+        assert_eq!(parse_expr(sql).unwrap(), Expr::LongNumber { value, text: sql.into() });
     }
 }
 
