@@ -69,6 +69,17 @@ def test_c209_values_of_every_type(post, sql, new_database):
     assert [meta[1].split("(")[0] for meta in body["column_meta"]] == [t.split("(")[0] for t in types] + ["JSON"]
 
 
+def test_decimals_are_strings_with_every_digit(post, sql, new_database):
+    db = new_database()
+    big = "9" * 28 + "." + "9" * 10
+    sql(f"CREATE TABLE {db}.t (ts TIMESTAMP, a DECIMAL(10,2), b DECIMAL(38,10))")
+    sql(f"INSERT INTO {db}.t VALUES (1, -0.5, {big}) (2, '1.005', NULL)")
+    body = post(f"SELECT a, b FROM {db}.t").json()
+    assert body["column_meta"] == [["a", "DECIMAL(10,2)", 8], ["b", "DECIMAL(38,10)", 16]]
+    assert body["data"] == [["-0.50", big], ["1.01", None]]
+    assert failure(post(f"INSERT INTO {db}.t VALUES (3, 1e8, 0)")) == (200, 0x013D)
+
+
 def test_tz_formats_and_conn_tz_also_parses(post):
     def time(query):
         return post("SELECT CAST('2024-07-01 08:00:00' AS TIMESTAMP)", query).json()["data"][0][0]

@@ -11,6 +11,7 @@ mod command_line;
 mod composite;
 mod crash;
 mod damage;
+mod decimal;
 mod effectively_once;
 mod examples;
 mod field;

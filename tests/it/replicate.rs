@@ -93,6 +93,33 @@ fn row(child: &str, at: i64, values: &str) -> String {
     format!("INSERT INTO d.{child} VALUES ({}, {values})", (START_MS + at) * 1_000)
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn decimals_keep_their_type_and_digits() {
+    let (a, from) = source(2).await;
+    let b = Server::start();
+    let to = connect(&b).await;
+    run(
+        &from,
+        &[
+            "CREATE STABLE d.st (ts TIMESTAMP, v DECIMAL(10,2)) TAGS (g INT)",
+            "CREATE TABLE d.n (ts TIMESTAMP, v DECIMAL(38,38))",
+            &row("a1 USING d.st TAGS (1)", 0, "-1.25"),
+            &row("n", 0, "1e-38"),
+        ],
+    )
+    .await;
+    replicate(&a, &b, &["--topic", "t"]);
+    // A second group finds the tables there, and has to recognize their types.
+    replicate(&a, &b, &["--topic", "t", "--group", "again"]);
+    run(
+        &from,
+        &["ALTER STABLE d.st ADD COLUMN w DECIMAL(30,4)", &row("a1", 1, "NULL, 12345678901234567890.1234")],
+    )
+    .await;
+    replicate(&a, &b, &["--topic", "t"]);
+    assert_equal(&from, &to).await;
+}
+
 /// Without the key in the copy, rows of one instant would be one row there.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_composite_key_is_one_in_the_copy_too() {

@@ -11,6 +11,7 @@ use crate::cli::formula;
 /// One value as a field. NULL is empty.
 pub(super) fn field(value: &Value, column: &Column, zone: Zone, raw_text: bool) -> String {
     match value {
+        Value::Text(number) if column.data_type.is_decimal() => number.clone(),
         // JSON that starts with a minus sign is a number.
         Value::Text(text) => text_field(text, raw_text || column.data_type == DataType::Json),
         _ => cell(value, column, zone, Style::Exact),

@@ -85,6 +85,7 @@ fn usual(column: &Column) -> usize {
         DataType::Timestamp => 20 + column.precision.digits(),
         DataType::Varchar(n) | DataType::NChar(n) => usize::from(n).min(16),
         DataType::Bool | DataType::TinyInt | DataType::SmallInt => 6,
+        DataType::Decimal { precision, .. } => usize::from(precision) + "-0.".len(),
         _ => 12,
     }
 }

@@ -99,3 +99,18 @@ fn i12_words_of_spreadsheets_and_dashboards_are_read() {
     let history = "entity_id,state,last_changed\na,1,2026-01-25\na,2,2026-01-26\nb,on,2026-01-25\n";
     f.load(history, &["--tags", "entity_id"]).has("`state`", &["1", "2", "on"]);
 }
+
+#[test]
+fn decimal_columns_keep_every_digit() {
+    let f = Fixture::new();
+    let load = |file: &str| f.load_into(&f.create("(ts TIMESTAMP, v DECIMAL(22,2))"), file, &[]);
+    let long = "-12345678901234567890.12";
+    load(&values(',', &[long, "1.5e1", "0.1000", "NaN"])).has("v", &[long, "15.00", "0.10", ""]);
+    load(&values(';', &["1.234,5", "7"])).has("v", &["1234.50", "7.00"]);
+    load(&format!("{{\"ts\":\"2026-01-25\",\"v\":{long}}}\n")).has("v", &[long]);
+    for (cell, reason) in [("0.125", "digits would be lost"), ("1e20", "too large for DECIMAL(22,2)")] {
+        let refused = load(&values(',', &[cell]));
+        assert_eq!(refused.status, 1);
+        refused.says(&["line=2 column=v", reason]);
+    }
+}

@@ -140,7 +140,7 @@ async fn s15_60_a_mixed_statement_is_delivered_whole() {
     }
 }
 
-/// DECIMAL is not built (docs/sql.md).
+/// DECIMAL is covered in `decimal.rs`.
 #[tokio::test(flavor = "multi_thread")]
 async fn s15_66_rare_types_are_delivered_and_can_be_written_again() {
     let (_server, connection) = start("VGROUPS 1").await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{DataType, Value, Zone};
+use model::{DataType, DecimalText, Value, Zone};
 use query::literal::{self, LiteralContext, Raw};
 
 use crate::cli::formula;
@@ -208,7 +208,10 @@ fn number(text: &str, kind: Kind, field: &Field) -> Result<Value, Misfit> {
         Some(plain) if data_type.is_integer() => {
             scaled(&plain, 0).and_then(|whole| integer(whole, data_type))
         }
-        Some(plain) => plain_number(&plain, data_type),
+        Some(plain) => match data_type {
+            DataType::Decimal { precision, scale } => return decimal(&plain, precision, scale, field),
+            _ => plain_number(&plain, data_type),
+        },
         None if is_number(text) => {
             let hint = "the column is read with the other decimal mark; correct the cell, or give --decimal , or --decimal .";
             return Err(Misfit { hint: Some(hint), ..Misfit::wrong_type(field) });
@@ -217,6 +220,19 @@ fn number(text: &str, kind: Kind, field: &Field) -> Result<Value, Misfit> {
         None => None,
     };
     value.ok_or_else(|| Misfit::wrong_type(field))
+}
+
+/// Unlike INSERT, an import does not round.
+fn decimal(plain: &str, precision: u8, scale: u8, field: &Field) -> Result<Value, Misfit> {
+    let data_type = field.column.data_type;
+    let number = DecimalText::parse(plain).ok_or_else(|| Misfit::wrong_type(field))?;
+    if !number.is_exact_at(scale) {
+        let what = format!("has more decimal places than {data_type}: digits would be lost");
+        return Err(Misfit::new(what, "round the cell, or import into a column with a larger scale"));
+    }
+    number.round(precision, scale).map(|value| Value::Text(value.to_string())).ok_or_else(|| {
+        Misfit::new(format!("is too large for {data_type}"), "import into a column with a larger precision")
+    })
 }
 
 /// A finite number that overflows the type is rejected.
