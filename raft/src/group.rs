@@ -200,6 +200,12 @@ impl<S: StateMachine> Group<S> {
         self.shared.wal.handle()
     }
 
+    /// The size of the retained log.
+    #[must_use]
+    pub fn log_bytes(&self) -> u64 {
+        self.shared.wal.size().bytes
+    }
+
     /// The last applied version, and a wake-up when it moves. By then the state machine shows it.
     #[must_use]
     pub fn applied(&self) -> Arc<Watermark> {

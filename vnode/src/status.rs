@@ -63,6 +63,8 @@ pub struct VnodeCounts {
     pub cache_bytes: usize,
     /// Tables in the last cache.
     pub cached_tables: usize,
+    /// Bytes of the retained WAL.
+    pub wal_bytes: u64,
 }
 
 /// A consumer group's offsets for one topic on one vnode.

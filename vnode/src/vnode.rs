@@ -338,6 +338,7 @@ impl Vnode {
     /// Table counts and storage sizes.
     #[must_use]
     pub fn counts(&self) -> VnodeCounts {
+        let wal_bytes = self.replica.group.log_bytes();
         let state = self.replica.state.read();
         let manifest = state.store.manifest();
         let (cache_bytes, cached_tables) = state.store.last_cache_size();
@@ -351,7 +352,14 @@ impl Vnode {
             file_rows: manifest.files.iter().map(|file| file.rows).sum(),
             cache_bytes,
             cached_tables,
+            wal_bytes,
         }
+    }
+
+    /// The data files that queries currently read.
+    #[must_use]
+    pub fn data_files(&self) -> Vec<crate::store::FileMeta> {
+        self.replica.state.read().store.manifest().files
     }
 
     /// The keep version; `None` if no consumer has set one.

@@ -168,6 +168,9 @@ impl Wal {
         }
         writer.mark(&self.shared, records.len() as u64, now_ns)?;
         let next = writer.write(&self.shared, records)?;
+        let bytes = records.iter().map(|record| record.body.len() as u64).sum();
+        metrics::counter!("tidemark_wal_appended_records_total").increment(records.len() as u64);
+        metrics::counter!("tidemark_wal_appended_bytes_total").increment(bytes);
         Ok(AppendOutcome { first, next, durable_next: self.shared.durable_next() })
     }
 

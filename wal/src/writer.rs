@@ -424,7 +424,12 @@ impl Writer {
 pub(crate) fn sync_or_poison(shared: &Shared, file: &dyn DiskFile, segment: &Segment) -> Result<()> {
     let _one = shared.fsync.lock();
     shared.check_writable()?;
-    file.sync().map_err(|e| {
+    #[expect(clippy::disallowed_methods, reason = "feeds a metric and decides nothing")]
+    let started = std::time::Instant::now();
+    let synced = file.sync();
+    metrics::histogram!("tidemark_wal_fsync_duration_seconds").record(started.elapsed());
+    synced.map_err(|e| {
+        metrics::counter!("tidemark_wal_fsync_failures_total").increment(1);
         shared.set_poisoned(true);
         shared.leave_doubt_mark();
         tracing::error!(file = %segment.path().display(), error = %e, "fsync failed, log is read-only");

@@ -117,14 +117,19 @@ impl Inner {
         for command in due {
             let enqueued = self.group.enqueue(self.proposal(&command)).await;
             match enqueued {
-                Ok(pending) => proposed.push(pending),
+                Ok(pending) => proposed.push((pending, matches!(command, Command::Rebalance(_)))),
                 Err(error) => warn!(%error, "cannot propose the rebalance; will retry"),
             }
         }
-        for pending in proposed {
+        for (pending, is_rebalance) in proposed {
             match pending.await {
                 // Refused means that somebody was faster; the change that overtook it is looked at next.
-                Ok(version) => drop(self.machine.write().take_outcome(version)),
+                Ok(version) => {
+                    let outcome = self.machine.write().take_outcome(version);
+                    if is_rebalance && outcome.is_ok_and(|outcome| outcome.refused.is_none()) {
+                        metrics::counter!("tidemark_rebalances_total").increment(1);
+                    }
+                }
                 Err(error) => warn!(%error, "cannot write the rebalance to the WAL; will retry"),
             }
         }
@@ -140,6 +145,7 @@ impl Inner {
         for command in commands {
             if let Command::Expire { consumers } = &command {
                 tracing::info!(consumers = consumers.len(), "consumers timed out");
+                metrics::counter!("tidemark_consumer_timeouts_total").increment(consumers.len() as u64);
             }
             self.submit(&command).await?;
         }

@@ -9,6 +9,7 @@ mod jobs;
 mod machine;
 mod notify;
 mod password;
+mod pending_ddl;
 mod refusals;
 mod show;
 mod snapshot_file;
@@ -40,6 +41,7 @@ use crate::vnode_control::{OwnerChange, VnodeControl};
 pub use consumers::Listening;
 pub use ddl::DdlOutcome;
 pub use password::{DEFAULT_PASSWORD, PasswordCost};
+pub use pending_ddl::PendingDdl;
 pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};
 pub use stored::stored_state;
 

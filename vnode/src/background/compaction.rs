@@ -122,13 +122,16 @@ impl Compactor {
         };
         let (files, rows) = (job.files(), job.rows());
         let (schemas, progress) = (replica.schemas(), Arc::clone(progress));
-        let outcome =
-            blocking(move || job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes))).await?;
+        let started = tokio::time::Instant::now();
+        let outcome = blocking(move || job.run(&schemas, &progress, |held_bytes| throttle.pause(held_bytes)))
+            .await
+            .inspect_err(|_| metrics::counter!("tidemark_compaction_failures_total").increment(1))?;
         let Some(outcome) = outcome else { return Ok(Some(Compacted { bucket_key, merged: false })) };
         let merged = self.checkpoints.install_compaction(replica, outcome).await?;
         if merged {
             let (owner, bucket) = bucket_key;
             tracing::info!(vgroup = %replica.vgroup, %owner, bucket, files, rows, "data files compacted");
+            metrics::histogram!("tidemark_compaction_duration_seconds").record(started.elapsed());
         }
         Ok(Some(Compacted { bucket_key, merged }))
     }

@@ -41,11 +41,14 @@ impl Checkpoints {
             replica.state.write().still_dirty(captured.dirty);
         } else {
             let Captured { header, snapshot, dirty } = captured;
+            let started = tokio::time::Instant::now();
             if let Err(e) = self.write(replica, &mut jobs, header, snapshot).await {
+                metrics::counter!("tidemark_flush_failures_total").increment(1);
                 replica.state.write().still_dirty(dirty);
                 return Err(e);
             }
             *self.last.lock() = applied;
+            metrics::histogram!("tidemark_flush_duration_seconds").record(started.elapsed());
         }
         replica.group.roll().await
     }
