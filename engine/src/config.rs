@@ -33,4 +33,6 @@ pub struct Components {
     pub clock: Arc<SystemClock>,
     /// Memory use of this node's vnodes, for SHOW VARIABLES.
     pub storage_memory: Arc<VnodeMemory>,
+    /// The address at which clients reach this node, for SHOW DNODES.
+    pub endpoint: String,
 }

@@ -22,6 +22,8 @@ use crate::stream_registry::StreamRegistry;
 /// A running database without listeners.
 #[derive(Debug)]
 pub struct Engine {
+    pub(crate) endpoint: String,
+    pub(crate) started_ns: i64,
     pub(crate) mnode: Arc<dyn MnodeClient>,
     pub(crate) router: Arc<dyn VnodeRouter>,
     pub(crate) cache: CatalogCache,
@@ -45,9 +47,11 @@ impl Engine {
     /// # Errors
     /// If the threads cannot be started.
     pub fn new(components: Components, limits: &Limits) -> Result<Arc<Self>> {
-        let Components { mnode, router, clock, storage_memory } = components;
+        let Components { mnode, router, clock, storage_memory, endpoint } = components;
         let queries = QueryRuntime::new(&limits.queries, limits.blocking_threads)?;
         Ok(Arc::new(Self {
+            endpoint,
+            started_ns: clock.now_ns(),
             cache: mnode.catalog_cache(),
             mnode,
             router,

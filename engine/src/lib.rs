@@ -26,6 +26,7 @@ mod resolve;
 pub mod routing;
 mod session;
 mod statement;
+mod statistics;
 mod stream_registry;
 mod subscription;
 mod system;
@@ -41,6 +42,7 @@ pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
 pub use request_memory::RequestMemory;
 pub use session::{Credentials, Session, StatementContext};
+pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::Subscriptions;
 pub use write::{StartedWrite, WriteTarget};
 

@@ -450,6 +450,33 @@ pub enum Show {
     },
     Compacts,
     Compact(u64),
+    /// A form that lists this system table whole, such as SHOW DNODES.
+    SystemTable(&'static str),
+    Functions,
+    Streams,
+    Indexes(ObjectName),
+    Views {
+        database: Option<String>,
+    },
+    Tsmas {
+        database: Option<String>,
+    },
+    Vnodes {
+        dnode: u64,
+    },
+    DnodeVariables {
+        dnode: u64,
+        like: Option<String>,
+    },
+    Transaction(u64),
+    ClusterAlive,
+    Alive {
+        database: Option<String>,
+    },
+    DiskInfo {
+        database: Option<String>,
+    },
+    TableDistributed(ObjectName),
 }
 
 /// What COMPACT merges.
@@ -474,12 +501,13 @@ pub struct TimeText {
     pub quoted: bool,
 }
 
-/// SHOW NORMAL TABLES or SHOW CHILD TABLES.
+/// The word before TABLES in SHOW.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum ShowTableKind {
     Normal,
     Child,
+    Virtual,
 }
 
 /// A SELECT, or several under UNION, with what stands behind them.

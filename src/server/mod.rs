@@ -65,7 +65,7 @@ impl Server {
             return Err(Error::with(Code::InsecureListen, address));
         }
         let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
-        let engine = Engine::new(node.components(), limits)?;
+        let engine = Engine::new(node.components(grpc.to_string()), limits)?;
         let serving = tokio::spawn(listeners.serve(Arc::clone(&engine)));
         Ok(Self { node, engine, grpc, http, serving })
     }

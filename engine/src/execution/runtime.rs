@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, yield_now};
 
 use crate::execution::outcome::ResultStream;
+use crate::execution::query_metrics::RunningQuery;
 use crate::execution::result_memory::{BATCHES_AHEAD, ResultMemory};
 
 /// Stack size for threads that call the engine. Statements nest up to 128 levels deep, and plans are walked recursively.
@@ -88,9 +89,11 @@ impl QueryRuntime {
         let (started, start) = oneshot::channel();
         let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
         let task = self.spawn(async move {
+            let running = RunningQuery::start();
             let result = match begin(engine).await {
                 Ok(query) => ResultStream::new(query),
                 Err(error) => {
+                    running.record_failure();
                     let _ = started.send(Err(error));
                     return;
                 }
@@ -98,9 +101,13 @@ impl QueryRuntime {
             let ResultStream { query, memory, .. } = result;
             let QueryStream { columns, mut stream, memory: shared, batches_between } = query;
             let reserve = |batch: DfResult<RecordBatch>| {
-                let batch = batch?;
-                memory.reserve(batch_bytes(&batch)).map_err(|e| DataFusionError::External(Box::new(e)))?;
-                Ok(batch)
+                let reserved = batch.and_then(|batch| {
+                    memory
+                        .reserve(batch_bytes(&batch))
+                        .map_err(|e| DataFusionError::External(Box::new(e)))?;
+                    Ok(batch)
+                });
+                reserved.inspect_err(|_| running.record_failure())
             };
             let first = stream.next().await.map(reserve);
             let next = if let Some(Ok(_)) = &first { next_if_ready(&mut stream).await } else { Some(None) };

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use mnode::{
-    ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, Mnode, OwnerCommit,
+    ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, Mnode, OwnerCommit, PendingDdl,
     SubscriptionRow,
 };
 use model::{ConsumerId, Epoch, Origin, Result, TopicId};
@@ -114,6 +114,10 @@ impl MnodeClient for LocalMnode {
 
     async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
         Ok(self.0.show_consumers(user))
+    }
+
+    async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
+        Ok(self.0.pending_ddl(user))
     }
 
     async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {

@@ -54,12 +54,13 @@ impl LocalNode {
 
     /// The components of an engine that serves everything from this node.
     #[must_use]
-    pub fn components(&self) -> Components {
+    pub fn components(&self, endpoint: String) -> Components {
         Components {
             mnode: Arc::new(LocalMnode(self.mnode.clone())),
             router: Arc::<Vnodes>::clone(&self.vnodes),
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(self.vnodes.memory()),
+            endpoint,
         }
     }
 

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::TryFutureExt as _;
 use model::{Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
-use vnode::store::CompactionProgress;
+use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, SubscribeRequest, Subscription};
 use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, Vnode, WriteRequest};
 
@@ -20,7 +21,10 @@ pub(super) struct LocalVnode(pub Arc<Vnode>);
 #[async_trait]
 impl VnodeClient for LocalVnode {
     async fn begin_write(&self, request: WriteRequest) -> Result<PendingWrite> {
-        Ok(Box::pin(self.0.begin_write(request).await?.finish()))
+        let written = self.0.begin_write(request).await?.finish();
+        Ok(Box::pin(written.inspect_ok(|outcome| {
+            metrics::counter!("tidemark_written_rows_total").increment(outcome.affected_rows)
+        })))
     }
 
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
@@ -107,6 +111,10 @@ impl VnodeClient for LocalVnode {
             keep_version: self.0.keep_version(),
             log_damage: self.0.log_damage(),
         })
+    }
+
+    async fn data_files(&self) -> Result<Vec<FileMeta>> {
+        Ok(self.0.data_files())
     }
 
     async fn maintain(&self, task: Maintenance) -> Result<()> {

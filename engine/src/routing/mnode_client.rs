@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use mnode::{
     ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant,
-    Heartbeat, HeartbeatReply, OwnerCommit, ReloadSpec, StableChange, StableSpec, SubscriptionRow, TopicSpec,
+    Heartbeat, HeartbeatReply, OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec,
+    SubscriptionRow, TopicSpec,
 };
 use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId};
 
@@ -61,6 +62,9 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
 
     /// The rows of SHOW SUBSCRIPTIONS that `user` may see.
     async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>>;
+
+    /// The rows of SHOW TRANSACTIONS that `user` may see.
+    async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>>;
 }
 
 /// Yields the current assignment, then each change. Ends with an error when the consumer leaves or is removed.

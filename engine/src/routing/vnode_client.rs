@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use model::{Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
-use vnode::store::CompactionProgress;
+use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, SubscribeRequest};
 use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, KeepVersion, TableDdl, VnodeCounts,
@@ -67,6 +67,9 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// Positions, sizes and health.
     async fn status(&self) -> Result<VnodeStatus>;
+
+    /// The data files that queries currently read.
+    async fn data_files(&self) -> Result<Vec<FileMeta>>;
 
     /// Runs a maintenance task to completion.
     async fn maintain(&self, task: Maintenance) -> Result<()>;

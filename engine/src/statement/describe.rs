@@ -7,11 +7,12 @@ use arrow::array::{ArrayRef, Int32Array, StringArray};
 use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text};
 use query::ast::ObjectName;
 
+use super::listing::Listing;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::resolve::{Found, FoundTable};
 use crate::session::{Session, StatementContext};
-use crate::system::keep_text;
+use crate::system::{Scope, is_system, keep_text};
 
 impl Engine {
     pub(super) async fn describe(
@@ -20,7 +21,11 @@ impl Engine {
         cx: &StatementContext,
         name: &ObjectName,
     ) -> Result<Outcome> {
-        self.require_read_or_write(session, cx.database_of(name)?)?;
+        let database = cx.database_of(name)?;
+        if is_system(database) {
+            return self.describe_system_table(session, cx, name).await;
+        }
+        self.require_read_or_write(session, database)?;
         let schema = match self.require(cx, name).await? {
             Found::Stable { stable, .. } => Arc::clone(&stable.schema),
             Found::Table(found) => match &found.table.kind {
@@ -48,6 +53,28 @@ impl Engine {
             ("encode", word, text(|c| c.encoding.map_or("disabled", model::Encoding::as_str))),
             ("compress", word, text(|c| c.compression.map_or("disabled", model::Compression::as_str))),
             ("level", word, text(|c| c.level.map_or("disabled", model::Level::as_str))),
+        ])
+    }
+
+    async fn describe_system_table(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        name: &ObjectName,
+    ) -> Result<Outcome> {
+        let relation =
+            self.system_relation(session, cx.database_of(name)?, &name.name, Scope::NOTHING).await?;
+        let columns = self.list_from(session, cx, Listing::of(&name.name), relation).await?.query.columns;
+        let names = StringArray::from_iter_values(columns.iter().map(|column| &column.name));
+        let types = StringArray::from_iter_values(columns.iter().map(|column| column.data_type.name()));
+        let lengths =
+            Int32Array::from_iter_values(columns.iter().map(|column| column.data_type.length().into()));
+        let word = DataType::Varchar(64);
+        Outcome::rows([
+            ("field", word, Arc::new(names)),
+            ("type", word, Arc::new(types)),
+            ("length", DataType::Int, Arc::new(lengths)),
+            ("note", word, Arc::new(StringArray::from(vec![""; columns.len()]))),
         ])
     }
 

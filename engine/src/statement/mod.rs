@@ -3,9 +3,11 @@
 mod delete;
 mod describe;
 mod impact;
+mod listing;
 mod maintenance;
 mod select;
 mod show;
+mod show_storage;
 mod topic;
 
 use model::Result;

@@ -12,7 +12,7 @@ use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
-use crate::system;
+use crate::system::{self, Scope};
 
 /// Why a table is resolved, which decides the privilege and the vgroups that are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,13 +88,18 @@ impl Engine {
     ) -> Result<Relations> {
         let mut relations = Relations::new();
         for name in relations_named(query) {
-            let relation = self.relation(session, cx, &name, purpose).await?;
+            let database = cx.database_of(&name)?;
+            let relation = if system::is_system(database) {
+                self.system_relation(session, database, &name.name, Scope::of(query)).await?
+            } else {
+                self.relation(session, cx, &name, purpose).await?
+            };
             relations.insert(name, relation);
         }
         Ok(relations)
     }
 
-    /// Authorizes and resolves one table.
+    /// Authorizes and resolves one table. A system table may come without its rows.
     pub(super) async fn relation(
         &self,
         session: &Session,
@@ -104,7 +109,7 @@ impl Engine {
     ) -> Result<Relation> {
         let database = cx.database_of(name)?;
         if system::is_system(database) {
-            return self.system_relation(session, database, &name.name).await;
+            return self.system_relation(session, database, &name.name, Scope::NOTHING).await;
         }
         let authorized = match purpose {
             Purpose::Read | Purpose::Topic => self.require_read(session, database),

@@ -1,85 +1,79 @@
-//! SHOW. Most forms are rewritten to a SELECT over a system table.
-
-use std::fmt::Write as _;
+//! SHOW. Most forms are a query on a system table.
 
 use model::{Code, Error, Result};
 use query::ast::{ObjectName, Show, ShowTableKind};
-use query::parser;
-use query::plan::{Relations, relations_named};
 
-use super::describe::{backticked, quoted};
+use super::listing::Listing;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
-
-/// The database that SHOW names, or else the current one.
-fn listed_database(cx: &StatementContext, named: Option<String>, what: &str) -> Result<String> {
-    named.or_else(|| cx.database.clone()).ok_or_else(|| {
-        Error::of(Code::DatabaseNotSpecified).hint(format!("USE a database or write SHOW db.{what}"))
-    })
-}
+use crate::system;
 
 impl Engine {
     pub(super) async fn show(&self, session: &Session, cx: &StatementContext, show: Show) -> Result<Outcome> {
-        let sql = match show {
+        let listed = |named, what| self.listed_database(session, cx, named, what);
+        let in_database = |table, named, what| {
+            listed(named, what).map(|name| Listing::of(table).where_text("db_name", &name))
+        };
+        let listing = match show {
+            Show::SystemTable(table) => Listing::of(table),
             Show::Databases { user, system } => {
-                let filter = match (user, system) {
-                    (true, false) => " where name not in ('information_schema','performance_schema')",
-                    (false, true) => " where name in ('information_schema','performance_schema')",
-                    _ => "",
-                };
-                format!("select name from information_schema.ins_databases{filter}")
+                let all = Listing::of("ins_databases").columns(&["name"]);
+                // Only system databases have no vgroups.
+                if user == system { all } else { all.where_null("vgroups", system) }
             }
-            Show::Stables { database, like } => {
-                let filter = self.listing(session, cx, database, like, "stable_name")?;
-                format!(
-                    "select stable_name from information_schema.ins_stables where {filter} order by stable_name"
-                )
-            }
+            Show::Stables { database, like } => in_database("ins_stables", database, "STABLES")?
+                .names("stable_name")
+                .like("stable_name", like),
             Show::Tables { kind, database, like } => {
-                let mut filter = self.listing(session, cx, database, like, "table_name")?;
-                match kind {
-                    Some(ShowTableKind::Normal) => filter += " and type = 'NORMAL_TABLE'",
-                    Some(ShowTableKind::Child) => filter += " and type = 'CHILD_TABLE'",
-                    None => {}
+                let database = listed(database, "TABLES")?;
+                let listing = tables(&database, kind).like("table_name", like);
+                if system::is_system(&database) {
+                    let names = system::system_table_names(&database)?;
+                    return self.list_from(session, cx, listing, names).await.map(Outcome::Rows);
                 }
-                format!(
-                    "select table_name from information_schema.ins_tables where {filter} order by table_name"
-                )
+                listing
             }
-            Show::Tags(name) => return self.show_tags(session, cx, &name).await,
-            Show::TableTags { tags, stable } => self.table_tags(session, cx, tags, &stable).await?,
+            Show::Tags(name) => self.tags(session, cx, &name).await?,
+            Show::TableTags { tags, stable } => self.table_tags(session, cx, tags, stable).await?,
+            Show::Indexes(table) => {
+                let database = Some(cx.database_of(&table)?.to_owned());
+                in_database("ins_indexes", database, "INDEXES")?.where_text("table_name", &table.name)
+            }
+            Show::Views { database } => in_database("ins_views", database, "VIEWS")?,
+            Show::Tsmas { database } => in_database("ins_tsmas", database, "TSMAS")?,
             Show::Vgroups { database } => {
-                let name = listed_database(cx, database, "VGROUPS")?;
-                self.require_visible(session, &name)?;
-                let db = quoted(&name);
-                format!(
-                    "select * from information_schema.ins_vgroups where db_name = {db} order by vgroup_id"
-                )
+                in_database("ins_vgroups", database, "VGROUPS")?.order_by(&["vgroup_id"])
             }
-            Show::Topics => {
-                "select topic_name from information_schema.ins_topics order by topic_name".to_owned()
+            Show::Vnodes { dnode } => Listing::of("ins_vnodes").where_id("dnode_id", dnode),
+            Show::Functions => Listing::of("ins_functions").names("name"),
+            Show::Streams => Listing::of("ins_streams").columns(&["stream_name", "status", "message"]),
+            Show::Topics => Listing::of("ins_topics").names("topic_name"),
+            Show::Consumers => Listing::of("perf_consumers"),
+            Show::Subscriptions => {
+                Listing::of("ins_subscriptions").order_by(&["topic_name", "consumer_group", "vgroup_id"])
             }
-            Show::Consumers => "select * from performance_schema.perf_consumers".to_owned(),
-            Show::Subscriptions => "select * from information_schema.ins_subscriptions \
-                 order by topic_name, consumer_group, vgroup_id"
-                .to_owned(),
-            Show::Users => "select * from information_schema.ins_users order by name".to_owned(),
-            Show::UserPrivileges => "select * from information_schema.ins_user_privileges \
-                 order by user_name, db_name, privilege"
-                .to_owned(),
-            Show::Variables { like } => {
-                let filter =
-                    like.map_or_else(String::new, |like| format!(" where name like {}", quoted(&like)));
-                format!("select * from information_schema.ins_variables{filter} order by name")
+            Show::Users => Listing::of("ins_users").order_by(&["name"]),
+            Show::UserPrivileges => {
+                Listing::of("ins_user_privileges").order_by(&["user_name", "db_name", "privilege"])
             }
-            Show::Compacts => "select * from information_schema.ins_compacts order by compact_id".to_owned(),
+            Show::Variables { like } => Listing::of("ins_variables").like("name", like).order_by(&["name"]),
+            Show::DnodeVariables { dnode, like } => Listing::of("ins_dnode_variables")
+                .where_id("dnode_id", dnode)
+                .like("name", like)
+                .order_by(&["name"]),
+            Show::Compacts => Listing::of("ins_compacts").order_by(&["compact_id"]),
             Show::Compact(id) => {
-                format!(
-                    "select * from information_schema.ins_compact_details where compact_id = {id} order by vgroup_id"
-                )
+                Listing::of("ins_compact_details").where_id("compact_id", id).order_by(&["vgroup_id"])
             }
+            Show::Transaction(id) => Listing::of("ins_transaction_details").where_id("transaction_id", id),
+            Show::ClusterAlive => return self.show_cluster_alive(),
+            Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
+            Show::DiskInfo { database } => {
+                return self.show_disk_info(session, &listed(database, "DISK_INFO")?).await;
+            }
+            Show::TableDistributed(name) => return self.show_distribution(session, cx, &name).await,
             Show::CreateDatabase(name) => return self.show_create_database(session, &name),
             Show::CreateTable(name) | Show::CreateStable(name) => {
                 return self.show_create_table(session, cx, &name).await;
@@ -92,67 +86,69 @@ impl Engine {
                 ]);
             }
         };
-        self.select(session, cx, parser::parse_query(&sql)?).await
+        self.select(session, cx, listing.into_query()).await
     }
 
-    /// Reads `ins_tags` built for one table, since the database may have millions.
-    async fn show_tags(
+    /// The database that SHOW names, or else the current one, if the user may see it.
+    fn listed_database(
         &self,
         session: &Session,
         cx: &StatementContext,
-        name: &ObjectName,
-    ) -> Result<Outcome> {
-        let database = cx.database_of(name)?;
-        self.require_read(session, database)?;
-        let Some(Found::Table(found)) = self.find(database, &name.name).await? else {
-            return Err(self.no_such_table(database, name).await);
-        };
-        let tags = self.tags_relation(database, &found.table)?;
-        let query = parser::parse_query("select * from information_schema.ins_tags")?;
-        let mut relations = Relations::new();
-        relations_named(&query).into_iter().for_each(|name| relations.insert(name, tags.clone()));
-        self.select_from(session, cx, query, relations).await.map(Outcome::Rows)
+        named: Option<String>,
+        what: &str,
+    ) -> Result<String> {
+        let name = named.or_else(|| cx.database.clone()).ok_or_else(|| {
+            Error::of(Code::DatabaseNotSpecified).hint(format!("USE a database or write SHOW db.{what}"))
+        })?;
+        if !system::is_system(&name) {
+            self.require_visible(session, &name)?;
+        }
+        Ok(name)
     }
 
-    /// Rewrites SHOW TABLE TAGS as a query.
+    async fn tags(&self, session: &Session, cx: &StatementContext, name: &ObjectName) -> Result<Listing> {
+        let database = cx.database_of(name)?;
+        self.require_read(session, database)?;
+        let Some(Found::Table(_)) = self.find(database, &name.name).await? else {
+            return Err(self.no_such_table(database, name).await);
+        };
+        Ok(Listing::of("ins_tags").where_text("db_name", database).where_text("table_name", &name.name))
+    }
+
     async fn table_tags(
         &self,
         session: &Session,
         cx: &StatementContext,
-        tags: Vec<(String, Option<String>)>,
-        name: &ObjectName,
-    ) -> Result<String> {
-        let database = cx.database_of(name)?;
+        named: Vec<(String, Option<String>)>,
+        name: ObjectName,
+    ) -> Result<Listing> {
+        let database = cx.database_of(&name)?;
         self.require_read(session, database)?;
         let Some(Found::Stable { stable, .. }) = self.find(database, &name.name).await? else {
-            return Err(self.no_such_table(database, name).await);
+            return Err(self.no_such_table(database, &name).await);
         };
-        let all = std::iter::once("tbname").chain(stable.schema.tags.iter().map(|tag| tag.name.as_str()));
-        let tags = if tags.is_empty() { all.map(|tag| (tag.to_owned(), None)).collect() } else { tags };
-        let items = tags.into_iter().map(|(tag, alias)| {
-            let value = if tag == "tbname" { tag.clone() } else { backticked(&tag) };
-            format!("{value} as {}", backticked(&alias.unwrap_or(tag)))
-        });
-        let items = items.collect::<Vec<_>>().join(", ");
-        Ok(format!("select tags {items} from {}.{}", backticked(database), backticked(&stable.name)))
-    }
-
-    /// The condition of SHOW TABLES and SHOW STABLES.
-    fn listing(
-        &self,
-        session: &Session,
-        cx: &StatementContext,
-        database: Option<String>,
-        like: Option<String>,
-        column: &str,
-    ) -> Result<String> {
-        let what = if column == "table_name" { "TABLES" } else { "STABLES" };
-        let database = listed_database(cx, database, what)?;
-        self.require_visible(session, &database)?;
-        let mut filter = format!("db_name = {}", quoted(&database));
-        if let Some(like) = like {
-            let _ = write!(filter, " and {column} like {}", quoted(&like));
+        let all = || stable.schema.tags.iter().map(|tag| (tag.name.clone(), None));
+        let mut tags = Vec::new();
+        if named.is_empty() {
+            tags.extend([("tbname".to_owned(), None)].into_iter().chain(all()));
         }
-        Ok(filter)
+        for tag in named {
+            if tag.0 == "_tags" && !all().any(|(name, _)| name == tag.0) {
+                tags.extend(all())
+            } else {
+                tags.push(tag)
+            }
+        }
+        Ok(Listing::tags(name, tags))
+    }
+}
+
+fn tables(database: &str, kind: Option<ShowTableKind>) -> Listing {
+    let all = Listing::of("ins_tables").where_text("db_name", database).names("table_name");
+    match kind {
+        Some(ShowTableKind::Normal) => all.where_text("type", "NORMAL_TABLE"),
+        Some(ShowTableKind::Child) => all.where_text("type", "CHILD_TABLE"),
+        Some(ShowTableKind::Virtual) => all.like("type", Some("VIRTUAL%".to_owned())),
+        None => all,
     }
 }

@@ -4,6 +4,7 @@ use futures::future::join_all;
 use mnode::Access;
 use model::{Code, Result, VgroupId, minutes_text};
 
+use super::names::table_names;
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
 use crate::routing::VnodeStatus;
@@ -40,9 +41,25 @@ impl Engine {
             ("table_suffix", Kind::Small),
             ("tsdb_pagesize", Kind::Int),
             ("keep_time_offset", Kind::Int),
+            // Options that Tidemark lacks. They are NULL.
+            ("retentions", Kind::Text),
+            ("ss_chunkpages", Kind::Int),
+            ("ss_keeplocal", Kind::Text),
+            ("ss_compact", Kind::Tiny),
+            ("with_arbitrator", Kind::Tiny),
+            ("encrypt_algorithm", Kind::Text),
+            ("compact_interval", Kind::Text),
+            ("compact_time_range", Kind::Text),
+            ("compact_time_offset", Kind::Text),
         ]);
         for name in ["information_schema", "performance_schema"] {
-            table.push([name.into()]);
+            let tables = table_names(name).len();
+            table.push_named(&[
+                ("name", name.into()),
+                ("ntables", tables.into()),
+                ("precision", "ms".into()),
+                ("status", "ready".into()),
+            ]);
         }
         for database in self.visible_databases(session, |_| true) {
             let (info, o) = (&database.info, &database.info.options);
@@ -107,19 +124,24 @@ impl Engine {
         table
     }
 
-    async fn statuses(&self, vgroups: &[VgroupId]) -> Vec<Result<VnodeStatus>> {
+    pub(crate) async fn statuses(&self, vgroups: &[VgroupId]) -> Vec<Result<VnodeStatus>> {
         let status = |vgroup| async move { self.router.route(vgroup)?.status().await };
         join_all(Vec::from_iter(vgroups.iter().copied().map(status))).await
     }
 }
 
-fn vgroup_row(database: &str, vgroup: VgroupId, status: &Result<VnodeStatus>) -> [Cell; 13] {
-    let (state, note) = match status {
+/// The status word of a replica, and what is wrong with it.
+pub(super) fn replica_state(status: &Result<VnodeStatus>) -> (&'static str, Option<&str>) {
+    match status {
         Ok(VnodeStatus { log_damage: None, .. }) => ("leader", None),
         Err(error) if error.code() == Code::InvalidVgroup => ("offline", Some("not open")),
         Err(error) if error.may_retry() => ("offline", Some(error.message())),
         Ok(VnodeStatus { log_damage: Some(error), .. }) | Err(error) => ("damaged", Some(error.message())),
-    };
+    }
+}
+
+fn vgroup_row(database: &str, vgroup: VgroupId, status: &Result<VnodeStatus>) -> [Cell; 13] {
+    let (state, note) = replica_state(status);
     let status = status.as_ref().ok();
     let (positions, counts) = status.map(|status| (status.positions, status.counts)).unzip();
     let keep = status.and_then(|status| status.keep_version);

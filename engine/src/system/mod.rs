@@ -1,11 +1,18 @@
 //! The tables of `information_schema` and `performance_schema`, built when a query names them. They hold only what the
 //! user may see.
 
+mod columns;
 mod compactions;
 mod databases;
+mod empty;
+mod names;
+mod nodes;
+mod scope;
+mod storage;
 mod subscriptions;
 mod table;
 mod tables;
+mod transactions;
 mod users;
 mod variables;
 
@@ -15,15 +22,13 @@ use query::plan::no_table;
 use query::source::Relation;
 
 pub(crate) use databases::keep_text;
-pub(crate) use tables::lists_tables;
+pub(crate) use names::{database_of, is_system};
+pub(crate) use scope::Scope;
+pub(crate) use tables::{lists_tables, system_table_names};
 
+use self::table::SystemTable;
 use crate::engine::Engine;
 use crate::session::Session;
-
-/// Whether `database` is one of the two that hold system tables.
-pub(crate) fn is_system(database: &str) -> bool {
-    database.eq_ignore_ascii_case("information_schema") || database.eq_ignore_ascii_case("performance_schema")
-}
 
 impl Engine {
     /// A system table as a relation.
@@ -32,27 +37,44 @@ impl Engine {
         session: &Session,
         database: &str,
         table: &str,
+        scope: Scope<'_>,
     ) -> Result<Relation> {
-        let name = format!("{}.{}", database.to_ascii_lowercase(), table.to_ascii_lowercase());
+        let name = table.to_ascii_lowercase();
+        let missing = || no_table(Code::TableNotExist, &ObjectName::new(Some(database), table));
+        if !database_of(&name).eq_ignore_ascii_case(database) {
+            return Err(missing());
+        }
         let rows = match name.as_str() {
-            "information_schema.ins_databases" => self.ins_databases(session).await,
-            "information_schema.ins_stables" => self.ins_stables(session),
-            "information_schema.ins_tables" => self.ins_tables(session).await?,
-            "information_schema.ins_tags" => self.ins_tags(session).await?,
-            "information_schema.ins_vgroups" => self.ins_vgroups(session).await,
-            "information_schema.ins_topics" => self.ins_topics(session).await,
-            "information_schema.ins_subscriptions" => self.ins_subscriptions(session).await?,
-            "information_schema.ins_users" => self.ins_users(session),
-            "information_schema.ins_user_privileges" => self.ins_user_privileges(session),
-            "information_schema.ins_variables" => self.ins_variables(),
-            "information_schema.ins_compacts" => self.ins_compacts(session),
-            "information_schema.ins_compact_details" => self.ins_compact_details(session),
-            "performance_schema.perf_consumers" => self.perf_consumers(session).await?,
-            _ => {
-                let named = ObjectName::new(Some(database), table);
-                return Err(no_table(Code::TableNotExist, &named));
-            }
+            "ins_databases" => self.ins_databases(session).await,
+            "ins_stables" => self.ins_stables(session),
+            "ins_tables" => self.ins_tables(session, scope).await?,
+            "ins_tags" => self.ins_tags(session, scope).await?,
+            "ins_columns" => self.ins_columns(session, scope).await?,
+            "ins_filesets" => self.ins_filesets(session, scope).await?,
+            "ins_vgroups" => self.ins_vgroups(session).await,
+            "ins_vnodes" => self.ins_vnodes(session).await,
+            "ins_disk_usage" => self.ins_disk_usage(session).await,
+            "ins_topics" => self.ins_topics(session).await,
+            "ins_users" => self.ins_users(session),
+            "ins_users_full" => self.ins_users_full(session),
+            "ins_user_privileges" => self.ins_user_privileges(session),
+            "ins_compacts" => self.ins_compacts(session),
+            "ins_compact_details" => self.ins_compact_details(session),
+            "ins_dnodes" => self.ins_dnodes(session),
+            "ins_mnodes" => self.ins_mnodes(),
+            "ins_cluster" => self.ins_cluster(),
+            "ins_variables" => self.ins_variables(),
+            "ins_configs" => self.ins_configs(),
+            "ins_dnode_variables" => self.ins_dnode_variables(),
+            "ins_grants" => nodes::ins_grants(),
+            "ins_subscriptions" => self.ins_subscriptions(session).await?,
+            "ins_transaction_details" => self.ins_transaction_details(session).await?,
+            "perf_consumers" => self.perf_consumers(session).await?,
+            "perf_trans" => self.perf_trans(session).await?,
+            _ => SystemTable::new(
+                empty::TABLES.iter().find(|(empty, _)| *empty == name).ok_or_else(missing)?.1,
+            ),
         };
-        rows.relation(database, name)
+        rows.relation(&name)
     }
 }

@@ -8,8 +8,12 @@ use arrow::array::{
 };
 use arrow::datatypes::{Field, Schema};
 use arrow::record_batch::RecordBatch;
-use model::{DatabaseInfo, Error, Result};
+use model::{Code, DatabaseInfo, Error, Result};
 use query::source::{Relation, RelationKind};
+
+use super::names::database_of;
+
+const BYTES_MAX: usize = 2_000_000_000;
 
 /// A cell of a system table.
 pub(super) enum Cell {
@@ -19,6 +23,8 @@ pub(super) enum Cell {
     Text(String),
     /// Nanoseconds since the epoch.
     Time(i64),
+    /// Milliseconds since the epoch, for times that nanoseconds cannot hold.
+    TimeMs(i64),
 }
 
 impl<T: Into<Cell>> From<Option<T>> for Cell {
@@ -66,6 +72,7 @@ pub(super) enum Kind {
 pub(super) struct SystemTable {
     columns: &'static [(&'static str, Kind)],
     builders: Vec<Builder>,
+    bytes: usize,
 }
 
 /// Cells go straight into Arrow builders, because a table can have millions of rows.
@@ -112,6 +119,7 @@ impl Builder {
             Self::Text(values) => values.append_option(if let Cell::Text(v) = cell { Some(v) } else { None }),
             Self::Time(values) => values.append_option(match cell {
                 Cell::Time(ns) => Some(ns.div_euclid(1_000_000)),
+                Cell::TimeMs(ms) => Some(*ms),
                 _ => None,
             }),
         }
@@ -132,13 +140,36 @@ impl Builder {
 
 impl SystemTable {
     pub(super) fn new(columns: &'static [(&'static str, Kind)]) -> Self {
-        Self { columns, builders: columns.iter().map(|(_, kind)| Builder::new(*kind)).collect() }
+        Self { columns, bytes: 0, builders: columns.iter().map(|(_, kind)| Builder::new(*kind)).collect() }
     }
 
     /// Adds a row. Missing trailing cells are NULL.
     pub(super) fn push<const N: usize>(&mut self, row: [Cell; N]) {
+        self.bytes += row
+            .iter()
+            .map(|cell| if let Cell::Text(text) = cell { 4 + text.len() } else { 8 })
+            .sum::<usize>();
         let cells = row.iter().chain(std::iter::repeat(&Cell::Null));
         self.builders.iter_mut().zip(cells).for_each(|(builder, cell)| builder.push(cell));
+    }
+
+    /// Adds a row in which the other columns are NULL.
+    pub(super) fn push_named(&mut self, cells: &[(&str, Cell)]) {
+        for (builder, (column, _)) in self.builders.iter_mut().zip(self.columns) {
+            builder.push(cells.iter().find(|(name, _)| name == column).map_or(&Cell::Null, |(_, cell)| cell));
+        }
+    }
+
+    /// The approximate size. It fails before a text column can overflow its 32-bit offsets.
+    pub(super) fn bytes(&self) -> Result<usize> {
+        if self.bytes > BYTES_MAX {
+            return Err(Error::with(
+                Code::OutOfMemory,
+                format!("the system table exceeds {BYTES_MAX} bytes"),
+            )
+            .hint("add WHERE db_name = '..' AND table_name = '..'"));
+        }
+        Ok(self.bytes)
     }
 
     fn batch(self) -> Result<RecordBatch> {
@@ -149,7 +180,9 @@ impl SystemTable {
         RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).map_err(Error::internal)
     }
 
-    pub(super) fn relation(self, database: &str, name: String) -> Result<Relation> {
+    pub(super) fn relation(self, table: &str) -> Result<Relation> {
+        let database = database_of(table);
+        let name = format!("{database}.{table}");
         let system = Arc::new(DatabaseInfo {
             id: model::DatabaseId(0),
             name: database.to_owned(),

@@ -6,6 +6,8 @@ use mnode::{Access, Database};
 use model::{Result, TableInfo, TableKind, TableUid, VgroupId};
 use query::source::{Relation, RelationKind};
 
+use super::names::table_names;
+use super::scope::Scope;
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
 use crate::session::Session;
@@ -16,7 +18,20 @@ const PAGE_TABLES: usize = 4_096;
 /// Whether `relation` is a system table that is collected from the vgroups' tables.
 pub(crate) fn lists_tables(relation: &Relation) -> bool {
     let RelationKind::System { name, .. } = &relation.kind else { return false };
-    matches!(name.as_str(), "information_schema.ins_tables" | "information_schema.ins_tags")
+    matches!(
+        name.as_str(),
+        "information_schema.ins_tables" | "information_schema.ins_tags" | "information_schema.ins_columns"
+    )
+}
+
+/// What SHOW TABLES reads for a system database. `ins_tables` itself has only the users' tables.
+pub(crate) fn system_table_names(database: &str) -> Result<Relation> {
+    let mut rows =
+        SystemTable::new(&[("table_name", Kind::Text), ("db_name", Kind::Text), ("type", Kind::Text)]);
+    for table in table_names(database) {
+        rows.push([table, database, "SYSTEM_TABLE"].map(Cell::from));
+    }
+    rows.relation("ins_tables")
 }
 
 impl Engine {
@@ -47,6 +62,7 @@ impl Engine {
             ("rollup", Kind::Text),
             ("uid", Kind::Big),
             ("isvirtual", Kind::Bool),
+            ("keep", Kind::Big),
         ]);
         for database in self.visible_databases(session, Access::any) {
             for stable in database.stables.values() {
@@ -69,31 +85,39 @@ impl Engine {
         table
     }
 
-    /// Calls `row` for every table of these databases.
-    async fn each_table(
+    /// Calls `row` for every table of these databases that is in scope.
+    pub(super) async fn each_table(
         &self,
         databases: &[Arc<Database>],
-        mut row: impl FnMut(&Database, VgroupId, &TableInfo),
+        scope: Scope<'_>,
+        mut row: impl FnMut(&Database, VgroupId, &TableInfo) -> Result<()>,
     ) -> Result<()> {
-        for database in databases {
+        for database in databases.iter().filter(|database| scope.has_database(&database.info.name)) {
             for &vgroup in &database.info.vgroups {
                 // Offline vgroups are left out.
                 let Ok(vnode) = self.vnode(vgroup) else { continue };
+                if let Some(name) = scope.table {
+                    if let Some(table) = vnode.lookup_tables(&[name]).await?.pop().flatten() {
+                        row(database, vgroup, &table)?;
+                    }
+                    continue;
+                }
                 let mut first = TableUid::default();
                 loop {
                     let tables = vnode.list_tables(first, PAGE_TABLES).await?;
                     let Some(last) = tables.last() else { break };
                     first = TableUid(last.uid.0.saturating_add(1));
                     for table in &tables {
-                        row(database, vgroup, table);
+                        row(database, vgroup, table)?;
                     }
+                    tokio::task::yield_now().await;
                 }
             }
         }
         Ok(())
     }
 
-    pub(super) async fn ins_tables(&self, session: &Session) -> Result<SystemTable> {
+    pub(super) async fn ins_tables(&self, session: &Session, scope: Scope<'_>) -> Result<SystemTable> {
         let mut rows = SystemTable::new(&[
             ("table_name", Kind::Text),
             ("db_name", Kind::Text),
@@ -106,7 +130,7 @@ impl Engine {
             ("table_comment", Kind::Text),
             ("type", Kind::Text),
         ]);
-        self.each_table(&self.visible_databases(session, Access::any), |database, vgroup, table| {
+        self.each_table(&self.visible_databases(session, Access::any), scope, |database, vgroup, table| {
             let (columns, stable, kind) = match &table.kind {
                 TableKind::Normal { schema } => (schema.columns.len(), None, "NORMAL_TABLE"),
                 TableKind::Child { stable, .. } => {
@@ -127,27 +151,25 @@ impl Engine {
                 table.comment.as_deref().into(),
                 kind.into(),
             ]);
+            rows.bytes().map(drop)
         })
         .await?;
         Ok(rows)
     }
 
-    pub(super) async fn ins_tags(&self, session: &Session) -> Result<SystemTable> {
+    pub(super) async fn ins_tags(&self, session: &Session, scope: Scope<'_>) -> Result<SystemTable> {
         let mut rows = SystemTable::new(TAG_COLUMNS);
         // Tag values are data, so they take READ.
-        self.each_table(&self.visible_databases(session, |access| access.read), |database, _, table| {
-            push_tags(&mut rows, database, table);
-        })
+        self.each_table(
+            &self.visible_databases(session, |access| access.read),
+            scope,
+            |database, _, table| {
+                push_tags(&mut rows, database, table);
+                rows.bytes().map(drop)
+            },
+        )
         .await?;
         Ok(rows)
-    }
-
-    /// `ins_tags` of one table alone.
-    pub(crate) fn tags_relation(&self, database: &str, table: &TableInfo) -> Result<Relation> {
-        let mut rows = SystemTable::new(TAG_COLUMNS);
-        let catalog = self.cache.catalog();
-        push_tags(&mut rows, catalog.database(database)?, table);
-        rows.relation("information_schema", "information_schema.ins_tags".to_owned())
     }
 }
 

@@ -31,6 +31,30 @@ impl Engine {
         table
     }
 
+    /// Password hashes never leave the mnode, so `encrypted_pass` is NULL.
+    pub(super) fn ins_users_full(&self, session: &Session) -> SystemTable {
+        let mut table = SystemTable::new(&[
+            ("name", Kind::Text),
+            ("super", Kind::Tiny),
+            ("enable", Kind::Tiny),
+            ("sysinfo", Kind::Tiny),
+            ("createdb", Kind::Tiny),
+            ("encrypted_pass", Kind::Text),
+            ("allowed_host", Kind::Text),
+        ]);
+        for user in self.visible_users(session) {
+            let flag = |value: bool| Cell::from(u8::from(value));
+            table.push([
+                user.name.into(),
+                flag(user.super_user),
+                flag(user.enable),
+                flag(user.sysinfo),
+                flag(user.createdb),
+            ]);
+        }
+        table
+    }
+
     pub(super) fn ins_user_privileges(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("user_name", Kind::Text),

@@ -1,6 +1,7 @@
-//! `ins_variables`: settings and memory use.
+//! Settings and memory use, in the three shapes that clients ask for.
 
-use super::table::{Kind, SystemTable};
+use super::nodes::DNODE_ID;
+use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
 
 impl Engine {
@@ -12,26 +13,40 @@ impl Engine {
             ("category", Kind::Text),
             ("info", Kind::Text),
         ]);
-        for row in self.cache.metadata().show_settings() {
-            let value = row.value.to_string();
-            table.push([
-                row.def.name.into(),
-                value.into(),
-                "server".into(),
-                "local".into(),
-                row.def.info.into(),
-            ]);
-        }
-        for (name, bytes, info) in self.memory() {
-            table.push([
-                name.into(),
-                bytes.to_string().into(),
-                "server".into(),
-                "memory".into(),
-                info.into(),
-            ]);
+        self.variables().into_iter().for_each(|row| table.push(row));
+        table
+    }
+
+    pub(super) fn ins_configs(&self) -> SystemTable {
+        let mut table = SystemTable::new(&[("name", Kind::Text), ("value", Kind::Text)]);
+        self.variables().into_iter().for_each(|[name, value, ..]| table.push([name, value]));
+        table
+    }
+
+    pub(super) fn ins_dnode_variables(&self) -> SystemTable {
+        let mut table = SystemTable::new(&[
+            ("dnode_id", Kind::Int),
+            ("name", Kind::Text),
+            ("value", Kind::Text),
+            ("scope", Kind::Text),
+            ("category", Kind::Text),
+            ("info", Kind::Text),
+        ]);
+        for [name, value, scope, category, info] in self.variables() {
+            table.push([DNODE_ID.into(), name, value, scope, category, info]);
         }
         table
+    }
+
+    fn variables(&self) -> Vec<[Cell; 5]> {
+        let settings = self.cache.metadata().show_settings().into_iter();
+        let settings = settings.map(|row| {
+            [row.def.name, &row.value.to_string(), "server", "local", row.def.info].map(Cell::from)
+        });
+        let memory = self
+            .memory()
+            .map(|(name, bytes, info)| [name, &bytes.to_string(), "server", "memory", info].map(Cell::from));
+        settings.chain(memory).collect()
     }
 
     fn memory(&self) -> [(&'static str, usize, &'static str); 6] {

@@ -44,9 +44,10 @@ impl Fixture {
         )
         .await
         .unwrap();
-        let router = Arc::new(RecordingRouter::new(node.components().router));
+        let router = Arc::new(RecordingRouter::new(node.components(String::new()).router));
         let engine =
-            Engine::new(Components { router: router.clone(), ..node.components() }, &limits).unwrap();
+            Engine::new(Components { router: router.clone(), ..node.components(String::new()) }, &limits)
+                .unwrap();
         let root = log_in(&engine, "root", mnode::DEFAULT_PASSWORD).await;
         let fixture = Self { engine, router, root, _node: node, _dir: dir };
         fixture.sql("CREATE DATABASE d VGROUPS 3 KEEP 36500").await;

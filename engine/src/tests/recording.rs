@@ -88,6 +88,7 @@ forward! {
     topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
     has_topic_table(topic: [TopicId]) -> bool;
     log_end() -> Version;
+    data_files() -> Vec<vnode::store::FileMeta>;
     status() -> VnodeStatus;
     maintain(task: [Maintenance]) -> ();
     compact(time: [TimeRange], progress: [&Arc<CompactionProgress>]) -> ();

@@ -6,51 +6,57 @@ use super::{NameKind, Parser};
 use crate::ast::{ObjectName, Show, ShowTableKind, Statement};
 use crate::lexer::TokenKind;
 
-/// What SHOW has in the dialect and not here, by the first words.
+/// The forms without arguments. A form comes before any that is a prefix of it.
+const FIXED: &[(&[&str], Show)] = &[
+    (&["USER", "DATABASES"], Show::Databases { user: true, system: false }),
+    (&["SYSTEM", "DATABASES"], Show::Databases { user: false, system: true }),
+    (&["DATABASES"], Show::Databases { user: false, system: false }),
+    (&["USER", "PRIVILEGES"], Show::UserPrivileges),
+    (&["USERS", "FULL"], Show::SystemTable("ins_users_full")),
+    (&["CLUSTER", "ALIVE"], Show::ClusterAlive),
+    (&["CLUSTER", "MACHINES"], Show::SystemTable("ins_machines")),
+    (&["GRANTS", "FULL"], Show::SystemTable("ins_grants_full")),
+    (&["GRANTS", "LOGS"], Show::SystemTable("ins_grants_logs")),
+    (&["LICENCES"], Show::SystemTable("ins_grants")),
+    (&["ROLE", "PRIVILEGES"], Show::SystemTable("ins_role_privileges")),
+    (&["TRANSACTIONS"], Show::SystemTable("perf_trans")),
+    (&["TOPICS"], Show::Topics),
+    (&["CONSUMERS"], Show::Consumers),
+    (&["SUBSCRIPTIONS"], Show::Subscriptions),
+    (&["USERS"], Show::Users),
+    (&["COMPACTS"], Show::Compacts),
+    (&["FUNCTIONS"], Show::Functions),
+    (&["STREAMS"], Show::Streams),
+    (&["CLUSTER"], Show::SystemTable("ins_cluster")),
+    (&["DNODES"], Show::SystemTable("ins_dnodes")),
+    (&["MNODES"], Show::SystemTable("ins_mnodes")),
+    (&["VNODES"], Show::SystemTable("ins_vnodes")),
+    (&["QNODES"], Show::SystemTable("ins_qnodes")),
+    (&["SNODES"], Show::SystemTable("ins_snodes")),
+    (&["BNODES"], Show::SystemTable("ins_bnodes")),
+    (&["ANODES"], Show::SystemTable("ins_anodes")),
+    (&["XNODES"], Show::SystemTable("ins_xnodes")),
+    (&["ARBGROUPS"], Show::SystemTable("ins_arbgroups")),
+    (&["GRANTS"], Show::SystemTable("ins_grants")),
+    (&["ROLES"], Show::SystemTable("ins_roles")),
+    (&["RSMAS"], Show::SystemTable("ins_rsmas")),
+    (&["MOUNTS"], Show::SystemTable("ins_mounts")),
+    (&["ENCRYPTIONS"], Show::SystemTable("ins_encryptions")),
+];
+
+/// Forms of the dialect that Tidemark lacks, by their first words.
 const UNSUPPORTED: &[&[&str]] = &[
     &["CREATE", "VIEW"],
     &["CREATE", "VTABLE"],
-    &["VIRTUAL"],
-    &["VTABLES"],
-    &["TABLE", "DISTRIBUTED"],
-    &["DNODES"],
-    &["MNODES"],
-    &["QNODES"],
-    &["SNODES"],
-    &["BNODES"],
-    &["ANODES"],
-    &["XNODES"],
-    &["ARBGROUPS"],
-    &["CLUSTER"],
     &["CLUSTERS"],
-    &["VNODES"],
-    &["STREAMS"],
-    &["FUNCTIONS"],
-    &["INDEXES"],
-    &["USERS", "FULL"],
-    &["GRANTS"],
-    &["LICENCES"],
-    &["LOCAL", "VARIABLES"],
-    &["DNODE"],
     &["QUERIES"],
     &["CONNECTIONS"],
     &["APPS"],
-    &["TRANSACTIONS"],
-    &["TRANSACTION"],
-    &["VIEWS"],
-    &["TSMAS"],
-    &["RSMAS"],
     &["TOKENS"],
-    &["ROLES"],
-    &["ROLE"],
-    &["MOUNTS"],
-    &["ENCRYPTIONS"],
     &["ENCRYPT_ALGORITHMS"],
     &["ENCRYPT_STATUS"],
     &["SCORES"],
     &["MACHINES"],
-    &["DISK_INFO"],
-    &["ALIVE"],
 ];
 
 impl Parser<'_> {
@@ -60,31 +66,35 @@ impl Parser<'_> {
     }
 
     fn show_what(&mut self) -> Result<Show> {
-        let user = self.at_words(&["USER", "DATABASES"]);
-        let system = self.at_words(&["SYSTEM", "DATABASES"]);
-        if user || system {
-            self.bump();
+        if self.peek_at(1).kind == TokenKind::Dot {
+            return self.show_in_database();
         }
-        if self.take_word("DATABASES") {
-            return Ok(Show::Databases { user, system });
-        }
-        if self.take_words(&["CLUSTER", "VARIABLES"]) || self.take_word("VARIABLES") {
+        if self.take_words(&["CLUSTER", "VARIABLES"])
+            || self.take_words(&["LOCAL", "VARIABLES"])
+            || self.take_word("VARIABLES")
+        {
             return Ok(Show::Variables { like: self.like()? });
         }
-        if self.take_words(&["USER", "PRIVILEGES"]) {
-            return Ok(Show::UserPrivileges);
+        if self.take_words(&["VNODES", "ON", "DNODE"]) {
+            return Ok(Show::Vnodes { dnode: self.integer()? });
+        }
+        if let Some((_, show)) = FIXED.iter().find(|(words, _)| self.take_words(words)) {
+            return Ok(show.clone());
         }
         self.refuse_unsupported()?;
-        for (words, show) in [
-            ("TOPICS", Show::Topics),
-            ("CONSUMERS", Show::Consumers),
-            ("SUBSCRIPTIONS", Show::Subscriptions),
-            ("USERS", Show::Users),
-            ("COMPACTS", Show::Compacts),
-        ] {
-            if self.take_word(words) {
-                return Ok(show);
-            }
+        if self.take_word("DNODE") {
+            let dnode = self.integer()?;
+            self.expect_word("VARIABLES")?;
+            return Ok(Show::DnodeVariables { dnode, like: self.like()? });
+        }
+        if self.take_word("TRANSACTION") {
+            return self.integer().map(Show::Transaction);
+        }
+        if self.take_word("INDEXES") {
+            return self.table_behind_from().map(Show::Indexes);
+        }
+        if self.take_words(&["TABLE", "DISTRIBUTED"]) {
+            return self.object_name(NameKind::Table).map(Show::TableDistributed);
         }
         if self.take_word("COMPACT") {
             return self.integer().map(Show::Compact);
@@ -98,33 +108,55 @@ impl Parser<'_> {
         if self.take_words(&["TABLE", "TAGS"]) {
             return self.show_table_tags();
         }
-        let kind = if self.take_word("NORMAL") {
-            Some(ShowTableKind::Normal)
-        } else if self.take_word("CHILD") {
-            Some(ShowTableKind::Child)
-        } else {
-            None
-        };
-        let database = if self.at_name() {
-            let name = self.name(NameKind::Database)?;
-            let hint = "use SHOW DATABASES, TABLES, STABLES, VGROUPS, TOPICS and so on; name a database as in \
-                 SHOW db.TABLES";
-            self.expect(TokenKind::Dot).map_err(|error| error.hint(hint))?;
-            Some(name)
-        } else {
-            None
-        };
-        if self.take_word("TABLES") {
+        self.show_in_database()
+    }
+
+    /// `[NORMAL | CHILD | VIRTUAL] [db.]WHAT`.
+    fn show_in_database(&mut self) -> Result<Show> {
+        let kinds = [
+            ("NORMAL", ShowTableKind::Normal),
+            ("CHILD", ShowTableKind::Child),
+            ("VIRTUAL", ShowTableKind::Virtual),
+        ];
+        let is_qualified = |parser: &Self| parser.peek_at(1).kind == TokenKind::Dot;
+        let kind = kinds
+            .into_iter()
+            .find(|(word, _)| !is_qualified(self) && self.take_word(word))
+            .map(|(_, kind)| kind);
+        let mut database = None;
+        if is_qualified(self) {
+            database = Some(self.name(NameKind::Database)?);
+            self.bump();
+        }
+        if kind.is_some() || self.at_word("TABLES") {
+            self.expect_word("TABLES")?;
             return Ok(Show::Tables { kind, database, like: self.like()? });
         }
-        if kind.is_none() && self.take_word("STABLES") {
+        if self.take_word("VTABLES") {
+            return Ok(Show::Tables { kind: Some(ShowTableKind::Virtual), database, like: self.like()? });
+        }
+        if self.take_word("STABLES") {
             return Ok(Show::Stables { database, like: self.like()? });
         }
-        if kind.is_none() && self.take_word("VGROUPS") {
-            return Ok(Show::Vgroups { database });
-        }
-        self.refuse_unsupported()?;
-        Err(self.unexpected())
+        let show = match self.text_of(self.peek()).to_ascii_uppercase().as_str() {
+            "VGROUPS" => Show::Vgroups { database },
+            "VIEWS" => Show::Views { database },
+            "TSMAS" => Show::Tsmas { database },
+            "STREAMS" => Show::Streams,
+            "ALIVE" => Show::Alive { database },
+            "DISK_INFO" => Show::DiskInfo { database },
+            _ => {
+                // TDengine reads an unknown word as a database, and reports what follows it.
+                if database.is_none() && self.at_name() {
+                    self.bump();
+                }
+                let hint = "use SHOW DATABASES, TABLES, STABLES, VGROUPS, TOPICS and so on; name a database as in \
+                     SHOW db.TABLES";
+                return Err(self.unexpected().hint(hint));
+            }
+        };
+        self.bump();
+        Ok(show)
     }
 
     fn refuse_unsupported(&self) -> Result<()> {
@@ -153,8 +185,11 @@ impl Parser<'_> {
     /// `TABLE TAGS [tag [AS alias], ..] FROM stable [FROM db]`.
     fn show_table_tags(&mut self) -> Result<Show> {
         let tag = |p: &mut Self| {
-            let is_name = p.take_word("TBNAME");
-            let tag = if is_name { "tbname".to_owned() } else { p.name(NameKind::Column)? };
+            let pseudo = ["TBNAME", "_TAGS"].into_iter().find(|word| p.take_word(word));
+            let tag = match pseudo {
+                Some(word) => word.to_ascii_lowercase(),
+                None => p.name(NameKind::Column)?,
+            };
             Ok((tag, p.item_alias()?))
         };
         let tags = if self.at_word("FROM") { Vec::new() } else { self.comma_separated(tag)? };

@@ -26,7 +26,9 @@ kinds!(STATEMENTS, statement(Statement):
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUserPassword, DropUser, Grant, ResetQueryCache, AlterConfig);
 kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, Tags, TableTags, Vgroups, Topics,
-    Consumers, Subscriptions, Users, UserPrivileges, Variables, Compacts, Compact);
+    Consumers, Subscriptions, Users, UserPrivileges, Variables, Compacts, Compact,
+    SystemTable, Functions, Streams, Indexes, Views, Tsmas, Vnodes, DnodeVariables, Transaction, ClusterAlive, Alive, DiskInfo,
+    TableDistributed);
 kinds!(RIGHTS, right(Right): Subscribe, Database);
 
 fn filled(case: &Case, role: &str, database: &str, topic: &str) -> String {
@@ -105,24 +107,13 @@ async fn what_one_may_not_see_answers_as_what_is_not_there() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_list_shows_what_one_may_not_see() {
     let people = People::come().await;
-    let tables = [
-        "ins_databases",
-        "ins_stables",
-        "ins_tables",
-        "ins_tags",
-        "ins_vgroups",
-        "ins_topics",
-        "ins_subscriptions",
-        "ins_user_privileges",
-        "ins_compacts",
-        "ins_compact_details",
-    ];
     query(&people.root, "COMPACT DATABASE plant").await;
-    let lists: Vec<String> = tables
-        .iter()
-        .map(|table| format!("SELECT * FROM information_schema.{table}"))
-        .chain(["SELECT * FROM performance_schema.perf_consumers".to_owned()])
-        .collect();
+    let mut lists = Vec::new();
+    for database in ["information_schema", "performance_schema"] {
+        for row in query(&people.root, &format!("SHOW {database}.TABLES")).await.iter() {
+            lists.push(format!("SELECT * FROM {database}.{}", row.get::<String>(0).unwrap()));
+        }
+    }
     let consumer = crate::support::consumer(&people.root, "pumpers", &[]);
     consumer.subscribe(["pumps"]).await.expect("subscribe");
     let secret = ["plant", "gone", "pumps", "pasts", "pumpers"];

@@ -414,9 +414,7 @@ fn shows() {
     ] {
         assert_eq!(parse(sql).unwrap(), Statement::Show(expected), "{sql}");
     }
-    assert_eq!(unsupported("SHOW DNODES"), "SHOW DNODES");
-    assert_eq!(unsupported("SHOW TABLE DISTRIBUTED t"), "SHOW TABLE DISTRIBUTED");
-    assert_eq!(unsupported("SHOW d.ALIVE"), "SHOW ALIVE");
+    assert_eq!(unsupported("SHOW SCORES"), "SHOW SCORES");
     assert_eq!(refused("SHOW TOPICS LIKE 't%'").1, "syntax error near \"like 't%'\"");
 }
 
