@@ -12,9 +12,11 @@
 
 mod batch;
 mod http;
+mod monitoring;
 mod rest;
 mod routes;
 mod state;
 
+pub use monitoring::install_metrics;
 pub use routes::serve;
 pub use state::Settings;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Response;
 use engine::Engine;
 use futures::Stream;
@@ -12,8 +12,8 @@ use model::{Code, Error};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use crate::http;
 use crate::state::{Gateway, Settings};
+use crate::{http, monitoring};
 
 /// Serves HTTP on `connections` until the engine's shutdown has begun and the requests in progress have ended.
 pub async fn serve(
@@ -24,12 +24,17 @@ pub async fn serve(
 ) {
     let gateway = Gateway { engine, settings: Arc::new(settings) };
     let router = Router::new()
+        .merge(monitoring::routes())
         .merge(crate::rest::routes())
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(gateway.clone(), http::origin::guard))
+        .layer(from_fn(monitoring::record_request))
         .with_state(gateway.clone());
-    http::server::serve(gateway, router, tls, connections).await;
+    tokio::select! {
+        () = http::server::serve(gateway, router, tls, connections) => {}
+        () = monitoring::upkeep() => {}
+    }
 }
 
 async fn no_route(uri: Uri) -> Response {

@@ -53,6 +53,10 @@ impl Listeners {
                 Err(error) => return Err(error),
             }
         }
+        if http.is_some() {
+            // Before the data directory opens, because its components look up their gauges once.
+            gateway::install_metrics()?;
+        }
         let settings = gateway::Settings {
             body_bytes_max: config.http_body_bytes_max.value,
             connections_max: config.http_connections_max.value.min(descriptors::connections()),

@@ -34,6 +34,7 @@ struct Linger {
 
 impl Socket {
     pub fn new(stream: TcpStream, write_timeout: Duration, slot: OwnedSemaphorePermit) -> Self {
+        metrics::gauge!("tidemark_http_connections").increment(1);
         Self { stream, write_timeout, stalled: None, linger: None, _slot: slot }
     }
 
@@ -41,6 +42,12 @@ impl Socket {
     pub async fn peek(&self) -> io::Result<u8> {
         let mut first = [0];
         self.stream.peek(&mut first).await.map(|_| first[0])
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        metrics::gauge!("tidemark_http_connections").decrement(1);
     }
 }
 

@@ -49,9 +49,10 @@ async fn execute(
     started: Instant,
 ) -> Result<Response, Failure> {
     let (head, body) = request.into_parts();
-    let session = authenticate(gateway, &head.headers, peer).await?;
+    let params = Params::of(&head.uri);
+    let session = authenticate(gateway, &head.headers, &params, peer).await?;
     let Options { session_zone, request_id, format } =
-        Options::parse(&Params::of(&head.uri), started).map_err(Failure::parameter)?;
+        Options::parse(&params, started).map_err(Failure::parameter)?;
     let body = http::read_body(gateway, &head.headers, body).await.map_err(Failure::transport)?;
     let cx = gateway.engine.context(database, session_zone);
     let outcome = gateway.engine.execute(&session, &cx, statement(&body)?).await;
@@ -60,8 +61,17 @@ async fn execute(
     Ok(result::respond(gateway, session, outcome?, format, &head.headers).await?)
 }
 
-async fn authenticate(gateway: &Gateway, headers: &HeaderMap, Peer(peer): Peer) -> Result<Session, Failure> {
-    let authorization = Authorization::of(headers)?;
+async fn authenticate(
+    gateway: &Gateway,
+    headers: &HeaderMap,
+    params: &Params,
+    Peer(peer): Peer,
+) -> Result<Session, Failure> {
+    let authorization = match params.get("token") {
+        // Connectors pass a token in the URL.
+        Some(token) if !headers.contains_key(AUTHORIZATION) => Authorization::Token(token.to_owned()),
+        _ => Authorization::of(headers)?,
+    };
     let is_taosd = headers.get(AUTHORIZATION).is_some_and(|value| value.as_bytes().starts_with(b"Taosd"));
     let session = gateway.engine.authenticate(authorization.credentials(), Some(peer)).await;
     session.map_err(|error| match error.code() {

@@ -18,9 +18,10 @@ use proto::v1::sql_server::SqlServer;
 use proto::v1::subscription_server::SubscriptionServer;
 use proto::v1::writer_server::WriterServer;
 use tokio::net::TcpStream;
-use tonic::Request;
+use tonic::service::InterceptorLayer;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Server, ServerTlsConfig};
+use tonic::{Request, Status};
 
 /// Large enough that round trips do not limit a stream's throughput.
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
@@ -52,6 +53,7 @@ pub async fn serve(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
+        .layer(InterceptorLayer::new(count_request))
         .add_service(SessionServer::new(session::SessionService(Arc::clone(&engine))))
         .add_service(InterceptedService::new(
             SqlServer::new(sql::SqlService(Arc::clone(&engine)))
@@ -72,4 +74,9 @@ pub async fn serve(
         .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), engine.shutting_down())
         .await
         .map_err(|e| Error::text(Code::Io, format!("the gRPC listener failed: {e}")).caused_by(e))
+}
+
+fn count_request(request: Request<()>) -> Result<Request<()>, Status> {
+    metrics::counter!("tidemark_grpc_requests_total").increment(1);
+    Ok(request)
 }

@@ -1,0 +1,131 @@
+//! `/metrics` in the Prometheus text format. docs/operations.md describes each metric.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_TYPE;
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Extension, Router};
+use engine::Statistics;
+use metrics::{counter, gauge, histogram};
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use model::{Error, Result};
+use tokio::time::Instant;
+
+use crate::http::{Authorization, Peer, refusal, status_of};
+use crate::state::Gateway;
+
+const BUCKETS_SECONDS: &[f64] = &[0.000_25, 0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10.0, 60.0];
+const UPKEEP_PERIOD: Duration = Duration::from_secs(5);
+
+/// These start at zero, because `rate()` misses the first event of a series that appears with it.
+const COUNTERS: &[&str] = &[
+    "tidemark_auth_failures_total",
+    "tidemark_compaction_failures_total",
+    "tidemark_consumer_timeouts_total",
+    "tidemark_flush_failures_total",
+    "tidemark_grpc_requests_total",
+    "tidemark_http_refused_connections_total",
+    "tidemark_queries_total",
+    "tidemark_query_failures_total",
+    "tidemark_rebalances_total",
+    "tidemark_subscribe_gaps_total",
+    "tidemark_subscribe_skipped_versions_total",
+    "tidemark_wal_fsync_failures_total",
+    "tidemark_written_rows_total",
+];
+const HISTOGRAMS: &[&str] = &[
+    "tidemark_compaction_duration_seconds",
+    "tidemark_flush_duration_seconds",
+    "tidemark_query_duration_seconds",
+];
+
+/// The `metrics` facade has one recorder for each process.
+static RECORDER: OnceLock<PrometheusHandle> = OnceLock::new();
+
+/// Starts recording the process's metrics. Call it only if [`crate::serve`] will run, which bounds their memory.
+///
+/// # Errors
+/// If another recorder is installed.
+pub fn install_metrics() -> Result<()> {
+    let builder = PrometheusBuilder::new().set_buckets(BUCKETS_SECONDS).map_err(Error::internal)?;
+    let handle = builder.install_recorder().map_err(Error::internal)?;
+    RECORDER.get_or_init(|| handle);
+    COUNTERS.iter().for_each(|&name| drop(counter!(name)));
+    HISTOGRAMS.iter().for_each(|&name| drop(histogram!(name)));
+    Ok(())
+}
+
+/// Folds samples into their histograms, forever. They would otherwise pile up until the next scrape.
+pub(crate) async fn upkeep() {
+    loop {
+        tokio::time::sleep(UPKEEP_PERIOD).await;
+        RECORDER.get().inspect(|recorder| recorder.run_upkeep());
+    }
+}
+
+pub(crate) fn routes() -> Router<Gateway> {
+    Router::new().route("/metrics", get(scrape))
+}
+
+/// Labels a request with its route's pattern. The path itself is unbounded and can hold a password.
+pub(crate) async fn record_request(request: Request, next: Next) -> Response {
+    let route = request.extensions().get::<MatchedPath>().map_or("other", MatchedPath::as_str);
+    let route = route.split("/{").next().unwrap_or_default().to_owned();
+    let started = Instant::now();
+    let response = next.run(request).await;
+    let status = response.status().as_str().to_owned();
+    counter!("tidemark_http_requests_total", "route" => route.clone(), "status" => status).increment(1);
+    histogram!("tidemark_http_request_duration_seconds", "route" => route).record(started.elapsed());
+    response
+}
+
+async fn scrape(
+    State(gateway): State<Gateway>,
+    Extension(peer): Extension<Peer>,
+    headers: HeaderMap,
+) -> Response {
+    match statistics(&gateway, peer, &headers).await {
+        Ok(statistics) => {
+            let text = RECORDER.get().map(PrometheusHandle::render).unwrap_or_default() + &render(statistics);
+            ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
+        }
+        Err(error) => refusal(status_of(&error), &error),
+    }
+}
+
+async fn statistics(gateway: &Gateway, Peer(peer): Peer, headers: &HeaderMap) -> Result<Statistics> {
+    if gateway.settings.is_loopback || gateway.settings.public_metrics {
+        return gateway.engine.statistics(None).await;
+    }
+    let session = gateway.engine.authenticate(Authorization::of(headers)?.credentials(), Some(peer)).await?;
+    gateway.engine.statistics(Some(&session)).await
+}
+
+/// Uses a new recorder each time, so that the series of a dropped group disappears.
+fn render(statistics: Statistics) -> String {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    // The exporter takes a backslash before a quote or a backslash as an escape that is already there.
+    let label = |name: String| name.replace('\\', r"\\");
+    metrics::with_local_recorder(&recorder, || {
+        gauge!("tidemark_vgroups", "state" => "online").set(statistics.vgroups_online as f64);
+        gauge!("tidemark_vgroups", "state" => "offline").set(statistics.vgroups_offline as f64);
+        gauge!("tidemark_tables").set(statistics.tables as f64);
+        gauge!("tidemark_wal_size_bytes").set(statistics.wal_bytes as f64);
+        gauge!("tidemark_data_files").set(statistics.data_files as f64);
+        gauge!("tidemark_data_size_bytes").set(statistics.data_file_bytes as f64);
+        for lag in statistics.lags {
+            let labels = [
+                ("topic", label(lag.topic)),
+                ("group", label(lag.group)),
+                ("vgroup", lag.vgroup.to_string()),
+            ];
+            gauge!("tidemark_consumer_lag_versions", &labels).set(lag.versions as f64);
+        }
+    });
+    recorder.handle().render()
+}
