@@ -111,6 +111,7 @@ def test_default_database_need_not_exist(post):
 def test_login_token(post, http):
     token = requests.get(f"http://{http}/rest/login/root/taosdata").json()["desc"]
     assert post("SELECT 1 AS v", auth=None, headers={"Authorization": f"Taosd {token}"}).text == ONE
+    assert post("SELECT 1 AS v", f"?token={token}", auth=None).text == ONE
     assert failure(requests.get(f"http://{http}/rest/login/root/wrong")) == (401, 3)
     assert failure(requests.get(f"http://{http}/rest/login/{'u' * 25}/x")) == (400, 0x110A)
 
@@ -135,9 +136,11 @@ def test_long_result_is_streamed(post, sql, new_database, encoding):
 def test_late_failure_is_not_a_short_result(post, sql, new_database):
     db = new_database()
     sql(f"CREATE TABLE {db}.t (ts TIMESTAMP, s VARCHAR(8))")
-    sql(f"INSERT INTO {db}.t VALUES " + "".join(f"({n + 1},'2024')" for n in range(40_000)) + "(50000,'x')")
+    for first in range(1, 160_000, 40_000):
+        sql(f"INSERT INTO {db}.t VALUES " + "".join(f"({first + n},'2024-01')" for n in range(40_000)))
+    sql(f"INSERT INTO {db}.t VALUES (200000, '2024-13')")
     with pytest.raises((requests.ConnectionError, requests.exceptions.ChunkedEncodingError)):
-        post(f"SELECT ts, TO_TIMESTAMP(s, 'yyyy') FROM {db}.t")
+        post(f"SELECT ts, TO_TIMESTAMP(s, 'yyyy-mm') FROM {db}.t")
 
 
 @pytest.mark.parametrize(

@@ -1,3 +1,5 @@
 //! The protocols of existing clients. Most of these tests run real clients from `tests/clients`.
 
+mod listener;
+mod metrics;
 mod rest;

@@ -6,3 +6,13 @@ use crate::support::{Server, pytest};
 fn requests_and_responses() {
     pytest(&Server::start(), "test_rest.py");
 }
+
+#[test]
+fn taospy_with_pandas_and_sqlalchemy() {
+    pytest(&Server::start(), "test_taospy.py");
+}
+
+#[test]
+fn system_tables() {
+    pytest(&Server::start(), "test_system_tables.py");
+}

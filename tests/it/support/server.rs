@@ -13,6 +13,9 @@ use tempfile::TempDir;
 /// How long anything may take that should be done in a second: a bound on a hang, not a measurement.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
+/// In place of an argument: pass no `--http`.
+const DEFAULT_HTTP: &str = "(default http)";
+
 /// A running server. Dropping it kills it.
 pub struct Server {
     child: Child,
@@ -39,6 +42,11 @@ impl Server {
         let Spawned { child, grpc, http, said } =
             spawn(&dir.path().join("data"), &args, None).expect("the server starts");
         Self { child, grpc, http, said: Mutex::new(said), dir, args, ulimit: None }
+    }
+
+    /// Starts one that tries the default HTTP address.
+    pub fn start_with_default_http() -> Self {
+        Self::start_with(&[DEFAULT_HTTP])
     }
 
     /// Starts one in a new folder on a clock that [`Self::advance`] moves: no consumer times out by itself.
@@ -199,7 +207,11 @@ struct Spawned {
 /// Starts a server and waits for its ready line; `Err` is what it wrote to stderr when it ended before that.
 fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawned, String> {
     let grpc: &[&str] = if args.iter().any(|a| a == "--grpc") { &[] } else { &["--grpc", "127.0.0.1:0"] };
-    let http: &[&str] = if args.iter().any(|a| a == "--http") { &[] } else { &["--http", "127.0.0.1:0"] };
+    let http: &[&str] = if args.iter().any(|a| a == "--http" || a == DEFAULT_HTTP) {
+        &[]
+    } else {
+        &["--http", "127.0.0.1:0"]
+    };
     let mut command = match ulimit {
         None => tidemark(),
         Some(arguments) => {
@@ -215,7 +227,7 @@ fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawn
         .arg(data_dir)
         .args(grpc)
         .args(http)
-        .args(args)
+        .args(args.iter().filter(|a| *a != DEFAULT_HTTP))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
