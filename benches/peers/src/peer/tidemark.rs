@@ -33,7 +33,8 @@ impl Tidemark {
         let log = std::fs::File::create(folder.path().join("log"));
         let log = log.map_err(Error::io("cannot make the server's log"))?;
         let mut command = Command::new(binary);
-        command.args(["serve", "--grpc", "127.0.0.1:0", "--data-dir"]).arg(folder.path().join("data"));
+        command.args(["serve", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
+        command.arg("--data-dir").arg(folder.path().join("data"));
         let (process, line) = Process::spawn_until_line(command.stderr(log))?;
         let address = line.strip_prefix("ready grpc=").and_then(|rest| rest.split(' ').next());
         let address = address.ok_or_else(|| Error::Odd(format!("no ready line of tidemark: {line}")))?;
