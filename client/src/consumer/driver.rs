@@ -279,7 +279,8 @@ impl Shared {
     }
 
     fn subscription(&self, topics: Vec<String>) -> v1::SubscribeRequest {
-        wire::subscription(self.consumer, &self.config, topics, host_name())
+        let relay_host = self.state.lock().relay_host.clone();
+        wire::subscription(self.consumer, &self.config, topics, relay_host.unwrap_or_else(host_name))
     }
 
     /// Repeats an idempotent call while the server is unreachable, as far as the retry policy allows.

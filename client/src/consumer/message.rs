@@ -246,6 +246,13 @@ impl Block {
         self.batch.get_or_init(|| all.slice(self.rows.start, self.rows.len()))
     }
 
+    /// Returns the batch that this block shares with its neighbors, and its own rows in it. Unlike [`Self::batch`], this
+    /// does not allocate.
+    #[must_use]
+    pub fn shared_batch(&self) -> (&RecordBatch, Range<usize>) {
+        (&self.of.batch, self.rows.clone())
+    }
+
     /// Number of rows.
     #[must_use]
     pub fn rows_len(&self) -> usize {

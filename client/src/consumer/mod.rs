@@ -10,6 +10,7 @@ mod hand_over_tests;
 mod membership;
 mod message;
 mod offsets;
+mod relay;
 #[doc(hidden)]
 pub mod sim;
 mod state;
@@ -381,9 +382,7 @@ impl Consumer {
     pub async fn poll(&self, timeout: Duration) -> Result<Option<Message>> {
         let now = self.shared.now();
         let due = self.shared.state.lock().enter_poll(now)?;
-        if !due.is_empty() {
-            self.shared.commit_soon(due, self.shared.config.on_auto_commit.clone());
-        }
+        self.commit_automatically(due);
         let deadline = now.checked_add(timeout);
         let _waiting = Waiting::new(&self.shared);
         loop {
@@ -412,6 +411,12 @@ impl Consumer {
                 }
                 None => changed.await,
             }
+        }
+    }
+
+    fn commit_automatically(&self, due: Vec<Commit>) {
+        if !due.is_empty() {
+            self.shared.commit_soon(due, self.shared.config.on_auto_commit.clone());
         }
     }
 

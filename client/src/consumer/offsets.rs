@@ -143,6 +143,7 @@ impl State {
         part.position = Some(offset);
         part.current = Some(offset);
         part.read_to = version;
+        part.commit_limit = None;
         match part.reading {
             Reading::Idle => {}
             Reading::Active | Reading::Resting { .. } => self.start(key),
@@ -208,7 +209,7 @@ impl State {
         let due = |(key, part): (&Key, &Part)| {
             // Of a topic that may not be read no commit is taken either: what was handed out of it comes again.
             let part = Some(part).filter(|_| !self.denied.contains(&key.topic))?;
-            let at = part.position?;
+            let at = part.position?.min(part.commit_limit.unwrap_or(i64::MAX));
             let first = part.log.map_or(0, |log| log.first);
             wanted(key, part, at).then(|| (*key, part.epoch, at, u64::try_from(at).unwrap_or(first)))
         };

@@ -186,6 +186,8 @@ pub(super) struct Part {
     pub(super) rows: u64,
     /// The application was handed something of it and has not polled since.
     pub(super) in_hands: bool,
+    /// While a message is being relayed, the position is committed only up to here.
+    pub(super) commit_limit: Option<i64>,
     /// About to be another member's: nothing more is delivered.
     pub(super) revoked: bool,
     /// Why nothing comes of it though it is this consumer's: its shard cannot read on. Until something comes.
@@ -211,6 +213,7 @@ impl Part {
             log: None,
             rows: 0,
             in_hands: false,
+            commit_limit: None,
             revoked: false,
             broken: None,
             paused: false,
@@ -280,6 +283,8 @@ pub(crate) struct State {
     without_table: BTreeSet<u64>,
     /// By topic name and vgroup.
     pub(super) positions_at_removal: BTreeMap<(String, u32), i64>,
+    /// The host of the remote client, if the consumer relays its messages to one.
+    pub(super) relay_host: Option<String>,
 }
 
 impl State {
@@ -311,6 +316,7 @@ impl State {
             lost: None,
             without_table: BTreeSet::new(),
             positions_at_removal: BTreeMap::new(),
+            relay_host: None,
         }
     }
 
@@ -663,14 +669,22 @@ impl State {
         if self.phase == Phase::Init {
             return Err(Error::of(Code::SubscribeFirst));
         }
+        for part in self.parts.values_mut() {
+            part.in_hands = false;
+            part.commit_limit = None;
+        }
+        Ok(self.count_poll(now))
+    }
+
+    /// Records a poll for the next heartbeat, and returns the automatic commits that are due.
+    pub(super) fn count_poll(&mut self, now: Duration) -> Vec<Commit> {
         self.polled = true;
-        self.parts.values_mut().for_each(|part| part.in_hands = false);
         match self.settings.auto_commit_interval {
             Some(interval) if now >= self.auto_commit_due && self.phase == Phase::Ready => {
                 self.auto_commit_due = now + interval;
-                Ok(self.commit_changed())
+                self.commit_changed()
             }
-            _ => Ok(Vec::new()),
+            _ => Vec::new(),
         }
     }
 
@@ -750,6 +764,7 @@ impl State {
         part.position = Some(message.next());
         part.current = Some(message.begin());
         part.in_hands = true;
+        part.commit_limit = self.relay_host.is_some().then(|| message.begin());
         part.rows += u64::try_from(message.rows_len()).unwrap_or(u64::MAX);
         if let Some(to) = queued.trailing {
             part.caught_up(to);

@@ -1,0 +1,66 @@
+//! Consumers that relay messages to a remote client, possibly in several parts.
+//!
+//! `poll` returning a message does not mean that the client has it. Until the next `poll`, manual, automatic and
+//! hand-over commits of its vgroup stop at the offset that the relay has confirmed.
+
+use std::sync::Arc;
+
+use model::Result;
+use proto::subscription::SubscriptionService;
+
+use super::state::State;
+use super::{Consumer, ConsumerConfig, Message};
+
+/// For the server's protocol adapters. Not part of the SDK's stable interface.
+#[doc(hidden)]
+impl Consumer {
+    /// Like [`Self::with_service`], for a client on `host`. Poll only when the client has all of the last message.
+    pub fn for_relay(
+        service: Arc<dyn SubscriptionService>,
+        config: ConsumerConfig,
+        host: String,
+    ) -> Result<Self> {
+        let consumer = Self::with_service(service, config)?;
+        consumer.shared.state.lock().relay_host = Some(host);
+        Ok(consumer)
+    }
+
+    /// Records that the client has received the versions before `offset` of `message`, the last one polled.
+    pub fn confirm(&self, message: &Message, offset: i64) {
+        if let Some(limit) = self.shared.state.lock().commit_limit(message) {
+            // The position may lie past the message, behind records that the topic does not show.
+            *limit = if offset < message.next() { offset } else { i64::MAX };
+        }
+    }
+
+    /// Whether the last polled message should still be delivered. False after a seek, or the loss of its vgroup.
+    #[must_use]
+    pub fn is_relaying(&self, message: &Message) -> bool {
+        self.shared.state.lock().commit_limit(message).is_some()
+    }
+
+    /// Counts as a poll for `max.poll.interval.ms` and automatic commits, but stays with the current message.
+    pub fn keep_polling(&self) {
+        let due = self.shared.state.lock().count_poll(self.shared.now());
+        self.commit_automatically(due);
+    }
+
+    /// Closes the consumer and leaves the group without a commit, because the client is gone.
+    pub async fn abandon(&self) -> Result<()> {
+        let _one_at_a_time = self.membership.lock().await;
+        self.shared.state.lock().leaving();
+        if let Some(driver) = self.stop_driver() {
+            let _ = driver.await;
+        }
+        self.shared.report().await;
+        self.shared.state.lock().shut();
+        self.shared.changed.notify_waiters();
+        self.request_topics(Vec::new()).await
+    }
+}
+
+impl State {
+    fn commit_limit(&mut self, message: &Message) -> Option<&mut i64> {
+        self.parts.get_mut(&message.key).filter(|part| part.epoch == message.epoch)?.commit_limit.as_mut()
+    }
+}
