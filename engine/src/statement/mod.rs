@@ -9,6 +9,7 @@ mod select;
 mod show;
 mod show_storage;
 mod topic;
+mod validate;
 
 use model::Result;
 use query::ast::Statement;
@@ -18,7 +19,6 @@ use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::routing::Maintenance;
 use crate::session::{Session, StatementContext};
-use crate::system;
 
 impl Engine {
     /// Runs one statement.
@@ -59,8 +59,7 @@ impl Engine {
             Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,
             Statement::Compact(compact) => self.compact(session, cx, &compact),
             Statement::KillCompact(id) => self.kill_compact(session, id),
-            Statement::Use(name) if system::is_system(&name) => Ok(Outcome::Use(name)),
-            Statement::Use(name) => self.require_visible(session, &name).map(|()| Outcome::Use(name)),
+            Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
             // No cache can make a query see stale data, so there is nothing to reset.
             Statement::ResetQueryCache => Ok(Outcome::Done),
             ddl => self.define(session, cx, ddl).await.map(|()| Outcome::Done),

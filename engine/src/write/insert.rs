@@ -48,7 +48,7 @@ impl Engine {
         self.bind_insert(session, cx, sql, prepare_insert).await
     }
 
-    async fn bind_insert<T>(
+    pub(crate) async fn bind_insert<T>(
         &self,
         session: &Session,
         cx: &StatementContext,
