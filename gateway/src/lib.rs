@@ -16,6 +16,7 @@ mod monitoring;
 mod rest;
 mod routes;
 mod state;
+mod ws;
 
 pub use monitoring::install_metrics;
 pub use routes::serve;

@@ -26,6 +26,7 @@ pub async fn serve(
     let router = Router::new()
         .merge(monitoring::routes())
         .merge(crate::rest::routes())
+        .merge(crate::ws::routes())
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(gateway.clone(), http::origin::guard))

@@ -76,6 +76,8 @@ pub(crate) async fn serve(
     }
     drop(connections);
     while tasks.join_next().await.is_some() {}
+    // A WebSocket outlives its HTTP task, but holds its slot until it ends.
+    let _ = slots.acquire_many(connections_max.try_into().unwrap_or(u32::MAX)).await;
 }
 
 /// Answers the first request with `error` and closes the connection.

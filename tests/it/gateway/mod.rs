@@ -3,3 +3,4 @@
 mod listener;
 mod metrics;
 mod rest;
+mod websocket;

@@ -1,0 +1,113 @@
+//! The arguments of `subscribe`.
+
+use std::collections::BTreeMap;
+
+use client::{ConfigError, ConsumerConfig};
+use engine::Credentials;
+use model::{Code, Error, Result};
+use serde::Deserialize;
+
+use super::split::Format;
+use crate::ws::request::given;
+
+/// Each message costs a connector two round trips, so a backlog is read in fewer and larger ones than with the SDK.
+const POLL_ROWS_DEFAULT: u32 = 32_768;
+const MESSAGES_AHEAD: u32 = 2;
+/// Prefixes of the connectors' own settings, which they pass on with the others.
+const CONNECTOR_KEYS: [&str; 3] = ["td.connect.", "ws.", "enable.batch.meta"];
+/// Prefixes of the `connector` values of clients that decode the schema and table name of every block.
+const MIXED_BLOCK_CONNECTORS: [&str; 3] = ["python", "rust", "go-"];
+
+/// It has no `Debug`, so that the credentials cannot reach a log.
+#[derive(Deserialize)]
+pub(super) struct Subscribe {
+    pub topics: Option<Vec<String>>,
+    pub list_instances: Option<bool>,
+    user: Option<String>,
+    password: Option<String>,
+    connector: Option<String>,
+    group_id: Option<String>,
+    client_id: Option<String>,
+    /// The original, misspelled name of `offset_reset`.
+    offset_rest: Option<String>,
+    offset_reset: Option<String>,
+    auto_commit: Option<String>,
+    auto_commit_interval_ms: Option<String>,
+    snapshot_enable: Option<String>,
+    with_table_name: Option<String>,
+    enable_batch_meta: Option<String>,
+    msg_consume_excluded: Option<String>,
+    msg_consume_rawdata: Option<String>,
+    session_timeout_ms: Option<String>,
+    max_poll_interval_ms: Option<String>,
+    bearer_token: Option<String>,
+    config: Option<BTreeMap<String, Option<String>>>,
+}
+
+impl Subscribe {
+    pub fn token(&self) -> Option<&str> {
+        self.config
+            .as_ref()
+            .and_then(|config| given(config.get("td.connect.token")?))
+            .or(given(&self.bearer_token))
+    }
+
+    /// The Node connector leaves TMQ's default credentials to the server.
+    pub fn password(&self) -> Credentials<'_> {
+        let (user, password) = match (self.user.as_deref(), self.password.as_deref()) {
+            (None, None) if self.is_connector("nodejs") => ("root", "taosdata"),
+            (user, password) => (user.unwrap_or_default(), password.unwrap_or_default()),
+        };
+        Credentials::Password { user, password }
+    }
+
+    fn is_connector(&self, prefix: &str) -> bool {
+        given(&self.connector).is_some_and(|name| name.starts_with(prefix))
+    }
+
+    pub fn format(&self, config: &ConsumerConfig) -> Format {
+        let mixed_blocks = MIXED_BLOCK_CONNECTORS.iter().any(|prefix| self.is_connector(prefix));
+        Format { mixed_blocks, batch_meta: config.batch_meta }
+    }
+
+    pub fn consumer_config(&self) -> Result<ConsumerConfig> {
+        let mut config = ConsumerConfig {
+            with_table_name: true,
+            min_poll_rows: POLL_ROWS_DEFAULT,
+            messages_ahead: MESSAGES_AHEAD,
+            ..ConsumerConfig::default()
+        };
+        for (key, value) in self.settings() {
+            config.set(key, value).map_err(|error| match error {
+                ConfigError::NotSupported { .. } => error.into(),
+                _ => Error::with(Code::InvalidParameters, error)
+                    .hint("see docs/subscriptions.md for the settings"),
+            })?;
+        }
+        Ok(config)
+    }
+
+    /// Keys and values in the order in which they apply.
+    fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut settings = vec![
+            ("group.id", &self.group_id),
+            ("client.id", &self.client_id),
+            ("auto.offset.reset", &self.offset_rest),
+            ("auto.offset.reset", &self.offset_reset),
+            ("enable.auto.commit", &self.auto_commit),
+            ("auto.commit.interval.ms", &self.auto_commit_interval_ms),
+            ("experimental.snapshot.enable", &self.snapshot_enable),
+            ("msg.with.table.name", &self.with_table_name),
+            ("msg.enable.batchmeta", &self.enable_batch_meta),
+            ("msg.consume.excluded", &self.msg_consume_excluded),
+            ("msg.consume.rawdata", &self.msg_consume_rawdata),
+            ("session.timeout.ms", &self.session_timeout_ms),
+            ("max.poll.interval.ms", &self.max_poll_interval_ms),
+        ];
+        settings.extend(self.config.iter().flatten().map(|(key, value)| (key.as_str(), value)));
+        settings.retain(|(key, _)| !CONNECTOR_KEYS.iter().any(|prefix| key.starts_with(prefix)));
+        // The heartbeat interval is checked against the session timeout, so it comes last.
+        settings.sort_by_key(|(key, _)| key.eq_ignore_ascii_case("heartbeat.interval.ms"));
+        settings.into_iter().filter_map(|(key, value)| Some((key, given(value)?)))
+    }
+}

@@ -1,0 +1,112 @@
+//! The actions of `/rest/tmq`. Each socket drives one consumer in this process.
+
+mod config;
+mod delivery;
+mod fetch;
+mod member;
+mod offsets;
+mod payload;
+mod split;
+
+use std::sync::Arc;
+
+use client::{Consumer, ConsumerState};
+use model::{Error, Result};
+use parking_lot::Mutex;
+use serde_json::json;
+
+use self::config::Subscribe;
+use self::member::Member;
+use super::login::Login;
+use super::reply::Reply;
+use super::request::{Request, protocol_error};
+use super::transport::{Lane, Protocol};
+use crate::state::Gateway;
+
+/// A socket for subscriptions.
+pub(super) struct TmqSocket {
+    gateway: Gateway,
+    login: Arc<Login>,
+    member: Mutex<Option<Arc<Member>>>,
+}
+
+impl Protocol for TmqSocket {
+    const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+    fn new(gateway: Gateway, login: Arc<Login>) -> Self {
+        Self { gateway, login, member: Mutex::default() }
+    }
+
+    fn lane(_: &Request) -> Option<Lane> {
+        Some(Lane::Session)
+    }
+
+    async fn handle(&self, request: &Request) -> Result<Reply> {
+        match request.action.as_str() {
+            "version" => Ok(Reply::version(None)),
+            "subscribe" => Box::pin(self.subscribe(request.args()?)).await,
+            "unsubscribe" => self.member()?.unsubscribe().await.map(|()| Reply::done()),
+            "list_topics" => Ok(json!({ "topics": self.member()?.consumer.subscription() }).into()),
+            "poll" => self.member()?.poll(&self.gateway.engine, request).await,
+            "fetch_raw_data" => self.member()?.fetch(request, fetch::raw_data),
+            "fetch_raw" => self.member()?.fetch(request, fetch::raw),
+            "fetch" => self.member()?.fetch(request, fetch::announce_block),
+            "fetch_block" => self.member()?.fetch(request, fetch::block),
+            "fetch_json_meta" => self.member()?.fetch(request, fetch::json_meta),
+            "commit" => offsets::commit(&*self.member()?, request).await,
+            "commit_offset" => offsets::commit_offset(&self.member()?.consumer, request).await,
+            "committed" => offsets::committed(&self.member()?.consumer, request).await,
+            "position" => offsets::position(&*self.member()?, request).await,
+            "assignment" => offsets::assignment(&self.member()?.consumer, request).await,
+            "seek" => offsets::seek(&self.member()?.consumer, request).await,
+            _ => Err(request.unknown_action()),
+        }
+    }
+
+    async fn close(&self) {
+        let member = self.member.lock().take();
+        if let Some(member) = member
+            && let Err(error) = member.consumer.abandon().await
+        {
+            tracing::debug!(%error, "a WebSocket consumer stays in its group until its session timeout");
+        }
+    }
+}
+
+impl TmqSocket {
+    fn member(&self) -> Result<Arc<Member>> {
+        let member = self.member.lock().clone().ok_or_else(|| protocol_error("tmq not init"))?;
+        self.login.session().map(|_| member)
+    }
+
+    /// The first successful call fixes the user and the configuration. Later ones only name topics.
+    async fn subscribe(&self, args: Subscribe) -> Result<Reply> {
+        let is_first = self.member.lock().is_none();
+        if is_first {
+            let member = self.log_in(&args).await?;
+            *self.member.lock() = Some(Arc::new(member));
+        }
+        let member = self.member()?;
+        if member.consumer.state() == ConsumerState::Ready {
+            return Err(protocol_error("tmq should have unsubscribed first"));
+        }
+        let topics = args.topics.unwrap_or_default();
+        // Not cancelled with the socket: a join that is cut off could reach the coordinator after the leave.
+        let joined = tokio::spawn(async move { member.consumer.subscribe(topics).await });
+        let joined = joined.await.map_err(Error::internal)?;
+        if joined.is_err() && is_first {
+            self.close().await;
+        }
+        joined.map(|()| Reply::version(args.list_instances))
+    }
+
+    async fn log_in(&self, args: &Subscribe) -> Result<Member> {
+        let (engine, peer) = (&self.gateway.engine, self.login.peer);
+        let session = self.login.authenticate(engine, args.token(), args.password()).await?;
+        let service = Arc::new(engine.subscriptions(session.clone(), Some(peer)));
+        let consumer = Consumer::for_relay(service, args.consumer_config()?, peer.ip().to_string())?;
+        let format = args.format(consumer.config());
+        self.login.accept(session);
+        Ok(Member::new(consumer, format))
+    }
+}

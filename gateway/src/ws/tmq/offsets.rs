@@ -1,0 +1,94 @@
+//! The actions on positions and committed offsets.
+
+use client::{Consumer, VgroupAssignment};
+use model::{Code, Result};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::member::Member;
+use crate::ws::reply::Reply;
+use crate::ws::request::Request;
+
+/// [`Code::NoCommitted`] as TDengine's negative 32-bit code.
+const NOT_COMMITTED: i64 = i32::MIN as i64 + Code::NoCommitted.number() as i64;
+
+#[derive(Deserialize)]
+struct Offset {
+    topic: String,
+    vgroup_id: u32,
+    offset: i64,
+}
+
+#[derive(Deserialize)]
+struct Vgroups {
+    topic_vgroup_ids: Option<Vec<Vgroup>>,
+}
+
+#[derive(Deserialize)]
+struct Vgroup {
+    topic: String,
+    vgroup_id: u32,
+}
+
+/// Commits what the client has received of all vgroups.
+pub(super) async fn commit(member: &Member, request: &Request) -> Result<Reply> {
+    // Naming the last message commits it even if it was not fetched. Any other id is ignored.
+    let _ =
+        member.delivery.lock().with_part(&member.consumer, request.resource, |held| held.is_received = true);
+    member.consumer.commit_all_sync().await?;
+    Ok(json!({ "message_id": request.resource }).into())
+}
+
+pub(super) async fn commit_offset(consumer: &Consumer, request: &Request) -> Result<Reply> {
+    let Offset { topic, vgroup_id, offset } = request.args()?;
+    load_wal_range(consumer, &topic, vgroup_id).await?;
+    consumer.commit_offset_sync(&topic, vgroup_id, offset).await?;
+    Ok(json!({ "topic": topic, "vgroup_id": vgroup_id, "offset": offset }).into())
+}
+
+pub(super) async fn seek(consumer: &Consumer, request: &Request) -> Result<Reply> {
+    let Offset { topic, vgroup_id, offset } = request.args()?;
+    load_wal_range(consumer, &topic, vgroup_id).await?;
+    consumer.seek(&topic, vgroup_id, offset).map(|()| Reply::done())
+}
+
+/// The Rust connector seeks right after it subscribes and ignores a failure, so no poll may be required first.
+async fn load_wal_range(consumer: &Consumer, topic: &str, vgroup: u32) -> Result<()> {
+    match consumer.position(topic, vgroup) {
+        Err(error) if error.code() == Code::NeedAssignment => consumer.assignment(topic).await.map(drop),
+        other => other.map(drop),
+    }
+}
+
+pub(super) async fn committed(consumer: &Consumer, request: &Request) -> Result<Reply> {
+    let mut offsets = Vec::new();
+    for Vgroup { topic, vgroup_id } in request.args::<Vgroups>()?.topic_vgroup_ids.unwrap_or_default() {
+        offsets.push(match consumer.committed(&topic, vgroup_id).await {
+            Err(error) if error.code() == Code::NoCommitted => NOT_COMMITTED,
+            other => other?,
+        });
+    }
+    Ok(json!({ "committed": offsets }).into())
+}
+
+pub(super) async fn position(member: &Member, request: &Request) -> Result<Reply> {
+    let mut positions = Vec::new();
+    for Vgroup { topic, vgroup_id } in request.args::<Vgroups>()?.topic_vgroup_ids.unwrap_or_default() {
+        load_wal_range(&member.consumer, &topic, vgroup_id).await?;
+        positions.push(member.delivery.lock().position(&member.consumer, &topic, vgroup_id)?);
+    }
+    Ok(json!({ "position": positions }).into())
+}
+
+pub(super) async fn assignment(consumer: &Consumer, request: &Request) -> Result<Reply> {
+    #[derive(Deserialize)]
+    struct Args {
+        topic: String,
+    }
+    let vgroups = consumer.assignment(&request.args::<Args>()?.topic).await?;
+    let describe = |assigned| {
+        let VgroupAssignment { vgroup, current, begin, end } = assigned;
+        json!({ "vgroup_id": vgroup, "offset": current, "begin": begin, "end": end })
+    };
+    Ok(json!({ "assignment": Vec::from_iter(vgroups.into_iter().map(describe)) }).into())
+}

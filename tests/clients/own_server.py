@@ -1,0 +1,51 @@
+"""A server for one test, which restarts it, changes its limits or measures it."""
+
+import os
+import re
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+
+class OwnServer:
+    """Runs the binary of the shared test server. `settings` are those of the configuration file."""
+
+    def __init__(self, data_dir: Path, **settings: int) -> None:
+        self.data_dir = data_dir
+        self.environment = os.environ | {f"TIDEMARK_{name.upper()}": str(value) for name, value in settings.items()}
+        self.http = "127.0.0.1:0"
+
+    def __enter__(self) -> "OwnServer":
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop(signal.SIGKILL)
+
+    def start(self) -> None:
+        """A restart keeps the HTTP address."""
+        binary = f"/proc/{os.environ['TIDEMARK_TEST_PID']}/exe"
+        command = [binary, "serve", "--data-dir", str(self.data_dir), "--grpc", "127.0.0.1:0", "--http", self.http]
+        self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True)
+        assert self.process.stdout
+        self.http = re.findall(r"http=(\S+)", self.process.stdout.readline())[0]
+
+    def stop(self, how: signal.Signals) -> int:
+        self.process.send_signal(how)
+        return self.process.wait(60)
+
+    def memory_mib(self) -> int:
+        """Resident memory without mapped files."""
+        return int(re.findall(r"RssAnon:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[0]) >> 10
+
+    def open_files(self) -> int:
+        return len(os.listdir(f"/proc/{self.process.pid}/fd"))
+
+
+def eventually(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 50
+    while not condition():
+        assert time.monotonic() < deadline, "the condition was never met"
+        time.sleep(0.02)
