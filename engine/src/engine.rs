@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{Clock as _, Origin, Result, Zone};
 use rand::TryRngCore as _;
 use rand::rngs::OsRng;
-use tokio::sync::{RwLock, watch};
+use tokio::sync::watch;
 use vnode::VnodeMemory;
 
 use crate::clock::SystemClock;
@@ -16,6 +16,7 @@ use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue}
 use crate::execution::runtime::QueryRuntime;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::routing::{CatalogCache, MetadataChange, MnodeClient, VnodeRouter};
+use crate::schemaless_state::SchemalessState;
 use crate::session::{Credentials, Session, Sessions, StatementContext};
 use crate::stream_registry::StreamRegistry;
 
@@ -34,9 +35,7 @@ pub struct Engine {
     pub(crate) sessions: Sessions,
     pub(crate) compactions: Compactions,
     pub(crate) streams: Arc<StreamRegistry>,
-    /// Line protocol writes share this lock, and take it exclusively to change a schema. Otherwise rows encoded for one
-    /// schema could arrive after it has changed.
-    pub(crate) schemaless_lock: RwLock<()>,
+    pub(crate) schemaless: SchemalessState,
     requests: RequestBudget,
     shutdown: watch::Sender<bool>,
 }
@@ -63,7 +62,7 @@ impl Engine {
             sessions: Sessions::default(),
             compactions: Compactions::default(),
             streams: Arc::default(),
-            schemaless_lock: RwLock::default(),
+            schemaless: SchemalessState::new(limits.queries.memory_bytes),
             shutdown: watch::Sender::new(false),
         }))
     }

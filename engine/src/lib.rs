@@ -1,7 +1,7 @@
 //! The database behind every protocol: sessions, authorization, statements, writes, queries and subscriptions.
 //!
 //! This crate knows no transport. A protocol adapter calls [`Engine::log_in`] and [`Engine::session`], then
-//! [`Engine::execute`], [`Engine::start_write`], [`Engine::write_lines`] or [`Engine::subscriptions`].
+//! [`Engine::execute`], [`Engine::start_write`], [`Engine::write_schemaless`] or [`Engine::subscriptions`].
 //!
 //! Each layer imports only those below it:
 //!
@@ -24,6 +24,7 @@ mod privileges;
 mod request_memory;
 mod resolve;
 pub mod routing;
+mod schemaless_state;
 mod session;
 mod statement;
 mod statistics;
@@ -44,7 +45,9 @@ pub use request_memory::RequestMemory;
 pub use session::{Credentials, Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::Subscriptions;
-pub use write::{StartedWrite, WriteTarget};
+pub use write::{
+    PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, StartedWrite, WriteTarget,
+};
 
 #[cfg(test)]
 mod tests;

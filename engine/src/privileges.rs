@@ -17,6 +17,15 @@ impl Engine {
         require(&self.cache.metadata(), &session.user, database, "READ", |access| access.read).map(drop)
     }
 
+    /// The options and super tables of a database.
+    ///
+    /// # Errors
+    /// If it does not exist or the user lacks READ.
+    pub fn readable_database(&self, session: &Session, database: &str) -> Result<Arc<Database>> {
+        self.require_read(session, database)?;
+        self.cache.catalog().database(database).cloned()
+    }
+
     pub(crate) fn require_write(&self, session: &Session, database: &str) -> Result<()> {
         writable(&self.cache.metadata(), &session.user, database).map(drop)
     }

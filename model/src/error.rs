@@ -93,6 +93,7 @@ codes! {
     OutOfMemory = 0x0102, Unavailable, true, "Out of Memory", "narrow the query, or raise query_memory_bytes in the configuration";
     OutOfRange = 0x0112, Invalid, false, "Out of range", "";
     InvalidParameters = 0x0118, Invalid, false, "Invalid parameters", "";
+    InvalidJson = 0x011B, Invalid, false, "Invalid JSON format", "docs/line-protocol.md describes OpenTSDB points";
     InvalidTimestamp = 0x0127, Invalid, false, "Invalid timestamp format",
         "use 'YYYY-MM-DD HH:MM:SS.fff' or an epoch time in the database's precision";
     NoDiskSpace = 0x012B, Unavailable, true, "No disk space", "free space on the data directory's file system, then try again";
@@ -107,6 +108,9 @@ codes! {
     InsertSyntax = 0x0216, Invalid, false, "syntax error", "";
     SqlTooLong = 0x0219, Limit, false, "SQL statement too long", "send smaller batches, use the columnar writer, or raise the setting maxSQLLength";
     InvalidColumnLength = 0x021F, Invalid, false, "Invalid column length", "";
+    InvalidJsonType = 0x0222, Invalid, false, "Invalid JSON data type",
+        "use a type that suits the value: bool, tinyint, smallint, int, bigint, float, double, binary, varbinary or nchar";
+    ValueOutOfRange = 0x0224, Invalid, false, "Value out of range", "use a type that holds the value";
     InvalidEncoding = 0x0231, Invalid, false, "Invalid encode", "";
     InvalidCompression = 0x0233, Invalid, false, "Invalid compress", "";
     // users

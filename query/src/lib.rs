@@ -1,5 +1,5 @@
 //! The SQL dialect: parses statements, plans queries for DataFusion and executes them. Also compiles topic filters and
-//! parses line protocol.
+//! decodes schemaless writes.
 //!
 //! This crate does not store rows (see [`source::VnodeSource`]), execute DDL or define a wire format.
 //!
@@ -11,7 +11,7 @@
 //! 3. Physical operators: [`operator`]
 //! 4. Functions: [`function`]
 //! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `error`
-//! 6. Parsing: [`insert`], [`lines`], [`parser`], [`literal`], [`lexer`], [`ast`]
+//! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`literal`], [`lexer`], [`ast`]
 
 pub mod ast;
 mod binder;
@@ -22,12 +22,12 @@ mod expr;
 pub mod function;
 pub mod insert;
 pub mod lexer;
-pub mod lines;
 pub mod literal;
 pub mod memory;
 pub mod operator;
 pub mod parser;
 pub mod plan;
+pub mod schemaless;
 mod session;
 pub mod source;
 #[cfg(test)]

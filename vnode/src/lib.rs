@@ -45,7 +45,7 @@ mod vnode;
 pub use options::VnodeOptions;
 pub use propose::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    OwnerChange, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
+    NewChildren, OwnerChange, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub use state::KeepVersion;
 pub use status::{GroupOffsets, VnodeCounts, VnodePositions};

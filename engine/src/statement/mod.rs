@@ -30,6 +30,19 @@ impl Engine {
             return self.insert(session, cx, sql).await.map(Outcome::Affected);
         }
         let statement = parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() })?;
+        self.execute_parsed(session, cx, statement).await
+    }
+
+    /// Runs a statement that is given as a syntax tree.
+    ///
+    /// # Errors
+    /// As [`Self::execute`].
+    pub async fn execute_parsed(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        statement: Statement,
+    ) -> Result<Outcome> {
         // A cancellation point: the client may have left while a long statement was parsed.
         tokio::task::yield_now().await;
         let watch = self.watch_impact(session, cx, &statement).await;

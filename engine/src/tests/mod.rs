@@ -3,6 +3,7 @@
 mod consumer;
 mod recording;
 mod routing;
+mod schemaless;
 
 use std::sync::Arc;
 use std::time::Duration;

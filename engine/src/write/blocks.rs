@@ -98,7 +98,8 @@ impl Engine {
         let mut parts = vnodes.into_iter().zip(parts);
         while let Some((vnode, (vgroup, blocks))) = parts.next() {
             let replicated = session.origin.is_replication();
-            let request = WriteRequest { blocks, replicated, as_of_ns: Some(as_of_ns) };
+            let request =
+                WriteRequest { blocks, replicated, as_of_ns: Some(as_of_ns), ..WriteRequest::default() };
             match vnode.begin_write(request).await {
                 Ok(write) => pending.push((vgroup, write)),
                 Err(error) => {

@@ -1,7 +1,8 @@
-//! Writes. INSERT, line protocol and columnar writes all become blocks, and share one path from there.
+//! Writes. INSERT, schemaless and columnar writes all become blocks, which the vnodes validate alike.
 
 mod blocks;
 mod insert;
-mod lines;
+mod schemaless;
 
 pub use blocks::{StartedWrite, WriteTarget};
+pub use schemaless::{PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite};

@@ -10,7 +10,6 @@
 mod block;
 mod finish;
 mod gather;
-mod lines;
 mod merge;
 mod prepare;
 mod rows;
@@ -22,7 +21,6 @@ use std::sync::Arc;
 use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid, VgroupId, Zone};
 use proto::write::WriteBlock;
 
-pub use lines::plan_lines;
 pub use prepare::{Parameter, PreparedInsert, prepare_insert};
 pub use table_names::table_names;
 

@@ -7,6 +7,9 @@ use model::DataType;
 
 use super::{Misfit, Raw};
 
+/// The deepest nesting of parentheses in well-known text.
+const NESTING_MAX: usize = 64;
+
 /// The bytes of a literal; `None` is NULL.
 pub(super) fn parse(data_type: DataType, raw: Raw<'_>) -> Result<Option<Cow<'_, [u8]>>, Misfit> {
     let text = match raw {
@@ -45,6 +48,16 @@ fn hex(digits: &str) -> Option<Vec<u8>> {
 
 /// Well-known text as little-endian well-known binary.
 fn well_known_binary(text: &str) -> Result<Vec<u8>, Misfit> {
+    // The parser recurses into nested collections without a limit.
+    let mut depth = 0_usize;
+    for byte in text.bytes() {
+        match byte {
+            b'(' if depth == NESTING_MAX => return Err(Misfit::Geometry),
+            b'(' => depth += 1,
+            b')' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+    }
     let geometry = wkt::Wkt::<f64>::from_str(text).map_err(|_| Misfit::Geometry)?;
     let mut bytes = Vec::new();
     wkb::writer::write_geometry(&mut bytes, &geometry, &wkb::writer::WriteOptions::default())

@@ -187,7 +187,7 @@ pub(crate) fn check_name(name: &str, kind: NameKind) -> Result<()> {
 }
 
 /// Whether `name` is one of the databases that hold system tables.
-pub(crate) fn is_system_database(name: &str) -> bool {
+pub fn is_system_database(name: &str) -> bool {
     matches!(name, "information_schema" | "performance_schema")
 }
 

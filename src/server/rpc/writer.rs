@@ -53,7 +53,7 @@ impl v1::writer_server::Writer for WriterService {
         let session = session(&self.0, &request)?;
         let v1::WriteLinesRequest { database, lines, unit } = request.into_inner();
         let unit = unit_from_wire(&unit).map_err(|e| to_status(&e))?;
-        let written = self.0.write_lines(&session, &database, &lines, unit).await;
+        let written = self.0.write_lines(&session, database, lines, unit).await;
         let affected_rows = written.map_err(|e| to_status(&e))?;
         Ok(Response::new(v1::WriteLinesResponse { affected_rows }))
     }

@@ -1,6 +1,8 @@
 //! What a vnode is asked to change. Names are resolved by the vnode itself, since only it knows which tables exist at
 //! the moment of the change.
 
+use std::collections::BTreeMap;
+
 use model::{
     ColumnId, ColumnStorage, Compression, ConsumerId, DataType, Encoding, Epoch, Level, Origin, StableInfo,
     TableSchema, TableUid, TopicId, Value, Version,
@@ -21,6 +23,18 @@ pub struct WriteRequest {
     /// statement, so that a row at the edge is not old for one vnode and young enough for another. `None`: the vnode's
     /// own now, which is the receive time of the record in either case.
     pub as_of_ns: Option<i64>,
+    /// How missing child tables are created.
+    pub new_children: NewChildren,
+}
+
+/// Options for the child tables that a write creates.
+#[derive(Clone, Debug, Default)]
+pub struct NewChildren {
+    /// TTL, 0 for ever.
+    pub ttl_days: u32,
+    /// For each super table, the tags that the given values belong to. Tags added since are NULL. Without an entry, the
+    /// values must match the current tags.
+    pub tag_ids: BTreeMap<TableUid, Vec<ColumnId>>,
 }
 
 /// What a write did.

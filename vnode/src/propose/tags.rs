@@ -1,10 +1,18 @@
 //! Tag values against their declared types. They come from other processes and are stored as they are, so what does
 //! not fit is refused here.
 
-use model::{Code, ColumnDef, DataType, Error, Result, TableSchema, Value};
+use std::sync::Arc;
+
+use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, TableSchema, Value};
 
 /// Bytes that the tags of one table may take together.
 const TAGS_BYTES_MAX: usize = 16_384;
+
+/// The `values` of the tags `ids`, in the order of `schema`. Its other tags are NULL.
+pub(super) fn by_id(schema: &TableSchema, ids: &[ColumnId], values: &[Value]) -> Arc<[Value]> {
+    let value = |tag: &ColumnDef| values.get(ids.iter().position(|id| *id == tag.id)?).cloned();
+    schema.tags.iter().map(|tag| value(tag).unwrap_or_default()).collect()
+}
 
 /// Checks the tags of one child.
 pub(super) fn check_all(schema: &TableSchema, tags: &[Value]) -> Result<()> {

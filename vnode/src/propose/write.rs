@@ -12,7 +12,7 @@ use wal::{SchemaBlock, SchemaKey};
 
 use super::overlay::PendingChild;
 use super::rows::{self, bad};
-use super::{Context, Overlay, WriteRequest, no_stable, tags};
+use super::{Context, NewChildren, Overlay, WriteRequest, no_stable, tags};
 use crate::block::{BlockRun, RowBlock};
 use crate::record::schema::{StoredSchema, key as schema_key};
 use crate::record::{NewTable, NewTableKind, WriteRecord};
@@ -25,6 +25,7 @@ pub(super) const NAME_BYTES_MAX: usize = 192;
 pub(crate) struct ShapedWrite {
     blocks: Vec<ShapedBlock>,
     replicated: bool,
+    new_children: NewChildren,
 }
 
 struct ShapedBlock {
@@ -95,7 +96,7 @@ pub(crate) fn shape(
     let as_of_ns = request.as_of_ns.unwrap_or(context.now_ns);
     let shape = |block| shape_block(state, context, as_of_ns, block);
     let blocks = request.blocks.into_iter().map(shape).collect::<Result<_>>()?;
-    Ok(ShapedWrite { blocks, replicated: request.replicated })
+    Ok(ShapedWrite { blocks, replicated: request.replicated, new_children: request.new_children })
 }
 
 fn owner_of(state: &VnodeState, block: &WriteBlock) -> Result<(TableUid, String, Arc<TableSchema>)> {
@@ -154,7 +155,9 @@ pub(crate) fn resolve(
         block.refresh(state, context)?;
     }
     let affected_rows = shaped.rows();
-    let mut resolver = Resolver { state, overlay, context, made: HashMap::new(), creates: Vec::new() };
+    let new_children = &shaped.new_children;
+    let mut resolver =
+        Resolver { state, overlay, context, new_children, made: HashMap::new(), creates: Vec::new() };
     let mut blocks = Vec::with_capacity(shaped.blocks.len());
     let mut schemas: Vec<SchemaBlock> = Vec::new();
     for block in shaped.blocks {
@@ -192,6 +195,7 @@ struct Resolver<'a> {
     state: &'a VnodeState,
     overlay: &'a Overlay,
     context: &'a Context,
+    new_children: &'a NewChildren,
     made: HashMap<String, PendingChild>,
     creates: Vec<NewTable>,
 }
@@ -254,14 +258,18 @@ impl Resolver<'_> {
         values: &[model::Value],
     ) -> Result<TableUid> {
         check_new_name(self.state, self.context, name)?;
-        tags::check_all(schema, values)?;
+        let values = match self.new_children.tag_ids.get(&stable) {
+            Some(ids) => tags::by_id(schema, ids, values),
+            None => values.into(),
+        };
+        tags::check_all(schema, &values)?;
         let uid = self.context.uid(self.overlay.next_table.saturating_add(self.creates.len() as u64))?;
         self.made.insert(name.to_owned(), PendingChild { uid, stable });
         self.creates.push(NewTable {
             uid,
             name: name.to_owned(),
-            kind: NewTableKind::Child { stable, schema_version: schema.version, tags: values.into() },
-            ttl_days: 0,
+            kind: NewTableKind::Child { stable, schema_version: schema.version, tags: values },
+            ttl_days: self.new_children.ttl_days,
             comment: None,
         });
         Ok(uid)

@@ -1,0 +1,49 @@
+//! What concurrent schemaless writes share.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{Error, Result};
+use query::schemaless::SeriesCache;
+use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
+
+const SERIES_CACHE_BYTES_MAX: usize = 256 << 20;
+
+#[derive(Debug)]
+pub(crate) struct SchemalessState {
+    pub series: Arc<SeriesCache>,
+    /// One permit for each core, so that decoding leaves blocking threads for the WAL and flushes.
+    threads: Arc<Semaphore>,
+    ddl_queues: parking_lot::Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
+}
+
+impl SchemalessState {
+    pub fn new(query_memory_bytes: usize) -> Self {
+        Self {
+            series: Arc::new(SeriesCache::new((query_memory_bytes / 8).min(SERIES_CACHE_BYTES_MAX))),
+            threads: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
+            ddl_queues: parking_lot::Mutex::default(),
+        }
+    }
+
+    /// Runs CPU-bound work off the I/O threads.
+    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+        let permit = Arc::clone(&self.threads).acquire_owned().await.map_err(Error::internal)?;
+        let task = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        });
+        task.await.map_err(Error::internal)
+    }
+
+    /// Queues for one DDL statement in a database. The mnode also runs one at a time, but in no order, so among many
+    /// writers some would time out. Writes that need no DDL never wait here.
+    pub async fn ddl_turn(&self, database: &str) -> OwnedMutexGuard<()> {
+        let queue = {
+            let mut queues = self.ddl_queues.lock();
+            queues.retain(|_, queue| Arc::strong_count(queue) > 1);
+            Arc::clone(queues.entry(database.to_owned()).or_default())
+        };
+        queue.lock_owned().await
+    }
+}

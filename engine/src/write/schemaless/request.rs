@@ -1,0 +1,63 @@
+//! The request and result of a schemaless write.
+
+use bytes::Bytes;
+use model::{Code, Error, Result};
+pub use query::schemaless::Protocol as SchemalessProtocol;
+
+const TABLE_NAME_KEY_BYTES_MAX: usize = 192;
+
+/// A write in a text protocol.
+#[derive(Clone, Debug)]
+pub struct SchemalessWrite {
+    /// The database, which must exist.
+    pub database: String,
+    /// The format of `body`.
+    pub protocol: SchemalessProtocol,
+    /// The points. The caller counts them against the memory budget.
+    pub body: Bytes,
+    /// See [`PointOptions::ttl_days`].
+    pub ttl_days: Option<u32>,
+    /// See [`PointOptions::table_name_key`].
+    pub table_name_key: Option<String>,
+    /// See [`PointOptions::partial`].
+    pub partial: bool,
+}
+
+/// Where and how points are written.
+#[derive(Clone, Debug)]
+pub struct PointOptions {
+    /// The database, which must exist.
+    pub database: String,
+    /// The TTL of new child tables.
+    pub ttl_days: Option<u32>,
+    /// The tag whose value names the child table. It is not stored.
+    pub table_name_key: Option<String>,
+    /// Write the valid points even if others are invalid.
+    pub partial: bool,
+}
+
+impl PointOptions {
+    pub(super) fn check(&self) -> Result<()> {
+        let problem = if self.ttl_days.is_some_and(|days| i32::try_from(days).is_err()) {
+            format!("ttl is more than {} days", i32::MAX)
+        } else if self.table_name_key.as_ref().is_some_and(|key| key.len() > TABLE_NAME_KEY_BYTES_MAX) {
+            format!("table_name_key is longer than {TABLE_NAME_KEY_BYTES_MAX} bytes")
+        } else {
+            return Ok(());
+        };
+        Err(Error::with(Code::InvalidParameters, problem))
+    }
+}
+
+/// The result of a schemaless write.
+#[derive(Debug)]
+pub struct SchemalessOutcome {
+    /// Rows written. Points of one chunk with the same series and timestamp make one row.
+    pub written: u64,
+    /// Valid points.
+    pub accepted: u64,
+    /// Invalid points.
+    pub rejected: u64,
+    /// The errors of the first invalid points, with their positions.
+    pub errors: Vec<Error>,
+}

@@ -1,0 +1,202 @@
+//! Turns a chunk into write blocks: one for each vgroup, super table and set of fields.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::buffer::Buffer;
+use hashbrown::{HashMap, HashTable};
+use model::{Code, ColumnId, DataType, Error, Precision, Result, StableInfo, TableUid, Value, VgroupId};
+use proto::write::{TableName, TableRun, WriteBlock};
+
+use super::cache::Target;
+use super::chunk::{Chunk, ChunkContext, Series, SeriesTable, UncachedSeries};
+use super::point::PointError;
+use super::rejections::Rejections;
+use super::rows::{Cells, RowValues, fixed_array};
+use super::schema::Measurement;
+use super::series::name_taken;
+
+/// What a chunk writes.
+#[derive(Debug)]
+pub struct ChunkPlan {
+    /// One for each vgroup that gets rows.
+    pub parts: Vec<VgroupPart>,
+    /// The points that are not written.
+    pub rejections: Rejections,
+}
+
+/// The rows of a chunk for one vgroup.
+#[derive(Debug, Default)]
+pub struct VgroupPart {
+    /// The vgroup.
+    pub vgroup: VgroupId,
+    /// No two rows have the same table and timestamp.
+    pub blocks: Vec<WriteBlock>,
+    /// For each super table, the tags that the values of new child tables belong to.
+    pub tag_ids: BTreeMap<TableUid, Vec<ColumnId>>,
+    /// The numbers of the points, in no order.
+    pub points: Vec<usize>,
+}
+
+impl Chunk {
+    /// Builds the blocks, once the measurements are bound and the tables are looked up.
+    ///
+    /// # Errors
+    /// Only internal ones.
+    pub fn into_plan(mut self) -> Result<ChunkPlan> {
+        let tables = self.assign_tables();
+        // A stable sort, so that later points win. It takes linear time if each table has one row.
+        self.rows.sort_by_key(|row| (row.owner, row.tick));
+        let database = &self.context.database;
+        let mut parts: Vec<_> =
+            database.vgroups.iter().map(|&vgroup| VgroupPart { vgroup, ..VgroupPart::default() }).collect();
+        let mut blocks: HashMap<_, BlockRows> = HashMap::new();
+        for rows in self.rows.chunk_by(|a, b| (a.owner, a.tick) == (b.owner, b.tick)) {
+            let [earlier @ .., last] = rows else { continue };
+            let Table { measurement, target } = &tables[last.owner];
+            let values = self.cells.merge(earlier, last);
+            parts[target.vgroup_slot].points.extend(rows.iter().map(|row| row.point));
+            blocks.entry((target.vgroup_slot, *measurement, values.layout)).or_default().push(
+                &target.table,
+                last.tick,
+                values,
+            );
+        }
+        for ((slot, measurement, layout), rows) in BTreeMap::from_iter(blocks) {
+            let (part, measurement) = (&mut parts[slot], &self.measurements[measurement]);
+            let stable = bound_stable(measurement)?;
+            part.tag_ids
+                .entry(stable.uid)
+                .or_insert_with(|| stable.schema.tags.iter().map(|tag| tag.id).collect());
+            part.blocks.push(rows.finish(measurement, &self.cells, layout, database.options.precision)?);
+        }
+        parts.retain(|part| !part.blocks.is_empty());
+        Ok(ChunkPlan { parts, rejections: self.rejections })
+    }
+
+    /// Makes each row refer to its table instead of its series, and rejects the rows that have none.
+    fn assign_tables(&mut self) -> Vec<Table> {
+        let mut tables = Tables { list: Vec::new(), by_name: HashTable::with_capacity(self.series.len()) };
+        let mut assign = |Series { measurement: index, table }| {
+            let measurement = &self.measurements[index];
+            let target = match table {
+                SeriesTable::Cached(target) => bound_stable(measurement).map(|_| target)?,
+                SeriesTable::Uncached(series) => new_target(&self.context, measurement, *series)?,
+            };
+            tables.index_of(Table { measurement: index, target })
+        };
+        let assigned: Vec<_> = self.series.drain(..).map(|series| assign(series).map_err(Box::new)).collect();
+        self.rows.retain_mut(|row| {
+            let table = &assigned[row.owner];
+            match table {
+                Ok(table) => row.owner = *table,
+                Err(error) => self.rejections.push(PointError::new(Error::clone(error), row.offset)),
+            }
+            table.is_ok()
+        });
+        tables.list
+    }
+}
+
+fn bound_stable(measurement: &Measurement) -> Result<&Arc<StableInfo>> {
+    let unbound = || Error::internal("the measurement has no super table");
+    measurement.stable().ok_or_else(|| measurement.refusal.clone().unwrap_or_else(unbound))
+}
+
+/// The target of an uncached series. It is cached if the table exists, so series that occur only once are not.
+fn new_target(
+    context: &ChunkContext,
+    measurement: &Measurement,
+    series: UncachedSeries,
+) -> Result<Arc<Target>> {
+    let stable = bound_stable(measurement)?;
+    let table = series.search.finish()?;
+    if !table.exists && (table.name == stable.name || (context.stable)(&table.name).is_some()) {
+        return Err(
+            Error::with(Code::TableExists, &table.name).hint("a super table has this name: choose another")
+        );
+    }
+    let create_tags = (!table.exists).then(|| {
+        let mut values = vec![Value::Null; stable.schema.tags.len()];
+        for (column, value) in series.tags {
+            if let Some((position, _)) = stable.schema.tag(&measurement.columns[column].name) {
+                values[position] = value;
+            }
+        }
+        values
+    });
+    let target = context.cache.target(&context.database, stable, TableName::new(table.name, create_tags))?;
+    if table.exists && table.is_exclusive {
+        context.cache.insert(series.key, Arc::clone(&target));
+    }
+    Ok(target)
+}
+
+struct Table {
+    measurement: usize,
+    target: Arc<Target>,
+}
+
+/// Distinct tables in order of appearance. Several series texts can name one table, such as by another tag order.
+struct Tables {
+    list: Vec<Table>,
+    by_name: HashTable<usize>,
+}
+
+impl Tables {
+    fn index_of(&mut self, table: Table) -> Result<usize> {
+        let Self { list, by_name } = self;
+        let name = &table.target.table.name;
+        let entry = by_name.entry(
+            table.target.name_hash,
+            |&index| list[index].target.table.name == *name,
+            |&index| list[index].target.name_hash,
+        );
+        let index = *entry.or_insert(list.len()).get();
+        match list.get(index) {
+            Some(first) if first.measurement != table.measurement => return Err(name_taken(name)),
+            Some(_) => {}
+            None => list.push(table),
+        }
+        Ok(index)
+    }
+}
+
+#[derive(Default)]
+struct BlockRows {
+    ticks: Vec<i64>,
+    values: Vec<RowValues>,
+    runs: Vec<TableRun>,
+}
+
+impl BlockRows {
+    fn push(&mut self, table: &Arc<TableName>, tick: i64, values: RowValues) {
+        self.ticks.push(tick);
+        self.values.push(values);
+        let end = self.runs.last().map_or(0, |run| run.end) + 1;
+        match self.runs.last_mut() {
+            Some(run) if Arc::ptr_eq(&run.table, table) => run.end = end,
+            _ => self.runs.push(TableRun { table: Arc::clone(table), end }),
+        }
+    }
+
+    fn finish(
+        mut self,
+        measurement: &Measurement,
+        cells: &Cells,
+        layout: usize,
+        precision: Precision,
+    ) -> Result<WriteBlock> {
+        let stable = bound_stable(measurement)?;
+        self.ticks.shrink_to_fit();
+        let ticks = fixed_array(DataType::Timestamp, precision, Buffer::from_vec(self.ticks))?;
+        let mut columns = vec![(ColumnId::TIMESTAMP, ticks)];
+        for (position, &column) in cells.layout(layout).iter().enumerate() {
+            let column = &measurement.columns[column];
+            let (_, stored) =
+                stable.schema.column(&column.name).ok_or_else(|| Error::internal("a field has no column"))?;
+            columns.push((stored.id, cells.array(&self.values, position, column.needed, precision)?));
+        }
+        Ok(WriteBlock { stable: Some(stable.uid), columns, runs: self.runs })
+    }
+}

@@ -1,0 +1,89 @@
+//! Maps the undecoded text of a series to its child table, so that known series need no tag parsing, sorting or MD5.
+//!
+//! DDL does not invalidate entries. An entry is ignored once its super table has changed. It has no tags to create the
+//! table with, so after DROP TABLE the vnode refuses the write, and the retry replaces the entry.
+
+use std::fmt;
+use std::hash::BuildHasher as _;
+use std::sync::Arc;
+
+use hashbrown::DefaultHashBuilder;
+use model::{DatabaseInfo, Error, Result, SchemaVersion, StableInfo, TableUid, vgroup_slot};
+use proto::write::TableName;
+use quick_cache::Weighter;
+use quick_cache::sync::{Cache, DefaultLifecycle};
+
+/// The memory of an entry apart from its key and names.
+const ENTRY_BYTES: usize = 256;
+
+/// A child table and its placement.
+#[derive(Debug)]
+pub(super) struct Target {
+    pub table: Arc<TableName>,
+    pub name_hash: u64,
+    pub vgroup_slot: usize,
+    pub measurement: Box<str>,
+    pub stable: TableUid,
+    pub schema_version: SchemaVersion,
+}
+
+#[derive(Clone)]
+struct EntryBytes;
+
+impl Weighter<Vec<u8>, Arc<Target>> for EntryBytes {
+    fn weight(&self, key: &Vec<u8>, target: &Arc<Target>) -> u64 {
+        (ENTRY_BYTES + key.len() + target.table.name.len() + target.measurement.len()) as u64
+    }
+}
+
+/// The child tables of recently written series.
+pub struct SeriesCache {
+    entries: Cache<Vec<u8>, Arc<Target>, EntryBytes, DefaultHashBuilder>,
+    name_hasher: DefaultHashBuilder,
+}
+
+impl SeriesCache {
+    /// An empty cache that grows to about `bytes_max`.
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        let (items, hasher) = (bytes_max / (2 * ENTRY_BYTES), DefaultHashBuilder::default());
+        let entries = Cache::with(items, bytes_max as u64, EntryBytes, hasher, DefaultLifecycle::default());
+        Self { entries, name_hasher: DefaultHashBuilder::default() }
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Arc<Target>> {
+        self.entries.get(key)
+    }
+
+    pub(super) fn insert(&self, key: Vec<u8>, target: Arc<Target>) {
+        self.entries.insert(key, target);
+    }
+
+    pub(super) fn remove(&self, key: &[u8]) {
+        self.entries.remove(key);
+    }
+
+    /// Makes a target whose `name_hash` is comparable with those of cached ones.
+    pub(super) fn target(
+        &self,
+        database: &DatabaseInfo,
+        stable: &StableInfo,
+        table: TableName,
+    ) -> Result<Arc<Target>> {
+        Ok(Arc::new(Target {
+            name_hash: self.name_hasher.hash_one(&table.name),
+            vgroup_slot: vgroup_slot(&table.name, database.vgroups.len())
+                .ok_or_else(|| Error::internal("the database has no vgroups"))?,
+            table: Arc::new(table),
+            measurement: stable.name.as_str().into(),
+            stable: stable.uid,
+            schema_version: stable.schema.version,
+        }))
+    }
+}
+
+impl fmt::Debug for SeriesCache {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SeriesCache").field("entries", &self.entries.len()).finish()
+    }
+}
