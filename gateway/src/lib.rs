@@ -6,13 +6,17 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `routes`: the route table of the HTTP port.
-//! 2. One module for each protocol.
+//! 2. One module for each protocol. Those of metric agents share `ingest`.
 //! 3. `http`: connections, limits, credentials and the origin check.
 //! 4. `batch`, `state`: what the protocols share.
 
 mod batch;
 mod http;
+mod influxdb;
+mod ingest;
 mod monitoring;
+mod opentsdb;
+mod prometheus;
 mod rest;
 mod routes;
 mod state;

@@ -25,6 +25,9 @@ pub async fn serve(
     let gateway = Gateway { engine, settings: Arc::new(settings) };
     let router = Router::new()
         .merge(monitoring::routes())
+        .merge(crate::influxdb::routes())
+        .merge(crate::opentsdb::routes())
+        .merge(crate::prometheus::routes())
         .merge(crate::rest::routes())
         .merge(crate::ws::routes())
         .fallback(no_route)

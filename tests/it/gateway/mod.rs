@@ -3,4 +3,5 @@
 mod listener;
 mod metrics;
 mod rest;
+mod schemaless;
 mod websocket;

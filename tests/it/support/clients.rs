@@ -1,5 +1,6 @@
 //! Foreign clients and servers, fetched into the target directory on first use.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -21,12 +22,18 @@ pub fn fetch(arguments: &[&str]) -> PathBuf {
 
 /// Runs the tests of one file in `tests/clients` against `server`.
 pub fn pytest(server: &Server, file: &str) {
+    pytest_with(server, file, &[]);
+}
+
+/// As [`pytest`], with further environment variables.
+pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
     let output = Command::new(fetch(&["python"]))
         .args(["-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", "-p", "pytest_timeout"])
         // A signal cannot interrupt a connector that hangs in native code.
         .args(["--timeout=300", "--timeout-method=thread", file])
         .current_dir(SCRIPTS)
         .env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+        .envs(variables.iter().copied())
         .env("no_proxy", "127.0.0.1,localhost")
         .env("TIDEMARK_TEST_HTTP", server.http_address())
         .env("TIDEMARK_TEST_GRPC", server.address())
