@@ -81,6 +81,10 @@ impl Session for Fake {
         }
     }
 
+    async fn logout(&self, _: Request<v1::LogoutRequest>) -> Result<Response<v1::LogoutResponse>, Status> {
+        Err(Status::unimplemented("as in release 0.1"))
+    }
+
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
         self.check(&request)?;
         Ok(Response::new(v1::PingResponse::default()))

@@ -18,6 +18,8 @@ pub struct Limits {
     pub queries: EngineSettings,
     /// Queries whose results stay unread this long are cancelled.
     pub result_idle_timeout: Duration,
+    /// Sessions that are unused for this long end. Zero turns that off.
+    pub session_idle_timeout: Duration,
     /// Threads that queries may use for disk reads. Each can hold a file descriptor.
     pub blocking_threads: usize,
 }

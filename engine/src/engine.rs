@@ -4,11 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use model::{Clock as _, Origin, Result, Zone};
-use rand::TryRngCore as _;
-use rand::rngs::OsRng;
 use tokio::sync::watch;
 use vnode::VnodeMemory;
 
+use crate::auth::{Authenticator, Credentials};
 use crate::clock::SystemClock;
 use crate::compactions::Compactions;
 use crate::config::{Components, Limits};
@@ -17,7 +16,7 @@ use crate::execution::runtime::QueryRuntime;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::routing::{CatalogCache, MetadataChange, MnodeClient, VnodeRouter};
 use crate::schemaless_state::SchemalessState;
-use crate::session::{Credentials, Session, Sessions, StatementContext};
+use crate::session::{Session, StatementContext};
 use crate::stream_registry::StreamRegistry;
 
 /// A running database without listeners.
@@ -32,7 +31,7 @@ pub struct Engine {
     pub(crate) storage_memory: Arc<VnodeMemory>,
     pub(crate) limits: Limits,
     pub(crate) queries: QueryRuntime,
-    pub(crate) sessions: Sessions,
+    auth: Authenticator,
     pub(crate) compactions: Compactions,
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
@@ -51,6 +50,7 @@ impl Engine {
         Ok(Arc::new(Self {
             endpoint,
             started_ns: clock.now_ns(),
+            auth: Authenticator::new(Arc::clone(&mnode), Arc::clone(&clock), limits.session_idle_timeout),
             cache: mnode.catalog_cache(),
             mnode,
             router,
@@ -59,7 +59,6 @@ impl Engine {
             limits: *limits,
             requests: RequestBudget::new(queries.memory(), limits.queries.memory_bytes),
             queries,
-            sessions: Sessions::default(),
             compactions: Compactions::default(),
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
@@ -67,16 +66,22 @@ impl Engine {
         }))
     }
 
-    /// Verifies a password, opens a session and returns its token.
+    /// Verifies a password, opens a session and returns its token. With an empty `user`, `password` is an API token.
     ///
     /// # Errors
-    /// [`model::Code::AuthFailure`], [`model::Code::UserDisabled`].
-    pub async fn log_in(&self, user: &str, password: &str, origin: Origin) -> Result<String> {
-        self.mnode.authenticate(user, password).await?;
-        Ok(self.sessions.open(user, origin, &mut OsRng.unwrap_err()))
+    /// [`model::Code::AuthFailure`] or [`model::Code::UserDisabled`] after a delay, or [`model::Code::Overloaded`].
+    pub async fn log_in(
+        &self,
+        user: &str,
+        password: &str,
+        origin: Origin,
+        peer: Option<SocketAddr>,
+    ) -> Result<String> {
+        self.auth.log_in(user, password, origin, peer).await
     }
 
-    /// The session for a request or socket that carries its own credentials.
+    /// The session for a request or socket that carries its own credentials. Verified passwords are cached, and no
+    /// session token is issued.
     ///
     /// # Errors
     /// As [`Self::log_in`].
@@ -85,21 +90,23 @@ impl Engine {
         credentials: Credentials<'_>,
         peer: Option<SocketAddr>,
     ) -> Result<Session> {
-        tracing::trace!(?peer, "authenticating");
-        match credentials {
-            Credentials::Password { user, password } => {
-                self.session(&self.log_in(user, password, Origin::Client).await?)
-            }
-            Credentials::Token(token) => self.session(token),
-        }
+        self.auth.authenticate(credentials, peer).await
     }
 
-    /// The session of a token. Call this for each request, because a password change ends the user's sessions.
+    /// The session of a session token or an API token.
     ///
     /// # Errors
-    /// [`model::Code::AuthFailure`] if the token is not valid.
+    /// [`model::Code::AuthFailure`] if the token is not valid, [`model::Code::UserDisabled`].
     pub fn session(&self, token: &str) -> Result<Session> {
-        self.sessions.get(token)
+        self.session_from(token, None)
+    }
+
+    /// Like [`Self::session`], with the address to log if an API token is refused.
+    ///
+    /// # Errors
+    /// As [`Self::session`].
+    pub fn session_from(&self, token: &str, peer: Option<SocketAddr>) -> Result<Session> {
+        self.auth.session(token, peer)
     }
 
     /// The context of a statement that starts now.

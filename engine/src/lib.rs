@@ -1,6 +1,6 @@
 //! The database behind every protocol: sessions, authorization, statements, writes, queries and subscriptions.
 //!
-//! This crate knows no transport. A protocol adapter calls [`Engine::log_in`] and [`Engine::session`], then
+//! This crate knows no transport. A protocol adapter gets a session from [`Engine::authenticate`], then calls
 //! [`Engine::execute`], [`Engine::start_write`], [`Engine::write_schemaless`] or [`Engine::subscriptions`].
 //!
 //! Each layer imports only those below it:
@@ -8,11 +8,12 @@
 //! 1. `statement`, `write`, `subscription`: the requests.
 //! 2. `ddl`, `system`: schema changes and system tables.
 //! 3. `resolve`, `privileges`, `topic_status`: name resolution, authorization and other lookups.
-//! 4. `engine` and its parts: sessions, the query runtime, running compactions and streams.
+//! 4. `engine` and its parts: authentication, sessions, the query runtime, running compactions and streams.
 //! 5. [`routing`]: the traits through which all of these reach vnodes and the mnode.
 //!
 //! [`local`] implements the routing traits over a data directory. No other module imports it.
 
+mod auth;
 mod clock;
 mod compactions;
 mod config;
@@ -34,6 +35,7 @@ mod system;
 mod topic_status;
 mod write;
 
+pub use auth::Credentials;
 pub use clock::SystemClock;
 pub use config::{Components, Limits};
 pub use engine::Engine;
@@ -42,7 +44,7 @@ pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
 pub use request_memory::RequestMemory;
-pub use session::{Credentials, Session, StatementContext};
+pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::Subscriptions;
 pub use write::{

@@ -1,56 +1,141 @@
-//! Sessions and their bearer tokens.
+//! A session, and the context of its statements.
+//!
+//! Statements never close sessions. A session compares its credential's version with the catalog cache, so a change
+//! ends it on every node, even if its login was still in progress.
 
-use std::collections::HashMap;
+use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use model::{Code, Error, Origin, Result, Zone};
-use parking_lot::RwLock;
+use model::{Clock as _, Code, Error, Origin, Result, Version, Zone};
 use query::ast::ObjectName;
-use rand::CryptoRng;
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
-/// What a client proves its identity with. It has no `Debug`, so that secrets cannot reach a log.
-#[derive(Clone, Copy)]
-pub enum Credentials<'a> {
-    /// A user's password.
-    Password {
-        /// User name.
-        user: &'a str,
-        /// The password in plain text.
-        password: &'a str,
-    },
-    /// A bearer token.
-    Token(&'a str),
-}
+use crate::clock::SystemClock;
+use crate::routing::CatalogCache;
 
-/// A logged-in user.
-#[derive(Clone, Debug)]
+/// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
+#[derive(Clone)]
 pub struct Session {
     /// User name.
     pub user: Arc<str>,
     /// How the session's changes are marked in the WAL.
     pub origin: Origin,
-    open: watch::Receiver<()>,
+    state: Arc<State>,
+}
+
+/// The credential that opened a session, with its `credential_version` at that time.
+pub(crate) enum Proof {
+    Password(Version),
+    ApiToken { hash: String, version: Version },
+}
+
+struct State {
+    proof: Proof,
+    cache: CatalogCache,
+    clock: Arc<SystemClock>,
+    last_used_ns: AtomicI64,
+    is_logged_out: AtomicBool,
+    logged_out: Notify,
 }
 
 impl Session {
-    /// Returns when the session ends. Long-lived streams select on this.
-    pub async fn closed(&self) {
-        let mut open = self.open.clone();
-        while open.changed().await.is_ok() {}
+    pub(crate) fn new(user: &str, proof: Proof, cache: CatalogCache, clock: Arc<SystemClock>) -> Self {
+        let last_used_ns = clock.now_ns().into();
+        let state = State {
+            proof,
+            cache,
+            clock,
+            last_used_ns,
+            is_logged_out: false.into(),
+            logged_out: Notify::new(),
+        };
+        Self { user: user.into(), origin: Origin::Client, state: Arc::new(state) }
     }
 
     /// Checks that the session has not ended.
     ///
     /// # Errors
-    /// [`Code::AuthFailure`].
+    /// [`Code::AuthFailure`]. The SDK then repeats the call, so check before a request has any effect.
     pub fn check_open(&self) -> Result<()> {
-        self.open.has_changed().map(drop).map_err(|_| not_logged_in())
+        self.open_until_ns().map(drop).ok_or_else(not_logged_in)
+    }
+
+    /// Returns when the session ends. Long-lived streams select on this.
+    pub async fn closed(&self) {
+        let mut cache = self.state.cache.clone();
+        loop {
+            let logged_out = self.state.logged_out.notified();
+            cache.take_change();
+            let Some(until_ns) = self.open_until_ns() else { return };
+            tokio::select! {
+                () = logged_out => {}
+                Ok(()) = cache.changed() => {}
+                () = self.state.clock.sleep_until(until_ns), if until_ns < i64::MAX => {}
+            }
+        }
+    }
+
+    /// Waits for the session's end, and returns the error for its streams. Every SDK release reopens a writer's or
+    /// consumer's stream after this error, but would give up after [`Code::AuthFailure`].
+    pub async fn terminated(&self) -> Error {
+        self.closed().await;
+        Error::text(Code::Terminated, "stream ended: its session was closed").hint("log in again")
+    }
+
+    /// Ends the session for all its holders. The password or API token that opened it stays valid.
+    pub fn log_out(&self) {
+        self.state.is_logged_out.store(true, Ordering::SeqCst);
+        self.state.logged_out.notify_waiters();
+        tracing::debug!(user = ?self.user, "logged out");
+    }
+
+    pub(crate) fn uses_api_token(&self) -> bool {
+        matches!(self.state.proof, Proof::ApiToken { .. })
+    }
+
+    /// When the last other clone was dropped, or `None` while there is one.
+    pub(crate) fn idle_since_ns(&self) -> Option<i64> {
+        (Arc::strong_count(&self.state) == 1).then(|| {
+            // Pairs with the release in `Arc::drop`, which follows the last holder's store.
+            std::sync::atomic::fence(Ordering::Acquire);
+            self.state.last_used_ns.load(Ordering::Relaxed)
+        })
+    }
+
+    /// When the credential expires, or `None` if the session has ended.
+    fn open_until_ns(&self) -> Option<i64> {
+        if self.state.is_logged_out.load(Ordering::SeqCst) {
+            return None;
+        }
+        let metadata = self.state.cache.metadata();
+        let user = metadata.user(&self.user).filter(|user| user.enable)?;
+        match &self.state.proof {
+            Proof::Password(version) => (user.credential_version == *version).then_some(i64::MAX),
+            Proof::ApiToken { hash, version } => {
+                let token =
+                    metadata.token_by_hash(hash).filter(|token| token.credential_version == *version)?;
+                let is_usable = token.enable && !token.is_expired(self.state.clock.now_ns());
+                is_usable.then_some(token.expire_time_ns.unwrap_or(i64::MAX))
+            }
+        }
     }
 }
 
-fn not_logged_in() -> Error {
-    Error::of(Code::AuthFailure).hint("log in first")
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.state.last_used_ns.store(self.state.clock.now_ns(), Ordering::Relaxed);
+    }
+}
+
+impl fmt::Debug for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Session").field("user", &self.user).finish_non_exhaustive()
+    }
+}
+
+pub(crate) fn not_logged_in() -> Error {
+    Error::of(Code::AuthFailure).hint("the session has ended or the token is unknown: log in again")
 }
 
 /// The settings that a client sends with each statement, and its start time.
@@ -69,74 +154,5 @@ impl StatementContext {
     pub(crate) fn database_of<'a>(&'a self, name: &'a ObjectName) -> Result<&'a str> {
         let database = name.database.as_deref().or(self.database.as_deref());
         database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified).or_at(name.at.0))
-    }
-}
-
-/// Dropping this closes the session.
-#[derive(Debug)]
-struct Open {
-    session: Session,
-    _open: watch::Sender<()>,
-}
-
-/// The open sessions. They are not persisted: clients log in again after a restart.
-#[derive(Debug, Default)]
-pub struct Sessions {
-    by_token: RwLock<HashMap<String, Open>>,
-}
-
-impl Sessions {
-    const TOKEN_BYTES: usize = 32;
-    /// At this many sessions, all are closed and clients log in again.
-    const TOKENS_MAX: usize = 1 << 20;
-
-    /// Opens a session for an authenticated user and returns its token.
-    pub fn open(&self, user: &str, origin: Origin, rng: &mut impl CryptoRng) -> String {
-        let mut token = [0; Self::TOKEN_BYTES];
-        rng.fill_bytes(&mut token);
-        let token: String = token.iter().map(|byte| format!("{byte:02x}")).collect();
-        let mut tokens = self.by_token.write();
-        if tokens.len() >= Self::TOKENS_MAX {
-            tracing::warn!(sessions = tokens.len(), "too many sessions, all have to log in again");
-            tokens.clear();
-        }
-        let (sender, open) = watch::channel(());
-        let session = Session { user: user.into(), origin, open };
-        tokens.insert(token.clone(), Open { session, _open: sender });
-        token
-    }
-
-    /// Closes every session of `user`.
-    pub fn close_user(&self, user: &str) {
-        self.by_token.write().retain(|_, open| &*open.session.user != user);
-    }
-
-    /// The session of a token.
-    pub fn get(&self, token: &str) -> Result<Session> {
-        self.by_token.read().get(token).map(|open| open.session.clone()).ok_or_else(not_logged_in)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt as _;
-    use rand::SeedableRng as _;
-    use rand::rngs::StdRng;
-
-    use super::*;
-
-    #[test]
-    fn only_tokens_of_open_sessions_are_accepted() {
-        let sessions = Sessions::default();
-        let token = sessions.open("root", Origin::Client, &mut StdRng::seed_from_u64(1));
-        assert_eq!(&*sessions.get(&token).unwrap().user, "root");
-        for bad in ["", "short", &"0".repeat(64)] {
-            assert_eq!(sessions.get(bad).unwrap_err().code(), Code::AuthFailure);
-        }
-        let session = sessions.get(&token).unwrap();
-        assert!(session.closed().now_or_never().is_none());
-        sessions.close_user("root");
-        assert!(session.closed().now_or_never().is_some());
-        assert!(sessions.get(&token).is_err());
     }
 }

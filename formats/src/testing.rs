@@ -8,6 +8,7 @@ use std::process::Command;
 use wal::sim::{Op, SimDisk, SimFault};
 
 /// One paragraph of a golden file: a type name, the value as `Debug` prints it, and one line of hex per format.
+/// The line is `-` for a format that cannot hold the value.
 #[derive(Debug)]
 pub struct Golden<'a> {
     /// Name of the type.
@@ -29,7 +30,7 @@ impl<'a> Golden<'a> {
     /// `decode` gets the format number.
     pub fn check<T: Debug>(&self, decode: impl Fn(u64, &[u8]) -> T, encode: impl Fn(&T) -> Vec<u8>) {
         let current = *self.formats.last().unwrap();
-        for (format, hex) in (1..).zip(&self.formats) {
+        for (format, hex) in (1..).zip(&self.formats).filter(|(_, hex)| **hex != "-") {
             let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
             let value = decode(format, &(0..hex.len()).step_by(2).map(byte).collect::<Vec<_>>());
             assert_eq!(format!("{value:?}"), self.value, "format {format}");

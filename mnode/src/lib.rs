@@ -37,6 +37,6 @@ pub use spec::{
 pub use state::{
     Catalog, Command, Consumer, ConsumerState, Database, Event, Farewell, GROUPS_MAX, Group, GroupKey,
     Intent, IntentKind, Metadata, MnodeState, Owner, Pending, Place, Privileges, ROOT, Rebalance,
-    ReportedOffset, Settled, User, settings,
+    ReportedOffset, Settled, Token, TokenOptions, TokenSpec, User, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

@@ -115,13 +115,15 @@ codes! {
     InvalidCompression = 0x0233, Invalid, false, "Invalid compress", "";
     // users
     NoPrivilege = 0x0303, Denied, false, "Insufficient privilege for operation", "ask root to grant the privilege";
-    UserDisabled = 0x0315, Denied, false, "User is disabled", "";
+    UserDisabled = 0x0315, Denied, false, "User is disabled", "ask root for ALTER USER .. ENABLE 1";
     VgroupNotExist = 0x0332, NotFound, false, "Vgroup does not exist", "";
     UserExists = 0x0350, Exists, false, "User already exists", "";
     UserNotExist = 0x0351, NotFound, false, "Invalid user", "SHOW USERS lists them";
     InvalidPasswordFormat = 0x0353, Invalid, false, "Invalid password format",
         "use 8 to 255 characters from at least three classes: upper case, lower case, digits, symbols";
     AuthFailure = 0x0357, Denied, false, "Authentication failure", "check user and password";
+    TokenExists = 0x6F20, Exists, false, "Token already exists", "choose another name, or DROP TOKEN first";
+    TokenNotExist = 0x6F21, NotFound, false, "Token does not exist", "SHOW TOKENS lists them";
     // catalogue
     StableExists = 0x0360, Exists, false, "STable already exists", "use IF NOT EXISTS or another name";
     StableNotExist = 0x0362, NotFound, false, "STable not exist", "SHOW STABLES lists them";

@@ -181,6 +181,38 @@ pub enum Statement {
         /// Password in clear text; never logged.
         password: String,
     },
+    /// ALTER USER .. ENABLE
+    AlterUserEnable {
+        /// Name.
+        name: String,
+        /// Whether the user may log in.
+        enable: bool,
+    },
+    /// CREATE TOKEN
+    CreateToken {
+        /// IF NOT EXISTS
+        if_not_exists: bool,
+        /// Name.
+        name: String,
+        /// FROM USER
+        user: String,
+        /// The options given.
+        options: TokenOptions,
+    },
+    /// ALTER TOKEN
+    AlterToken {
+        /// Name.
+        name: String,
+        /// At least one is given.
+        options: TokenOptions,
+    },
+    /// DROP TOKEN
+    DropToken {
+        /// IF EXISTS
+        if_exists: bool,
+        /// Name.
+        name: String,
+    },
     /// DROP USER
     DropUser {
         /// IF EXISTS
@@ -206,6 +238,19 @@ pub enum Statement {
         /// Value.
         value: String,
     },
+}
+
+/// The options of CREATE TOKEN and ALTER TOKEN.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TokenOptions {
+    /// ENABLE
+    pub enable: Option<bool>,
+    /// TTL
+    pub ttl_days: Option<u64>,
+    /// PROVIDER
+    pub provider: Option<String>,
+    /// EXTRA_INFO
+    pub extra_info: Option<String>,
 }
 
 /// A right of GRANT and REVOKE.
@@ -445,6 +490,8 @@ pub enum Show {
     Subscriptions,
     Users,
     UserPrivileges,
+    /// TOKENS
+    Tokens,
     Variables {
         like: Option<String>,
     },

@@ -42,6 +42,9 @@ pub struct ServeArgs {
     /// Cancel queries whose results stay unread this long [default: 600000]
     #[arg(long, value_name = "MS")]
     pub result_idle_timeout_ms: Option<u64>,
+    /// End sessions that are unused for this long; 0 for never [default: 86400000]
+    #[arg(long, value_name = "MS")]
+    pub session_idle_timeout_ms: Option<u64>,
     /// Read sealed WAL segments with pread or mmap; with mmap a disk error can crash the server [default: pread]
     #[arg(long, value_name = "MODE")]
     pub wal_read_mode: Option<String>,

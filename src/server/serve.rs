@@ -41,6 +41,7 @@ pub async fn run(args: ServeArgs) -> Result<()> {
         memory_bytes: config.memory_bytes.value,
         queries: EngineSettings { memory_bytes: query_memory_bytes, ..EngineSettings::default() },
         result_idle_timeout: Duration::from_millis(config.result_idle_timeout_ms.value),
+        session_idle_timeout: Duration::from_millis(config.session_idle_timeout_ms.value),
         blocking_threads: super::descriptors::blocking_threads(),
     };
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
@@ -93,6 +94,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         memory_bytes: args.memory_bytes,
         query_memory_bytes: args.query_memory_bytes,
         result_idle_timeout_ms: args.result_idle_timeout_ms,
+        session_idle_timeout_ms: args.session_idle_timeout_ms,
         wal_read_mode: args.wal_read_mode.clone(),
         log: None,
         http_body_bytes_max: args.http_body_bytes_max,

@@ -3,6 +3,7 @@
 mod alter;
 mod stables;
 mod tables;
+mod tokens;
 
 use mnode::{Access, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant};
 use model::{Error, Result};
@@ -34,11 +35,10 @@ impl Engine {
             Statement::DropStable { if_exists, name } => {
                 self.drop_stable(session, cx, &name, if_exists).await
             }
-            Statement::AlterUserPassword { ref name, .. } | Statement::DropUser { ref name, .. } => {
-                let user = name.clone();
-                self.change_metadata(session, metadata_change(statement)?).await?;
-                self.sessions.close_user(&user);
-                Ok(())
+            Statement::AlterToken { name, options } => self.alter_token(session, name, options).await,
+            Statement::AlterUserPassword { ref name, .. } => {
+                tokens::check_credential_change(session, name)?;
+                self.change_metadata(session, metadata_change(statement)?).await
             }
             _ => self.change_metadata(session, metadata_change(statement)?).await,
         }
@@ -62,6 +62,8 @@ fn metadata_change(statement: Statement) -> Result<MetadataChange> {
         }
         Statement::CreateUser { name, password } => Change::CreateUser { name, password },
         Statement::AlterUserPassword { name, password } => Change::AlterUserPassword { name, password },
+        Statement::AlterUserEnable { name, enable } => Change::AlterUserEnable { name, enable },
+        Statement::DropToken { if_exists, name } => Change::DropToken { name, if_exists },
         Statement::DropUser { if_exists, name } => Change::DropUser { name, if_exists },
         Statement::Grant { give: true, right, user } => Change::Grant { user, grant: grant(right) },
         Statement::Grant { give: false, right, user } => Change::Revoke { user, grant: grant(right) },

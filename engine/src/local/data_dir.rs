@@ -19,7 +19,7 @@ use wal::{Disk, StdDisk};
 use super::permissions;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 
 /// A data directory that this process holds alone.

@@ -6,7 +6,7 @@ use mnode::{
     ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, Mnode, OwnerCommit, PendingDdl,
     SubscriptionRow,
 };
-use model::{ConsumerId, Epoch, Origin, Result, TopicId};
+use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version};
 
 use crate::routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, WatchMode};
 
@@ -19,8 +19,8 @@ impl MnodeClient for LocalMnode {
         CatalogCache::new(self.0.watch_metadata())
     }
 
-    async fn authenticate(&self, user: &str, password: &str) -> Result<()> {
-        self.0.authenticate(user, password).await.map(drop)
+    async fn authenticate(&self, user: &str, password: &str) -> Result<Version> {
+        self.0.authenticate(user, password).await.map(|user| user.credential_version)
     }
 
     async fn execute(&self, by: &str, origin: Origin, change: MetadataChange) -> Result<()> {
@@ -51,7 +51,13 @@ impl MnodeClient for LocalMnode {
             Change::AlterUserPassword { name, password } => {
                 mnode.alter_user(by, &name, Some(&password), None, None, None).await
             }
+            Change::AlterUserEnable { name, enable } => {
+                mnode.alter_user(by, &name, None, Some(enable), None, None).await
+            }
             Change::DropUser { name, if_exists } => mnode.drop_user(by, &name, if_exists).await.map(drop),
+            Change::CreateToken(spec) => mnode.create_token(by, spec).await,
+            Change::AlterToken { name, options } => mnode.alter_token(by, &name, options).await,
+            Change::DropToken { name, if_exists } => mnode.drop_token(by, &name, if_exists).await,
             Change::Grant { user, grant } => mnode.grant(by, &user, grant).await,
             Change::Revoke { user, grant } => mnode.revoke(by, &user, grant).await,
             Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,

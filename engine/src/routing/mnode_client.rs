@@ -7,9 +7,9 @@ use futures::stream::BoxStream;
 use mnode::{
     ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant,
     Heartbeat, HeartbeatReply, OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec,
-    SubscriptionRow, TopicSpec,
+    SubscriptionRow, TokenOptions, TokenSpec, TopicSpec,
 };
-use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId};
+use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId, Version};
 
 use super::catalog_cache::CatalogCache;
 
@@ -19,8 +19,8 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// The cache that this client keeps up to date.
     fn catalog_cache(&self) -> CatalogCache;
 
-    /// Verifies a user's password.
-    async fn authenticate(&self, user: &str, password: &str) -> Result<()>;
+    /// Verifies a user's password, and returns the [`mnode::User::credential_version`] that it belongs to.
+    async fn authenticate(&self, user: &str, password: &str) -> Result<Version>;
 
     /// Applies a change with the privileges of `user`. The catalog cache shows it before this returns.
     async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()>;
@@ -94,7 +94,11 @@ pub enum MetadataChange {
     DropConsumerGroup(DropGroupSpec),
     CreateUser { name: String, password: String },
     AlterUserPassword { name: String, password: String },
+    AlterUserEnable { name: String, enable: bool },
     DropUser { name: String, if_exists: bool },
+    CreateToken(TokenSpec),
+    AlterToken { name: String, options: TokenOptions },
+    DropToken { name: String, if_exists: bool },
     Grant { user: String, grant: Grant },
     Revoke { user: String, grant: Grant },
     AlterConfig { name: String, value: String },

@@ -80,6 +80,7 @@ impl Engine {
                 )
             }
             Statement::Grant { give: false, right: Right::Subscribe(_), user }
+            | Statement::AlterUserEnable { name: user, enable: false }
             | Statement::DropUser { name: user, .. } => {
                 let mut consumers = self.members(|row| row.user == *user).await;
                 consumers.retain(|row| self.may_consume(row));
@@ -144,7 +145,10 @@ impl Engine {
                 notes
             }
             Watch::Privilege(consumers) => {
-                let denied = consumers.into_iter().filter(|row| !self.may_consume(row));
+                let metadata = self.cache.metadata();
+                let is_enabled = |user: &str| metadata.user(user).is_some_and(|user| user.enable);
+                let denied =
+                    consumers.into_iter().filter(|row| !is_enabled(&row.user) || !self.may_consume(row));
                 group_notes("the user's consumers may no longer read in", denied.map(subscription))
             }
             Watch::Password(consumers) => group_notes(

@@ -26,6 +26,7 @@ impl Engine {
     /// # Errors
     /// A statement that is invalid or not authorized changes nothing. If only some vgroups fail, the error names them.
     pub async fn execute(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<Outcome> {
+        session.check_open()?;
         if parser::is_insert(sql) {
             return self.insert(session, cx, sql).await.map(Outcome::Affected);
         }
@@ -67,6 +68,9 @@ impl Engine {
             Statement::Delete { table, filter } => self.delete(session, cx, &table, filter.as_ref()).await,
             Statement::CreateTopic(topic) => self.create_topic(session, cx, topic).await,
             Statement::ReloadTopic(topic) => self.reload_topic(session, cx, topic).await,
+            Statement::CreateToken { if_not_exists, name, user, options } => {
+                self.create_token(session, if_not_exists, name, user, options).await
+            }
             Statement::FlushDatabase(name) => self.maintain(session, &name, Maintenance::Flush).await,
             Statement::TrimDatabase(name) => self.maintain(session, &name, Maintenance::Trim).await,
             Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,

@@ -55,6 +55,7 @@ impl Engine {
                 Listing::of("ins_subscriptions").order_by(&["topic_name", "consumer_group", "vgroup_id"])
             }
             Show::Users => Listing::of("ins_users").order_by(&["name"]),
+            Show::Tokens => Listing::of("ins_tokens").order_by(&["name"]),
             Show::UserPrivileges => {
                 Listing::of("ins_user_privileges").order_by(&["user_name", "db_name", "privilege"])
             }

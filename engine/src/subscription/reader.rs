@@ -92,6 +92,10 @@ impl Reader<'_> {
             match source.read(engine.clock.now_ns().saturating_add(*fetch_max_wait_ns)).await? {
                 Read::Batch(batch) => {
                     self.wait_until_due(&batch).await;
+                    // The stream is about to end, and this batch may have been written after the session did.
+                    if self.stream.session.check_open().is_err() {
+                        return Ok(());
+                    }
                     self.send(*batch).await?;
                     // Spent only now: a reader that is aborted earlier returns its credit.
                     permit.forget();

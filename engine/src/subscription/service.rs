@@ -60,6 +60,13 @@ impl SubscriptionService for Subscriptions {
         let consumer = self.own_consumer(request.consumer).await?;
         let cache = self.engine.cache.clone();
         let assignments = self.engine.mnode.watch_assignment(consumer, WatchMode::Member);
+        let session = self.session.clone();
+        let terminated = futures::stream::once(async move { Err(session.terminated().await) });
+        // Either stream ends with an error, and nothing follows that.
+        let merged = futures::stream::select(assignments, terminated.boxed());
+        let assignments = futures::stream::try_unfold(merged, |mut merged| async move {
+            merged.try_next().await.map(|next| next.map(|assignment| (assignment, merged)))
+        });
         Ok(assignments.map_ok(move |assignment| wire::assignment(&cache.catalog(), &assignment)).boxed())
     }
 

@@ -70,15 +70,13 @@ async fn terminated(context: &StreamContext, mut registration: Registration) -> 
         Error::of(Code::ShuttingDown)
     };
     tokio::select! {
-        () = registration.replaced() => {
-            let message = "consume stream ended: the consumer opened another one";
-            Error::text(Code::Terminated, message).hint("open one stream per consumer")
+            () = registration.replaced() => {
+                let message = "consume stream ended: the consumer opened another one";
+                Error::text(Code::Terminated, message).hint("open one stream per consumer")
+            }
+    error = context.session.terminated() => error,
+            error = removed => error,
         }
-        () = context.session.closed() => {
-            Error::text(Code::Terminated, "consume stream ended: its session was closed").hint("log in again")
-        }
-        error = removed => error,
-    }
 }
 
 struct ConsumeStream {

@@ -12,6 +12,7 @@ mod storage;
 mod subscriptions;
 mod table;
 mod tables;
+mod tokens;
 mod transactions;
 mod users;
 mod variables;
@@ -56,6 +57,7 @@ impl Engine {
             "ins_disk_usage" => self.ins_disk_usage(session).await,
             "ins_topics" => self.ins_topics(session).await,
             "ins_users" => self.ins_users(session),
+            "ins_tokens" => self.ins_tokens(session),
             "ins_users_full" => self.ins_users_full(session),
             "ins_user_privileges" => self.ins_user_privileges(session),
             "ins_compacts" => self.ins_compacts(session),

@@ -20,6 +20,7 @@ const TABLES: &[&str] = &[
     "ins_subscriptions",
     "ins_tables",
     "ins_tags",
+    "ins_tokens",
     "ins_topics",
     "ins_transaction_details",
     "ins_user_privileges",

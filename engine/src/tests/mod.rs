@@ -4,6 +4,8 @@ mod consumer;
 mod recording;
 mod routing;
 mod schemaless;
+mod sessions;
+mod tokens;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +37,7 @@ impl Fixture {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
             result_idle_timeout: Duration::from_secs(600),
+            session_idle_timeout: Duration::from_secs(3_600),
             blocking_threads: 4,
         };
         let node = LocalNode::open(
@@ -77,7 +80,7 @@ impl Fixture {
 }
 
 async fn log_in(engine: &Engine, user: &str, password: &str) -> Session {
-    engine.session(&engine.log_in(user, password, Origin::Client).await.unwrap()).unwrap()
+    engine.session(&engine.log_in(user, password, Origin::Client, None).await.unwrap()).unwrap()
 }
 
 /// `head`, then `item` for 60 tables, with `#` replaced by the table's number.

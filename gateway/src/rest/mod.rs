@@ -6,7 +6,7 @@ mod result;
 
 use axum::extract::{Path, Request, State};
 use axum::http::header::{AUTHORIZATION, CACHE_CONTROL};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
@@ -27,6 +27,7 @@ pub(crate) fn routes() -> Router<Gateway> {
         .route("/rest/sql/", post(sql))
         .route("/rest/sql/{db}", post(sql))
         .route("/rest/login/{user}/{password}", get(login).post(login))
+        .route("/rest/logout", post(logout))
         .route("/-/ping", get(StatusCode::OK))
 }
 
@@ -116,16 +117,36 @@ fn statement(body: &[u8]) -> Result<&str, Failure> {
     if text.trim().is_empty() { Err(Failure::blank_statement()) } else { Ok(text) }
 }
 
-async fn login(State(gateway): State<Gateway>, Path((user, password)): Path<(String, String)>) -> Response {
+async fn login(
+    State(gateway): State<Gateway>,
+    Extension(Peer(peer)): Extension<Peer>,
+    Path((user, password)): Path<(String, String)>,
+) -> Response {
     let started = Instant::now();
     if user.is_empty() || user.len() > USER_BYTES_MAX {
         return Failure::user_name().into_response(started);
     }
-    match gateway.engine.log_in(&user, &password, Origin::Client).await {
+    match gateway.engine.log_in(&user, &password, Origin::Client, Some(peer)).await {
         Ok(token) => {
             let body = serde_json::json!({ "code": 0, "desc": token }).to_string();
             ([(CACHE_CONTROL, "no-store")], http::json(StatusCode::OK, body)).into_response()
         }
         Err(error) => Failure::login(error).into_response(started),
+    }
+}
+
+async fn logout(
+    State(gateway): State<Gateway>,
+    Extension(peer): Extension<Peer>,
+    headers: HeaderMap,
+    uri: Uri,
+) -> Response {
+    let started = Instant::now();
+    match authenticate(&gateway, &headers, &Params::of(&uri), peer).await {
+        Ok(session) => {
+            session.log_out();
+            http::json(StatusCode::OK, r#"{"code":0}"#)
+        }
+        Err(failure) => failure.into_response(started),
     }
 }

@@ -5,7 +5,7 @@ use model::{Code, Error, Result};
 use super::password::{DEFAULT_PASSWORD, check_password};
 use super::{DdlOutcome, Inner, Mnode};
 use crate::state::settings::STRONG_PASSWORD;
-use crate::state::{Command, ROOT, User};
+use crate::state::{Command, ROOT, TokenOptions, TokenSpec, User};
 
 /// Users.
 impl Mnode {
@@ -59,6 +59,30 @@ impl Mnode {
         let outcome =
             self.inner.submit(&Command::DropUser { by: by.into(), name: name.into(), if_exists }).await?;
         Ok(if outcome.unchanged { DdlOutcome::Unchanged } else { DdlOutcome::Done })
+    }
+
+    /// CREATE TOKEN, for oneself or as a super user.
+    ///
+    /// # Errors
+    /// [`Code::TokenExists`], [`Code::UserNotExist`], [`Code::OutOfRange`], [`Code::NoPrivilege`].
+    pub async fn create_token(&self, by: &str, spec: TokenSpec) -> Result<()> {
+        self.inner.submit(&Command::CreateToken { by: by.into(), spec }).await.map(drop)
+    }
+
+    /// ALTER TOKEN.
+    ///
+    /// # Errors
+    /// [`Code::TokenNotExist`], [`Code::OutOfRange`].
+    pub async fn alter_token(&self, by: &str, name: &str, options: TokenOptions) -> Result<()> {
+        self.inner.submit(&Command::AlterToken { by: by.into(), name: name.into(), options }).await.map(drop)
+    }
+
+    /// DROP TOKEN.
+    ///
+    /// # Errors
+    /// [`Code::TokenNotExist`].
+    pub async fn drop_token(&self, by: &str, name: &str, if_exists: bool) -> Result<()> {
+        self.inner.submit(&Command::DropToken { by: by.into(), name: name.into(), if_exists }).await.map(drop)
     }
 
     /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session.

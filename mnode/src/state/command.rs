@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{ConsumerId, DatabaseChange, Epoch, Origin, TopicId, VgroupId};
 
 use super::group::{GroupKey, Settled};
+use super::tokens::{TokenOptions, TokenSpec};
 use crate::rebalance::Assignment;
 use crate::spec::{
     ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec,
@@ -32,6 +33,12 @@ pub enum Command {
     },
     /// DROP USER
     DropUser { by: String, name: String, if_exists: bool },
+    /// CREATE TOKEN
+    CreateToken { by: String, spec: TokenSpec },
+    /// ALTER TOKEN
+    AlterToken { by: String, name: String, options: TokenOptions },
+    /// DROP TOKEN
+    DropToken { by: String, name: String, if_exists: bool },
     /// GRANT
     Grant { by: String, user: String, grant: Grant },
     /// REVOKE

@@ -18,6 +18,7 @@ mod subscribe;
 mod switch;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod topics;
 mod users;
 
@@ -35,6 +36,7 @@ pub use intent::{Intent, IntentKind};
 pub use metadata::Metadata;
 pub use privileges::Privileges;
 pub use subscribe::GROUPS_MAX;
+pub use tokens::{Token, TokenOptions, TokenSpec};
 pub use users::{ROOT, User};
 
 /// What applying a command brought about; the shell acts on it.
@@ -46,7 +48,7 @@ pub enum Event {
     Unchanged,
     /// The catalogue is another one.
     Catalog,
-    /// Users or their rights changed.
+    /// Users, their privileges or their tokens changed.
     Users,
     /// Settings changed.
     Settings,
@@ -99,6 +101,7 @@ pub struct MnodeState {
     counters: Counters,
     settings: BTreeMap<String, i64>,
     users: BTreeMap<String, User>,
+    tokens: BTreeMap<String, Token>,
     catalog: Arc<Catalog>,
     intents: BTreeMap<u64, Intent>,
     groups: BTreeMap<GroupKey, Group>,
@@ -113,6 +116,7 @@ impl Default for MnodeState {
             counters: Counters { database: 1, vgroup: 2, stable: 1, topic: 1, intent: 1 },
             settings: BTreeMap::new(),
             users: BTreeMap::new(),
+            tokens: BTreeMap::new(),
             catalog: Arc::default(),
             intents: BTreeMap::new(),
             groups: BTreeMap::new(),
@@ -161,6 +165,12 @@ impl MnodeState {
             | Command::DropUser { .. }
             | Command::Grant { .. }
             | Command::Revoke { .. } => self.check_user(command),
+            Command::CreateToken { by, spec } => self.check_create_token(by, spec),
+            Command::AlterToken { by, name, options } => {
+                self.visible_token(by, name).and_then(|_| options.check())
+            }
+            Command::DropToken { if_exists: true, .. } => Ok(()),
+            Command::DropToken { by, name, .. } => self.visible_token(by, name).map(drop),
             Command::CreateDatabase { by, spec } => self.check_create_database(by, spec),
             Command::AlterDatabase { by, name, changes } => self.check_alter_database(by, name, changes),
             Command::DropDatabase { by, name, if_exists } => self.check_drop_database(by, name, *if_exists),
@@ -199,6 +209,9 @@ impl MnodeState {
             | Command::DropUser { .. }
             | Command::Grant { .. }
             | Command::Revoke { .. } => self.apply_user(command, time_ns),
+            Command::CreateToken { spec, .. } => self.apply_create_token(spec, time_ns),
+            Command::AlterToken { name, options, .. } => self.apply_alter_token(name, options, time_ns),
+            Command::DropToken { by, name, .. } => self.apply_drop_token(by, name),
             Command::Set { name, value, .. } => {
                 self.apply_set(name, *value);
                 vec![Event::Settings]

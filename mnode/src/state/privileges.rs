@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use model::{Code, Error, Result, TopicId, VgroupId};
 
-use super::{Catalog, Database, User};
+use super::{Catalog, Database, Token, User};
 use crate::spec::Access;
 use crate::vnode_control::TopicInfo;
 
@@ -70,6 +70,12 @@ impl<'a> Privileges<'a> {
     pub fn sees_topic(self, topic: &TopicInfo) -> bool {
         self.may_subscribe(topic)
             || self.catalog.database(&topic.database_name).is_ok_and(|database| self.owns(&database.creator))
+    }
+
+    /// A token is visible to its user and to super users, who may also alter and drop it.
+    #[must_use]
+    pub fn sees_token(self, token: &Token) -> bool {
+        self.owns(&token.user)
     }
 
     /// The visible database called `name`.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Code, DatabaseId, Error, Result, TopicId};
+use model::{Code, DatabaseId, Error, Result, TopicId, Version};
 
 use super::{Command, Event, MnodeState};
 use crate::spec::{Access, Grant};
@@ -35,10 +35,12 @@ pub struct User {
     pub databases: BTreeMap<DatabaseId, Access>,
     /// Access to every database.
     pub everywhere: Access,
+    /// The command that last set the password or changed `enable`. Sessions opened under another version have ended.
+    pub credential_version: Version,
 }
 
 impl User {
-    fn new(name: &str, hash: &str, time_ns: i64) -> Self {
+    fn new(name: &str, hash: &str, time_ns: i64, credential_version: Version) -> Self {
         Self {
             name: name.to_owned(),
             hash: hash.to_owned(),
@@ -50,6 +52,7 @@ impl User {
             topics: BTreeSet::new(),
             databases: BTreeMap::new(),
             everywhere: Access::default(),
+            credential_version,
         }
     }
 }
@@ -125,13 +128,13 @@ impl MnodeState {
     pub(super) fn apply_user(&mut self, command: &Command, time_ns: i64) -> Vec<Event> {
         match command {
             Command::Bootstrap { root_hash } if self.users.is_empty() => {
-                let mut root = User::new(ROOT, root_hash, time_ns);
+                let mut root = User::new(ROOT, root_hash, time_ns, self.applied);
                 root.super_user = true;
                 root.createdb = true;
                 self.users.insert(ROOT.to_owned(), root);
             }
             Command::CreateUser { name, hash, sysinfo, createdb, .. } => {
-                let mut user = User::new(name, hash, time_ns);
+                let mut user = User::new(name, hash, time_ns, self.applied);
                 user.sysinfo = *sysinfo;
                 user.createdb = *createdb;
                 self.users.insert(name.clone(), user);
@@ -140,6 +143,13 @@ impl MnodeState {
                 let Some(user) = self.users.get_mut(name) else { return Vec::new() };
                 if let Some(hash) = hash {
                     user.hash.clone_from(hash);
+                    user.credential_version = self.applied;
+                }
+                if enable.is_some_and(|enable| enable != user.enable) {
+                    user.credential_version = self.applied;
+                    for token in self.tokens.values_mut().filter(|token| token.user == *name) {
+                        token.credential_version = self.applied;
+                    }
                 }
                 user.enable = enable.unwrap_or(user.enable);
                 user.sysinfo = sysinfo.unwrap_or(user.sysinfo);
@@ -149,6 +159,7 @@ impl MnodeState {
                 if self.users.remove(name).is_none() {
                     return vec![Event::Unchanged];
                 }
+                self.tokens.retain(|_, token| token.user != *name);
                 // Or a later user of that name would own it.
                 self.catalog_mut().hand_over(name, ROOT);
             }

@@ -3,6 +3,7 @@
 //! Nothing is looked up: whatever needs the catalogue is checked later. What the dialect has and Tidemark does not
 //! answers [`model::Code::NotSupported`] with the construct's name; anything else is a syntax error with its place.
 
+mod api_token;
 mod call;
 mod database;
 mod expr;
@@ -151,6 +152,7 @@ pub(crate) enum NameKind {
     Topic,
     Column,
     User,
+    Token,
 }
 
 impl NameKind {
@@ -159,6 +161,7 @@ impl NameKind {
             Self::Database | Self::Column => 64,
             Self::Table | Self::Topic => 192,
             Self::User => 23,
+            Self::Token => 31,
         }
     }
 }
@@ -178,7 +181,7 @@ pub(crate) fn check_name(name: &str, kind: NameKind) -> Result<()> {
     let what = match kind {
         NameKind::Database => "database",
         NameKind::Table => "table",
-        NameKind::Topic | NameKind::Column | NameKind::User => return Ok(()),
+        NameKind::Topic | NameKind::Column | NameKind::User | NameKind::Token => return Ok(()),
     };
     if name.contains('.') {
         return Err(Error::text(Code::InvalidIdentifier, format!("The {what} name cannot contain '.'")));

@@ -31,7 +31,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["CREATE", "XNODE"], "CREATE XNODE"),
     (&["CREATE", "MOUNT"], "CREATE MOUNT"),
     (&["CREATE", "ROLE"], "CREATE ROLE"),
-    (&["CREATE", "TOKEN"], "CREATE TOKEN"),
     (&["CREATE", "TOTP_SECRET"], "CREATE TOTP_SECRET"),
     (&["CREATE", "ENCRYPT_KEY"], "CREATE ENCRYPT_KEY"),
     (&["DROP", "VIEW"], "DROP VIEW"),
@@ -50,13 +49,11 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["DROP", "XNODE"], "DROP XNODE"),
     (&["DROP", "MOUNT"], "DROP MOUNT"),
     (&["DROP", "ROLE"], "DROP ROLE"),
-    (&["DROP", "TOKEN"], "DROP TOKEN"),
     (&["DROP", "TOTP_SECRET"], "DROP TOTP_SECRET"),
     (&["ALTER", "LOCAL"], "ALTER LOCAL"),
     (&["ALTER", "CLUSTER"], "ALTER CLUSTER"),
     (&["ALTER", "DNODE"], "ALTER DNODE"),
     (&["ALTER", "VGROUP"], "ALTER VGROUP"),
-    (&["ALTER", "TOKEN"], "ALTER TOKEN"),
     (&["ALTER", "VTABLE"], "ALTER VTABLE"),
     (&["ALTER", "ROLE"], "ALTER ROLE"),
     (&["ROLLUP", "DATABASE"], "ROLLUP DATABASE"),
@@ -150,6 +147,9 @@ impl Parser<'_> {
         if self.take_word("USER") {
             return self.create_user();
         }
+        if self.take_word("TOKEN") {
+            return self.create_token();
+        }
         Err(self.unexpected())
     }
 
@@ -178,6 +178,10 @@ impl Parser<'_> {
             let if_exists = self.if_exists()?;
             return Ok(Statement::DropUser { if_exists, name: self.name(NameKind::User)? });
         }
+        if self.take_word("TOKEN") {
+            let if_exists = self.if_exists()?;
+            return Ok(Statement::DropToken { if_exists, name: self.name(NameKind::Token)? });
+        }
         Err(self.unexpected())
     }
 
@@ -194,6 +198,9 @@ impl Parser<'_> {
         }
         if self.take_word("USER") {
             return self.alter_user();
+        }
+        if self.take_word("TOKEN") {
+            return self.alter_token();
         }
         if self.take_words(&["ALL", "DNODES"]) {
             return self.alter_config();

@@ -31,6 +31,9 @@ impl Parser<'_> {
 
     pub(super) fn alter_user(&mut self) -> Result<Statement> {
         let name = self.name(NameKind::User)?;
+        if self.take_word("ENABLE") {
+            return Ok(Statement::AlterUserEnable { name, enable: self.enable_value()? });
+        }
         if let Some((option, _)) = self.user_option() {
             return Err(self.unsupported(format_args!("ALTER USER .. {option}")));
         }
@@ -39,6 +42,14 @@ impl Parser<'_> {
         }
         self.expect_word("PASS")?;
         Ok(Statement::AlterUserPassword { name, password: self.password()? })
+    }
+
+    pub(super) fn enable_value(&mut self) -> Result<bool> {
+        let token = self.peek();
+        match self.integer() {
+            Ok(value @ 0..=1) => Ok(value == 1),
+            _ => Err(self.unexpected_at(token).hint("write ENABLE 0 or ENABLE 1")),
+        }
     }
 
     fn user_option(&self) -> Option<(&'static str, u64)> {

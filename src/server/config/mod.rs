@@ -21,6 +21,8 @@ const MEMORY_BYTES_MIN: usize = 32 << 20;
 const QUERY_MEMORY_BYTES_MIN: usize = 1 << 20;
 /// Ten minutes: longer than anybody looks at a page of rows before asking for the next.
 const RESULT_IDLE_TIMEOUT_MS: u64 = 600_000;
+/// A day, because scripts and Flight SQL clients do not log in again by themselves.
+const SESSION_IDLE_TIMEOUT_MS: u64 = 86_400_000;
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 6041);
 
 /// Where a setting's value comes from.
@@ -79,6 +81,8 @@ pub struct Config {
     pub query_memory_bytes: Setting<usize>,
     /// Queries whose results stay unread this long are cancelled with [`Code::Terminated`].
     pub result_idle_timeout_ms: Setting<u64>,
+    /// Sessions that are unused for this long end. 0 turns that off.
+    pub session_idle_timeout_ms: Setting<u64>,
     /// How sealed WAL segments are read.
     pub wal_read_mode: Setting<ReadMode>,
     /// Filter of the log on stderr, as `tracing` writes it.
@@ -117,6 +121,7 @@ impl Config {
             memory_bytes: Setting::by_default((machine_bytes / 2).max(MEMORY_BYTES_MIN)),
             query_memory_bytes: Setting::by_default(EngineSettings::default().memory_bytes),
             result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
+            session_idle_timeout_ms: Setting::by_default(SESSION_IDLE_TIMEOUT_MS),
             wal_read_mode: Setting::by_default(ReadMode::default()),
             log: Setting::by_default("info,openraft=warn".to_owned()),
             http_body_bytes_max: Setting::by_default(64 << 20),
@@ -135,6 +140,7 @@ impl Config {
             lay(&mut config.memory_bytes, origin, layer.memory_bytes);
             lay(&mut config.query_memory_bytes, origin, layer.query_memory_bytes);
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
+            lay(&mut config.session_idle_timeout_ms, origin, layer.session_idle_timeout_ms);
             lay(&mut config.wal_read_mode, origin, read_mode(layer.wal_read_mode)?);
             lay(&mut config.log, origin, layer.log);
             lay(&mut config.http_body_bytes_max, origin, layer.http_body_bytes_max);
@@ -267,6 +273,7 @@ impl fmt::Display for Config {
         print(f, "memory_bytes", &self.memory_bytes, ToString::to_string)?;
         print(f, "query_memory_bytes", &self.query_memory_bytes, ToString::to_string)?;
         print(f, "result_idle_timeout_ms", &self.result_idle_timeout_ms, ToString::to_string)?;
+        print(f, "session_idle_timeout_ms", &self.session_idle_timeout_ms, ToString::to_string)?;
         print(f, "wal_read_mode", &self.wal_read_mode, quoted)?;
         print(f, "log", &self.log, quoted)?;
         print(f, "http_body_bytes_max", &self.http_body_bytes_max, ToString::to_string)?;

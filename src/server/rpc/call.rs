@@ -13,7 +13,7 @@ pub(super) type Reply<T> = Result<Response<T>, Status>;
 pub(super) fn session<T>(engine: &Engine, request: &Request<T>) -> Result<Session, Status> {
     let header = request.metadata().get("authorization").and_then(|value| value.to_str().ok());
     let token = header.and_then(|value| value.strip_prefix("Bearer ")).unwrap_or_default();
-    engine.session(token).map_err(|error| to_status(&error))
+    engine.session_from(token, request.remote_addr()).map_err(|error| to_status(&error))
 }
 
 pub(super) fn reply<T>(result: Result<T>) -> Reply<T> {

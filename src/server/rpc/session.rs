@@ -1,4 +1,4 @@
-//! The `Session` service: login and ping.
+//! The `Session` service: login, logout and ping.
 
 use std::sync::Arc;
 
@@ -13,9 +13,10 @@ use super::call::{Reply, reply, session};
 pub(super) struct SessionService(pub Arc<Engine>);
 
 impl SessionService {
-    async fn log_in(&self, request: v1::LoginRequest) -> Result<v1::LoginResponse> {
+    async fn log_in(&self, request: Request<v1::LoginRequest>) -> Result<v1::LoginResponse> {
+        let (peer, request) = (request.remote_addr(), request.into_inner());
         let origin = if request.replicates { Origin::Replication } else { Origin::Client };
-        let token = self.0.log_in(&request.user, &request.password, origin).await?;
+        let token = self.0.log_in(&request.user, &request.password, origin, peer).await?;
         Ok(v1::LoginResponse { token, server_version: env!("CARGO_PKG_VERSION").to_owned() })
     }
 }
@@ -23,7 +24,12 @@ impl SessionService {
 #[tonic::async_trait]
 impl v1::session_server::Session for SessionService {
     async fn login(&self, request: Request<v1::LoginRequest>) -> Reply<v1::LoginResponse> {
-        reply(self.log_in(request.into_inner()).await)
+        reply(self.log_in(request).await)
+    }
+
+    async fn logout(&self, request: Request<v1::LogoutRequest>) -> Reply<v1::LogoutResponse> {
+        session(&self.0, &request)?.log_out();
+        Ok(Response::new(v1::LogoutResponse {}))
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Reply<v1::PingResponse> {

@@ -128,7 +128,10 @@ async fn run(
     match engine.execute(session, cx, sql).await? {
         Outcome::Rows(mut result) => {
             note = std::mem::take(&mut result.note);
-            rows = send_rows(result, answers).await?;
+            rows = tokio::select! {
+                sent = send_rows(result, answers) => sent?,
+                error = session.terminated() => return Err(error),
+            };
         }
         other => {
             answers.send(Part::Header(v1::ResultHeader::default())).await?;

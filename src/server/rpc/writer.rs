@@ -75,6 +75,8 @@ fn unit_from_wire(unit: &str) -> Result<TimeUnit> {
 }
 
 /// Queues writes in arrival order and replies in completion order. A rejected write does not end the stream.
+///
+/// When the session ends, every write that has started is answered first. The client then resends only the others.
 async fn serve_writes(
     engine: Arc<Engine>,
     session: Session,
@@ -84,10 +86,16 @@ async fn serve_writes(
     let mut in_flight = FuturesUnordered::new();
     let mut tables = NumberedTables::default();
     let mut ended = false;
-    loop {
+    let mut terminated = std::pin::pin!(session.terminated());
+    let mut last_error = None;
+    while !ended || !in_flight.is_empty() {
         tokio::select! {
+            error = &mut terminated, if !ended => (ended, last_error) = (true, Some(error)),
             // Taking a write and queueing it is one step: a later write cannot overtake it.
             request = requests.next(), if !ended && in_flight.len() < WRITES_IN_FLIGHT => match request {
+                Some(Ok(_)) if session.check_open().is_err() => {
+                    (ended, last_error) = (true, Some(terminated.as_mut().await));
+                }
                 Some(Ok(request)) => {
                     let id = request.id;
                     let started = start(&engine, &session, &mut tables, request).await;
@@ -102,7 +110,6 @@ async fn serve_writes(
                     let _ = answers.send(Err(status)).await;
                     return;
                 }
-                None if in_flight.is_empty() => return,
                 None => ended = true,
             },
             Some((id, outcome)) = in_flight.next() => {
@@ -114,8 +121,10 @@ async fn serve_writes(
                     return;
                 }
             }
-            else => return,
         }
+    }
+    if let Some(error) = last_error {
+        let _ = answers.send(Err(to_status(&error))).await;
     }
 }
 

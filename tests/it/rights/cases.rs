@@ -26,6 +26,8 @@ const WRITES: [u16; 7] = seen(DENIED, OK, DENIED, DENIED, OK);
 const OWNS: [u16; 7] = seen(PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, OK);
 const ALL: [u16; 7] = [OK; 7];
 const ROOT: [u16; 7] = [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, OK];
+/// Another user's token appears not to exist.
+const FOREIGN_TOKEN: [u16; 7] = [0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, OK];
 
 const fn case(sql: &'static str, codes: [u16; 7]) -> Case {
     Case { sql, codes }
@@ -76,6 +78,14 @@ pub const CASES: &[Case] = &[
     case("CREATE USER u_{role} PASS 'Secret-1'", ROOT),
     case("ALTER USER other PASS 'Secret-2'", ROOT),
     case("ALTER USER nosuch PASS 'Secret-2'", [0x0303, 0x0303, 0x0303, 0x0303, 0x0303, 0x0303, 0x0351]),
+    case("ALTER USER other ENABLE 1", ROOT),
+    case("CREATE TOKEN k_{role} FROM USER `{role}`", ALL),
+    case("CREATE TOKEN k FROM USER other", ROOT),
+    case("ALTER TOKEN k_{role} TTL 1", ALL),
+    case("ALTER TOKEN k TTL 1", FOREIGN_TOKEN),
+    case("SHOW TOKENS", ALL),
+    case("DROP TOKEN k_{role}", ALL),
+    case("DROP TOKEN k", FOREIGN_TOKEN),
     case("DROP USER IF EXISTS nosuch", ROOT),
     case("GRANT READ ON {db}.* TO other", OWNS),
     case("REVOKE READ ON {db}.* FROM other", OWNS),

@@ -37,6 +37,7 @@ const ROOTS_OWN: [u16; 7] = [NOBODYS, NOBODYS, NOBODYS, NOBODYS, NOBODYS, NOBODY
 const METHODS: &[Row] = &[
     ("Session.Login", ALL),
     ("Session.Ping", ALL),
+    ("Session.Logout", ALL),
     // What it runs is the table of statements.
     ("Sql.Execute", ALL),
     ("Sql.Prepare", WRITES),
@@ -155,6 +156,9 @@ impl Caller {
         let (mut subscription, channel) = (self.subscription(), self.channel.clone());
         match method {
             "Session.Login" => 0, // Or it would not be here.
+            "Session.Logout" => {
+                code(SessionClient::new(channel).logout(self.request(v1::LogoutRequest {})).await)
+            }
             "Session.Ping" => {
                 code(SessionClient::new(channel).ping(self.request(v1::PingRequest::default())).await)
             }
@@ -279,6 +283,12 @@ async fn everybody_may_call_what_the_table_says() {
             assert!(matches!(got[6], 0 | 0x4001), "{:#06x}", got[6]);
         } else {
             assert_eq!(got, *codes, "{method} for {ROLES:?}");
+        }
+        if *method == "Session.Logout" {
+            for (caller, role) in callers.iter_mut().zip(ROLES) {
+                assert_eq!(caller.call("Session.Ping", 0, held).await, Code::AuthFailure.number(), "{role}");
+                *caller = Caller::come(&people, role, caller.topic).await;
+            }
         }
     }
     // Without a session no method does anything; the token is all that there is.

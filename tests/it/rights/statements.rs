@@ -23,10 +23,11 @@ macro_rules! kinds {
 kinds!(STATEMENTS, statement(Statement):
     CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, Compact, KillCompact, CreateStable,
     CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
-    ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUserPassword, DropUser, Grant, ResetQueryCache, AlterConfig);
+    ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUserPassword, AlterUserEnable,
+    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, AlterConfig);
 kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, Tags, TableTags, Vgroups, Topics,
-    Consumers, Subscriptions, Users, UserPrivileges, Variables, Compacts, Compact,
+    Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,
     SystemTable, Functions, Streams, Indexes, Views, Tsmas, Vnodes, DnodeVariables, Transaction, ClusterAlive, Alive, DiskInfo,
     TableDistributed);
 kinds!(RIGHTS, right(Right): Subscribe, Database);

@@ -31,7 +31,7 @@ frozen!(struct MnodeState => state::MnodeState {
     intents: BTreeMap<u64, Intent>,
     groups: BTreeMap<GroupKey, Group>,
     consumers: BTreeMap<u64, Consumer>,
-});
+} with { tokens: BTreeMap::new() });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,
     creator: String,
@@ -148,7 +148,7 @@ frozen!(struct User => state::User {
     topics: Vec<u64>,
     databases: BTreeMap<u32, Access>,
     everywhere: Access,
-});
+} with { credential_version: model::Version(0) });
 frozen!(struct Assignment => rebalance::Assignment { owners: BTreeMap<u32, Option<u64>> });
 frozen!(struct TopicInfo => vnode_control::TopicInfo {
     id: u64,

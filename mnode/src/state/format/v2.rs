@@ -9,7 +9,7 @@ message!(state::Snapshot = pb::Snapshot { checkpoint, state });
 message!(state::Counters = pb::Counters { database, vgroup, stable, topic, intent });
 message!(
     state::MnodeState =
-        pb::MnodeState { applied, counters, settings, users, catalog, intents, groups, consumers }
+        pb::MnodeState { applied, counters, settings, users, tokens, catalog, intents, groups, consumers }
 );
 message!(state::Database = pb::Database { info, creator, stables });
 message!(state::Catalog = pb::Catalog { databases, topics, topic_names });
@@ -39,6 +39,9 @@ oneof!(state::Command = pb::Command in command {
     Rebalance(value),
     Activate { key, epoch, settled },
     Replicated(value),
+    CreateToken { by, spec },
+    AlterToken { by, name, options },
+    DropToken { by, name, if_exists },
 });
 message!(state::Rebalance = pb::Rebalance { key, from_epoch, members, next });
 message!(
@@ -90,8 +93,24 @@ message!(
         topics,
         databases,
         everywhere,
+        credential_version
     }
 );
+message!(
+    state::Token = pb::Token {
+        name,
+        user,
+        hash,
+        enable,
+        provider,
+        extra_info,
+        create_time_ns,
+        expire_time_ns,
+        credential_version
+    }
+);
+message!(state::TokenSpec = pb::TokenSpec { name, if_not_exists, user, hash, options });
+message!(state::TokenOptions = pb::TokenOptions { enable, ttl_days, provider, extra_info });
 message!(rebalance::Assignment = pb::Assignment { owners });
 message!(
     vnode_control::TopicInfo = pb::TopicInfo {

@@ -1,0 +1,34 @@
+//! Random secrets from the operating system. The two kinds of token differ in length.
+
+use rand::distr::{Alphanumeric, SampleString as _};
+use rand::rngs::OsRng;
+use rand::{Rng as _, TryRngCore as _};
+use ring::digest::{SHA256, digest};
+
+const RANDOM_BYTES: usize = 32;
+pub(super) const SESSION_TOKEN_CHARS: usize = 2 * RANDOM_BYTES;
+const API_TOKEN_CHARS: usize = 63;
+
+pub(super) fn random_bytes() -> [u8; RANDOM_BYTES] {
+    let mut bytes = [0; RANDOM_BYTES];
+    OsRng.unwrap_err().fill(&mut bytes);
+    bytes
+}
+
+pub(super) fn session_token() -> String {
+    hex(&random_bytes())
+}
+
+pub(crate) fn api_token() -> String {
+    Alphanumeric.sample_string(&mut OsRng.unwrap_err(), API_TOKEN_CHARS)
+}
+
+/// The stored form of an API token. With 375 random bits, it needs neither a salt nor a slow hash.
+pub(crate) fn hash(api_token: &str) -> String {
+    hex(digest(&SHA256, api_token.as_bytes()).as_ref())
+}
+
+fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+}
