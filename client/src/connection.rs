@@ -1,9 +1,7 @@
 //! An authenticated connection to one server that reconnects automatically.
 
 use std::fmt;
-use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::{Code, Error, Result, TimeUnit, Zone};
 use parking_lot::Mutex;
@@ -13,71 +11,20 @@ use proto::v1::sql_client::SqlClient;
 use proto::v1::subscription_client::SubscriptionClient;
 use proto::v1::writer_client::WriterClient;
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use crate::channels::{CONNECTION_WINDOW_BYTES, Channels, Lease, STREAM_WINDOW_BYTES};
-use crate::retry::{RetryPolicy, is_server_gone};
+use crate::channels::{Channels, Lease};
+use crate::endpoint;
+use crate::options::ConnectOptions;
+use crate::retry::is_server_gone;
 use crate::sql::QueryResult;
-
-/// Server address, credentials and session settings.
-#[derive(Clone)]
-pub struct ConnectOptions {
-    /// `host:port`, or just the host with the default port 6030.
-    pub host: String,
-    /// User name.
-    pub user: String,
-    /// Password; never logged.
-    pub password: String,
-    /// Default database for unqualified names; empty for none.
-    pub database: String,
-    /// Time zone of timestamps without an offset, such as `UTC`, `+08:00` or `Europe/Berlin`; empty for UTC.
-    pub zone: String,
-    /// Timeout of one connection attempt.
-    pub connect_timeout: Duration,
-    /// How calls are retried while the server is unreachable. [`Connection::connect`] is not retried.
-    pub retry: RetryPolicy,
-    /// Marks this connection's writes as replicated in the WAL. Consumers with `msg.consume.excluded` skip them.
-    pub replicates: bool,
-}
-
-impl Default for ConnectOptions {
-    fn default() -> Self {
-        Self {
-            host: "127.0.0.1:6030".into(),
-            user: "root".into(),
-            password: "taosdata".into(),
-            database: String::new(),
-            zone: String::new(),
-            connect_timeout: Duration::from_secs(5),
-            retry: RetryPolicy::default(),
-            replicates: false,
-        }
-    }
-}
-
-impl fmt::Debug for ConnectOptions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, user, database, zone, .. } = self;
-        f.debug_struct("ConnectOptions")
-            .field("host", host)
-            .field("user", user)
-            .field("database", database)
-            .field("zone", zone)
-            .finish_non_exhaustive()
-    }
-}
-
-const DEFAULT_PORT: u16 = 6030;
-/// A peer that vanished without a word is noticed after these two.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A session with one server. Clones share the login, the current database and the TCP connections.
 ///
 /// An unread result buffers up to 8 MiB and delays no other call. Up to 64 concurrent calls share a TCP connection.
 ///
-/// It reconnects after a lost connection and logs in again after a server restart. A call that never reached the server
+/// It reconnects after a lost connection and logs in again when its session ends. A call that never reached the server
 /// is retried according to [`ConnectOptions::retry`]. A call that may have reached it is retried only if it is
 /// idempotent; otherwise the error says that the outcome is unknown.
 #[derive(Clone)]
@@ -147,26 +94,16 @@ impl Connection {
     /// Connects and logs in, without retries.
     ///
     /// # Errors
-    /// [`Code::Unreachable`] if no server answers, [`Code::AuthFailure`] for a wrong user or password,
-    /// [`Code::InvalidParameters`] for an invalid address or time zone.
+    /// [`Code::Unreachable`] if no server answers or TLS fails, [`Code::AuthFailure`] for wrong credentials,
+    /// [`Code::InvalidParameters`] for an invalid address, CA file or time zone.
     pub async fn connect(options: ConnectOptions) -> Result<Self> {
         if !options.zone.is_empty() && Zone::parse(&options.zone).is_none() {
             return Err(Error::with(Code::InvalidParameters, format!("zone={}", options.zone)));
         }
-        let endpoint = endpoint(&options)?;
-        // Eager, so that a wrong address is told here; the channel itself connects anew later, whenever it must.
-        let channel = match endpoint.connect().await {
-            Ok(channel) => channel,
-            Err(error) => {
-                let (why, cure) = unreachable(&endpoint, &error).await;
-                let text = format!("host={}: {why}", options.host);
-                return Err(Error::with(Code::Unreachable, text).hint(cure).caused_by(error));
-            }
-        };
-        let host = options.host.clone();
+        let channels = endpoint::connect(&options).await?;
         let connection = Self {
             inner: Arc::new(Inner {
-                channels: Channels::new(endpoint, channel),
+                channels,
                 token: Mutex::new(None),
                 login: tokio::sync::Mutex::new(()),
                 database: Mutex::new(options.database.clone()),
@@ -175,16 +112,34 @@ impl Connection {
             }),
         };
         // Every error of ours has details: without them the login broke on its way, or something else answered it.
-        connection.session().await.map_err(|status| match status.details().is_empty() {
-            true => Error::with(
-                Code::Unreachable,
-                format!("host={host}: the port is open, but no Tidemark server answers"),
-            )
-            .hint("retry if the server is restarting, or use the gRPC address that `tidemark serve` prints; TLS is not supported")
-            .caused_by(status),
-            false => proto::status::from_status(&status),
-        })?;
-        Ok(connection)
+        match connection.session().await {
+            Ok(_) => Ok(connection),
+            Err(status) if status.details().is_empty() => {
+                Err(endpoint::no_answer(connection.options()).await.caused_by(status))
+            }
+            Err(status) => Err(proto::status::from_status(&status)),
+        }
+    }
+
+    /// Ends the session on the server, for all clones of this connection. Results that the server is still sending fail.
+    /// A later call, a writer with pending rows or an open consumer logs in again.
+    ///
+    /// # Errors
+    /// [`Code::Unreachable`], without retries. The session then ends at the server's idle timeout.
+    pub async fn log_out(&self) -> Result<()> {
+        let Some(token) = self.inner.token.lock().take() else { return Ok(()) };
+        let session = Session { lease: self.inner.channels.lease(), token };
+        let request = session.request(v1::LogoutRequest {});
+        let Err(status) = SessionClient::new(session.lease.channel()).logout(request).await else {
+            return Ok(());
+        };
+        let error = proto::status::from_status(&status);
+        // The session has already ended, or the server is of a release without logout.
+        if error.code() == Code::AuthFailure || status.code() == tonic::Code::Unimplemented {
+            Ok(())
+        } else {
+            Err(error)
+        }
     }
 
     /// Runs one statement and streams its result. Dropping the result or this future cancels the statement.
@@ -351,7 +306,7 @@ impl Connection {
         }
         let options = &self.inner.options;
         let request = v1::LoginRequest {
-            user: options.user.clone(),
+            user: if options.uses_token() { String::new() } else { options.user.clone() },
             password: options.password.clone(),
             replicates: options.replicates,
         };
@@ -363,69 +318,6 @@ impl Connection {
         *self.inner.token.lock() = Some(token.clone());
         Ok(Session { lease, token })
     }
-}
-
-/// Why there is no connection, and what helps.
-async fn unreachable(endpoint: &Endpoint, error: &tonic::transport::Error) -> (String, &'static str) {
-    let (host, port) =
-        (endpoint.uri().host().unwrap_or_default(), endpoint.uri().port_u16().unwrap_or_default());
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    if let Err(unknown) = tokio::net::lookup_host((host, port)).await {
-        return (
-            format!("the host name cannot be resolved ({unknown})"),
-            "check the spelling of the host, or give its address",
-        );
-    }
-    let mut source = Some(error as &dyn std::error::Error);
-    let mut kind = None;
-    while let Some(cause) = source {
-        kind = cause.downcast_ref::<io::Error>().map(io::Error::kind).or(kind);
-        source = cause.source();
-    }
-    let (why, cure) = match kind {
-        Some(io::ErrorKind::ConnectionRefused) => {
-            ("connection refused", "nothing listens there: start `tidemark serve`, or check host and port")
-        }
-        Some(io::ErrorKind::TimedOut) => {
-            ("connection timed out", "check host and port, and that no firewall is in between")
-        }
-        Some(io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable) => {
-            ("no route to host", "check the address and this machine's network")
-        }
-        _ => ("connection failed", Code::Unreachable.help()),
-    };
-    (why.to_owned(), cure)
-}
-
-fn endpoint(options: &ConnectOptions) -> Result<Endpoint> {
-    let wrong = || {
-        let error = Error::with(Code::InvalidParameters, format!("host={}", options.host));
-        match options.host.split_once("://") {
-            Some(("https", _)) => error.hint("TLS is not supported: write HOST:PORT, such as 127.0.0.1:6030"),
-            _ => error.hint("write HOST:PORT, such as 127.0.0.1:6030 or [::1]:6030"),
-        }
-    };
-    if options.host.contains("://") {
-        return Err(wrong());
-    }
-    let bare_v6 = options.host.matches(':').count() > 1 && !options.host.contains(']');
-    let address = match (bare_v6, options.host.rsplit_once(':')) {
-        (true, _) => format!("[{}]:{DEFAULT_PORT}", options.host),
-        (false, Some((_, port))) if !port.contains(']') => options.host.clone(),
-        _ => format!("{}:{DEFAULT_PORT}", options.host),
-    };
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|e| wrong().caused_by(e))?;
-    if endpoint.uri().host().is_none_or(str::is_empty) || endpoint.uri().port_u16().is_none() {
-        return Err(wrong());
-    }
-    Ok(endpoint
-        .connect_timeout(options.connect_timeout)
-        .tcp_nodelay(true)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
-        .keep_alive_while_idle(true))
 }
 
 /// Whether the request never left: there was no connection to send it on.
@@ -457,35 +349,12 @@ fn only_reads(sql: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn uri(host: &str) -> Option<String> {
-        let options = ConnectOptions { host: host.into(), ..ConnectOptions::default() };
-        endpoint(&options).ok().map(|e| e.uri().to_string())
-    }
-
-    #[test]
-    fn the_port_may_be_left_out() {
-        assert_eq!(uri("db.example").as_deref(), Some("http://db.example:6030/"));
-        assert_eq!(uri("db.example:7000").as_deref(), Some("http://db.example:7000/"));
-        assert_eq!(uri("[::1]:7000").as_deref(), Some("http://[::1]:7000/"));
-        assert_eq!(uri("::1").as_deref(), Some("http://[::1]:6030/"));
-        assert_eq!(uri("[::1]").as_deref(), Some("http://[::1]:6030/"));
-        for bad in ["", "a b", ":", "db:port", "http://db:6030", "https://db"] {
-            assert_eq!(uri(bad), None, "{bad:?}");
-        }
-    }
-
     #[test]
     fn only_reading_statements_are_repeated() {
         assert!(only_reads("  select 1") && only_reads("SHOW DATABASES") && only_reads("desc t"));
         assert!(
             !only_reads("insert into t values (now, 1)") && !only_reads("create table t") && !only_reads("")
         );
-    }
-
-    #[test]
-    fn a_password_is_not_shown() {
-        let options = ConnectOptions { password: "hush".into(), ..ConnectOptions::default() };
-        assert!(!format!("{options:?}").contains("hush"));
     }
 
     #[tokio::test]
@@ -504,7 +373,6 @@ mod tests {
             Connection::connect(options).await.unwrap_err().to_string()
         };
         assert!(fails("no-such-host.invalid:6030").await.contains("the host name cannot be resolved"));
-        assert!(fails("https://127.0.0.1:6030").await.contains("TLS is not supported"));
         assert!(fails("127.0.0.1:99999").await.contains("write HOST:PORT"));
         // Neither a web server nor one that speaks TLS answers in HTTP/2.
         for answer in [&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], b"\x15\x03\x01\x00\x02\x02\x46"] {

@@ -27,13 +27,18 @@ mod channels;
 mod connection;
 mod consumer;
 mod decode;
+mod endpoint;
+mod options;
+#[doc(hidden)]
+pub mod pem;
 mod prepare;
 mod retry;
 mod row;
 mod sql;
+mod tls;
 mod writer;
 
-pub use connection::{ConnectOptions, Connection};
+pub use connection::Connection;
 #[doc(hidden)]
 pub use consumer::sim;
 pub use consumer::{
@@ -42,6 +47,7 @@ pub use consumer::{
 };
 pub use decode::Column;
 pub use model::{Code, DataType, Decimal, Error, Precision, Result, TimeUnit, Value};
+pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;
 pub use retry::RetryPolicy;
 pub use row::{FromValue, Row, Rows, value_at};

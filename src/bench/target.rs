@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::report::{float, now};
 use crate::child::ServerProcess;
-use crate::cli::BenchArgs;
+use crate::cli::{BenchArgs, connect};
 
 /// Database and topic of all benchmarks, made anew by each. Nobody else's has this name.
 pub(super) const DATABASE: &str = "tidemark_bench";
@@ -34,17 +34,17 @@ impl Target {
             })?;
             let server =
                 ServerProcess::start(&dir.path().join("data"), "127.0.0.1:0", &dir.path().join("log"))?;
-            options.host.clone_from(&server.address);
+            options = ConnectOptions { host: server.address.clone(), ..ConnectOptions::default() };
             Some((server, dir))
         } else {
             None
         };
-        Connection::connect(options.clone()).await?;
+        connect::open(options.clone()).await?;
         Ok(Self { options, embedded })
     }
 
     pub(super) async fn connect(&self) -> Result<Connection> {
-        Connection::connect(self.options.clone()).await
+        connect::open(self.options.clone()).await
     }
 
     /// CPU seconds of our own server so far.

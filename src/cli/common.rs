@@ -1,59 +1,16 @@
-//! What all commands share: connecting, errors, signals, durations.
+//! What all commands share: errors, signals, durations.
 
 use std::error::Error as _;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
-use clap::Args;
-use client::{ConnectOptions, Connection};
 use futures::FutureExt as _;
 use model::{Code, DurationLiteral, Error, Result, Zone};
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
-
-/// Server address and credentials.
-#[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Connection")]
-pub struct ConnectArgs {
-    /// Server address
-    #[arg(short = 'h', long = "host", env = "TIDEMARK_HOST", value_name = "HOST:PORT", global = true)]
-    #[arg(default_value = "127.0.0.1:6030", hide_env_values = true)]
-    pub host: String,
-    /// User name
-    #[arg(short = 'u', long = "user", env = "TIDEMARK_USER", value_name = "USER", global = true)]
-    #[arg(default_value = "root", hide_env_values = true)]
-    pub user: String,
-    /// Password [default: root's initial password]
-    #[arg(short = 'p', long = "password", env = "TIDEMARK_PASSWORD", value_name = "PASS", global = true)]
-    #[arg(default_value = "taosdata", hide_env_values = true, hide_default_value = true)]
-    pub password: String,
-}
-
-impl ConnectArgs {
-    /// The options that these make, with no current database and in UTC.
-    #[must_use]
-    pub fn options(&self) -> ConnectOptions {
-        ConnectOptions {
-            host: self.host.clone(),
-            user: self.user.clone(),
-            password: self.password.clone(),
-            ..ConnectOptions::default()
-        }
-    }
-
-    /// Connects.
-    ///
-    /// # Errors
-    /// Those of [`Connection::connect`].
-    pub async fn connect(&self, database: &str, zone: &str) -> Result<Connection> {
-        let options =
-            ConnectOptions { database: database.to_owned(), zone: zone.to_owned(), ..self.options() };
-        Connection::connect(options).await
-    }
-}
 
 /// Prints an error as one line on stderr, with its causes if asked to.
 pub(super) fn print_error(error: &Error, causes: bool) {

@@ -3,6 +3,7 @@
 //! Results go to stdout, everything else to stderr. Exit status 0 is success, 1 a failed job, 2 wrong use.
 
 mod common;
+pub(crate) mod connect;
 mod formula;
 mod import;
 mod output;
@@ -20,7 +21,7 @@ use model::Error;
 
 use crate::server::descriptors;
 
-pub use common::ConnectArgs;
+pub use connect::{ConnectArgs, TlsArgs};
 pub use import::ImportArgs;
 pub use output::Format;
 pub use replicate::ReplicateArgs;
@@ -112,7 +113,11 @@ pub fn main() -> ExitCode {
         .thread_stack_size(engine::STACK_BYTES)
         .build();
     let done = match runtime {
-        Ok(runtime) => runtime.block_on(run(cli.command)),
+        Ok(runtime) => runtime.block_on(async {
+            let done = run(cli.command).await;
+            connect::log_out_all().await;
+            done
+        }),
         Err(error) => Err(Error::internal("cannot start the runtime").caused_by(error)),
     };
     match done {

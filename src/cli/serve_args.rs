@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use super::common::ConnectArgs;
+use super::connect::ConnectArgs;
 
 /// `tidemark serve`. Flags override `TIDEMARK_*` variables, which override the configuration file.
 #[derive(Debug, Default, Args)]

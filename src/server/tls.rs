@@ -1,19 +1,16 @@
 //! The server's certificate, which both ports present.
 
 use std::fmt::Display;
-use std::io::Read as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::pem;
 use model::{Code, Error, Result};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tonic::transport::{Identity, ServerTlsConfig};
 
-const PEM_BYTES_MAX: u64 = 1 << 20;
 const GRPC_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// TLS 1.2 and 1.3 for each listener.
@@ -33,14 +30,10 @@ impl Tls {
             invalid("tls_key", key_path, cause)
                 .hint("name a PEM file with the unencrypted private key of tls_cert")
         };
-        let cert_pem = read(cert_path).map_err(|e| bad_cert(&e))?;
-        let key_pem = read(key_path).map_err(|e| bad_key(&e))?;
-        let chain: Vec<_> =
-            CertificateDer::pem_slice_iter(&cert_pem).collect::<Result<_, _>>().map_err(|e| bad_cert(&e))?;
-        if chain.is_empty() {
-            return Err(bad_cert(&"no certificate found"));
-        }
-        let key = PrivateKeyDer::from_pem_slice(&key_pem).map_err(|e| bad_key(&e))?;
+        let cert_pem = pem::read(cert_path).map_err(|e| bad_cert(&e))?;
+        let key_pem = pem::read(key_path).map_err(|e| bad_key(&e))?;
+        let chain = pem::certificates(&cert_pem).map_err(|e| bad_cert(&e))?;
+        let key = pem::private_key(&key_pem).map_err(|e| bad_key(&e))?;
         #[expect(
             deprecated,
             reason = "ring lacks post-quantum key exchange, but builds much faster than aws-lc"
@@ -51,6 +44,9 @@ impl Tls {
             .map_err(Error::internal)?;
         let mut http = builder.with_no_client_auth().with_single_cert(chain, key).map_err(|e| match e {
             tokio_rustls::rustls::Error::InvalidCertificate(_) => bad_cert(&e),
+            tokio_rustls::rustls::Error::InconsistentKeys(_) => {
+                bad_key(&"the key does not match the first certificate")
+            }
             _ => bad_key(&e),
         })?;
         http.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
@@ -59,13 +55,6 @@ impl Tls {
             .timeout(GRPC_HANDSHAKE_TIMEOUT);
         Ok(Self { grpc, http: Arc::new(http).into() })
     }
-}
-
-/// The file as UTF-8. Windows editors add a byte order mark or save UTF-16.
-fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(PEM_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned().into_bytes())
 }
 
 fn invalid(setting: &str, path: &Path, cause: &dyn Display) -> Error {

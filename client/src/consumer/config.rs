@@ -8,7 +8,7 @@ use model::{Code, Error, Result};
 use proto::v1;
 
 use super::CommitCallback;
-use crate::connection::ConnectOptions;
+use crate::options::{Address, ConnectOptions};
 
 /// Where a group starts reading a vgroup that has no committed offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -218,9 +218,14 @@ impl ConsumerConfig {
         let done: Result<(), Range> = match lower.as_str() {
             "td.connect.ip" => self.set_host(Some(value), None),
             "td.connect.port" => self.set_host(None, Some(value)),
+            "td.connect.user" | "td.connect.pass" if self.connect.uses_token() => Ok(()),
             "td.connect.user" => store(&mut self.connect.user, Ok(value.to_owned())),
             "td.connect.pass" => store(&mut self.connect.password, Ok(value.to_owned())),
-            "td.connect.token" => return not_supported("td.connect.token"),
+            "td.connect.token" if value.is_empty() => Ok(()),
+            "td.connect.token" => {
+                self.connect = self.connect.clone().with_token(value);
+                Ok(())
+            }
             "td.connect.db" => Ok(()),
             "group.id" => {
                 let cut = cut_at(value, GROUP_BYTES_MAX).to_owned();
@@ -289,18 +294,23 @@ impl ConsumerConfig {
     }
 
     fn set_host(&mut self, host: Option<&str>, port: Option<&str>) -> Result<(), Range> {
-        let (old_host, old_port) = match self.connect.host.rsplit_once(':') {
+        let address = self.connect.address();
+        let (old_host, old_port) = match address.authority.rsplit_once(':') {
             Some((host, port)) if port.bytes().all(|b| b.is_ascii_digit()) => (host, port),
-            _ => (self.connect.host.as_str(), "6030"),
+            _ => (address.authority, "6030"),
         };
         let port = port.unwrap_or(old_port);
         int(port, 1, 65_535, "1 to 65535")?;
-        self.connect.host = format!("{}:{port}", host.unwrap_or(old_host));
+        let authority = &format!("{}:{port}", host.unwrap_or(old_host));
+        self.connect.host = Address { authority, ..address }.to_string();
         Ok(())
     }
 
-    /// What every consumer needs, whichever way it was configured.
-    pub(crate) fn check(&self) -> Result<()> {
+    /// Validates the settings without connecting.
+    ///
+    /// # Errors
+    /// See [`Connection::consumer`](crate::Connection::consumer).
+    pub fn check(&self) -> Result<()> {
         let invalid = |text: &str| Err(Error::text(Code::InvalidParameters, text));
         if self.group.is_empty() {
             return invalid("group is empty: set group.id");
@@ -414,9 +424,18 @@ mod tests {
             assert!(matches!(refused, ConfigError::NotSupported { .. }), "{refused}");
             assert_eq!((refused.number(), set(key, off)), (-1, 0));
         }
-        let token = ConsumerConfig::default().set("td.connect.token", "s3cret").unwrap_err();
-        assert!(!token.to_string().contains("s3cret"), "{token}");
-        assert_eq!(Error::from(token).code(), Code::NotSupported);
+    }
+
+    #[test]
+    fn a_token_and_tls_survive_other_connection_keys() {
+        let mut config = ConsumerConfig::new("g");
+        config.connect = config.connect.with_tls_ca("ca.pem");
+        for (key, value) in [("token", "s3cret"), ("user", "u"), ("pass", "p"), ("ip", "db"), ("port", "7")] {
+            config.set(&format!("td.connect.{key}"), value).unwrap();
+        }
+        assert!(config.connect.uses_token() && config.connect.password == "s3cret");
+        assert_eq!(config.connect.host, "https://db:7?ca=ca.pem");
+        assert!(!format!("{config:?}").contains("s3cret"));
     }
 
     #[test]

@@ -34,8 +34,14 @@ pub(super) async fn drive(shared: Arc<Shared>) {
     let mut failed = 0;
     loop {
         let (reached, error) = session(&shared).await;
+        if error.code() == Code::Terminated {
+            // The session has ended, and no unanswered write was applied. Log in again once there is one to send.
+            failed = 0;
+            shared.wait_until(|window| (!window.is_empty()).then_some(())).await;
+            continue;
+        }
         failed = if reached { 1 } else { failed + 1 };
-        let again = error.may_retry() || matches!(error.code(), Code::Internal | Code::Terminated);
+        let again = error.may_retry() || error.code() == Code::Internal;
         match shared.connection.options().retry.pause_after(failed) {
             Some(pause) if again => {
                 // Without unanswered writes nothing is at stake, and nobody may be there to write any more.

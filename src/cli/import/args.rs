@@ -9,7 +9,8 @@ use model::{Precision, Zone};
 
 use super::parse::number::DecimalMark;
 use super::parse::time_format::TimeFormat;
-use crate::cli::common::{ConnectArgs, parse_zone};
+use crate::cli::common::parse_zone;
+use crate::cli::connect::ConnectArgs;
 
 /// How to handle an invalid line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

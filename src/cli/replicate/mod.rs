@@ -15,6 +15,7 @@ use client::{AutoOffsetReset, ConnectOptions, Connection, ConsumerConfig};
 use model::{Code, Error, Result};
 
 use super::common::{note, quoted, text_literal};
+use super::connect::{self, TlsArgs, with_token};
 use copy::Copy;
 use origin::Origin;
 use run::{Replication, Source};
@@ -82,25 +83,44 @@ pub struct ReplicateArgs {
     /// Password for the target [default: --password]
     #[arg(long, value_name = "PASS", hide_env_values = true)]
     pub to_password: Option<String>,
+    /// API token for the source
+    #[arg(long, env = "TIDEMARK_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    pub token: Option<String>,
+    /// API token for the target
+    #[arg(long, env = "TIDEMARK_TO_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    #[arg(conflicts_with = "to_user")]
+    pub to_token: Option<String>,
+    /// TLS settings for both servers
+    #[command(flatten)]
+    pub tls: TlsArgs,
+    /// Use TLS for the target, with these CAs [default: --tls-ca]
+    #[arg(long, value_name = "FILE")]
+    pub to_tls_ca: Option<String>,
 }
 
 impl ReplicateArgs {
     fn source(&self) -> ConnectOptions {
-        ConnectOptions {
+        let options = ConnectOptions {
             host: self.from.clone(),
             user: self.user.clone(),
             password: self.password.clone(),
             ..ConnectOptions::default()
-        }
+        };
+        self.tls.apply(with_token(options, self.token.as_deref()))
     }
 
     fn target(&self) -> ConnectOptions {
-        ConnectOptions {
+        let options = ConnectOptions {
             host: self.to.clone(),
             user: self.to_user.as_ref().unwrap_or(&self.user).clone(),
             password: self.to_password.as_ref().unwrap_or(&self.password).clone(),
             replicates: true,
             ..ConnectOptions::default()
+        };
+        let options = with_token(options, self.to_token.as_deref());
+        match &self.to_tls_ca {
+            Some(file) => options.with_tls_ca(file),
+            None => self.tls.apply(options),
         }
     }
 
@@ -122,13 +142,13 @@ impl ReplicateArgs {
 
 /// Runs it.
 pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
-    let from = Connection::connect(args.source()).await;
+    let from = connect::open(args.source()).await;
     let from = from.map_err(|error| error.located(format!("--from {}", args.from)))?;
-    let to = Connection::connect(args.target()).await.map_err(|error| {
+    let to = connect::open(args.target()).await.map_err(|error| {
         let is_refused = error.code() == Code::AuthFailure;
         let error = error.located(format!("--to {}", args.to));
         match is_refused {
-            true => error.hint("pass --to-user and --to-password if the target uses different credentials"),
+            true => error.hint("pass --to-user and --to-password, or --to-token, for the target"),
             false => error,
         }
     })?;

@@ -13,7 +13,8 @@ use clap::Args;
 use encoding_rs::Encoding;
 use model::{Error, Place, Result, Zone};
 
-use super::common::{ConnectArgs, Signals, machine_zone, parse_zone, print_error, quoted};
+use super::common::{Signals, machine_zone, parse_zone, print_error, quoted};
+use super::connect::ConnectArgs;
 use super::output::{Format, Printer};
 use super::subscribe::statement::Ended;
 use run::Runner;

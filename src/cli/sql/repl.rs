@@ -194,7 +194,7 @@ fn history_file() -> Option<PathBuf> {
 
 /// CREATE USER and ALTER USER have the password in clear text.
 fn holds_password(line: &str) -> bool {
-    line.split_whitespace().any(|word| word.eq_ignore_ascii_case("pass"))
+    line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case("pass"))
 }
 
 /// Names may be others after anything else.
@@ -229,6 +229,7 @@ mod tests {
     #[test]
     fn passwords_stay_out_of_the_history() {
         assert!(holds_password("create user ann PASS 'x';"));
+        assert!(holds_password("alter user ann pass'x';"));
         assert!(!holds_password("select passed from t;"));
     }
 }

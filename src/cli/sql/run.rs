@@ -10,7 +10,8 @@ use model::{Code, Error, Result, Zone};
 
 use super::script::Script;
 use super::split::{Statement, first_word};
-use crate::cli::common::{ConnectArgs, Signals, note, output_failed};
+use crate::cli::common::{Signals, note, output_failed};
+use crate::cli::connect::ConnectArgs;
 use crate::cli::output::{Format, Printer};
 use crate::cli::subscribe::statement::{self as subscribe, Ended};
 

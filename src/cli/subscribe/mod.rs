@@ -11,13 +11,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use client::{AutoOffsetReset, Connection, Consumer, ConsumerConfig, Message, MessageKind};
+use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message, MessageKind};
 use model::{Code, Error, Result, Zone};
 
 use super::common::{
-    ConnectArgs, Signals, is_broken_pipe, note, output_failed, parse_duration, parse_zone, print_error,
-    stdout_abandoned, text_literal,
+    Signals, is_broken_pipe, note, output_failed, parse_duration, parse_zone, print_error, stdout_abandoned,
+    text_literal,
 };
+use super::connect::{self, ConnectArgs};
 use print::{Gap, RowFormat, RowPrinter};
 use rejoin::Printed;
 use standing::Standing;
@@ -226,7 +227,7 @@ async fn consume(
     signals: &mut Signals,
     standing: &mut Standing,
 ) -> Result<()> {
-    let consumer = Consumer::new(config).await?;
+    let consumer = connect::consumer(config).await?;
     let mut printer = RowPrinter::new(out, args.output, zone).raw_text(args.raw_text);
     tokio::select! {
         subscribed = consumer.subscribe([args.topic.as_str()]) => subscribed?,
@@ -266,7 +267,7 @@ async fn hidden_events(args: &SubscribeArgs) -> Result<()> {
         "SELECT `meta` FROM information_schema.ins_topics WHERE topic_name = {}",
         text_literal(&args.topic)
     );
-    let connection = Connection::connect(args.connect.options()).await?;
+    let connection = connect::shared(&args.connect.options()).await?;
     let rows = connection.sql(&sql).await?.rows().await?;
     let meta: Option<String> = rows.iter().next().map(|row| row.get(0)).transpose()?;
     if meta.as_deref() == Some("only") {

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{AutoOffsetReset, Connection, Consumer, Message};
+use client::{AutoOffsetReset, Consumer, Message};
 use model::{Code, Error, Result};
 
 use crate::cli::common::{note, text_literal};
+use crate::cli::connect;
 
 /// Up to where each vgroup was read and printed.
 #[derive(Debug, Default)]
@@ -78,7 +79,7 @@ async fn has_group(topic: &str, consumer: &Consumer) -> Result<bool> {
         text_literal(topic),
         text_literal(&config.group)
     );
-    let connection = Connection::connect(config.connect.clone()).await?;
+    let connection = connect::shared(&config.connect).await?;
     let rows = connection.sql(&sql).await?.rows().await?;
     let count: Option<i64> = rows.iter().next().map(|row| row.get(0)).transpose()?;
     Ok(count.is_some_and(|count| count > 0))

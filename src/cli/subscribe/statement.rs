@@ -11,7 +11,8 @@ use super::SubscribeArgs;
 use super::print::{RowFormat, RowPrinter};
 use super::rejoin::Printed;
 use super::standing::Standing;
-use crate::cli::common::{ConnectArgs, Signals, note, output_failed, stdout_abandoned};
+use crate::cli::common::{Signals, note, output_failed, stdout_abandoned};
+use crate::cli::connect::{self, ConnectArgs};
 
 const USAGE: &str = "\
 Usage: subscribe <topic> -g <group_id> [options];
@@ -221,7 +222,7 @@ pub(in crate::cli) async fn run(
     }
     let made =
         match config.set("group.id", &wanted.group).and_then(|()| config.set("client.id", &wanted.client)) {
-            Ok(()) => Consumer::new(config).await,
+            Ok(()) => connect::consumer(config).await,
             Err(error) => Err(error.into()),
         };
     let consumer = match made {

@@ -1,0 +1,133 @@
+//! Which servers the client trusts, and why a handshake failed.
+
+use std::error::Error as _;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Code, Error, Result};
+use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::{
+    self, AlertDescription, CertificateError, DigitallySignedStruct, Error as TlsError, RootCertStore,
+    SignatureScheme,
+};
+use tonic::transport::{ClientTlsConfig, Endpoint};
+
+use crate::pem;
+
+pub(crate) const PLAIN_SERVER_HINT: &str =
+    "connect without TLS, or start the server with --tls-cert and --tls-key";
+const CA_HINT: &str =
+    "name a PEM file with the issuer's certificate: --tls-ca FILE, or with_tls_ca in the SDK";
+
+/// Requires a certificate for `name`, issued by a CA in `ca_file` or else by one that the system trusts.
+pub(crate) fn configure(
+    endpoint: Endpoint,
+    name: &str,
+    ca_file: Option<&str>,
+    timeout: Duration,
+) -> Result<Endpoint> {
+    let config = ClientTlsConfig::new().domain_name(name).timeout(timeout);
+    let invalid = |text| Error::text(Code::InvalidParameters, text).hint(CA_HINT);
+    let configured = match ca_file {
+        None => endpoint.tls_config(config.with_native_roots()),
+        Some(file) => {
+            let verifier = FileVerifier::load(file)
+                .map_err(|e| invalid(format!("cannot use the CA file: path={file} cause={e}")))?;
+            endpoint.tls_config_with_verifier(config, Arc::new(verifier))
+        }
+    };
+    configured
+        .map_err(|e| invalid(format!("cannot set up TLS: host={name} cause={}", e.source().unwrap_or(&e))))
+}
+
+/// The cause and the remedy, if `error` comes from TLS.
+pub(crate) fn explain(error: &io::Error) -> Option<(String, &'static str)> {
+    use CertificateError::{BadSignature, NotValidForNameContext, UnknownIssuer};
+    let error = error.get_ref()?.downcast_ref::<TlsError>()?;
+    Some(match error {
+        _ if is_ca_certificate(error) => ("the server's certificate is self-signed".into(), CA_HINT),
+        TlsError::InvalidCertificate(UnknownIssuer | BadSignature) => {
+            ("the server's certificate is from an unknown CA".into(), CA_HINT)
+        }
+        TlsError::InvalidCertificate(cause @ NotValidForNameContext { .. }) => {
+            (cause.to_string(), "connect by a name in the certificate's subjectAltName, or add this one")
+        }
+        TlsError::InvalidCertificate(_) => {
+            (error.to_string(), "check this machine's clock, or replace the server's certificate")
+        }
+        TlsError::InvalidMessage(_) => ("the server does not use TLS".into(), PLAIN_SERVER_HINT),
+        TlsError::AlertReceived(AlertDescription::NoApplicationProtocol) => {
+            ("the port does not serve gRPC".into(), "use the gRPC address that `tidemark serve` prints")
+        }
+        _ => (format!("TLS failed: {error}"), "the server must offer TLS 1.2 or 1.3"),
+    })
+}
+
+/// Whether the server's own certificate is marked as a CA. webpki has checked its validity period by then.
+fn is_ca_certificate(error: &TlsError) -> bool {
+    let TlsError::InvalidCertificate(CertificateError::Other(other)) = error else { return false };
+    matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity))
+}
+
+/// The standard verification, except that the server may present a certificate of the CA file itself. `openssl req -x509`
+/// marks self-signed certificates as CAs; curl accepts those, and webpki alone does not.
+#[derive(Debug)]
+struct FileVerifier {
+    standard: Arc<WebPkiServerVerifier>,
+    trusted: Vec<CertificateDer<'static>>,
+}
+
+impl FileVerifier {
+    fn load(file: &str) -> io::Result<Self> {
+        let trusted = pem::certificates(&pem::read(file.as_ref())?)?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(trusted.iter().cloned());
+        #[allow(deprecated, reason = "ring lacks post-quantum key exchange; tonic uses it as well")]
+        let provider = rustls::crypto::ring::default_provider();
+        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.into()).build();
+        Ok(Self { standard: standard.map_err(|_| io::Error::other("no certificate is valid"))?, trusted })
+    }
+}
+
+impl ServerCertVerifier for FileVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, TlsError> {
+        match self.standard.verify_server_cert(certificate, chain, name, ocsp, now) {
+            Err(error) if is_ca_certificate(&error) && self.trusted.contains(certificate) => {
+                verify_server_name(&certificate.try_into()?, name).map(|()| ServerCertVerified::assertion())
+            }
+            verified => verified,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, TlsError> {
+        self.standard.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, TlsError> {
+        self.standard.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.standard.supported_verify_schemes()
+    }
+}
