@@ -42,6 +42,7 @@ mod real_input;
 mod replicate;
 mod rights;
 mod saved_files;
+mod security;
 mod shell;
 mod storage;
 mod subscribe_command;

@@ -37,6 +37,8 @@ pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
         .env("no_proxy", "127.0.0.1,localhost")
         .env("TIDEMARK_TEST_HTTP", server.http_address())
         .env("TIDEMARK_TEST_GRPC", server.address())
+        .env("TIDEMARK_TEST_BINARY", env!("CARGO_BIN_EXE_tidemark"))
+        .env("TIDEMARK_TEST_SCRATCH", server.scratch())
         .env("TIDEMARK_TEST_PID", server.pid().to_string())
         .output()
         .unwrap();
