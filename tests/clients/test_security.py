@@ -100,7 +100,7 @@ def test_c185_secrets_are_not_shown_logged_or_stored(tmp_path, monkeypatch):
         [[token]] = post(server.http, ROOT, "CREATE TOKEN anns FROM USER ann")["data"]
         assert re.fullmatch("[0-9A-Za-z]{63}", token)
         session = log_in(server.http, "ann", "Secret-1")
-        script = "SHOW USERS; SHOW TOKENS; SHOW USER PRIVILEGES; SHOW VARIABLES"
+        script = "SHOW USERS FULL; SHOW TOKENS; SHOW USER PRIVILEGES; SHOW VARIABLES"
         logins = [[], ["--token", token], ["-u", "ann", "-p", "Secret-1"]]
         shown = [run("sql", "-h", server.grpc, "-o", "json", "-s", script, *login) for login in logins]
         assert all("anns" in text for text in shown)
