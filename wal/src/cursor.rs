@@ -111,6 +111,10 @@ impl Cursor {
         self.buffer
     }
 
+    pub(crate) fn release_buffer(&mut self) {
+        (self.buffer, self.chunk) = Default::default();
+    }
+
     /// Lets the disk map the file. Only for a sealed segment, and only if no `limit` passes the segment's end.
     pub(crate) fn allow_mapping(&mut self) {
         self.may_map = true;

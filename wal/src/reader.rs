@@ -168,6 +168,14 @@ impl Reader {
         }
     }
 
+    /// Frees the read-ahead buffer and keeps the position. Call it before a long wait.
+    pub fn release_buffer(&mut self) {
+        self.spare = ReadBuffer::default();
+        if let Some(position) = &mut self.position {
+            position.cursor.release_buffer();
+        }
+    }
+
     /// The next record; none at the end of what has been appended. Blocks for disk reads only.
     ///
     /// # Errors

@@ -122,6 +122,10 @@ impl Core {
             self.position = from;
             self.rest.clear();
         }
+        if matches!(read, Ok(Read::CaughtUp(_))) {
+            // The buffer would be most of an idle consumer's memory.
+            self.reader.release_buffer();
+        }
         read
     }
 
