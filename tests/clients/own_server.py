@@ -28,6 +28,8 @@ class OwnServer:
         """A restart keeps the HTTP address."""
         binary = f"/proc/{os.environ['TIDEMARK_TEST_PID']}/exe"
         command = [binary, "serve", "--data-dir", str(self.data_dir), "--grpc", "127.0.0.1:0", "--http", self.http]
+        # The server also ends if a timeout kills the test.
+        command = ["setpriv", "--pdeathsig", "KILL", *command]
         self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
         self.http = re.findall(r"http=(\S+)", self.process.stdout.readline())[0]

@@ -2,6 +2,7 @@
 
 import signal
 import struct
+from decimal import Decimal
 
 import pytest
 import requests
@@ -29,8 +30,8 @@ TYPES = [
     ("NCHAR(8)", "''", ""),
     ("VARBINARY(8)", r"'\x01ff'", b"\x01\xff"),
     ("GEOMETRY(64)", "'POINT(1 2)'", POINT),
-    ("DECIMAL(10, 2)", "-123.45", "-123.45"),
-    ("DECIMAL(38, 10)", "10000000000.0000000001", "10000000000.0000000001"),
+    ("DECIMAL(10, 2)", "-123.45", Decimal("-123.45")),
+    ("DECIMAL(38, 10)", "10000000000.0000000001", Decimal("10000000000.0000000001")),
 ]
 
 
@@ -119,6 +120,23 @@ def test_errors_carry_their_code(http):
         cursor.execute("SELEKT 1")
     cursor.execute("SELECT 1 AS one")
     assert (cursor.description[0][0], cursor.fetchall()) == ("one", [(1,)])
+
+
+@pytest.mark.parametrize(
+    ("protocol", "point"),
+    [
+        ("Line", "m,host=a _value=1.5 1700000000"),
+        ("Telnet", "m 1700000000 1.5 host=a"),
+        ("Json", '{"metric": "m", "timestamp": 1700000000, "value": 1.5, "tags": {"host": "a"}}'),
+    ],
+)
+def test_schemaless(http, new_database, protocol, point):
+    connection = connect(http, new_database())
+    options = getattr(taosws.PySchemalessProtocol, protocol), taosws.PySchemalessPrecision.Second, 0, 1
+    connection.schemaless_insert([point], *options)
+    with pytest.raises(Exception, match="0x30|0x011B"):
+        connection.schemaless_insert(["nonsense"], *options)
+    assert list(connection.query("SELECT CAST(_ts AS BIGINT), _value, host FROM m")) == [(1700000000000, 1.5, "a")]
 
 
 def test_token_login(http, new_database):

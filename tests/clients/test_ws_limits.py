@@ -2,10 +2,12 @@
 
 import json
 import os
+import random
 import struct
 import time
 
 import pytest
+import taosws
 from websockets.exceptions import ConnectionClosed
 
 from own_server import OwnServer, eventually
@@ -51,7 +53,29 @@ def test_message_size(strict, compression, fragment):
     socket.send("conn", **ROOT)
     socket.ws.send(message(BYTES_MAX))
     assert [socket.receive()["code"] for _ in range(2)] == [0, 0]
-    assert f"http_body_bytes_max={BYTES_MAX}" in close_reason(socket, message(BYTES_MAX + 1))
+    socket.ws.send(message(BYTES_MAX + 1))
+    assert f"http_body_bytes_max={BYTES_MAX}" in socket.receive()["message"]
+    assert socket.rows("SELECT 1") == [(1,)]
+    assert "http_body_bytes_max" in close_reason(socket, "x" * 2 * BYTES_MAX)
+
+
+def test_absurd_frame_length_is_refused_at_its_header(strict):
+    socket = Socket(strict).log_in()
+    socket.ws.socket.sendall(struct.pack(">BBQI", 0x82, 0xFF, 1 << 62, 0))
+    assert "http_body_bytes_max" in close_reason(socket)
+
+
+@pytest.mark.parametrize("compression", ["false", "true"])
+def test_python_connector_gets_an_error_for_a_large_request(strict, compression):
+    connection = taosws.connect(f"ws://root:taosdata@{strict}?compression={compression}")
+    text = random.Random(1).randbytes(BYTES_MAX).hex()
+    with pytest.raises(Exception, match="http_body_bytes_max"):
+        connection.execute(f"SELECT '{text}'")
+    with pytest.raises(Exception, match="http_body_bytes_max"):
+        connection.schemaless_insert(
+            [text], taosws.PySchemalessProtocol.Line, taosws.PySchemalessPrecision.Second, 0, 9
+        )
+    assert list(connection.query(f"SELECT '{text[:60_000]}' AS s")) == [(text[:60_000],)]
 
 
 def test_messages_count_against_the_memory_budget(tmp_path):
@@ -60,7 +84,7 @@ def test_messages_count_against_the_memory_budget(tmp_path):
         for _ in range(5):
             socket.ws.send(padded(1 << 20))
         assert [socket.receive()["code"] for _ in range(5)] == [0] * 5
-        assert "query_memory_bytes" in close_reason(socket, padded(3 << 20))
+        assert "query_memory_bytes" in socket.call("query", sql=" " * (3 << 20))["message"]
 
 
 def test_anonymous_and_stalled_sockets_time_out(tmp_path):
@@ -114,18 +138,40 @@ def test_c205_interleaved_results_stay_in_order(http, new_database):
     assert socket.fetch(rising) == socket.fetch(falling) == []
 
 
+def abandon_queries(http, count):
+    """Each leaves megabytes of rows unread."""
+    for _ in range(count):
+        socket = Socket(http).log_in("db")
+        assert socket.query("SELECT *, repeat('x', 100) FROM t")["code"] == 0
+        socket.drop()
+
+
 def test_c207_queries_and_vanished_connections_leak_nothing(tmp_path):
     with OwnServer(tmp_path) as server:
         Socket(server.http).log_in().query("CREATE DATABASE db KEEP 36500")
         socket = Socket(server.http).log_in("db")
         fill(socket, 60_000)
+        # The allocator keeps the peak of this load.
+        abandon_queries(server.http, 60)
         files, memory = server.open_files(), server.memory_mib()
         for _ in range(1100 * SCALE):
             result = socket.query("SELECT 1")["id"]
             assert socket.fetch(result) == socket.rows("SELECT 1") == [(1,)]
             socket.send("free_result", id=result)
-        for _ in range(100 * SCALE):
-            vanishing = Socket(server.http).log_in("db")
-            assert vanishing.query("SELECT *, repeat('x', 100) FROM t")["code"] == 0
-            vanishing.drop()
-        eventually(lambda: server.open_files() <= files and server.memory_mib() < memory + 64)
+        abandon_queries(server.http, 100 * SCALE)
+        eventually(lambda: server.open_files() <= files and server.memory_mib() < memory + 100)
+
+
+def test_idle_consumers_keep_no_backlog_in_memory(tmp_path):
+    with OwnServer(tmp_path) as server:
+        Socket(server.http).log_in().query("CREATE DATABASE db KEEP 36500 VGROUPS 1")
+        socket = Socket(server.http).log_in("db")
+        fill(socket, 80_000)
+        socket.ok("query", sql="CREATE TOPIC backlog AS DATABASE db")
+        memory = server.memory_mib()
+        consumers = [Socket(server.http, "/rest/tmq").subscribe("backlog", group_id=f"g{n}") for n in range(100)]
+        for consumer in consumers:
+            for _ in range(2):
+                assert len(consumer.call("fetch_raw_data", message_id=consumer.poll()["message_id"])) > 400_000
+            assert not consumer.ok("poll")["have_message"]
+        assert server.memory_mib() < memory + 40

@@ -115,6 +115,42 @@ def test_null_bitmaps_and_nanoseconds(http, new_database):
     )
 
 
+def test_variable_and_decimal_columns(http, new_database):
+    socket = Socket(http).log_in(new_database())
+    columns = "n NCHAR(8), vb VARBINARY(8), d DECIMAL(10,2), e DECIMAL(38,10), g GEOMETRY(64)"
+    socket.query(f"CREATE STABLE st (ts TIMESTAMP, {columns}) TAGS (j JSON)")
+    socket.query(
+        r"""INSERT INTO a USING st TAGS ('{"k":1}') VALUES (1, 'a涛𝄞', '\x01ff', -123.45, 1e10, 'POINT(1 2)')"""
+    )
+    socket.query("INSERT INTO b USING st TAGS (NULL) (ts) VALUES (2)")
+    reply = socket.query("SELECT n, vb, j, d, e, g FROM st ORDER BY d NULLS LAST")
+    assert (reply["fields_types"], reply["fields_lengths"]) == ([10, 16, 15, 21, 17, 20], [8, 8, 4095, 8, 16, 64])
+    assert (reply["fields_precisions"], reply["fields_scales"]) == ([0, 0, 0, 10, 38, 0], [0, 0, 0, 2, 10, 0])
+    assert socket.binary(7, 1, b"\1\0")[55:] == bytes.fromhex(
+        """02000000 d7000000 02000000 06000000 00000080 0000000000000000
+        0a 22000000 10 0a000000 0f fe3f0000 15 02 0a 00 08 11 0a 26 00 10 14 42000000
+        0e000000 04000000 09000000 10000000 20000000 17000000
+        00000000 ffffffff 0c00 61000000 9b6d0000 1ed10100 00000000 ffffffff 0200 01ff
+        00000000 ffffffff 0700 7b226b223a317d 40 c7cfffffffffffff 0000000000000000
+        40 000010632d5ec76b0500000000000000 00000000000000000000000000000000
+        00000000 ffffffff 1500 0101000000000000000000f03f0000000000000040 00"""
+    )
+
+
+@pytest.mark.parametrize("path", ["/ws", "/rest/schemaless"])
+def test_java_and_go_schemaless(http, new_database, path):
+    socket = Socket(http, path).log_in(new_database())
+    reply = socket.ok("insert", req_id=0, protocol=1, precision="ms", data="m,t=a v=1 1\nm,t=a v=2 2", ttl=0)
+    assert (reply["affected_rows"], reply["total_rows"]) == (2, 2)
+    socket.ok(
+        "insert", db="ignored", protocol=1, precision="u", ttl=None, table_name_key="n", data="m,n=d,t=b v=3 3000"
+    )
+    assert socket.rows("SELECT _ts, v FROM d") == [(3, 3.0)]
+    assert socket.call("insert", data="m v=1")["message"] == "schemaless write protocol is null"
+    assert socket.call("insert", protocol=1, precision="ms", data="m,t=a v=4 4\nbad")["code"] != 0
+    assert socket.rows("SELECT count(*) FROM m") == [(3,)]
+
+
 @pytest.mark.parametrize("path", ["/ws", "/rest/ws", "/rest/stmt", "/rest/schemaless"])
 def test_c211_legacy_fetch(http, path):
     socket = Socket(http, path).log_in()

@@ -74,8 +74,11 @@ pub(super) async fn drive(shared: Arc<Shared>) {
         let Some(error) = shared.end_session(end) else { return };
         failed += 1;
         let pause = shared.retry.pause(failed);
-        // A target of its own: a program that tells its users by itself mutes it.
-        tracing::warn!(target: "client::connection", group = shared.config.group, %error, ?pause, "consumer lost its connection");
+        // A relay has no connection to lose: its streams end at shutdown or with its session.
+        if shared.state.lock().relay_host.is_none() {
+            // A target of its own: a program that tells its users by itself mutes it.
+            tracing::warn!(target: "client::connection", group = shared.config.group, %error, ?pause, "consumer lost its connection");
+        }
         tokio::time::sleep(pause).await;
     }
 }

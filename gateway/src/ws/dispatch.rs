@@ -10,7 +10,7 @@ use super::login::Login;
 use super::reply::Reply;
 use super::request::Request;
 use super::transport::{Lane, Protocol};
-use super::{query, session};
+use super::{query, schemaless, session};
 use crate::state::Gateway;
 
 const STATUS_SERVICE_OK: u8 = 2;
@@ -68,6 +68,7 @@ impl SqlSocket {
             "fetch" => query::fetch(&connection.results, request).await,
             "fetch_block" => query::fetch_block(&connection.results, request),
             "num_fields" => query::count_fields(&connection.results, request),
+            "insert" => schemaless::insert(connection, session, request).await,
             "write_raw" => {
                 Err(Error::not_supported("writing raw TMQ messages").hint("use `tidemark replicate`"))
             }

@@ -16,6 +16,7 @@ mod query;
 mod reply;
 mod request;
 mod results;
+mod schemaless;
 mod session;
 mod tmq;
 mod transport;

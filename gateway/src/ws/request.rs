@@ -63,6 +63,21 @@ impl Request {
         })
     }
 
+    /// Finds what an error reply needs in the start and end of a JSON request.
+    pub fn from_json_excerpt(excerpt: &[u8]) -> Result<Self> {
+        let text = String::from_utf8_lossy(excerpt);
+        // Quotes inside strings are escaped, so data cannot look like a key.
+        let value = |key: &str| {
+            let rest = text.split_once(&format!("\"{key}\""))?.1.trim_start().strip_prefix(':')?;
+            serde_json::Deserializer::from_str(rest).into_iter::<serde_json::Value>().next()?.ok()
+        };
+        let id = |key| value(key).and_then(|id| id.as_u64()).unwrap_or(0);
+        let Some(serde_json::Value::String(action)) = value("action") else {
+            return Err(Self::default().unknown_action());
+        };
+        Ok(Self { action, req_id: id("req_id"), resource: id("stmt_id"), ..Self::default() })
+    }
+
     pub fn from_binary(mut body: Bytes) -> Result<Self> {
         let [Ok(req_id), Ok(resource), Ok(number)] = [(); 3].map(|()| body.try_get_u64_le()) else {
             return Err(too_short("the 24-byte head"));
@@ -169,7 +184,9 @@ mod tests {
                     _ => bytes[at] = rng.random(),
                 }
             }
-            for decode in [Request::from_json, Request::from_binary] {
+            for decode in
+                [Request::from_json, Request::from_binary, |bytes: Bytes| Request::from_json_excerpt(&bytes)]
+            {
                 let errors = match decode(bytes.clone().into()) {
                     Ok(request) => [request.args::<Ids>().err(), request.binary_sql().err()],
                     Err(error) => [Some(error), None],

@@ -74,7 +74,6 @@ impl Subscribe {
         let mut config = ConsumerConfig {
             with_table_name: true,
             min_poll_rows: POLL_ROWS_DEFAULT,
-            messages_ahead: MESSAGES_AHEAD,
             ..ConsumerConfig::default()
         };
         for (key, value) in self.settings() {
@@ -83,6 +82,10 @@ impl Subscribe {
                 _ => Error::with(Code::InvalidParameters, error)
                     .hint("see docs/subscriptions.md for the settings"),
             })?;
+        }
+        // In a replay, each vgroup holds a credit until its next message is due.
+        if !config.enable_replay {
+            config.messages_ahead = MESSAGES_AHEAD;
         }
         Ok(config)
     }

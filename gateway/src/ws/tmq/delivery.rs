@@ -11,10 +11,12 @@ use super::split::{Format, Part, Splitter};
 use crate::ws::reply::Reply;
 use crate::ws::request::protocol_error;
 
+const IDLE_BYTES_MAX: usize = 16 << 10;
+
 pub(super) struct Delivery {
     format: Format,
     last_id: u64,
-    /// The last announced part. It can be fetched until the next one is announced.
+    /// The last announced part.
     held: Option<Held>,
     /// The consumer's current message, until the client has polled past all of it.
     rest: Option<Splitter>,
@@ -104,6 +106,12 @@ impl Delivery {
         };
         let rest = self.rest.as_ref().filter(|rest| is_current(&rest.message));
         rest.and_then(Splitter::resume_at).map_or_else(|| consumer.position(topic, vgroup), Ok)
+    }
+
+    /// Frees a large part that the client has fetched and polled past, so that idle consumers hold little memory.
+    pub fn trim(&mut self) {
+        self.held
+            .take_if(|held| held.is_received && held.is_passed && held.part.payload.len() > IDLE_BYTES_MAX);
     }
 
     pub fn clear(&mut self) {

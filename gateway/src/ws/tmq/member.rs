@@ -74,7 +74,9 @@ impl Member {
     async fn next_message(&self, deadline: Instant) -> Result<Reply> {
         loop {
             let wait = deadline.saturating_duration_since(Instant::now());
-            let message = match self.consumer.poll(wait.min(POLL_SLICE)).await? {
+            let polled = self.consumer.poll(wait.min(POLL_SLICE)).await?;
+            self.delivery.lock().trim();
+            let message = match polled {
                 Some(message) => message,
                 None if wait > POLL_SLICE => continue,
                 None => return Ok(no_message()),

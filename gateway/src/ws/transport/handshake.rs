@@ -24,7 +24,7 @@ pub(in crate::ws) async fn upgrade<P: Protocol>(
     Extension(Peer(peer)): Extension<Peer>,
     mut request: Request,
 ) -> Response {
-    // Taken before yawc can take it, because the link has to meter the connection.
+    // Taken before yawc can take it, because the link wraps the connection.
     let upgraded = hyper::upgrade::on(&mut request);
     let mut response = match WebSocket::upgrade(&mut request) {
         Ok((response, _)) => response.into_response(),

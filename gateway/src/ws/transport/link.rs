@@ -1,35 +1,35 @@
 //! Sends frames, and receives messages within the limits on size, time and memory.
 
 use std::future::poll_fn;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, LazyLock};
-use std::task::Poll;
+use std::io::ErrorKind;
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use bytes::Bytes;
-use engine::RequestMemory;
 use futures::SinkExt as _;
-use model::{Code, Error};
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use model::Error;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use yawc::close::CloseCode;
 use yawc::streaming::Streaming;
 use yawc::{DeflatePool, Frame, OpCode, Options, Role, WebSocket, WebSocketError};
 
-use super::metered::{Metered, Stream};
+use super::assembly::{Assembly, Message, UNRESERVED_BYTES, too_large};
+use super::fragmenter::{FRAGMENT_BYTES, Fragmenter};
+use crate::http::describe;
 use crate::state::Gateway;
 use crate::ws::login::Login;
 
-/// What a socket may buffer without a reservation, and so the largest message before login.
-const UNRESERVED_BYTES: usize = 32 << 10;
-/// Memory is reserved this far ahead, and each such step must arrive within the HTTP timeout.
-const STEP_BYTES: usize = 128 << 10;
-const FRAME_HEAD_BYTES_MAX: usize = 14;
+pub(super) type Stream = TokioIo<Upgraded>;
+
+/// A message may exceed its limit by this much and still get an error reply. The Rust and Python connectors would
+/// answer a close by reconnecting and sending it again, forever.
+const SKIPPED_BYTES_MAX: usize = 256 << 20;
+/// Deflate expands at most 1,032 times.
+const INFLATED_FRAGMENT_BYTES_MAX: usize = 1_100 * FRAGMENT_BYTES as usize;
 /// A live client answers the server's pings well within this time.
 const SILENCE_MAX: Duration = Duration::from_secs(114);
-const MEMORY_WAIT_MAX: Duration = Duration::from_secs(10);
-const MEMORY_RETRY: Duration = Duration::from_millis(10);
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
 const COMPRESSED_BYTES_MIN: usize = 512;
 const CLOSE_REASON_BYTES_MAX: usize = 123;
@@ -61,45 +61,22 @@ impl From<WebSocketError> for End {
         match &error {
             WebSocketError::ConnectionClosed => Self::Disconnect,
             // yawc reports a corrupt deflate stream as invalid input.
-            WebSocketError::IoError(cause) if cause.kind() != std::io::ErrorKind::InvalidInput => {
-                Self::Disconnect
-            }
+            WebSocketError::IoError(cause) if cause.kind() != ErrorKind::InvalidInput => Self::Disconnect,
             _ => Self::Close(CloseCode::Protocol, error.to_string()),
         }
     }
 }
 
-/// A whole, decompressed message.
-pub(super) struct Message {
-    pub is_binary: bool,
-    /// Counts against the memory budget until its last clone is dropped.
-    pub payload: Bytes,
-}
-
-struct Reserved {
-    payload: Bytes,
-    _memory: Option<RequestMemory>,
-}
-
-impl AsRef<[u8]> for Reserved {
-    fn as_ref(&self) -> &[u8] {
-        &self.payload
+impl From<Error> for End {
+    /// The refusal of a message that cannot be answered.
+    fn from(error: Error) -> Self {
+        Self::Close(if error.may_retry() { CloseCode::Again } else { CloseCode::Size }, describe(&error))
     }
-}
-
-/// A message that is still arriving.
-#[derive(Default)]
-struct Partial {
-    fragments: Vec<u8>,
-    memory: Option<RequestMemory>,
-    reserved_bytes: usize,
-    deadline: Option<Instant>,
 }
 
 /// An open WebSocket. One task may send and receive concurrently.
 pub(super) struct Link<'a> {
-    frames: Mutex<Streaming<Metered<'a>>>,
-    allowance: Arc<AtomicUsize>,
+    frames: Mutex<Streaming<Fragmenter<&'a mut Stream>>>,
     bytes_max: usize,
     gateway: &'a Gateway,
     login: &'a Login,
@@ -115,17 +92,15 @@ impl<'a> Link<'a> {
     ) -> Result<Self, End> {
         let bytes_max = bytes_max.min(gateway.settings.body_bytes_max);
         let options = Options::default()
-            // This bound is exclusive. It applies to a frame's declared length and to its decompressed size.
-            .with_max_payload_read(bytes_max + 1)
+            .with_max_payload_read(INFLATED_FRAGMENT_BYTES_MAX)
             .with_read_buffer_capacity(IDLE_BUFFER_BYTES)
             .with_write_buffer_capacity(IDLE_BUFFER_BYTES)
             .with_low_latency_compression()
             .with_compression_threshold(COMPRESSED_BYTES_MIN)
             .with_deflate_pool(COMPRESSORS.clone());
-        let allowance = Arc::default();
-        let stream = Metered { stream, allowance: Arc::clone(&allowance) };
+        let stream = Fragmenter::new(stream, (bytes_max + SKIPPED_BYTES_MAX) as u64);
         let socket = WebSocket::from_stream_with_extensions(stream, Role::Server, extension, options)?;
-        Ok(Self { frames: Mutex::new(socket.into_streaming()), allowance, bytes_max, gateway, login })
+        Ok(Self { frames: Mutex::new(socket.into_streaming()), bytes_max, gateway, login })
     }
 
     pub async fn send(&self, frame: Frame) -> Result<(), End> {
@@ -140,10 +115,10 @@ impl<'a> Link<'a> {
 
     /// Receives the next message and answers pings. Not cancel safe.
     pub async fn receive(&self) -> Result<Message, End> {
-        let mut partial = Partial::default();
+        let mut message = Assembly::default();
         let mut kind = None;
-        let payload = loop {
-            let (opcode, is_last, payload) = self.next_frame(&mut partial).await?.into_parts();
+        loop {
+            let (opcode, is_last, payload) = self.next_frame(message.deadline).await?.into_parts();
             match (opcode, kind) {
                 (OpCode::Close, _) => return Err(End::Close(CloseCode::Normal, String::new())),
                 (OpCode::Ping | OpCode::Pong, _) => {
@@ -155,88 +130,43 @@ impl<'a> Link<'a> {
                 (OpCode::Continuation, Some(_)) => {}
                 _ => return Err(WebSocketError::InvalidFragment.into()),
             }
-            let bytes = partial.fragments.len() + payload.len();
-            if bytes > self.bytes_max {
-                return Err(self.too_large());
-            }
-            self.reserve(&mut partial, bytes).await?;
-            if is_last && partial.fragments.is_empty() {
-                break payload;
-            }
-            partial.fragments.extend_from_slice(&payload);
+            self.check_size(message.received_bytes + payload.len())?;
+            message.push(self.gateway, &payload, self.bytes_max).await;
             if is_last {
-                break std::mem::take(&mut partial.fragments).into();
+                return Ok(message.finish(kind == Some(OpCode::Binary)));
             }
-        };
-        let payload = Bytes::from_owner(Reserved { payload, _memory: partial.memory });
-        Ok(Message { is_binary: kind == Some(OpCode::Binary), payload })
-    }
-
-    async fn next_frame(&self, partial: &mut Partial) -> Result<Frame, End> {
-        let mut allowed = UNRESERVED_BYTES + FRAME_HEAD_BYTES_MAX;
-        self.allowance.store(allowed, Relaxed);
-        loop {
-            let frame = poll_fn(|cx| match self.frames.lock().poll_next_frame(cx) {
-                Poll::Pending if self.allowance.load(Relaxed) == 0 => Poll::Ready(None),
-                other => other.map(Some),
-            });
-            match timeout_at(partial.deadline.unwrap_or_else(|| Instant::now() + SILENCE_MAX), frame).await {
-                Ok(Some(Err(WebSocketError::FrameTooLarge))) => return Err(self.too_large()),
-                Ok(Some(frame)) => return Ok(frame?),
-                Ok(None) => {}
-                Err(_) => return Err(self.too_slow(partial)),
+            // Inflating takes time, and this is an I/O thread.
+            if payload.len() > FRAGMENT_BYTES.into() {
+                tokio::task::yield_now().await;
             }
-            allowed += STEP_BYTES;
-            self.reserve(partial, partial.fragments.len() + allowed).await?;
-            self.allowance.store(STEP_BYTES, Relaxed);
         }
     }
 
-    /// Makes the message's reservation cover `bytes`. A refusal would cost the client its socket, so this waits for
-    /// other requests to finish.
-    async fn reserve(&self, partial: &mut Partial, bytes: usize) -> Result<(), End> {
-        if bytes <= partial.reserved_bytes.max(UNRESERVED_BYTES) {
-            return Ok(());
-        }
-        if !self.login.is_open() {
-            return Err(End::Close(
-                CloseCode::Size,
-                format!("log in before sending a message of more than {UNRESERVED_BYTES} bytes"),
-            ));
-        }
-        partial.reserved_bytes = bytes.next_multiple_of(STEP_BYTES);
-        let memory = match &mut partial.memory {
-            Some(memory) => memory,
-            none => none.insert(self.gateway.engine.reserve_request(0).await.map_err(no_memory)?),
-        };
-        let deadline = Instant::now() + MEMORY_WAIT_MAX;
-        while let Err(error) = memory.grow_to(partial.reserved_bytes) {
-            if error.code() != Code::Overloaded || Instant::now() >= deadline {
-                return Err(no_memory(error));
+    async fn next_frame(&self, deadline: Option<Instant>) -> Result<Frame, End> {
+        let frame = poll_fn(|cx| self.frames.lock().poll_next_frame(cx));
+        match timeout_at(deadline.unwrap_or_else(|| Instant::now() + SILENCE_MAX), frame).await {
+            Ok(Err(WebSocketError::IoError(cause))) if cause.kind() == ErrorKind::FileTooLarge => {
+                Err(too_large(self.gateway, self.bytes_max).into())
             }
-            sleep(MEMORY_RETRY).await;
+            Ok(frame) => Ok(frame?),
+            Err(_) => Err(self.too_slow(deadline)),
         }
-        partial.deadline = Some(Instant::now() + self.gateway.settings.timeout);
+    }
+
+    /// Ends the socket for a message that is not even worth skipping.
+    fn check_size(&self, bytes: usize) -> Result<(), End> {
+        if bytes > UNRESERVED_BYTES && !self.login.is_open() {
+            let reason = format!("log in before sending a message of more than {UNRESERVED_BYTES} bytes");
+            return Err(End::Close(CloseCode::Size, reason));
+        }
+        if bytes > self.bytes_max + SKIPPED_BYTES_MAX {
+            return Err(too_large(self.gateway, self.bytes_max).into());
+        }
         Ok(())
     }
 
-    fn too_large(&self) -> End {
-        let limit = if self.bytes_max < self.gateway.settings.body_bytes_max {
-            "bytes_max"
-        } else {
-            "http_body_bytes_max"
-        };
-        End::Close(
-            CloseCode::Size,
-            format!(
-                "the message exceeds {limit}={} and was not executed: send smaller batches",
-                self.bytes_max
-            ),
-        )
-    }
-
-    fn too_slow(&self, partial: &Partial) -> End {
-        let reason = match partial.deadline {
+    fn too_slow(&self, deadline: Option<Instant>) -> End {
+        let reason = match deadline {
             Some(_) => format!(
                 "the message arrived too slowly: http_timeout_ms={}",
                 self.gateway.settings.timeout.as_millis()
@@ -245,8 +175,4 @@ impl<'a> Link<'a> {
         };
         End::Close(CloseCode::Policy, reason)
     }
-}
-
-fn no_memory(error: Error) -> End {
-    End::Close(if error.may_retry() { CloseCode::Again } else { CloseCode::Size }, error.message().to_owned())
 }

@@ -1,8 +1,9 @@
 //! Carries requests and replies over a WebSocket, for any set of actions.
 
+mod assembly;
+mod fragmenter;
 mod handshake;
 mod link;
-mod metered;
 mod scheduler;
 mod socket;
 

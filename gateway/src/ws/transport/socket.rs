@@ -11,8 +11,8 @@ use yawc::Frame;
 use yawc::close::CloseCode;
 
 use super::Protocol;
-use super::link::{End, Link, Message};
-use super::metered::Stream;
+use super::assembly::Message;
+use super::link::{End, Link, Stream};
 use super::scheduler::Scheduler;
 use crate::state::Gateway;
 use crate::ws::login::Login;
@@ -89,7 +89,7 @@ async fn exchange<P: Protocol>(
                 if !scheduler.is_full() {
                     progressed = Instant::now();
                 }
-                submit(scheduler, message?)
+                submit(scheduler, message?)?
             }
         };
         if let Some(frame) = frame {
@@ -98,11 +98,18 @@ async fn exchange<P: Protocol>(
     }
 }
 
-fn submit<P: Protocol>(scheduler: &mut Scheduler<P>, message: Message) -> Option<Frame> {
-    let decode = if message.is_binary { Request::from_binary } else { Request::from_json };
-    match decode(message.payload) {
-        Ok(request) => scheduler.submit(request),
-        Err(error) => Some(error_frame(&Request::default(), &error)),
+/// Returns the reply if the message is refused.
+fn submit<P: Protocol>(scheduler: &mut Scheduler<P>, message: Message) -> Result<Option<Frame>, End> {
+    let request = match (message.is_binary, &message.refusal) {
+        (true, _) => Request::from_binary(message.payload),
+        (false, None) => Request::from_json(message.payload),
+        (false, Some(_)) => Request::from_json_excerpt(&message.payload),
+    };
+    match (request, message.refusal) {
+        (Ok(request), None) => Ok(scheduler.submit(request)),
+        (Ok(request), Some(refusal)) => Ok(Some(error_frame(&request, &refusal))),
+        (Err(error), None) => Ok(Some(error_frame(&Request::default(), &error))),
+        (Err(_), Some(refusal)) => Err(refusal.into()),
     }
 }
 
