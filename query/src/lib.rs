@@ -11,10 +11,11 @@
 //! 3. Physical operators: [`operator`]
 //! 4. Functions: [`function`]
 //! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `error`
-//! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`literal`], [`lexer`], [`ast`]
+//! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`binding`], [`literal`], [`lexer`], [`ast`]
 
 pub mod ast;
 mod binder;
+pub mod binding;
 mod calendar;
 pub mod engine;
 mod error;

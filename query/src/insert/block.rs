@@ -4,12 +4,11 @@ use model::{Code, Error, Precision, Result, TableSchema, Value};
 
 use super::gather::Gather;
 use super::prepare::Parameter;
-use super::rows::{Names, RowReader, tag_value};
+use super::rows::{RowReader, tag_value};
 use super::scan::Scan;
 use super::{InsertCatalog, InsertContext, TargetKind, qualify};
 use crate::ast::ObjectName;
 use crate::literal::LiteralContext;
-use crate::parser::NameKind;
 
 /// Reads the blocks of one statement.
 pub(super) struct BlockReader<'a> {
@@ -55,7 +54,7 @@ impl<'a> BlockReader<'a> {
         self.scan.next_byte();
         let named_at = self.scan.position();
         let name = self.scan.object_name()?;
-        let mut names = self.column_list()?;
+        let mut names = self.scan.column_list()?;
         let (target, tags, name) = if self.scan.take_word("USING") {
             self.scan.next_byte();
             let using_at = self.scan.position();
@@ -72,7 +71,7 @@ impl<'a> BlockReader<'a> {
                 TargetKind::Normal(_) | TargetKind::Stable(_) => return Err(self.not_a_stable()),
             };
             if names.is_none() {
-                names = self.column_list()?;
+                names = self.scan.column_list()?;
             }
             (target, Some(tags), name)
         } else {
@@ -80,7 +79,7 @@ impl<'a> BlockReader<'a> {
             let target = self.catalog.target(&name, None);
             (target.map_err(|error| error.or_at(Some(self.scan.place(named_at))))?, None, name)
         };
-        self.expect_values()?;
+        self.scan.expect_values()?;
         let literals = literals_of(&self.literals, target.database.options.precision);
         let each_row_names = matches!(target.kind, TargetKind::Stable(_));
         let index = self.gather.relation(target, &name.name);
@@ -100,7 +99,7 @@ impl<'a> BlockReader<'a> {
 
     /// USING names a table without tags: there is nothing that TAGS could hold.
     pub(super) fn not_a_stable(&mut self) -> Error {
-        if let Err(error) = self.column_list() {
+        if let Err(error) = self.scan.column_list() {
             return error;
         }
         if !self.scan.take_word("TAGS") {
@@ -111,51 +110,6 @@ impl<'a> BlockReader<'a> {
         self.scan.error(") is expected")
     }
 
-    pub(super) fn expect_values(&mut self) -> Result<()> {
-        if self.scan.take_word("VALUES") {
-            return Ok(());
-        }
-        let at = self.scan.position();
-        let unsupported = if self.scan.at_word("FILE") {
-            "INSERT .. FILE"
-        } else if self.scan.at_word("SELECT") || self.scan.next_byte() == Some(b'(') {
-            "INSERT .. SELECT"
-        } else {
-            return Err(self.scan.error("keyword VALUES or FILE is expected"));
-        };
-        Err(Error::not_supported(unsupported)
-            .at(self.scan.place(at))
-            .hint("export the rows with `tidemark sql -o csv` and load the file with `tidemark import`"))
-    }
-
-    /// `(a, b, c)`, if that comes next and is no query.
-    pub(super) fn column_list(&mut self) -> Result<Option<Names>> {
-        if self.scan.next_byte() != Some(b'(') {
-            return Ok(None);
-        }
-        let start = self.scan.position();
-        self.scan.take(b'(');
-        if self.scan.at_word("SELECT") {
-            self.scan.go_back(start);
-            return Ok(None);
-        }
-        let mut names = Vec::new();
-        loop {
-            self.scan.next_byte();
-            let at = self.scan.position();
-            let name = self.scan.name(NameKind::Column)?;
-            if names.iter().any(|(other, _)| *other == name) {
-                let text = format!("syntax error near '{name}' (duplicated column name)");
-                return Err(Error::text(Code::InsertSyntax, text).at(self.scan.place(at)));
-            }
-            names.push((name, at));
-            if self.scan.take(b')') {
-                return Ok(Some(names));
-            }
-            self.scan.expect(b',')?;
-        }
-    }
-
     /// `[(tag, ..)] TAGS (value, ..)`: all tags of the super table, those not given NULL. With `parameters` a value may be
     /// `?`: it goes there, and is NULL here.
     pub(super) fn using_tags(
@@ -164,7 +118,7 @@ impl<'a> BlockReader<'a> {
         precision: Precision,
         mut parameters: Option<&mut Vec<Parameter>>,
     ) -> Result<Vec<Value>> {
-        let order: Vec<usize> = match self.column_list()? {
+        let order: Vec<usize> = match self.scan.column_list()? {
             None => (0..schema.tags.len()).collect(),
             Some(names) => {
                 let place = |(name, at): &(String, usize)| {

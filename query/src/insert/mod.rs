@@ -15,6 +15,7 @@ mod prepare;
 mod rows;
 mod scan;
 mod table_names;
+mod template;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ use proto::write::WriteBlock;
 
 pub use prepare::{Parameter, PreparedInsert, prepare_insert};
 pub use table_names::table_names;
+pub use template::{InsertTemplate, parse_table_name};
 
 use crate::ast::ObjectName;
 use crate::parser::{SQL_BYTES_MAX_DEFAULT, check_length};

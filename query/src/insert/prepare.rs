@@ -62,7 +62,7 @@ impl BlockReader<'_> {
         } else {
             Some(self.scan.object_name()?)
         };
-        let mut names = self.column_list()?;
+        let mut names = self.scan.column_list()?;
         let (target, table, tags) = if self.scan.take_word("USING") {
             self.scan.next_byte();
             let using_at = self.scan.position();
@@ -85,7 +85,7 @@ impl BlockReader<'_> {
             }
             let tags = self.using_tags(&stable.schema, precision, Some(&mut parameters))?;
             if names.is_none() {
-                names = self.column_list()?;
+                names = self.scan.column_list()?;
             }
             (found, child.map(|child| child.name), Some(tags))
         } else {
@@ -101,7 +101,7 @@ impl BlockReader<'_> {
             let each_row_names = matches!(found.kind, TargetKind::Stable(_));
             (found, (!each_row_names).then_some(name.name), None)
         };
-        self.expect_values()?;
+        self.scan.expect_values()?;
         let InsertTarget { database, kind } = target;
         let (owner, schema) = match (&kind, &table) {
             (TargetKind::Child(stable) | TargetKind::Stable(stable), _) => {
@@ -121,7 +121,7 @@ impl BlockReader<'_> {
     fn columns(
         &self,
         schema: &TableSchema,
-        names: Option<super::rows::Names>,
+        names: Option<super::scan::Names>,
         names_itself: bool,
     ) -> Result<Vec<Parameter>> {
         let no_tbname = || {

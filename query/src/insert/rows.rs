@@ -6,12 +6,9 @@ use std::sync::Arc;
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Result, TableSchema, Value};
 
 use super::gather::{Batch, Relation};
-use super::scan::{Scan, Span};
+use super::scan::{Names, Scan, Span};
 use crate::literal::{ColumnBuilder, LiteralContext, Misfit, Raw, parse_value};
 use crate::parser::{NameKind, check_name};
-
-/// A written column list: each name with its place in the text.
-pub(super) type Names = Vec<(String, usize)>;
 
 /// Reads the rows of one block.
 pub(super) struct RowReader<'r, 'a> {

@@ -10,6 +10,9 @@ use crate::parser::{NameKind, check_name, clip};
 /// Bytes of the statement that an error shows.
 const NEAR_BYTES_MAX: usize = 64;
 
+/// A written column list: each name with its place in the text.
+pub(super) type Names = Vec<(String, usize)>;
+
 /// Where in the text a value stands.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
@@ -251,6 +254,51 @@ impl<'a> Scan<'a> {
         }
         check_name(&first, NameKind::Table).map_err(|error| error.at(self.place(start)))?;
         Ok(ObjectName::new(None, first))
+    }
+
+    pub(super) fn expect_values(&mut self) -> Result<()> {
+        if self.take_word("VALUES") {
+            return Ok(());
+        }
+        let at = self.position();
+        let unsupported = if self.at_word("FILE") {
+            "INSERT .. FILE"
+        } else if self.at_word("SELECT") || self.next_byte() == Some(b'(') {
+            "INSERT .. SELECT"
+        } else {
+            return Err(self.error("keyword VALUES or FILE is expected"));
+        };
+        Err(Error::not_supported(unsupported)
+            .at(self.place(at))
+            .hint("export the rows with `tidemark sql -o csv` and load the file with `tidemark import`"))
+    }
+
+    /// `(a, b, c)`, if that comes next and is no query.
+    pub(super) fn column_list(&mut self) -> Result<Option<Names>> {
+        if self.next_byte() != Some(b'(') {
+            return Ok(None);
+        }
+        let start = self.position();
+        self.take(b'(');
+        if self.at_word("SELECT") {
+            self.go_back(start);
+            return Ok(None);
+        }
+        let mut names = Vec::new();
+        loop {
+            self.next_byte();
+            let at = self.position();
+            let name = self.name(NameKind::Column)?;
+            if names.iter().any(|(other, _)| *other == name) {
+                let text = format!("syntax error near '{name}' (duplicated column name)");
+                return Err(Error::text(Code::InsertSyntax, text).at(self.place(at)));
+            }
+            names.push((name, at));
+            if self.take(b')') {
+                return Ok(Some(names));
+            }
+            self.expect(b',')?;
+        }
     }
 
     /// What stands in the quotes at `start`, for an error.

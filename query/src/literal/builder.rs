@@ -9,7 +9,7 @@ use arrow_array::types::{
     UInt32Type, UInt64Type,
 };
 use arrow_array::{ArrayRef, Int64Array};
-use model::{DataType, Precision};
+use model::{DataType, Precision, Value};
 
 use super::{LiteralContext, Misfit, Raw, binary, number, string};
 
@@ -133,6 +133,30 @@ impl ColumnBuilder {
     /// Appends NULL.
     pub fn append_null(&mut self) {
         each!(&mut self.values, builder => builder.append_null());
+    }
+
+    /// Appends NULL, a bool, a number, a timestamp, or bytes whose length the caller has checked. `None` if the column
+    /// has another type.
+    #[inline]
+    pub(crate) fn append_value(&mut self, value: &Value) -> Option<()> {
+        match (&mut self.values, value) {
+            (_, Value::Null) => self.append_null(),
+            (Values::Bool(b), &Value::Bool(v)) => b.append_value(v),
+            (Values::TinyInt(b), &Value::Int(v)) => b.append_value(v.try_into().ok()?),
+            (Values::SmallInt(b), &Value::Int(v)) => b.append_value(v.try_into().ok()?),
+            (Values::Int(b), &Value::Int(v)) => b.append_value(v.try_into().ok()?),
+            (Values::UTinyInt(b), &Value::UInt(v)) => b.append_value(v.try_into().ok()?),
+            (Values::USmallInt(b), &Value::UInt(v)) => b.append_value(v.try_into().ok()?),
+            (Values::UInt(b), &Value::UInt(v)) => b.append_value(v.try_into().ok()?),
+            (Values::BigInt(b), &Value::Int(v)) => b.append_value(v),
+            (Values::UBigInt(b), &Value::UInt(v)) => b.append_value(v),
+            (Values::Float(b), &Value::Float(v)) => b.append_value(v),
+            (Values::Double(b), &Value::Double(v)) => b.append_value(v),
+            (Values::Timestamp(b), &Value::Timestamp(v)) => b.append_value(v),
+            (Values::Bytes(b), Value::Bytes(v)) => b.append_value(v),
+            _ => return None,
+        }
+        Some(())
     }
 
     /// Rows so far.

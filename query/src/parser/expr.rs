@@ -237,7 +237,7 @@ impl Parser<'_> {
             TokenKind::Duration => {
                 Expr::Duration(model::DurationLiteral::parse(text).ok_or_else(|| self.unexpected())?)
             }
-            TokenKind::Placeholder => return Err(self.unsupported("? outside a prepared statement")),
+            TokenKind::Placeholder => return self.value_parameter().map(Tree::leaf),
             TokenKind::LeftParen => return self.parenthesised(),
             TokenKind::Quoted => return self.column_ref(),
             TokenKind::Word => return self.word_primary(),

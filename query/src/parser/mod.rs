@@ -9,6 +9,7 @@ mod database;
 mod expr;
 mod grant;
 mod options;
+mod parameter;
 mod query;
 mod show;
 mod statement;
@@ -24,6 +25,9 @@ use model::{Code, Error, Place, Result};
 use crate::ast::{At, Expr, ObjectName, Query, Statement};
 use crate::lexer::{Lexer, Token, TokenKind, fold, unquote_name, unquote_text};
 
+use parameter::Parameters;
+pub use parameter::{count_parameters, parse_prepared};
+pub use table::create_table;
 pub use user::check_password;
 
 /// Longest statement in bytes where the caller does not say.
@@ -205,6 +209,7 @@ pub(crate) struct Parser<'a> {
     in_topic: bool,
     /// A byte of the text and its place: the next one asked for is counted from there.
     placed: (usize, Place),
+    parameters: Parameters,
 }
 
 impl<'a> Parser<'a> {
@@ -214,7 +219,15 @@ impl<'a> Parser<'a> {
 
     fn with_lexer(sql: &'a str, lexer: Lexer<'a>) -> Self {
         let placed = (0, Place { line: 1, column: 1 });
-        Self { sql, tokens: lexer.tokens(), next: 0, depth: 0, in_topic: false, placed }
+        Self {
+            sql,
+            tokens: lexer.tokens(),
+            next: 0,
+            depth: 0,
+            in_topic: false,
+            placed,
+            parameters: Parameters::Refused,
+        }
     }
 
     // Looking.

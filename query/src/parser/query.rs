@@ -291,6 +291,9 @@ impl Parser<'_> {
     }
 
     fn window_duration(&mut self) -> Result<WindowDuration> {
+        if self.at_parameter() {
+            return self.duration_parameter();
+        }
         let token = self.peek();
         let text = self.text_of(token);
         let duration = match token.kind {
@@ -370,12 +373,12 @@ impl Parser<'_> {
         if !self.take_word(limit) {
             return Ok(None);
         }
-        let first = self.integer()?;
+        let first = self.row_count()?;
         if self.take_word(offset) {
-            return Ok(Some(Limit { count: Some(first), offset: self.integer()? }));
+            return Ok(Some(Limit { count: Some(first), offset: self.row_count()? }));
         }
         if self.take(TokenKind::Comma) {
-            return Ok(Some(Limit { count: Some(self.integer()?), offset: first }));
+            return Ok(Some(Limit { count: Some(self.row_count()?), offset: first }));
         }
         Ok(Some(Limit { count: Some(first), offset: 0 }))
     }

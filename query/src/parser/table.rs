@@ -4,7 +4,7 @@ use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, Result, check_key_type};
 
 use super::types::TypePlace;
-use super::{NameKind, Parser, is_system_database};
+use super::{NameKind, Parser, check_name, is_system_database};
 use crate::ast::{
     AlterTable, ColumnSpec, CreateChild, DropTable, ObjectName, Statement, TableOptions, TagLiteral,
 };
@@ -377,6 +377,40 @@ fn check_json(place: TypePlace, data_type: DataType) -> Result<()> {
         (DataType::Json, _) => Err(Error::of(Code::OnlyTagJson)),
         _ => Ok(()),
     }
+}
+
+/// Builds CREATE TABLE, or CREATE STABLE if there are tags, with the checks of a parsed statement.
+///
+/// # Errors
+/// If a name or the definition as a whole is invalid.
+pub fn create_table(
+    name: ObjectName,
+    columns: Vec<ColumnSpec>,
+    tags: Vec<ColumnSpec>,
+    if_not_exists: bool,
+) -> Result<Statement> {
+    check_name(&name.name, NameKind::Table)?;
+    let written = |specs: Vec<ColumnSpec>| {
+        let columns =
+            specs.into_iter().map(|ColumnSpec { name, data_type, encoding, compression, level, is_key }| {
+                check_name(&name, NameKind::Column)?;
+                Ok(Written {
+                    name,
+                    data_type,
+                    storage: ColumnStorage { encoding, compression, level },
+                    is_key,
+                })
+            });
+        columns.collect::<Result<Vec<_>>>()
+    };
+    let tags = Some(written(tags)?).filter(|tags| !tags.is_empty());
+    let (columns, tags) = Parser::check_columns(written(columns)?, tags)?;
+    let options = TableOptions::default();
+    Ok(if tags.is_empty() {
+        Statement::CreateTable { if_not_exists, name, columns, options }
+    } else {
+        Statement::CreateStable { if_not_exists, name, columns, tags, options }
+    })
 }
 
 fn spec(written: Written) -> ColumnSpec {

@@ -6,6 +6,7 @@ mod merging;
 mod oracle;
 mod prepare;
 mod rules;
+mod template;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
