@@ -5,7 +5,7 @@
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `statement`, `write`, `subscription`: the requests.
+//! 1. `prepared`, `ingest`, `statement`, `write`, `subscription`: the requests.
 //! 2. `ddl`, `system`: schema changes and system tables.
 //! 3. `resolve`, `privileges`, `topic_status`: name resolution, authorization and other lookups.
 //! 4. `engine` and its parts: authentication, sessions, the query runtime, running compactions and streams.
@@ -20,7 +20,9 @@ mod config;
 mod ddl;
 mod engine;
 mod execution;
+mod ingest;
 pub mod local;
+mod prepared;
 mod privileges;
 mod request_memory;
 mod resolve;
@@ -43,12 +45,16 @@ pub use execution::outcome::{Outcome, ResultStream};
 pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
+pub use ingest::{IfExists, Ingest, IngestRequest};
+pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::Subscriptions;
+pub use system::{TableDescription, TableType};
 pub use write::{
-    PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, StartedWrite, WriteTarget,
+    LoadProgress, PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, StartedWrite,
+    WriteTarget,
 };
 
 #[cfg(test)]

@@ -155,18 +155,25 @@ impl QueryRuntime {
         plan: impl FnOnce() -> Result<Plan> + Send + 'static,
     ) -> Result<Vec<String>> {
         let engine = self.engine.clone();
+        self.complete(async move {
+            let plan = plan()?;
+            yield_now().await;
+            if analyze { engine.analyze(&plan).await } else { engine.explain(&plan).await }
+        })
+        .await
+    }
+
+    /// Runs `work` on the query threads. Dropping the future cancels it.
+    pub(crate) async fn complete<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> Result<T> {
         let (sender, answer) = oneshot::channel();
         let mut task = AbortOnDrop(self.spawn(async move {
-            let lines = async {
-                let plan = plan()?;
-                yield_now().await;
-                if analyze { engine.analyze(&plan).await } else { engine.explain(&plan).await }
-            };
-            let lines = lines.await;
-            let _ = sender.send(lines);
+            let _ = sender.send(work.await);
         })?);
         match answer.await {
-            Ok(lines) => lines,
+            Ok(result) => result,
             Err(_) => Err(task.failure().await),
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{Code, Precision, Result, TableKind};
 use query::ast::{ObjectName, Query};
 use query::engine::QueryRequest;
-use query::plan::{Relations, no_table, relations_named};
+use query::plan::{OutputColumn, Relations, no_table, relations_named};
 use query::source::{Relation, RelationKind};
 
 use crate::engine::Engine;
@@ -61,6 +61,20 @@ impl Engine {
         let lines =
             self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session)).await?;
         Outcome::text([("QUERY_PLAN", lines)])
+    }
+
+    /// The columns of a query's result, without running it.
+    pub(crate) async fn query_columns(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: Query,
+    ) -> Result<Vec<OutputColumn>> {
+        let relations = self.relations(session, cx, &query, Purpose::Read).await?;
+        let session = self.plan_session(session, cx);
+        self.queries
+            .complete(async move { Ok(query::plan::plan(&query, &relations, &session)?.columns().to_vec()) })
+            .await
     }
 
     /// The session as the planner sees it.

@@ -4,6 +4,7 @@
 mod columns;
 mod compactions;
 mod databases;
+mod descriptions;
 mod empty;
 mod names;
 mod nodes;
@@ -23,6 +24,7 @@ use query::plan::no_table;
 use query::source::Relation;
 
 pub(crate) use databases::keep_text;
+pub use descriptions::{TableDescription, TableType};
 pub(crate) use names::{database_of, is_system};
 pub(crate) use scope::Scope;
 pub(crate) use tables::{lists_tables, system_table_names};

@@ -55,12 +55,33 @@ impl Engine {
         sql: &str,
         parse: fn(&str, &InsertContext<'_>, &mut dyn InsertCatalog) -> Result<T>,
     ) -> Result<T> {
-        let context = InsertContext {
+        self.with_insert_catalog(
+            session,
+            cx,
+            |context, names| parse(sql, context, names),
+            |context| table_names(sql, context),
+        )
+        .await
+    }
+
+    pub(crate) fn insert_context<'a>(&self, cx: &'a StatementContext) -> InsertContext<'a> {
+        InsertContext {
             now_ns: cx.now_ns,
             zone: cx.zone,
             database: cx.database.as_deref(),
             sql_bytes_max: self.sql_bytes_max(),
-        };
+        }
+    }
+
+    /// Runs `parse` until it has met no table that must be fetched. `upcoming` lists the tables that it will ask for.
+    pub(crate) async fn with_insert_catalog<T>(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        parse: impl Fn(&InsertContext<'_>, &mut dyn InsertCatalog) -> Result<T>,
+        upcoming: impl Fn(&InsertContext<'_>) -> Vec<ObjectName>,
+    ) -> Result<T> {
+        let context = self.insert_context(cx);
         let metadata = self.cache.metadata();
         let mut names = Names {
             engine: self,
@@ -71,7 +92,7 @@ impl Engine {
             not_found: None,
         };
         loop {
-            let parsed = parse(sql, &context, &mut names);
+            let parsed = parse(&context, &mut names);
             let not_found = names.not_found.take();
             if names.to_fetch.is_empty() {
                 return match (parsed, not_found) {
@@ -82,13 +103,13 @@ impl Engine {
                 };
             }
             // Each round fetches at least one more of the statement's names, so the loop ends.
-            names.fetch(table_names(sql, &context)).await?;
+            names.fetch(upcoming(&context)).await?;
         }
     }
 }
 
 /// Whether an INSERT has NOW or TODAY anywhere, quoted or not.
-fn mentions_clock(sql: &str) -> bool {
+pub(super) fn mentions_clock(sql: &str) -> bool {
     let mut lexer = Lexer::new(sql);
     let tokens =
         std::iter::repeat_with(|| lexer.next_token()).take_while(|token| token.kind != TokenKind::End);

@@ -3,6 +3,9 @@
 mod blocks;
 mod insert;
 mod schemaless;
+mod template;
 
 pub use blocks::{StartedWrite, WriteTarget};
 pub use schemaless::{PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite};
+pub use template::LoadProgress;
+pub(crate) use template::{chunks, run_planning};

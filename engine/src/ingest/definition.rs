@@ -1,0 +1,166 @@
+//! Derives a table definition from Arrow arrays.
+
+use arrow::array::ArrayRef;
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType as Arrow};
+use model::limits::{ROW_BYTES_MAX, TAG_BYTES_MAX};
+use model::{Code, DataType, Error, Result, TableSchema};
+use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, first_schema};
+use query::binding::value_lengths;
+
+/// The length of a string or binary column, unless its values are longer or the row has no room.
+const LENGTH_DEFAULT: u16 = 1_024;
+
+#[derive(Debug)]
+pub(super) struct Definition {
+    name: ObjectName,
+    columns: Vec<Column>,
+    tags: Vec<Column>,
+}
+
+#[derive(Debug)]
+struct Column {
+    spec: ColumnSpec,
+    /// The index of its array in a batch.
+    source: usize,
+}
+
+impl Definition {
+    /// The first timestamp column becomes the primary timestamp. `key` names a composite key.
+    pub fn infer(
+        name: ObjectName,
+        names: &[String],
+        arrays: &[ArrayRef],
+        tag_names: &[String],
+        key: Option<&str>,
+    ) -> Result<Self> {
+        if let Some(missing) = tag_names.iter().find(|tag| !names.contains(tag)) {
+            return Err(Error::with(Code::InvalidTag, missing).hint("add a column for each tag"));
+        }
+        let (mut columns, mut tags) = (Vec::new(), Vec::new());
+        for (source, (name, array)) in names.iter().zip(arrays).enumerate() {
+            if name == "tbname" && tag_names.is_empty() {
+                return Err(Error::with(Code::TagCount, "the data has a tbname column, but no tags")
+                    .hint("create the super table first and append to it, or mark the tag columns"));
+            } else if name != "tbname" {
+                let data_type = sql_type(array.data_type(), longest(array)).ok_or_else(|| {
+                    Error::with(Code::WrongValueType, format!("{name} {}", array.data_type()))
+                        .hint("cast the column to another type")
+                })?;
+                let is_key = key == Some(name);
+                let spec = ColumnSpec {
+                    name: name.clone(),
+                    data_type,
+                    encoding: None,
+                    compression: None,
+                    level: None,
+                    is_key,
+                };
+                if tag_names.contains(name) { &mut tags } else { &mut columns }.push(Column { spec, source });
+            }
+        }
+        let times = columns.iter().filter(|column| column.spec.data_type == DataType::Timestamp);
+        // A date serves only if there is no timestamp: all rows of a day would have one key.
+        let is_date = |source: &usize| {
+            arrays
+                .get(*source)
+                .is_some_and(|array| matches!(array.data_type(), Arrow::Date32 | Arrow::Date64))
+        };
+        let time = times.map(|column| column.source).min_by_key(is_date);
+        let time =
+            time.ok_or_else(|| Error::of(Code::FirstColumn).hint("add a column of an Arrow timestamp type"))?;
+        columns.sort_by_key(|column| (column.source != time, !column.spec.is_key));
+        add_headroom(&mut columns, ROW_BYTES_MAX);
+        add_headroom(&mut tags, TAG_BYTES_MAX);
+        Ok(Self { name, columns, tags })
+    }
+
+    pub fn create_statement(&self, if_not_exists: bool) -> Result<Statement> {
+        query::parser::create_table(self.name.clone(), specs(&self.columns), specs(&self.tags), if_not_exists)
+    }
+
+    pub fn schema(&self) -> TableSchema {
+        first_schema(specs(&self.columns), specs(&self.tags))
+    }
+
+    /// Makes room for the values of `arrays`, and returns the statements that do the same to the table.
+    pub fn widen(&mut self, arrays: &[ArrayRef]) -> Vec<Statement> {
+        let stable = !self.tags.is_empty();
+        let mut statements = Vec::new();
+        for (columns, are_tags) in [(&mut self.columns, false), (&mut self.tags, true)] {
+            for Column { spec, source } in columns {
+                if lengthen(spec, arrays.get(*source).map_or(0, longest)) {
+                    let (name, data_type) = (spec.name.clone(), spec.data_type);
+                    let change = if are_tags {
+                        AlterTable::ModifyTag { name, data_type }
+                    } else {
+                        AlterTable::ModifyColumn { name, data_type }
+                    };
+                    statements.push(Statement::AlterTable { stable, name: self.name.clone(), change });
+                }
+            }
+        }
+        statements
+    }
+}
+
+fn specs(columns: &[Column]) -> Vec<ColumnSpec> {
+    columns.iter().map(|column| column.spec.clone()).collect()
+}
+
+fn longest(array: &ArrayRef) -> u16 {
+    let longest = value_lengths(array).max().unwrap_or(0);
+    u16::try_from(longest).unwrap_or(u16::MAX).clamp(1, model::VARCHAR_BYTES_MAX)
+}
+
+/// Returns whether the column was shorter than `length`.
+fn lengthen(spec: &mut ColumnSpec, length: u16) -> bool {
+    match &mut spec.data_type {
+        DataType::Varchar(declared) | DataType::Varbinary(declared) if *declared < length => {
+            *declared = length;
+            true
+        }
+        _ => false,
+    }
+}
+
+/// Gives the variable-length columns at most half of the free bytes of a row. The rest is left for ALTER TABLE.
+fn add_headroom(columns: &mut [Column], bytes_max: u32) {
+    let used: u32 = columns.iter().map(|column| column.spec.data_type.row_bytes()).sum();
+    let variable: u32 = columns.iter().map(|column| u32::from(column.spec.data_type.has_length())).sum();
+    let share = u16::try_from(bytes_max.saturating_sub(used) / 2 / variable.max(1)).unwrap_or(u16::MAX);
+    for Column { spec, .. } in columns {
+        lengthen(spec, spec.data_type.length().saturating_add(share).min(LENGTH_DEFAULT));
+    }
+}
+
+fn sql_type(arrow: &Arrow, length: u16) -> Option<DataType> {
+    Some(match *arrow {
+        Arrow::Boolean => DataType::Bool,
+        Arrow::Int8 => DataType::TinyInt,
+        Arrow::Int16 => DataType::SmallInt,
+        Arrow::Int32 => DataType::Int,
+        Arrow::Int64 => DataType::BigInt,
+        Arrow::UInt8 => DataType::UTinyInt,
+        Arrow::UInt16 => DataType::USmallInt,
+        Arrow::UInt32 => DataType::UInt,
+        Arrow::UInt64 => DataType::UBigInt,
+        Arrow::Float16 | Arrow::Float32 => DataType::Float,
+        Arrow::Float64 => DataType::Double,
+        Arrow::Timestamp(..) | Arrow::Date32 | Arrow::Date64 => DataType::Timestamp,
+        Arrow::Null | Arrow::Utf8 | Arrow::LargeUtf8 | Arrow::Utf8View => DataType::Varchar(length),
+        Arrow::Binary | Arrow::LargeBinary | Arrow::BinaryView | Arrow::FixedSizeBinary(_) => {
+            DataType::Varbinary(length)
+        }
+        Arrow::Decimal32(precision, scale)
+        | Arrow::Decimal64(precision, scale)
+        | Arrow::Decimal128(precision, scale) => {
+            let scale = u8::try_from(scale).ok()?;
+            let precision = precision.max(scale);
+            (1..=DECIMAL128_MAX_PRECISION)
+                .contains(&precision)
+                .then_some(DataType::Decimal { precision, scale })?
+        }
+        Arrow::Dictionary(_, ref values) => sql_type(values, length)?,
+        _ => return None,
+    })
+}

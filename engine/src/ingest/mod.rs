@@ -1,0 +1,189 @@
+//! Bulk ingest: loads Arrow batches into a table, which it can create or replace.
+
+mod definition;
+
+use std::sync::Arc;
+
+use arrow::record_batch::RecordBatch;
+use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableSchema, TableUid};
+use query::ast::{DropTable, ObjectName, Statement};
+use query::binding::Binding;
+use query::insert::{InsertCatalog, InsertTarget, InsertTemplate, TargetKind};
+
+use self::definition::Definition;
+use crate::engine::Engine;
+use crate::privileges::writable;
+use crate::session::{Session, StatementContext};
+use crate::system::{TableDescription, TableType};
+use crate::write::{LoadProgress, chunks, run_planning};
+
+/// What to do if the table exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IfExists {
+    /// Refuse the load.
+    Fail,
+    /// Add the rows to it.
+    Append,
+    /// Drop it and create it anew.
+    Replace,
+}
+
+/// Where a bulk load goes.
+#[derive(Debug)]
+pub struct IngestRequest {
+    /// The exact name of the table.
+    pub table: ObjectName,
+    /// Whether a missing table is created.
+    pub creates: bool,
+    /// What happens to an existing table.
+    pub if_exists: IfExists,
+    /// The columns that become the tags of a new super table.
+    pub tags: Vec<String>,
+}
+
+/// A bulk load in progress.
+#[derive(Debug)]
+pub struct Ingest {
+    template: InsertTemplate,
+    /// Set if this load created the table.
+    created: Option<Definition>,
+}
+
+impl Engine {
+    /// Finds or creates the table for batches like `first`. It writes no rows.
+    ///
+    /// # Errors
+    /// No table is dropped or created if `first` cannot be stored.
+    pub async fn begin_ingest(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        request: IngestRequest,
+        first: &RecordBatch,
+    ) -> Result<Ingest> {
+        let IngestRequest { table, creates, if_exists, mut tags } = request;
+        let database =
+            Arc::clone(&writable(&self.cache.metadata(), &session.user, cx.database_of(&table)?)?.info);
+        let existing = self.describe_table(session, &database.name, &table.name).await?;
+        let names = column_names(first, existing.as_ref());
+        let template = InsertTemplate::for_table(
+            table.clone(),
+            Some(names.clone()),
+            names.len(),
+            &self.insert_context(cx),
+        )?;
+        match (&existing, if_exists) {
+            (None, _) if creates => {}
+            (None, _) => return Err(self.no_such_table(&database.name, &table).await),
+            (Some(_), IfExists::Append) => return Ok(Ingest { template, created: None }),
+            (Some(_), IfExists::Fail) => {
+                return Err(Error::with(Code::TableExists, &table.name).hint("append to it, or replace it"));
+            }
+            (Some(old), IfExists::Replace) if old.table_type == TableType::Child => {
+                return Err(
+                    Error::not_supported("replacing a child table").hint("DELETE its rows, then append")
+                );
+            }
+            (Some(old), IfExists::Replace) if tags.is_empty() => {
+                tags.extend(old.schema.tags.iter().map(|tag| tag.name.clone()))
+            }
+            (Some(_), IfExists::Replace) => {}
+        }
+        let key = existing.as_ref().and_then(|old| old.schema.key()).map(|key| key.name.as_str());
+        let definition = Definition::infer(table.clone(), &names, first.columns(), &tags, key)?;
+        // Concurrent loads may all find the table missing.
+        let create = definition.create_statement(if_exists == IfExists::Append)?;
+        self.dry_run(cx, &template, PlannedTable::new(database, definition.schema()), first).await?;
+        if existing.is_some() {
+            self.execute_parsed(
+                session,
+                cx,
+                Statement::DropTables(vec![DropTable { if_exists: true, name: table }]),
+            )
+            .await?;
+        }
+        self.execute_parsed(session, cx, create).await?;
+        Ok(Ingest { template, created: Some(definition) })
+    }
+
+    /// Writes a batch. A table that this load created is widened for longer strings.
+    ///
+    /// # Errors
+    /// As [`Self::execute_many`].
+    pub async fn ingest(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        ingest: &mut Ingest,
+        batch: &RecordBatch,
+        progress: &mut LoadProgress,
+    ) -> Result<()> {
+        if let Some(definition) = &mut ingest.created {
+            for alter in definition.widen(batch.columns()) {
+                self.execute_parsed(session, cx, alter).await?;
+            }
+        }
+        self.insert_chunks(session, cx, &ingest.template, &Binding::new(batch.columns().to_vec())?, progress)
+            .await
+    }
+
+    async fn dry_run(
+        &self,
+        cx: &StatementContext,
+        template: &InsertTemplate,
+        mut table: PlannedTable,
+        batch: &RecordBatch,
+    ) -> Result<()> {
+        template.describe(None, &mut table)?;
+        let binding = Binding::new(batch.columns().to_vec())?;
+        let mut rows_before = 0;
+        for chunk in chunks(template, &binding) {
+            let (rows, bytes) = (chunk.rows(), template.planning_bytes(&chunk));
+            let _memory = self.reserve_request(bytes).await?;
+            run_planning(bytes, || {
+                template.plan(&[chunk], rows_before, &self.insert_context(cx), &mut table)
+            })?;
+            rows_before += rows;
+        }
+        Ok(())
+    }
+}
+
+/// The name of each field, or its lower-case form if the table has only that.
+fn column_names(batch: &RecordBatch, table: Option<&TableDescription>) -> Vec<String> {
+    let is_known = |name: &str| {
+        name == "tbname"
+            || table.is_some_and(|table| table.schema.column(name).or(table.schema.tag(name)).is_some())
+    };
+    let names =
+        batch.schema_ref().fields().iter().map(|field| (field.name(), field.name().to_ascii_lowercase()));
+    names
+        .map(|(exact, folded)| if !is_known(exact) && is_known(&folded) { folded } else { exact.clone() })
+        .collect()
+}
+
+/// A catalog with just the table that is about to be created.
+struct PlannedTable(InsertTarget);
+
+impl PlannedTable {
+    fn new(database: Arc<DatabaseInfo>, schema: TableSchema) -> Self {
+        let schema = Arc::new(schema);
+        let kind = if schema.tags.is_empty() {
+            TargetKind::Normal(schema)
+        } else {
+            let (uid, name) = (TableUid::default(), String::new());
+            TargetKind::Stable(Arc::new(StableInfo { uid, name, schema, create_time_ns: 0, comment: None }))
+        };
+        Self(InsertTarget { database, kind })
+    }
+}
+
+impl InsertCatalog for PlannedTable {
+    fn target(&mut self, _: &ObjectName, _: Option<&ObjectName>) -> Result<InsertTarget> {
+        Ok(self.0.clone())
+    }
+
+    fn check_children(&mut self, _: &DatabaseInfo, _: TableUid, _: &[&str]) -> Result<()> {
+        Ok(())
+    }
+}

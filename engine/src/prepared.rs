@@ -1,0 +1,258 @@
+//! Prepared statements. They hold no plan and no privilege: each execution resolves and authorizes its names again.
+
+use model::{Code, Error, Result, Zone};
+use query::ast::{ObjectName, Statement};
+use query::binding::{Binding, ParameterInfo, Role, check_count};
+use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
+use query::parser::{self, ParseOptions};
+use query::plan::OutputColumn;
+
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::session::{Session, StatementContext};
+use crate::write::LoadProgress;
+
+/// A statement that can be executed many times. It keeps the current database and the time zone of its preparation.
+pub struct PreparedStatement {
+    body: Body,
+    parameters: Vec<ParameterInfo>,
+    database: Option<String>,
+    zone: Zone,
+}
+
+enum Body {
+    /// An INSERT with parameters.
+    Template(Box<InsertTemplate>),
+    /// A statement that returns rows and changes nothing.
+    Read(String),
+    Other(String),
+}
+
+impl PreparedStatement {
+    /// One for each `?`, in order.
+    pub fn parameters(&self) -> &[ParameterInfo] {
+        &self.parameters
+    }
+
+    /// Whether it is an INSERT.
+    pub fn is_insert(&self) -> bool {
+        match &self.body {
+            Body::Template(_) => true,
+            Body::Read(sql) | Body::Other(sql) => parser::is_insert(sql),
+        }
+    }
+
+    /// Whether it is a query, SHOW, DESCRIBE or EXPLAIN.
+    pub fn returns_rows(&self) -> bool {
+        matches!(self.body, Body::Read(_))
+    }
+
+    /// An estimate of its size in memory.
+    pub fn bytes(&self) -> usize {
+        let text = match &self.body {
+            // A literal of two bytes becomes a slot of about 64.
+            Body::Template(template) => template.sql().len() * 32,
+            Body::Read(sql) | Body::Other(sql) => sql.len(),
+        };
+        size_of::<Self>() + text + 2 * size_of_val(self.parameters.as_slice())
+    }
+
+    fn context(&self, engine: &Engine) -> StatementContext {
+        engine.context(self.database.clone(), self.zone)
+    }
+}
+
+impl Engine {
+    /// Prepares any statement. SELECT, INSERT and DELETE may have parameters.
+    ///
+    /// # Errors
+    /// If the syntax is invalid, or an INSERT with parameters does not match a table that the user may write.
+    pub async fn prepare_statement(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+    ) -> Result<PreparedStatement> {
+        let count = parser::count_parameters(sql, self.sql_bytes_max())?;
+        let mut parameters = vec![ParameterInfo::untyped(Role::Constant); count];
+        let body = if !parser::is_insert(sql) {
+            match self.parse_unbound(sql, count)? {
+                Statement::Query(_)
+                | Statement::Explain { .. }
+                | Statement::Show(_)
+                | Statement::Describe(_) => Body::Read(sql.to_owned()),
+                _ => Body::Other(sql.to_owned()),
+            }
+        } else if count == 0 {
+            Body::Other(sql.to_owned())
+        } else {
+            let prepare = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
+                let template = InsertTemplate::parse(sql, context)?.with_current_columns(catalog)?;
+                Ok((template.describe(None, catalog)?, template))
+            };
+            let (described, template) =
+                self.with_insert_catalog(session, cx, prepare, |_| Vec::new()).await?;
+            parameters = described;
+            Body::Template(Box::new(template))
+        };
+        Ok(PreparedStatement { body, parameters, database: cx.database.clone(), zone: cx.zone })
+    }
+
+    fn parse_unbound(&self, sql: &str, parameters: usize) -> Result<Statement> {
+        match parameters {
+            0 => parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() }),
+            _ => parser::parse_prepared(sql, None),
+        }
+    }
+
+    /// The current types of the parameters, given the `table` that is bound to `INSERT INTO ?`.
+    ///
+    /// # Errors
+    /// If the statement does not match a table that the user may write.
+    pub async fn describe_parameters(
+        &self,
+        session: &Session,
+        statement: &PreparedStatement,
+        table: Option<&str>,
+    ) -> Result<Vec<ParameterInfo>> {
+        let Body::Template(template) = &statement.body else { return Ok(statement.parameters.clone()) };
+        let cx = statement.context(self);
+        self.with_insert_catalog(session, &cx, |_, catalog| template.describe(table, catalog), |_| Vec::new())
+            .await
+    }
+
+    /// The columns of the result, assuming NULL for each parameter. Empty if the statement changes something, or cannot
+    /// be planned without its values.
+    ///
+    /// # Errors
+    /// If a query is invalid or not authorized.
+    pub async fn describe_result(
+        &self,
+        session: &Session,
+        statement: &PreparedStatement,
+    ) -> Result<Vec<OutputColumn>> {
+        let Body::Read(sql) = &statement.body else { return Ok(Vec::new()) };
+        let cx = statement.context(self);
+        let columns = match self.parse_unbound(sql, statement.parameters.len())? {
+            Statement::Query(query) => self.query_columns(session, &cx, *query).await,
+            mut other => {
+                if let Statement::Explain { analyze, .. } = &mut other {
+                    *analyze = false;
+                }
+                self.execute_parsed(session, &cx, other).await.map(|outcome| match outcome {
+                    Outcome::Rows(result) => result.query.columns,
+                    _ => Vec::new(),
+                })
+            }
+        };
+        // An error that does not come from the assumed values recurs at execution.
+        if statement.parameters.is_empty() { columns } else { Ok(columns.unwrap_or_default()) }
+    }
+
+    /// Executes a statement. An INSERT validates all rows before it writes any, a DELETE runs once for each row, and a
+    /// query takes exactly one row.
+    ///
+    /// # Errors
+    /// As [`Self::execute`], and if the values do not match the parameters.
+    pub async fn execute_prepared(
+        &self,
+        session: &Session,
+        statement: &PreparedStatement,
+        bindings: &[Binding],
+    ) -> Result<Outcome> {
+        let expected = statement.parameters.len();
+        if bindings.is_empty() {
+            check_count(expected, 0)?;
+        }
+        bindings.iter().try_for_each(|binding| check_count(expected, binding.arrays().len()))?;
+        let cx = statement.context(self);
+        match &statement.body {
+            Body::Template(template) => {
+                self.insert_bound(session, &cx, template, bindings, 0).await.map(Outcome::Affected)
+            }
+            Body::Read(sql) | Body::Other(sql) if expected == 0 => self.execute(session, &cx, sql).await,
+            Body::Read(sql) => self.execute_row(session, &cx, sql, single_row(bindings)?).await,
+            Body::Other(_) => {
+                let mut progress = LoadProgress::default();
+                for binding in bindings {
+                    self.execute_many(session, statement, binding, &mut progress).await?;
+                }
+                Ok(Outcome::Affected(progress.affected))
+            }
+        }
+    }
+
+    /// Executes an INSERT or DELETE for any number of rows, in bounded memory.
+    ///
+    /// # Errors
+    /// As [`Self::execute_prepared`]. `progress` then counts the rows that took effect before the error.
+    pub async fn execute_many(
+        &self,
+        session: &Session,
+        statement: &PreparedStatement,
+        binding: &Binding,
+        progress: &mut LoadProgress,
+    ) -> Result<()> {
+        check_count(statement.parameters.len(), binding.arrays().len())?;
+        let cx = statement.context(self);
+        match &statement.body {
+            Body::Template(template) => self.insert_chunks(session, &cx, template, binding, progress).await,
+            Body::Read(_) => Err(Error::with(Code::InvalidOperation, "the statement returns rows")
+                .hint("execute it as a query")),
+            Body::Other(sql) => {
+                for row in 0..binding.rows() {
+                    if let Outcome::Affected(count) =
+                        self.execute_row(session, &cx, sql, &binding.slice(row..row + 1)).await?
+                    {
+                        progress.affected += count;
+                    }
+                    progress.rows += 1;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    async fn execute_row(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+        row: &Binding,
+    ) -> Result<Outcome> {
+        let bytes: usize = row.arrays().iter().flat_map(query::binding::value_lengths).sum();
+        let bytes_max = self.sql_bytes_max();
+        if bytes > bytes_max {
+            return Err(Error::with(
+                Code::SqlTooLong,
+                format!("the parameters have {bytes} bytes, at most {bytes_max} are allowed"),
+            ));
+        }
+        self.execute_parsed(session, cx, parser::parse_prepared(sql, Some(row.constants(0)?))?).await
+    }
+
+    /// Inserts arrays into the named `columns` of an existing table, or else into all of them.
+    ///
+    /// # Errors
+    /// As [`Self::execute_prepared`].
+    pub async fn insert_arrays(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        table: ObjectName,
+        columns: Option<Vec<String>>,
+        rows: Binding,
+    ) -> Result<u64> {
+        let template =
+            InsertTemplate::for_table(table, columns, rows.arrays().len(), &self.insert_context(cx))?;
+        self.insert_bound(session, cx, &template, &[rows], 0).await
+    }
+}
+
+fn single_row(bindings: &[Binding]) -> Result<&Binding> {
+    let rows: usize = bindings.iter().map(Binding::rows).sum();
+    bindings.iter().find(|binding| rows == 1 && binding.rows() == 1).ok_or_else(|| {
+        Error::with(Code::InvalidParameters, format!("{rows} rows are bound to a query"))
+            .hint("bind one row for each execution")
+    })
+}

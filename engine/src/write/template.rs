@@ -1,0 +1,83 @@
+//! Executes an INSERT with bound rows.
+
+use model::Result;
+use query::binding::Binding;
+use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use super::insert::mentions_clock;
+use crate::engine::Engine;
+use crate::session::{Session, StatementContext};
+
+/// The planning memory for one chunk of a bulk load.
+const CHUNK_BYTES: usize = 16 << 20;
+const CHUNK_ROWS: usize = 65_536;
+/// A larger plan takes long enough to delay the other requests of its thread.
+const INLINE_BYTES_MAX: usize = 1 << 20;
+
+/// How far a bulk load has come.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LoadProgress {
+    /// Bound rows that have been executed.
+    pub rows: usize,
+    /// Rows written or deleted.
+    pub affected: u64,
+}
+
+impl Engine {
+    /// Validates all rows, then writes them.
+    pub(crate) async fn insert_bound(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        template: &InsertTemplate,
+        bindings: &[Binding],
+        rows_before: usize,
+    ) -> Result<u64> {
+        let bytes = bindings.iter().map(|binding| template.planning_bytes(binding)).sum();
+        let _memory = self.reserve_request(bytes).await?;
+        let plan = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
+            run_planning(bytes, || template.plan(bindings, rows_before, context, catalog))
+        };
+        let plan = self.with_insert_catalog(session, cx, plan, |_| template.table_names(bindings)).await?;
+        self.write_plan(session, plan, cx.now_ns, || mentions_clock(template.sql())).await
+    }
+
+    /// Writes any number of rows in chunks of bounded size.
+    pub(crate) async fn insert_chunks(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        template: &InsertTemplate,
+        binding: &Binding,
+        progress: &mut LoadProgress,
+    ) -> Result<()> {
+        for chunk in chunks(template, binding) {
+            let rows = chunk.rows();
+            progress.affected += self.insert_bound(session, cx, template, &[chunk], progress.rows).await?;
+            progress.rows += rows;
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn chunks(template: &InsertTemplate, binding: &Binding) -> impl Iterator<Item = Binding> {
+    let mut start = 0;
+    std::iter::from_fn(move || {
+        let mut chunk = binding.slice(start..binding.rows().min(start + CHUNK_ROWS));
+        while chunk.rows() > 1 && template.planning_bytes(&chunk) > CHUNK_BYTES {
+            chunk = chunk.slice(0..chunk.rows() / 2);
+        }
+        start += chunk.rows();
+        (chunk.rows() > 0).then_some(chunk)
+    })
+}
+
+/// Runs `plan`. If it is large, this thread's other tasks move to another thread meanwhile.
+pub(crate) fn run_planning<T>(bytes: usize, plan: impl FnOnce() -> T) -> T {
+    if bytes > INLINE_BYTES_MAX && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        tokio::task::block_in_place(plan)
+    } else {
+        plan()
+    }
+}
