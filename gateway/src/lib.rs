@@ -11,6 +11,7 @@
 //! 4. `batch`, `state`: what the protocols share.
 
 mod batch;
+mod flight;
 mod http;
 mod influxdb;
 mod ingest;
@@ -22,6 +23,7 @@ mod routes;
 mod state;
 mod ws;
 
+pub use flight::FlightSqlServer;
 pub use monitoring::install_metrics;
 pub use routes::serve;
 pub use state::Settings;

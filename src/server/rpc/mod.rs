@@ -71,6 +71,7 @@ pub async fn serve(
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             known,
         ))
+        .add_service(gateway::FlightSqlServer::new(Arc::clone(&engine)))
         .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), engine.shutting_down())
         .await
         .map_err(|e| Error::text(Code::Io, format!("the gRPC listener failed: {e}")).caused_by(e))

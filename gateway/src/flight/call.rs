@@ -1,0 +1,107 @@
+//! The session and settings of one call, and its errors.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use arrow_flight::sql::{Any, Command};
+use engine::{Engine, Session, StatementContext};
+use model::{Code, Error, Result, Zone};
+use parking_lot::Mutex;
+use prost::Message as _;
+use tonic::{Request, Status};
+
+use super::registry::Registry;
+use crate::http::{Authorization, parse_zone};
+
+/// What USE has set for the token of a handshake.
+pub(super) type CurrentDatabase = Arc<Mutex<Option<String>>>;
+
+pub(super) struct Call {
+    pub engine: Arc<Engine>,
+    pub session: Session,
+    pub cx: StatementContext,
+    /// Absent if a header names the database, or there was no handshake.
+    current: Option<CurrentDatabase>,
+}
+
+impl Call {
+    pub fn new<T>(
+        engine: &Arc<Engine>,
+        logins: &Registry<CurrentDatabase>,
+        request: &Request<T>,
+    ) -> Result<Self> {
+        let session =
+            request.extensions().get::<Session>().ok_or_else(|| Error::of(Code::AuthFailure))?.clone();
+        let header = |name| {
+            let value = request.metadata().get(name).filter(|value| !value.is_empty());
+            value.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
+        };
+        let zone = header("timezone").map_or(Ok(Zone::UTC), |text| parse_zone("timezone", &text))?;
+        let database = header("database");
+        let current = match authorization(request)? {
+            Authorization::Token(token) if database.is_none() => logins.get(&session.user, token.as_bytes()),
+            _ => None,
+        };
+        let cx = engine.context(database.or_else(|| current.as_ref()?.lock().clone()), zone);
+        Ok(Self { engine: Arc::clone(engine), session, cx, current })
+    }
+
+    pub fn use_database(&self, name: String) -> Result<()> {
+        match &self.current {
+            Some(current) => *current.lock() = Some(name),
+            None if self.cx.database == Some(name) => {}
+            None => {
+                return Err(Error::with(
+                    Code::InvalidOperation,
+                    "USE needs a handshake, and no database header",
+                )
+                .hint("set the database header, or write db.table"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The database that a command names as its schema, or else the current one.
+    pub fn database(&self, schema: Option<String>) -> Result<String> {
+        let database = schema.filter(|name| !name.is_empty()).or_else(|| self.cx.database.clone());
+        database.ok_or_else(|| {
+            Error::of(Code::DatabaseNotSpecified).hint("set the database header, or name it as the schema")
+        })
+    }
+}
+
+pub(super) fn authorization<T>(request: &Request<T>) -> Result<Authorization> {
+    Ok(Authorization::parse(request.metadata().get("authorization").map_or(&[], |value| value.as_bytes()))?)
+}
+
+pub(super) fn decode_command(bytes: &[u8]) -> Result<Command> {
+    Command::try_from(Any::decode(bytes).map_err(malformed)?).map_err(malformed)
+}
+
+pub(super) fn unsupported(command: &Command) -> Error {
+    Error::not_supported(command.type_url()).hint("docs/flight-sql.md lists the supported commands")
+}
+
+pub(super) fn malformed(detail: impl Display) -> Error {
+    Error::with(Code::BadRequest, detail).hint("send Flight SQL commands and valid Arrow IPC")
+}
+
+pub(super) fn transport_error(status: Status) -> Error {
+    match status.code() {
+        tonic::Code::OutOfRange | tonic::Code::ResourceExhausted => {
+            Error::with(Code::RequestTooLarge, status.message())
+        }
+        _ => malformed(status.message()),
+    }
+}
+
+/// The status has no details, because Flight clients would read them as a `google.rpc.Status`.
+pub(super) fn status(error: Error) -> Status {
+    let native = proto::status::to_status(&error);
+    let code = match error.code() {
+        Code::AuthFailure | Code::UserDisabled => tonic::Code::Unauthenticated,
+        code if code.may_retry() => tonic::Code::Unavailable,
+        _ => native.code(),
+    };
+    Status::new(code, native.message())
+}

@@ -1,0 +1,23 @@
+//! Arrow Flight SQL, served on the gRPC port.
+//!
+//! Each layer imports only those below it:
+//!
+//! 1. `auth`: authenticates a call before its body is read.
+//! 2. `service`: dispatches the commands.
+//! 3. `statement`, `ingest`, `catalog`, `server_info`: the commands.
+//! 4. `upload`, `result`, `call`, `registry`, `schema`, `ipc`: streams, state and encodings.
+
+mod auth;
+mod call;
+mod catalog;
+mod ingest;
+mod ipc;
+mod registry;
+mod result;
+mod schema;
+mod server_info;
+mod service;
+mod statement;
+mod upload;
+
+pub use auth::FlightSqlServer;
