@@ -9,6 +9,7 @@ use super::connection::Connection;
 use super::login::Login;
 use super::reply::Reply;
 use super::request::Request;
+use super::stmt::{self, Statements};
 use super::transport::{Lane, Protocol};
 use super::{query, schemaless, session};
 use crate::state::Gateway;
@@ -18,11 +19,13 @@ const STATUS_SERVICE_OK: u8 = 2;
 /// A socket for SQL statements and writes.
 pub(super) struct SqlSocket {
     connection: Connection,
+    statements: Statements,
 }
 
 impl Protocol for SqlSocket {
     fn new(gateway: Gateway, login: Arc<Login>) -> Self {
-        Self { connection: Connection::new(gateway, login) }
+        let statements = Statements::new(gateway.settings.body_bytes_max);
+        Self { connection: Connection::new(gateway, login), statements }
     }
 
     fn lane(request: &Request) -> Option<Lane> {
@@ -31,6 +34,7 @@ impl Protocol for SqlSocket {
             "fetch" | "fetch_block" | "fetch_raw_block" | "num_fields" | "free_result" => {
                 Some(Lane::Result(request.resource))
             }
+            action if stmt::is_action(action) => Some(Lane::Statement(request.resource)),
             _ => None,
         }
     }
@@ -71,6 +75,12 @@ impl SqlSocket {
             "insert" => schemaless::insert(connection, session, request).await,
             "write_raw" => {
                 Err(Error::not_supported("writing raw TMQ messages").hint("use `tidemark replicate`"))
+            }
+            "write_raw_block" | "write_raw_block_with_fields" => {
+                Box::pin(stmt::write_raw_block(connection, &self.statements, session, request)).await
+            }
+            action if stmt::is_action(action) => {
+                Box::pin(stmt::handle(connection, &self.statements, session, request)).await
             }
             _ => Err(request.unknown_action()),
         }

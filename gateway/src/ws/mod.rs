@@ -18,6 +18,7 @@ mod request;
 mod results;
 mod schemaless;
 mod session;
+mod stmt;
 mod tmq;
 mod transport;
 

@@ -110,6 +110,11 @@ pub(super) fn error_frame(request: &Request, error: &Error) -> Frame {
         action @ ("assignment" | "committed" | "position") => json!({ action: [] }),
         "list_topics" => json!({ "topics": [] }),
         "insert" => json!({ "affected_rows": 0, "total_rows": 0 }),
+        "prepare" | "stmt2_prepare" => json!({ "stmt_id": id, "is_insert": false }),
+        // Connectors match the replies of a statement by its id.
+        "init" | "set_table_name" | "set_tags" | "bind" | "add_batch" | "exec" | "get_tag_fields"
+        | "get_col_fields" | "use_result" | "close" => json!({ "stmt_id": id }),
+        action if action.starts_with("stmt") => json!({ "stmt_id": id }),
         _ => json!({}),
     };
     json_frame(request, Some(error), &fields.to_string())

@@ -8,6 +8,11 @@ fn python_connector() {
 }
 
 #[test]
+fn prepared_statements() {
+    pytest(&Server::start(), "test_ws_stmt.py");
+}
+
+#[test]
 fn replayed_queries() {
     pytest(&Server::start(), "test_ws_replay.py");
 }

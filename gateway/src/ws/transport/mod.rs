@@ -22,6 +22,7 @@ use crate::state::Gateway;
 pub(super) enum Lane {
     Session,
     Result(u64),
+    Statement(u64),
 }
 
 /// The actions of a route, and their state for one socket.

@@ -1,0 +1,96 @@
+use arrow::array::ArrayRef;
+use arrow::util::display::array_value_to_string;
+use model::{Code, DataType};
+use query::binding::{ParameterInfo, Role};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::*;
+
+type Format = fn(&[u8], &mut Budget) -> Result<Vec<ArrayRef>>;
+
+fn hex(text: &str) -> Vec<u8> {
+    let digits = String::from_iter(text.split_whitespace());
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
+}
+
+fn flatten(rows: Vec<Rows>) -> Vec<ArrayRef> {
+    rows.into_iter().flat_map(|rows| [rows.names, rows.tags, rows.columns]).flatten().collect()
+}
+
+fn json(body: &[u8], budget: &mut Budget) -> Result<Vec<ArrayRef>> {
+    let binary =
+        ParameterInfo { data_type: Some(DataType::Varbinary(8)), ..ParameterInfo::untyped(Role::Column) };
+    json_values(body, &[binary], budget)
+}
+
+/// A message of each format, and its values column by column.
+fn samples() -> [(Format, Vec<u8>, &'static str); 5] {
+    let block = hex(include_str!("../../../../../tests/clients/frames/raw_block.hex"));
+    let values = r#"a涛𝄞, 01ff, {"k":1}, -123.45, 10000000000.0000000000, 0101000000000000000000f03f0000000000000040, dead,"#;
+    [
+        (raw_block, block.clone(), values),
+        (
+            |body, budget| table_block(body, true, budget).map(|block| block.arrays),
+            [hex("02000000 0100 74"), block, vec![0; 7 * 72]].concat(),
+            values,
+        ),
+        (
+            |body, budget| by_table(body, budget).map(flatten),
+            hex(include_str!("../../../../../tests/clients/frames/node_stmt2_bind.hex")),
+            "d1,d1 1,1 bj,bj 1700000000000,1700000000001 1, 1.5,2.5 a,",
+        ),
+        (
+            |body, budget| by_parameter(body, budget).map(flatten),
+            hex(include_str!("../../../../../tests/clients/frames/java_stmt2_bind_exec.hex")),
+            "d0,d1 1,1 bj,bj 1700000000000,1700000000001 7,7 1.5,1.5 abc,abc",
+        ),
+        (
+            json,
+            br#"{"args":{"columns":[["0aFF","[1, 2]"],[1.5,null],["x",{}]]}}"#.to_vec(),
+            "0aff,0102 1.5, x,{}",
+        ),
+    ]
+}
+
+fn decode(format: Format, bytes: &[u8]) -> Result<String> {
+    let arrays = format(bytes, &mut Budget { used: 0, bytes_max: 1 << 20 })?;
+    let column = |array: &ArrayRef| {
+        Vec::from_iter((0..array.len()).map(|row| array_value_to_string(array, row).unwrap())).join(",")
+    };
+    Ok(Vec::from_iter(arrays.iter().map(column)).join(" "))
+}
+
+#[test]
+fn connector_messages_are_decoded() {
+    for (format, bytes, expected) in samples() {
+        assert_eq!(decode(format, &bytes).unwrap(), expected);
+    }
+}
+
+#[test]
+fn repeated_offsets_count_against_the_budget() {
+    // 256 rows that all point at one value of 32 KiB.
+    let head = hex("01000000 00000000 00010000 01000000 00000000 0000000000000000 08 00000000 02800000");
+    let block = [head, vec![0; 256 * 4], hex("0080"), vec![b'x'; 32 << 10]].concat();
+    assert_eq!(decode(raw_block, &block).unwrap_err().code(), Code::RequestTooLarge);
+}
+
+#[test]
+fn fuzz_bind_data() {
+    let samples = samples();
+    let mut rng = StdRng::seed_from_u64(1);
+    for case in 0..std::env::var("FUZZ_CASES").map_or(10_000, |cases| cases.parse().unwrap()) {
+        let (format, mut bytes, _) = samples.choose(&mut rng).unwrap().clone();
+        for _ in 0..rng.random_range(1..4) {
+            let at = rng.random_range(0..bytes.len());
+            match rng.random_range(0..8) {
+                0 => bytes.truncate(at + 1),
+                1..4 => bytes[at] = rng.random(),
+                _ => bytes[at] = rng.random_range(0..22),
+            }
+        }
+        assert_ne!(decode(format, &bytes).map_err(|error| error.code()), Err(Code::Internal), "case={case}");
+    }
+}
