@@ -76,14 +76,15 @@ fn keys(schema: &TableSchema, placed: &[(usize, ColumnId, ArrayRef)]) -> Result<
     RowKeys::of(values).ok_or_else(|| Error::of(Code::KeyType))
 }
 
-/// Texts within their declared length.
+/// Checks text and binary values against their declared length.
 fn check_lengths(data_type: DataType, values: &ArrayRef, name: &str) -> Result<()> {
-    let Some(texts) = values.as_string_opt::<i32>() else { return Ok(()) };
-    if texts.iter().flatten().all(|text| data_type.fits(text)) {
-        Ok(())
-    } else {
-        Err(Error::with(Code::ValueTooLong, name))
-    }
+    let fits = values
+        .as_string_opt::<i32>()
+        .is_none_or(|texts| texts.iter().flatten().all(|text| data_type.fits(text)))
+        && values
+            .as_binary_opt::<i32>()
+            .is_none_or(|blobs| blobs.iter().flatten().all(|bytes| data_type.fits_bytes(bytes)));
+    if fits { Ok(()) } else { Err(Error::with(Code::ValueTooLong, name)) }
 }
 
 /// Checks that runs rise, cover all rows and are within the time that is accepted as of `as_of_ns`.
@@ -141,7 +142,7 @@ pub(crate) fn ticks(values: &ArrayRef) -> Option<&[i64]> {
 mod tests {
     use std::sync::Arc;
 
-    use arrow_array::{Decimal128Array, TimestampMillisecondArray};
+    use arrow_array::{BinaryArray, Decimal128Array, TimestampMillisecondArray};
 
     use super::*;
 
@@ -160,6 +161,15 @@ mod tests {
         assert_eq!(refusal(1, 3), Some(Code::WrongValueType));
         for value in [10_000, -10_000, i128::MIN] {
             assert_eq!(refusal(value, 2), Some(Code::DecimalOverflow));
+        }
+    }
+
+    #[test]
+    fn overlong_binary_values_are_refused() {
+        let values: ArrayRef = Arc::new(BinaryArray::from_opt_vec(vec![None, Some(b"abc")]));
+        for sized in [DataType::Varbinary, DataType::Geometry] {
+            check_lengths(sized(3), &values, "v").unwrap();
+            assert_eq!(check_lengths(sized(2), &values, "v").unwrap_err().code(), Code::ValueTooLong);
         }
     }
 }
