@@ -76,6 +76,14 @@ def test_create_database_is_idempotent_and_other_influxql_is_refused(http, sql):
     assert sql(f"SELECT v FROM `{name}`.m") == [[1]]
 
 
+def test_created_database_keeps_points_one_nanosecond_apart(http, sql):
+    client = version_1(http)
+    client.create_database("nanos")
+    [[now]] = sql("SELECT CAST(NOW() AS BIGINT)")
+    client.write_points([f"m v={n} {now}00000{n}" for n in (1, 2)], database="nanos", protocol="line")
+    assert sql("SELECT v FROM nanos.m ORDER BY _ts") == [[1], [2]]
+
+
 def test_telegraf_creates_a_missing_database(http):
     url = f"http://{http}/write?db=telegraf&rp=autogen&consistency=any&u=root&p=taosdata"
     missing = requests.post(url, "m v=1")

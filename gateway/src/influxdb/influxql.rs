@@ -1,6 +1,6 @@
 //! The two InfluxQL statements that writers send before they write.
 
-use model::{Code, Error, Result};
+use model::{Code, DatabaseOptions, Error, Precision, Result};
 use query::ast::{Show, Statement};
 use query::parser::is_system_database;
 
@@ -24,7 +24,9 @@ fn statement(text: &str) -> Option<Statement> {
         return what.eq_ignore_ascii_case("DATABASES").then_some(Statement::Show(show));
     }
     let name = identifier(after_keyword(after_keyword(text, "CREATE")?, "DATABASE")?)?;
-    Some(Statement::CreateDatabase { if_not_exists: true, name, options: Box::default() })
+    // InfluxDB stores nanoseconds. With a coarser precision, its clients' points would overwrite each other.
+    let options = Box::new(DatabaseOptions { precision: Precision::Ns, ..DatabaseOptions::default() });
+    Some(Statement::CreateDatabase { if_not_exists: true, name, options })
 }
 
 fn after_keyword<'a>(text: &'a str, keyword: &str) -> Option<&'a str> {
