@@ -31,7 +31,7 @@ pub struct Engine {
     pub(crate) storage_memory: Arc<VnodeMemory>,
     pub(crate) limits: Limits,
     pub(crate) queries: QueryRuntime,
-    auth: Authenticator,
+    pub(crate) auth: Authenticator,
     pub(crate) compactions: Compactions,
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,

@@ -17,6 +17,7 @@ mod auth;
 mod clock;
 mod compactions;
 mod config;
+mod connections;
 mod ddl;
 mod engine;
 mod execution;

@@ -5,13 +5,14 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::{Clock as _, Code, Error, Origin, Result, Version, Zone};
 use query::ast::ObjectName;
 use tokio::sync::Notify;
 
 use crate::clock::SystemClock;
+use crate::connections::Registration;
 use crate::routing::CatalogCache;
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
@@ -34,23 +35,28 @@ struct State {
     proof: Proof,
     cache: CatalogCache,
     clock: Arc<SystemClock>,
-    last_used_ns: AtomicI64,
+    registration: Registration,
     is_logged_out: AtomicBool,
     logged_out: Notify,
 }
 
 impl Session {
-    pub(crate) fn new(user: &str, proof: Proof, cache: CatalogCache, clock: Arc<SystemClock>) -> Self {
-        let last_used_ns = clock.now_ns().into();
+    pub(crate) fn new(
+        registration: Registration,
+        proof: Proof,
+        cache: CatalogCache,
+        clock: Arc<SystemClock>,
+    ) -> Self {
+        let user = Arc::clone(&registration.connection.user);
         let state = State {
             proof,
             cache,
             clock,
-            last_used_ns,
+            registration,
             is_logged_out: false.into(),
             logged_out: Notify::new(),
         };
-        Self { user: user.into(), origin: Origin::Client, state: Arc::new(state) }
+        Self { user, origin: Origin::Client, state: Arc::new(state) }
     }
 
     /// Checks that the session has not ended.
@@ -99,7 +105,7 @@ impl Session {
         (Arc::strong_count(&self.state) == 1).then(|| {
             // Pairs with the release in `Arc::drop`, which follows the last holder's store.
             std::sync::atomic::fence(Ordering::Acquire);
-            self.state.last_used_ns.load(Ordering::Relaxed)
+            self.state.registration.connection.last_used_ns.load(Ordering::Relaxed)
         })
     }
 
@@ -124,7 +130,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.state.last_used_ns.store(self.state.clock.now_ns(), Ordering::Relaxed);
+        self.state.registration.connection.last_used_ns.store(self.state.clock.now_ns(), Ordering::Relaxed);
     }
 }
 

@@ -17,6 +17,7 @@ use self::failure_log::FailureLog;
 use self::passwords::{Attempt, Passwords};
 use self::session_table::SessionTable;
 use crate::clock::SystemClock;
+use crate::connections::{Connection, Connections};
 use crate::routing::{CatalogCache, MnodeClient};
 use crate::session::{Proof, Session};
 
@@ -50,6 +51,7 @@ pub(crate) struct Authenticator {
     passwords: Passwords,
     sessions: SessionTable,
     failures: FailureLog,
+    connections: Arc<Connections>,
 }
 
 impl Authenticator {
@@ -59,6 +61,7 @@ impl Authenticator {
             mnode,
             failures: FailureLog::new(Arc::clone(&clock)),
             clock,
+            connections: Arc::default(),
             passwords: Passwords::new(&secret::random_bytes(), GUESS_INTERVAL),
             sessions: SessionTable::new(idle_timeout, SESSIONS_PER_USER_MAX),
         }
@@ -100,6 +103,11 @@ impl Authenticator {
         }
     }
 
+    pub fn connections(&self) -> Vec<Arc<Connection>> {
+        self.sessions.sweep(self.clock.now_ns());
+        self.connections.list()
+    }
+
     async fn password(&self, user: &str, password: &str, peer: Option<SocketAddr>) -> Result<Session> {
         let login = self.failures.begin(user, peer);
         if user.len() + password.len() > CREDENTIAL_BYTES_MAX {
@@ -113,8 +121,10 @@ impl Authenticator {
             Err(Error::text(Code::Overloaded, "too many logins are waiting")
                 .hint("try again later, or use an API token"))
         });
-        delay_failure(login.finish(verified.and_then(|version| self.open(user, Proof::Password(version)))))
-            .await
+        delay_failure(
+            login.finish(verified.and_then(|version| self.open(user, peer, Proof::Password(version)))),
+        )
+        .await
     }
 
     fn api_token(&self, secret: &str, peer: Option<SocketAddr>) -> Result<Session> {
@@ -131,13 +141,14 @@ impl Authenticator {
             Some(_) if metadata.user(user).is_some_and(|user| !user.enable) => {
                 Err(Error::of(Code::UserDisabled))
             }
-            Some(token) => self.open(user, Proof::ApiToken { hash, version: token.credential_version }),
+            Some(token) => self.open(user, peer, Proof::ApiToken { hash, version: token.credential_version }),
         })
     }
 
     /// Fails if the credential has changed since it was verified.
-    fn open(&self, user: &str, proof: Proof) -> Result<Session> {
-        let session = Session::new(user, proof, self.cache.clone(), Arc::clone(&self.clock));
+    fn open(&self, user: &str, peer: Option<SocketAddr>, proof: Proof) -> Result<Session> {
+        let registration = self.connections.register(user, peer, self.clock.now_ns());
+        let session = Session::new(registration, proof, self.cache.clone(), Arc::clone(&self.clock));
         session.check_open().map(|()| session)
     }
 }

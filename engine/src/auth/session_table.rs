@@ -48,9 +48,7 @@ impl SessionTable {
         let (mut entries, user) = (self.entries.write(), &session.user);
         let is_full = entries.count(user) >= self.per_user_max;
         if is_full || now_ns.abs_diff(entries.swept_ns) >= SWEEP_INTERVAL_NS {
-            entries.by_token.retain(|_, session| self.is_live(session, now_ns));
-            entries.recount();
-            entries.swept_ns = now_ns;
+            self.remove_ended(&mut entries, now_ns);
         }
         if is_full {
             // An eighth at a time, so that few logins scan the table.
@@ -63,6 +61,17 @@ impl SessionTable {
         *entries.per_user.entry(Arc::clone(user)).or_default() += 1;
         entries.by_token.insert(token, session);
         Ok(())
+    }
+
+    /// Frees the sessions that have ended.
+    pub fn sweep(&self, now_ns: i64) {
+        self.remove_ended(&mut self.entries.write(), now_ns);
+    }
+
+    fn remove_ended(&self, entries: &mut Entries, now_ns: i64) {
+        entries.by_token.retain(|_, session| self.is_live(session, now_ns));
+        entries.recount();
+        entries.swept_ns = now_ns;
     }
 
     fn is_live(&self, session: &Session, now_ns: i64) -> bool {

@@ -3,6 +3,7 @@
 
 mod columns;
 mod compactions;
+mod connections;
 mod databases;
 mod descriptions;
 mod empty;
@@ -74,6 +75,8 @@ impl Engine {
             "ins_subscriptions" => self.ins_subscriptions(session).await?,
             "ins_transaction_details" => self.ins_transaction_details(session).await?,
             "perf_consumers" => self.perf_consumers(session).await?,
+            "perf_connections" => self.perf_connections(session),
+            "perf_apps" => self.perf_apps(session),
             "perf_trans" => self.perf_trans(session).await?,
             _ => SystemTable::new(
                 empty::TABLES.iter().find(|(empty, _)| *empty == name).ok_or_else(missing)?.1,

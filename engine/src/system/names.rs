@@ -29,6 +29,8 @@ const TABLES: &[&str] = &[
     "ins_variables",
     "ins_vgroups",
     "ins_vnodes",
+    "perf_apps",
+    "perf_connections",
     "perf_consumers",
     "perf_trans",
 ];
