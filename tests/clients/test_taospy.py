@@ -1,4 +1,4 @@
-"""taospy's REST connector, with pandas and SQLAlchemy."""
+"""taospy's REST connector, and pandas and SQLAlchemy over REST and WebSocket."""
 
 import importlib.util
 import sys
@@ -46,16 +46,20 @@ def test_errors(http, db):
         taosrest.connect(url=http, password="wrong").query("SELECT 1")
 
 
-def test_pandas(http, db):
-    with sqlalchemy.create_engine(f"taosrest://root:taosdata@{http}/{db}").connect() as connection:
+@pytest.fixture(params=["taosrest", "taosws"])
+def engine(request, http, db):
+    return sqlalchemy.create_engine(f"{request.param}://root:taosdata@{http}/{db}")
+
+
+def test_pandas(engine):
+    with engine.connect() as connection:
         frame = pandas.read_sql(sqlalchemy.text("SELECT * FROM meters ORDER BY ts"), connection)
     assert frame["ts"].dtype.kind == "M"
     assert frame.iloc[0].tolist()[1:] == [220, "涛", "north"]
     assert frame["volts"].isna().tolist() == [False, True]
 
 
-def test_reflection(http, db):
-    engine = sqlalchemy.create_engine(f"taosrest://root:taosdata@{http}/{db}")
+def test_reflection(engine, db):
     inspector = sqlalchemy.inspect(engine)
     assert db in inspector.get_schema_names()
     assert inspector.get_table_names(db) == ["meters", "events"]

@@ -16,3 +16,8 @@ fn taospy_with_pandas_and_sqlalchemy() {
 fn system_tables() {
     pytest(&Server::start(), "test_system_tables.py");
 }
+
+#[test]
+fn every_route_applies_the_same_grants() {
+    pytest(&Server::start(), "test_route_roles.py");
+}
