@@ -58,7 +58,7 @@ impl Engine {
         let memory = self.queries.memory().reservation("requests");
         memory.force_grow(text.len());
         let options = PointOptions { database, ttl_days: None, table_name_key: None, partial: false };
-        let decoder = SchemalessProtocol::Line(unit).decoder(text.into());
+        let decoder = SchemalessProtocol::WideLine(unit).decoder(text.into());
         Ok(self.write_points(session, options, Arc::new(decoder)).await?.written)
     }
 }

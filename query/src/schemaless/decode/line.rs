@@ -11,14 +11,21 @@ use super::value::leading_integer;
 use crate::schemaless::chunk::{Chunk, SeriesId};
 use crate::schemaless::point::{Field, PointError, PointResult, Scalar};
 
-pub(super) fn read(text: &[u8], from: usize, unit_ns: i64, chunk: &mut Chunk) -> Option<usize> {
-    let mut parser = LineParser { unit_ns, tags: Vec::new(), fields: Vec::new() };
+pub(super) fn read(
+    text: &[u8],
+    from: usize,
+    unit_ns: i64,
+    time_max: i128,
+    chunk: &mut Chunk,
+) -> Option<usize> {
+    let mut parser = LineParser { unit_ns, time_max, tags: Vec::new(), fields: Vec::new() };
     read_lines(text, from, chunk, |reader, chunk| parser.line(reader, chunk))
 }
 
 /// Its buffers are reused from line to line.
 struct LineParser<'a> {
     unit_ns: i64,
+    time_max: i128,
     tags: Vec<Field<'a>>,
     fields: Vec<Field<'a>>,
 }
@@ -30,9 +37,9 @@ impl<'a> LineParser<'a> {
         self.fields(reader)?;
         reader.skip_blanks();
         let time_offset = reader.at;
-        let time = timestamp(reader)?;
+        let time = timestamp(reader, self.time_max)?;
         reader.complete()?;
-        let time_ns = (time != 0).then(|| i128::from(time) * i128::from(self.unit_ns));
+        let time_ns = (time != 0).then(|| time.saturating_mul(self.unit_ns.into()));
         chunk.add_row(series, &self.fields, time_ns, time_offset)
     }
 
@@ -104,20 +111,25 @@ fn up_to_unescaped_space(text: &[u8]) -> &[u8] {
 }
 
 /// Reads the rest of the line. A missing timestamp is 0.
-fn timestamp(reader: &mut Reader<'_>) -> PointResult<i64> {
+fn timestamp(reader: &mut Reader<'_>, time_max: i128) -> PointResult<i128> {
     if let Some((time, length)) = leading_integer(reader.rest())
         && matches!(reader.rest().get(length), None | Some(b'\n' | b'\r'))
     {
         reader.at += length;
-        return Ok(time);
+        return Ok(time.into());
     }
     let start = reader.at;
     match reader.word()? {
         _ if !reader.at_line_end() => Err(malformed("unexpected text after the timestamp", reader.at)),
         "" => Ok(0),
-        text => text.parse().map_err(|_| {
-            malformed(format_args!("{text:?} is not a valid timestamp: write a signed 64-bit integer"), start)
-        }),
+        text => {
+            text.parse().ok().filter(|time| (i64::MIN.into()..=time_max).contains(time)).ok_or_else(|| {
+                malformed(
+                    format_args!("{text:?} is not a valid timestamp: write a signed 64-bit integer"),
+                    start,
+                )
+            })
+        }
     }
 }
 

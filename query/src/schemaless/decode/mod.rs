@@ -44,6 +44,8 @@ pub struct Cursor {
 pub enum Protocol {
     /// InfluxDB line protocol with timestamps in this unit.
     Line(TimeUnit),
+    /// Line protocol as gRPC accepts it: timestamps may exceed 64 bits, as nanoseconds after the year 2262 do.
+    WideLine(TimeUnit),
     /// OpenTSDB's telnet format.
     Telnet,
     /// OpenTSDB's JSON format.
@@ -67,7 +69,7 @@ struct TextDecoder {
 impl Decoder for TextDecoder {
     fn protocol(&self) -> &'static str {
         match self.protocol {
-            Protocol::Line(_) => "line",
+            Protocol::Line(_) | Protocol::WideLine(_) => "line",
             Protocol::Telnet => "telnet",
             Protocol::Json => "json",
         }
@@ -79,7 +81,10 @@ impl Decoder for TextDecoder {
 
     fn read(&self, from: Cursor, chunk: &mut Chunk) -> Result<Option<Cursor>> {
         let next = match self.protocol {
-            Protocol::Line(unit) => line::read(&self.body, from.offset, unit_ns(unit)?, chunk),
+            Protocol::Line(unit) => {
+                line::read(&self.body, from.offset, unit_ns(unit)?, i64::MAX.into(), chunk)
+            }
+            Protocol::WideLine(unit) => line::read(&self.body, from.offset, unit_ns(unit)?, i128::MAX, chunk),
             Protocol::Telnet => telnet::read(&self.body, from.offset, chunk),
             Protocol::Json => json::read(&self.body, from.offset, chunk)?,
         };

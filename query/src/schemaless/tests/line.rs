@@ -124,3 +124,10 @@ fn child_table_names_are_stable() {
         assert_eq!(write(format!("{series} x=1")).blocks[0].runs[0].table.name, name, "{series}");
     }
 }
+
+#[test]
+fn wide_timestamps_reach_past_the_year_2262() {
+    let written =
+        write_as(Protocol::WideLine(TimeUnit::Nanosecond), b"m v=1i 20000000000000000000", 1 << 20).unwrap();
+    assert_eq!(written.rows(), ["m|_ts:20000000000000|v:1"]);
+}
