@@ -41,16 +41,6 @@ impl Engine {
             ("table_suffix", Kind::Small),
             ("tsdb_pagesize", Kind::Int),
             ("keep_time_offset", Kind::Int),
-            // Options that Tidemark lacks. They are NULL.
-            ("retentions", Kind::Text),
-            ("ss_chunkpages", Kind::Int),
-            ("ss_keeplocal", Kind::Text),
-            ("ss_compact", Kind::Tiny),
-            ("with_arbitrator", Kind::Tiny),
-            ("encrypt_algorithm", Kind::Text),
-            ("compact_interval", Kind::Text),
-            ("compact_time_range", Kind::Text),
-            ("compact_time_offset", Kind::Text),
         ]);
         for name in ["information_schema", "performance_schema"] {
             let tables = table_names(name).len();

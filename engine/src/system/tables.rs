@@ -62,7 +62,6 @@ impl Engine {
             ("rollup", Kind::Text),
             ("uid", Kind::Big),
             ("isvirtual", Kind::Bool),
-            ("keep", Kind::Big),
         ]);
         for database in self.visible_databases(session, Access::any) {
             for stable in database.stables.values() {
