@@ -1,6 +1,7 @@
 //! Foreign clients and servers, fetched into the target directory on first use.
 
 use std::ffi::OsStr;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -28,7 +29,7 @@ pub fn pytest(server: &Server, file: &str) {
 /// As [`pytest`], with further environment variables.
 pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
     let output = Command::new(fetch(&["python"]))
-        .args(["-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", "-p", "pytest_timeout"])
+        .args(["-m", "pytest", "-qrs", "--tb=short", "-p", "no:cacheprovider", "-p", "pytest_timeout"])
         // A signal cannot interrupt a connector that hangs in native code.
         .args(["--timeout=300", "--timeout-method=thread", file])
         .current_dir(SCRIPTS)
@@ -44,4 +45,8 @@ pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
         .unwrap();
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     assert!(output.status.success(), "{stdout}\n{stderr}");
+    for skipped in stdout.lines().filter(|line| line.starts_with("SKIPPED")) {
+        // The harness would hide `eprintln!` in a test that passes.
+        writeln!(std::io::stderr(), "warning: {skipped}").unwrap();
+    }
 }
