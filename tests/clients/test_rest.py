@@ -158,3 +158,15 @@ def test_c177_unusual_http(http, version, rest):
         connection.sendall((head + rest).encode())
         body = connection.makefile("rb").read().rsplit(b"\r\n\r\n", 1)[1]
     assert json.loads(body)["data"] == [[1]]
+
+
+def test_requests_of_the_grafana_plugin(post, sql, new_database):
+    db = new_database()
+    sql(f"CREATE TABLE {db}.t (ts TIMESTAMP, v INT)")
+    sql(f"INSERT INTO {db}.t VALUES ('2024-01-01 00:00:10', 1) ('2024-01-01 00:00:20', 2)")
+    assert post("select server_version()").json()["data"][0][0].startswith("3")
+    assert [db] in post("show databases").json()["data"]
+    period = "ts >= '2024-01-01T00:00:00Z' and ts < '2024-01-01T00:02:00.000Z'"
+    panel = post(f"select _wstart, avg(v) from {db}.t where {period} interval(60000a) fill(null)").json()
+    assert [meta[1] for meta in panel["column_meta"]] == ["TIMESTAMP", "DOUBLE"]
+    assert panel["data"] == [["2024-01-01T00:00:00.000Z", 1.5], ["2024-01-01T00:01:00.000Z", None]]

@@ -47,6 +47,6 @@ pub fn pytest_with(server: &Server, file: &str, variables: &[(&str, &OsStr)]) {
     assert!(output.status.success(), "{stdout}\n{stderr}");
     for skipped in stdout.lines().filter(|line| line.starts_with("SKIPPED")) {
         // The harness would hide `eprintln!` in a test that passes.
-        writeln!(std::io::stderr(), "warning: {skipped}").unwrap();
+        writeln!(std::io::stderr().lock(), "warning: {skipped}").unwrap();
     }
 }
