@@ -18,7 +18,7 @@ pub(crate) const FIELD_PRESENCE: i32 = 65_536;
 /// Schema of the batches that a flush writes: `tbname` as a dictionary, the columns, and `_set` if asked for.
 pub(crate) fn file_schema(schema: &TableSchema, precision: Precision, presence: bool) -> SchemaRef {
     let tbname_type = Arrow::Dictionary(Box::new(Arrow::Int32), Box::new(Arrow::Utf8));
-    let mut fields = vec![field("tbname".to_owned(), tbname_type, false, FIELD_TBNAME)];
+    let mut fields = vec![field(unused_name("tbname", schema), tbname_type, false, FIELD_TBNAME)];
     for column in &schema.columns {
         let nullable = column.id != ColumnId::TIMESTAMP && !column.is_key;
         fields.push(field(
@@ -29,14 +29,18 @@ pub(crate) fn file_schema(schema: &TableSchema, precision: Precision, presence: 
         ));
     }
     if presence {
-        // Names must be unique, so this column is renamed if a user column has the same name.
-        let mut name = "_set".to_owned();
-        while fields.iter().any(|f| *f.name() == name) {
-            name.insert(0, '_');
-        }
-        fields.push(field(name, Arrow::Binary, true, FIELD_PRESENCE));
+        fields.push(field(unused_name("_set", schema), Arrow::Binary, true, FIELD_PRESENCE));
     }
     Arc::new(Schema::new(fields))
+}
+
+/// The Parquet writer picks encodings by name, so our columns get a prefix if a user column has the same name.
+fn unused_name(name: &str, schema: &TableSchema) -> String {
+    let mut name = name.to_owned();
+    while schema.columns.iter().any(|column| column.name == name) {
+        name.insert(0, '_');
+    }
+    name
 }
 
 fn field(name: String, data_type: Arrow, nullable: bool, id: i32) -> Field {
