@@ -18,6 +18,7 @@ use wal::{Disk, Watermark};
 
 use crate::background::{Compactor, LastCacheLoader, Maintenance};
 use crate::blocking::blocking;
+use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
 use crate::flush_trigger::FlushTrigger;
 use crate::options::VnodeOptions;
@@ -463,7 +464,8 @@ impl Vnode {
     /// # Errors
     /// I/O errors. Nothing is lost, and the next flush retries.
     pub async fn flush(&self) -> Result<()> {
-        self.maintenance.flush().await
+        let maintenance = Arc::clone(&self.maintenance);
+        uncancellable(async move { maintenance.flush().await }).await
     }
 
     /// Flushes, then compacts each bucket that overlaps `time` into one file without deleted rows. Returns early
@@ -483,7 +485,8 @@ impl Vnode {
     /// # Errors
     /// I/O errors.
     pub async fn tick(&self) -> Result<()> {
-        self.maintenance.tick().await
+        let maintenance = Arc::clone(&self.maintenance);
+        uncancellable(async move { maintenance.tick().await }).await
     }
 
     /// TRIM DATABASE .. WAL: deletes expired segments, including those that the keep version retains.
@@ -491,7 +494,8 @@ impl Vnode {
     /// # Errors
     /// I/O errors.
     pub async fn trim_wal(&self) -> Result<()> {
-        self.checkpoints.trim_log(&self.replica).await
+        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+        uncancellable(async move { checkpoints.trim_log(&replica).await }).await
     }
 
     /// Ends waiting readers, finishes in-flight requests, flushes and syncs the WAL. Idempotent.

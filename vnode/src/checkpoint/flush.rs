@@ -62,7 +62,8 @@ impl Checkpoints {
     ) -> Result<()> {
         let schemas = replica.schemas();
         let (unwritten, outcomes) = blocking({
-            let mut jobs = std::mem::take(jobs);
+            // A copy: if a panic lost the jobs, the next checkpoint would cover rows that are in no file.
+            let mut jobs = jobs.clone();
             move || Ok(run(&mut jobs, &schemas)).map(|outcomes| (jobs, outcomes))
         })
         .await?;

@@ -167,3 +167,29 @@ async fn a_dropped_vnode_writes_nothing_more() {
     }
     assert!(!dir.path().exists());
 }
+
+#[tokio::test]
+async fn a_cancelled_flush_loses_neither_rows_nor_tables() {
+    let (dir, time) = (tempfile::tempdir().unwrap(), clock());
+    let vnode = open(dir.path(), &time).await;
+    with_meter(&vnode).await;
+    let mut expected = Vec::new();
+    for polls in 0..10 {
+        let table = format!("t{polls}");
+        vnode.write(rows(&[(&table, 0, polls)], Some(1))).await.unwrap();
+        expected.push(row(&table, 0, polls));
+        let mut flush = Box::pin(vnode.flush());
+        for _ in 0..polls {
+            if futures::poll!(&mut flush).is_ready() {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+        drop(flush);
+        vnode.flush().await.unwrap();
+    }
+    vnode.close().await.unwrap();
+    drop(vnode);
+    let reopened = open(dir.path(), &time).await;
+    assert_eq!(scan(&reopened).await, expected);
+}

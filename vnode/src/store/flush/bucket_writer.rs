@@ -24,7 +24,7 @@ pub(crate) const BATCH_ROWS: usize = 64 * 1024;
 pub(crate) const BATCH_BYTES: usize = 64 << 20;
 
 /// Where and how a job writes its data files.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct WriteOptions {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,

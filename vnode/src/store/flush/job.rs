@@ -16,6 +16,7 @@ use crate::store::scan::{MemtableSource, Source, SourceRange};
 
 /// Writes a frozen memtable. It does not borrow the store, so reads and writes continue meanwhile. It can be
 /// retried after an error, because it uses the same file names.
+#[derive(Clone)]
 pub struct FlushJob {
     pub(crate) options: WriteOptions,
     pub(crate) duration_ticks: i64,
