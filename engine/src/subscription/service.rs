@@ -46,7 +46,9 @@ impl Subscriptions {
 #[async_trait]
 impl SubscriptionService for Subscriptions {
     async fn subscribe(&self, request: v1::SubscribeRequest) -> Result<()> {
-        membership::subscribe(&self.engine, self.user()?, self.peer, request).await
+        // A consumer may still leave after its session has ended, so that its vgroups move at once.
+        let user = if request.topics.is_empty() { &*self.session.user } else { self.user()? };
+        membership::subscribe(&self.engine, user, self.peer, request).await
     }
 
     async fn heartbeat(&self, request: v1::HeartbeatRequest) -> Result<v1::HeartbeatResponse> {

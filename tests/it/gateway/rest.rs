@@ -21,3 +21,8 @@ fn system_tables() {
 fn every_route_applies_the_same_grants() {
     pytest(&Server::start(), "test_route_roles.py");
 }
+
+#[test]
+fn interrupted_requests_lose_nothing() {
+    pytest(&Server::start(), "test_interruptions.py");
+}
