@@ -267,7 +267,7 @@ impl Chunk {
     fn accepted_tick(&self, time_ns: Option<i128>, measurement: usize) -> Result<i64> {
         let tick = self.tick(time_ns.unwrap_or(self.context.now_ns.into())).ok_or_else(|| {
             Error::with(Code::TimestampOutOfRange, "the time overflows the database's precision")
-                .hint("check that the precision of the request is the unit of its timestamps")
+                .hint("check the unit of the timestamp; a database with nanosecond precision ends in 2262")
         })?;
         self.context.database.options.check_tick(
             &self.accepted_ticks,
