@@ -189,9 +189,9 @@ def test_a_large_request_takes_at_most_four_times_its_size(write, sql, db):
         return int(re.search(r"VmHWM:\s*(\d+)", (process / "status").read_text())[1]) * 1024
 
     fields = ",".join(f"usage_{n}={n}.5" for n in range(10))
-    body = "\n".join(f"cpu,host=h{n % 100},region=eu {fields} {n + 1}" for n in range(100_000))
+    body = "\n".join(f"cpu,host=h{n % 100},region=eu {fields} {n + 1}" for n in range(400_000))
     write(f"cpu,host=h0,region=eu {fields} 1")
     before = peak_bytes()
     write(body)
     assert peak_bytes() - before <= 4 * len(body)
-    assert sql(f"SELECT COUNT(*) FROM {db}.cpu") == [[100_000]]
+    assert sql(f"SELECT COUNT(*) FROM {db}.cpu") == [[400_000]]
