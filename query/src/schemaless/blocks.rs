@@ -76,10 +76,7 @@ impl Chunk {
 
     /// Makes each row refer to its table instead of its series, and rejects the rows that have none.
     fn assign_tables(&mut self) -> Vec<Table> {
-        let mut tables = Tables {
-            list: Vec::with_capacity(self.series.len()),
-            by_name: HashTable::with_capacity(self.series.len()),
-        };
+        let mut tables = Tables { list: Vec::new(), by_name: HashTable::with_capacity(self.series.len()) };
         let mut assign = |Series { measurement: index, table }| {
             let measurement = &self.measurements[index];
             let target = match table {
@@ -107,7 +104,11 @@ fn bound_stable(measurement: &Measurement) -> Result<&Arc<StableInfo>> {
 }
 
 /// The target of an uncached series. It is cached if the table exists, so series that occur only once are not.
-fn new_target(context: &ChunkContext, measurement: &Measurement, series: UncachedSeries) -> Result<Target> {
+fn new_target(
+    context: &ChunkContext,
+    measurement: &Measurement,
+    series: UncachedSeries,
+) -> Result<Arc<Target>> {
     let stable = bound_stable(measurement)?;
     let table = series.search.finish()?;
     if !table.exists && (table.name == stable.name || (context.stable)(&table.name).is_some()) {
@@ -126,14 +127,14 @@ fn new_target(context: &ChunkContext, measurement: &Measurement, series: Uncache
     });
     let target = context.cache.target(&context.database, stable, TableName::new(table.name, create_tags))?;
     if table.exists && table.is_exclusive {
-        context.cache.insert(series.key, stable, target.clone());
+        context.cache.insert(series.key, Arc::clone(&target));
     }
     Ok(target)
 }
 
 struct Table {
     measurement: usize,
-    target: Target,
+    target: Arc<Target>,
 }
 
 /// Distinct tables in order of appearance. Several series texts can name one table, such as by another tag order.

@@ -10,19 +10,19 @@ use std::sync::Arc;
 use hashbrown::DefaultHashBuilder;
 use model::{DatabaseInfo, Error, Result, SchemaVersion, StableInfo, TableUid, vgroup_slot};
 use proto::write::TableName;
+use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
-use quick_cache::{UnitWeighter, Weighter};
 
 /// The memory of an entry apart from its key and names.
 const ENTRY_BYTES: usize = 256;
-const STABLES_MAX: usize = 32_768;
 
-/// A child table and its placement. Entries hold it inline, because each pointer costs a CPU cache miss per point.
-#[derive(Clone, Debug)]
+/// A child table and its placement.
+#[derive(Debug)]
 pub(super) struct Target {
     pub table: Arc<TableName>,
     pub name_hash: u64,
     pub vgroup_slot: usize,
+    pub measurement: Box<str>,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
 }
@@ -30,17 +30,15 @@ pub(super) struct Target {
 #[derive(Clone)]
 struct EntryBytes;
 
-impl Weighter<Vec<u8>, Target> for EntryBytes {
-    fn weight(&self, key: &Vec<u8>, target: &Target) -> u64 {
-        (ENTRY_BYTES + key.len() + target.table.name.len()) as u64
+impl Weighter<Vec<u8>, Arc<Target>> for EntryBytes {
+    fn weight(&self, key: &Vec<u8>, target: &Arc<Target>) -> u64 {
+        (ENTRY_BYTES + key.len() + target.table.name.len() + target.measurement.len()) as u64
     }
 }
 
 /// The child tables of recently written series.
 pub struct SeriesCache {
-    entries: Cache<Vec<u8>, Target, EntryBytes, DefaultHashBuilder>,
-    /// Read once per chunk and measurement.
-    stable_names: Cache<TableUid, String, UnitWeighter, DefaultHashBuilder>,
+    entries: Cache<Vec<u8>, Arc<Target>, EntryBytes, DefaultHashBuilder>,
     name_hasher: DefaultHashBuilder,
 }
 
@@ -50,26 +48,14 @@ impl SeriesCache {
     pub fn new(bytes_max: usize) -> Self {
         let (items, hasher) = (bytes_max / (2 * ENTRY_BYTES), DefaultHashBuilder::default());
         let entries = Cache::with(items, bytes_max as u64, EntryBytes, hasher, DefaultLifecycle::default());
-        let stable_names = Cache::with(
-            STABLES_MAX,
-            STABLES_MAX as u64,
-            UnitWeighter,
-            DefaultHashBuilder::default(),
-            DefaultLifecycle::default(),
-        );
-        Self { entries, stable_names, name_hasher: DefaultHashBuilder::default() }
+        Self { entries, name_hasher: DefaultHashBuilder::default() }
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<Target> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<Arc<Target>> {
         self.entries.get(key)
     }
 
-    pub(super) fn stable_name(&self, uid: TableUid) -> Option<String> {
-        self.stable_names.get(&uid)
-    }
-
-    pub(super) fn insert(&self, key: Vec<u8>, stable: &StableInfo, target: Target) {
-        self.stable_names.insert(stable.uid, stable.name.clone());
+    pub(super) fn insert(&self, key: Vec<u8>, target: Arc<Target>) {
         self.entries.insert(key, target);
     }
 
@@ -83,15 +69,16 @@ impl SeriesCache {
         database: &DatabaseInfo,
         stable: &StableInfo,
         table: TableName,
-    ) -> Result<Target> {
-        Ok(Target {
+    ) -> Result<Arc<Target>> {
+        Ok(Arc::new(Target {
             name_hash: self.name_hasher.hash_one(&table.name),
             vgroup_slot: vgroup_slot(&table.name, database.vgroups.len())
                 .ok_or_else(|| Error::internal("the database has no vgroups"))?,
             table: Arc::new(table),
+            measurement: stable.name.as_str().into(),
             stable: stable.uid,
             schema_version: stable.schema.version,
-        })
+        }))
     }
 }
 

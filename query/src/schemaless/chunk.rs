@@ -14,7 +14,7 @@ use super::schema::{Measurement, Role};
 use super::series::{TableSearch, table_name};
 
 // Estimates of the memory that each item takes until the chunk is written.
-const POINT_BYTES: usize = 208;
+const POINT_BYTES: usize = 144;
 const SERIES_BYTES: usize = 768;
 const TAG_BYTES: usize = 96;
 const MEASUREMENT_BYTES: usize = 1_024;
@@ -52,7 +52,7 @@ pub(super) struct Series {
 }
 
 pub(super) enum SeriesTable {
-    Cached(Target),
+    Cached(Arc<Target>),
     Uncached(Box<UncachedSeries>),
 }
 
@@ -101,13 +101,6 @@ impl Chunk {
         }
     }
 
-    /// Makes room for about this many points, or for as many as fit the chunk.
-    pub fn reserve(&mut self, points: usize) {
-        let points = points.min(self.context.bytes_max / POINT_BYTES);
-        self.series.reserve(points);
-        self.rows.reserve(points);
-    }
-
     /// Adds one point: `add` finds or adds its series, then adds its row. Returns whether the point was taken.
     pub fn point(&mut self, add: impl FnOnce(&mut Self) -> PointResult<()>) -> bool {
         let (series, rows) = (self.series.len(), self.rows.len());
@@ -154,7 +147,7 @@ impl Chunk {
         let target = self.context.cache.get(&self.key)?;
         let measurement = match self.measurement_by_uid.get(&target.stable) {
             Some(&index) => index,
-            None => self.measurement(&self.context.cache.stable_name(target.stable)?).ok()?,
+            None => self.measurement(&target.measurement).ok()?,
         };
         let stable = self.measurements[measurement].stable()?;
         (stable.uid == target.stable && stable.schema.version == target.schema_version).then(|| {

@@ -28,8 +28,6 @@ pub(super) fn read_lines<'a>(
     chunk: &mut Chunk,
     mut add: impl FnMut(&mut Reader<'a>, &mut Chunk) -> PointResult<()>,
 ) -> Option<usize> {
-    let rest = text.get(at..)?;
-    chunk.reserve(rest.len() / memchr2(b'\n', b'\r', rest).unwrap_or(rest.len()).max(1));
     loop {
         match text.get(at)? {
             b' ' | b'\t' | b'\n' | b'\r' => at += 1,
