@@ -25,7 +25,7 @@ frozen!(struct DatabaseInfo => model::DatabaseInfo {
     options: DatabaseOptions,
     vgroups: Vec<u32>,
     create_time_ns: i64,
-});
+} with { splits: model::Splits::default() });
 frozen!(struct StableInfo => model::StableInfo {
     uid: u64,
     name: String,

@@ -19,7 +19,47 @@ pub fn decode<S: Message + Default, T: FromStored<S>>(bytes: &[u8]) -> Result<T>
     T::from_stored(S::decode(bytes).map_err(invalid)?)
 }
 
-message!(model::DatabaseInfo = pb::DatabaseInfo { id, name, options, vgroups, create_time_ns });
+impl ToStored<pb::DatabaseInfo> for model::DatabaseInfo {
+    fn to_stored(&self) -> pb::DatabaseInfo {
+        let Self { id, name, options, vgroups, create_time_ns, splits: model::Splits { slots, retired } } =
+            self;
+        let retired = retired.iter().map(|&model::RetiredVgroup { vgroup, children: [first, second] }| {
+            pb::RetiredVgroup { vgroup: vgroup.0, first_child: first.0, second_child: second.0 }
+        });
+        pb::DatabaseInfo {
+            id: id.0,
+            name: name.clone(),
+            options: Some(options.to_stored()),
+            vgroups: vgroups.to_stored(),
+            create_time_ns: *create_time_ns,
+            slots: slots.to_stored(),
+            retired: retired.collect(),
+        }
+    }
+}
+
+impl FromStored<pb::DatabaseInfo> for model::DatabaseInfo {
+    fn from_stored(stored: pb::DatabaseInfo) -> Result<Self> {
+        let retired = stored.retired.into_iter().map(|retired| model::RetiredVgroup {
+            vgroup: model::VgroupId(retired.vgroup),
+            children: [retired.first_child, retired.second_child].map(model::VgroupId),
+        });
+        Ok(Self {
+            id: model::DatabaseId(stored.id),
+            name: stored.name,
+            options: FromStored::from_stored(
+                stored.options.ok_or_else(|| invalid("database without options"))?,
+            )?,
+            vgroups: FromStored::from_stored(stored.vgroups)?,
+            create_time_ns: stored.create_time_ns,
+            splits: model::Splits {
+                slots: FromStored::from_stored(stored.slots)?,
+                retired: retired.collect(),
+            },
+        })
+    }
+}
+
 message!(model::StableInfo = pb::StableInfo { uid, name, schema, create_time_ns, comment });
 message!(model::TableInfo = pb::TableInfo { uid, name, kind, create_time_ns, created_at, ttl_days, comment });
 oneof!(model::TableKind = pb::TableKind in table_kind { Child { stable, tags }, Normal { schema } });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DatabaseId, DatabaseOptions, TableSchema, TableUid, Value, Version, VgroupId};
+use crate::{DatabaseId, DatabaseOptions, Splits, TableSchema, TableUid, Value, Version, VgroupId};
 
 /// A database.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -16,10 +16,12 @@ pub struct DatabaseInfo {
     pub name: String,
     /// As given at creation and altered since.
     pub options: DatabaseOptions,
-    /// In slot order: a table lives in `vgroups[vgroup_slot(name, vgroups.len())]`.
+    /// The vgroups that hold tables. [`Self::vgroup_of`] finds the one for a table.
     pub vgroups: Vec<VgroupId>,
     /// Nanoseconds since the epoch.
     pub create_time_ns: i64,
+    /// What SPLIT VGROUP has changed.
+    pub splits: Splits,
 }
 
 /// A super table.

@@ -7,8 +7,10 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::limits::is_out_of_descriptors;
-use crate::truncate;
+use crate::{DnodeId, truncate};
 
 /// Longest list of names in an error. Errors travel in gRPC trailers, which many clients limit to 8 KiB.
 const NAMES_BYTES_MAX: usize = 4_096;
@@ -316,6 +318,21 @@ codes! {
     ReplayKind = 0x4014, Invalid, false, "Replay is disabled if subscribe db or stable", "";
     SubscribeFirst = 0x4017, State, false, "Invalid status, please subscribe topic first", "";
     FetchTimeout = 0x401A, State, true, "fetch timeout", "poll again";
+    // cluster
+    DnodeNotExist = 0x0331, NotFound, false, "Dnode does not exist", "SHOW DNODES lists them";
+    NotEnoughDnodes = 0x0334, Limit, false, "Out of dnodes", "add nodes with tidemark serve --join, or use REPLICA 1";
+    MnodeExists = 0x03A0, Exists, false, "Mnode already exists", "SHOW MNODES lists them";
+    MnodeNotExist = 0x03A1, NotFound, false, "Mnode not there", "SHOW MNODES lists them";
+    DnodeOffline = 0x0408, Unavailable, true, "Dnode is offline", "start the node; SHOW DNODES shows which are offline";
+    OutcomeUnknown = 0x0903, Unavailable, true, "the leader was lost before it answered",
+        "the request may have been applied; docs/errors.md lists what is safe to retry";
+    NotLeader = 0x090C, Unavailable, true, "no leader is available",
+        "try again; a majority of the replicas must be running and connected (SHOW DNODES)";
+    RedistributeDnodes = 0x2656, Invalid, false, "The REDISTRIBUTE VGROUP statement only support 1 to 3 dnodes", "";
+    ClusterMismatch = 0x6F30, Denied, false, "node does not belong to this cluster",
+        "give every node the same cluster secret, and join with an empty data directory";
+    VgroupSplit = 0x6F31, Unavailable, true, "the vgroup has been split", "try again";
+    InvalidPlacement = 0x6F32, Invalid, false, "invalid placement", "SHOW VGROUPS and SHOW DNODES show the current placement";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";
@@ -342,8 +359,21 @@ impl Code {
     }
 }
 
+impl Serialize for Code {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.number().serialize(serializer)
+    }
+}
+
+/// A number that only a later release knows becomes [`Code::Internal`].
+impl<'de> Deserialize<'de> for Code {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self::from_number(u16::deserialize(deserializer)?).unwrap_or(Self::Internal))
+    }
+}
+
 /// A place in a text: line and column from 1, columns in characters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     /// Line.
     pub line: u32,
@@ -384,7 +414,7 @@ impl fmt::Display for Place {
 
 /// A user-facing error. Message, location, hint and cause are each [truncated](truncate::message) on their
 /// own, so input of any length may be quoted in one without displacing the others.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Error {
     code: Code,
     text: String,
@@ -393,6 +423,8 @@ pub struct Error {
     /// Where the statement stands, in place of `place`.
     location: Option<String>,
     hint: Option<String>,
+    leader: Option<DnodeId>,
+    #[serde(skip)]
     source: Option<Arc<dyn StdError + Send + Sync>>,
 }
 
@@ -403,7 +435,15 @@ impl Error {
     /// The code's own message and nothing else.
     #[must_use]
     pub fn of(code: Code) -> Self {
-        Self { code, text: code.message().to_owned(), place: None, location: None, hint: None, source: None }
+        Self {
+            code,
+            text: code.message().to_owned(),
+            place: None,
+            location: None,
+            hint: None,
+            leader: None,
+            source: None,
+        }
     }
 
     /// The code's message with `detail` behind a colon: `Invalid column name: v2`.
@@ -422,7 +462,7 @@ impl Error {
     #[must_use]
     pub fn relayed(code: Code, message: &str) -> Self {
         let text = truncate::middle(message, MESSAGE_BYTES_MAX);
-        Self { code, text, place: None, location: None, hint: None, source: None }
+        Self { code, text, place: None, location: None, hint: None, leader: None, source: None }
     }
 
     /// Appends context to the message, as `name=value` pairs.
@@ -525,6 +565,22 @@ impl Error {
         Self::with(Code::NotSupported, construct)
     }
 
+    /// This node does not lead the Raft group `group`, so the request was not applied.
+    #[must_use]
+    pub fn not_leader(group: u32, leader: Option<DnodeId>) -> Self {
+        let error = match group {
+            1 => Self::with(Code::NotLeader, "mnode"),
+            _ => Self::with(Code::NotLeader, format_args!("vgroup={group}")),
+        };
+        Self { leader, ..error }
+    }
+
+    /// Where to retry after [`Self::not_leader`], if the node knew.
+    #[must_use]
+    pub const fn leader(&self) -> Option<DnodeId> {
+        self.leader
+    }
+
     /// The code.
     #[must_use]
     pub const fn code(&self) -> Code {
@@ -590,6 +646,13 @@ mod tests {
         assert_eq!(numbers.len(), Code::ALL.len());
         assert_eq!(Code::from_number(0x2603), Some(Code::TableNotExist));
         assert_eq!(Code::from_number(0), None);
+    }
+
+    #[test]
+    fn an_error_keeps_its_text_and_leader_between_nodes() {
+        let sent = Error::not_leader(7, Some(DnodeId(2))).at(Place { line: 1, column: 3 }).hint("wait");
+        let received: Error = postcard::from_bytes(&postcard::to_stdvec(&sent).unwrap()).unwrap();
+        assert_eq!((received.to_string(), received.leader()), (sent.to_string(), Some(DnodeId(2))));
     }
 
     #[test]

@@ -33,6 +33,10 @@ id! {
     VgroupId(u32)
 }
 id! {
+    /// A node of a cluster, and its id in every Raft group. Never reused.
+    DnodeId(u32)
+}
+id! {
     /// A database. Never reused.
     DatabaseId(u32)
 }
@@ -57,6 +61,11 @@ id! {
 id! {
     /// A consumer, chosen at random by the client.
     ConsumerId(u64)
+}
+
+impl DnodeId {
+    /// The node that started the cluster, or the only node.
+    pub const FIRST: Self = Self(1);
 }
 
 impl Version {

@@ -29,11 +29,13 @@ pub use clock::{Clock, ManualClock};
 pub use decimal::{DECIMAL_DIGITS_MAX, Decimal, DecimalText};
 pub use duration::{DurationLiteral, TimeUnit};
 pub use error::{Code, Error, ErrorKind, Place, Result};
-pub use ids::{ColumnId, ConsumerId, DatabaseId, Epoch, SchemaVersion, TableUid, TopicId, Version, VgroupId};
+pub use ids::{
+    ColumnId, ConsumerId, DatabaseId, DnodeId, Epoch, SchemaVersion, TableUid, TopicId, Version, VgroupId,
+};
 pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minutes_text};
 pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};
-pub use placement::vgroup_slot;
+pub use placement::{RetiredVgroup, Splits, vgroup_slot};
 pub use precision::Precision;
 pub use schema::{
     ColumnDef, ColumnStorage, Compression, Encoding, Level, StoredLevel, TableSchema, check_key_type,

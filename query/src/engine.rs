@@ -446,6 +446,7 @@ mod tests {
             options: DatabaseOptions::default(),
             vgroups: vec![],
             create_time_ns: 0,
+            splits: model::Splits::default(),
         };
         let mut relations = Relations::new();
         for name in relations_named(&query) {

@@ -323,6 +323,7 @@ mod tests {
             options: DatabaseOptions::default(),
             vgroups: vec![],
             create_time_ns: 0,
+            splits: model::Splits::default(),
         };
         let schema = Arc::new(TableSchema::new(vec![("ts".into(), DataType::Timestamp)], vec![]));
         let table = TableInfo {

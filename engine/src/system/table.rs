@@ -189,6 +189,7 @@ impl SystemTable {
             options: model::DatabaseOptions::default(),
             vgroups: Vec::new(),
             create_time_ns: 0,
+            splits: model::Splits::default(),
         });
         let kind = RelationKind::System { name, batch: self.batch()? };
         Ok(Relation { database: system, kind, vnodes: Vec::new() })

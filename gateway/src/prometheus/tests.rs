@@ -30,8 +30,14 @@ fn read_request(pattern: &str) -> Vec<u8> {
 /// The number of accepted points, and the number of rejected ones.
 fn decode(body: &[u8], bytes_max: usize) -> Result<(usize, u64)> {
     let (options, vgroups) = (DatabaseOptions::default(), vec![VgroupId(2)]);
-    let database =
-        Arc::new(DatabaseInfo { id: DatabaseId(1), name: "d".into(), options, vgroups, create_time_ns: 0 });
+    let database = Arc::new(DatabaseInfo {
+        id: DatabaseId(1),
+        name: "d".into(),
+        options,
+        vgroups,
+        create_time_ns: 0,
+        splits: model::Splits::default(),
+    });
     let (decoder, cache) = (WriteDecoder(body.to_vec().into()), Arc::new(SeriesCache::new(1 << 12)));
     let (mut cursor, mut counts) = (Some(Cursor::default()), (0, 0));
     while let Some(from) = cursor {

@@ -54,6 +54,7 @@ impl MnodeState {
             options: spec.options.clone(),
             vgroups: (first..self.counters.vgroup).map(VgroupId).collect(),
             create_time_ns: time_ns,
+            splits: model::Splits::default(),
         });
         self.log_intent(id, IntentKind::CreateDatabase { database, creator: by.to_owned() }, time_ns)
     }

@@ -127,6 +127,7 @@ mod tests {
             options: DatabaseOptions::default(),
             vgroups: vec![],
             create_time_ns: 0,
+            splits: model::Splits::default(),
         };
         let columns = vec![("ts".into(), DataType::Timestamp), ("v".into(), DataType::Int)];
         let stable = StableInfo {

@@ -86,8 +86,14 @@ fn array(values: &[&str], data_type: &Arrow) -> ArrayRef {
 fn relation(name: &str) -> Relation {
     let precision = if name == "micros" { Precision::Us } else { Precision::Ms };
     let options = DatabaseOptions { precision, ..DatabaseOptions::default() };
-    let database =
-        DatabaseInfo { id: DatabaseId(1), name: "db".into(), options, vgroups: vec![], create_time_ns: 0 };
+    let database = DatabaseInfo {
+        id: DatabaseId(1),
+        name: "db".into(),
+        options,
+        vgroups: vec![],
+        create_time_ns: 0,
+        splits: model::Splits::default(),
+    };
     let columns = COLUMNS.iter().map(|&(name, data_type, _)| (name.into(), data_type)).collect();
     let table = TableInfo {
         uid: TableUid(1),

@@ -181,6 +181,7 @@ impl Store {
             options,
             vgroups: vec![VgroupId(2), VgroupId(3)],
             create_time_ns: 0,
+            splits: model::Splits::default(),
         };
         // Two vnodes whatever VGROUPS says, so that super tables are merged from several.
         let vnodes = vec![MemoryVnode::default(), MemoryVnode::default()];

@@ -65,6 +65,7 @@ fn compile(filter: Filter) -> String {
         options: DatabaseOptions::default(),
         vgroups: Vec::new(),
         create_time_ns: START_NS,
+        splits: model::Splits::default(),
     };
     let kind = RelationKind::Stable(Arc::new(meter()));
     let relation = Relation { database: Arc::new(database), kind, vnodes: Vec::new() };

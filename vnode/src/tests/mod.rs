@@ -58,6 +58,7 @@ pub(super) fn database(vgroups: u32) -> DatabaseInfo {
         options: DatabaseOptions::default(),
         vgroups: (2..2 + vgroups).map(VgroupId).collect(),
         create_time_ns: START_NS,
+        splits: model::Splits::default(),
     }
 }
 

@@ -62,6 +62,7 @@ impl Fake {
             },
             vgroups: (0..vgroups).map(|v| VgroupId(id * 100 + v)).collect(),
             create_time_ns: 0,
+            splits: model::Splits::default(),
         };
         self.databases.insert(name.into(), Arc::new(info));
     }

@@ -27,6 +27,7 @@ fn chunk(stable: Option<Arc<StableInfo>>, bytes_max: usize) -> Chunk {
         options,
         vgroups: vec![VgroupId(2)],
         create_time_ns: 0,
+        splits: model::Splits::default(),
     };
     Chunk::new(ChunkContext {
         database: Arc::new(database),
