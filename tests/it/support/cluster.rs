@@ -1,68 +1,347 @@
-//! What tests ask of a server through the SDK.
+//! A cluster of real processes on loopback, and the faults that tests inject. Nodes are named by their dnode id.
 
-use std::collections::BTreeMap;
-use std::future::Future;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::{Code, ConnectOptions, Connection, Consumer, ConsumerConfig, Rows};
+use client::{ConnectOptions, Connection, Rows};
+use parking_lot::{Condvar, Mutex};
+use rustix::process::Signal;
 
+use super::proxy::{Proxy, ReservedPort};
 use super::{PATIENCE, Server};
 
-/// A connection to the server.
-pub async fn connect(server: &Server) -> Connection {
-    let options = ConnectOptions { host: server.address().to_owned(), ..ConnectOptions::default() };
-    Connection::connect(options).await.expect("the server answers")
+/// The secret of every test cluster.
+pub const SECRET: &str = "the secret of the test cluster";
+/// Clusters that run at once. More would starve each other's heartbeats on a small machine.
+const CLUSTERS_MAX: usize = 2;
+/// Lines of each node's log that a failed test prints.
+const LOG_TAIL_LINES: usize = 30;
+
+static RUNNING: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
+
+#[derive(Clone)]
+pub struct ClusterOptions {
+    pub nodes: u32,
+    /// Further arguments of every node.
+    pub args: Vec<String>,
+    /// Advertise each node through a proxy, which [`Cluster::cut`] needs.
+    pub proxies: bool,
+    /// The CA file with which [`Cluster::connect`] uses TLS.
+    pub ca_file: Option<String>,
 }
 
-/// All rows of a statement that must succeed.
-pub async fn query(connection: &Connection, sql: &str) -> Rows {
-    let result = connection.sql(sql).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
-    result.rows().await.unwrap_or_else(|e| panic!("{sql}: {e}"))
-}
-
-/// What `sql` is refused with; `None` where it is not.
-pub async fn sql_refusal(connection: &Connection, sql: &str) -> Option<Code> {
-    match connection.sql(sql).await {
-        Ok(result) => result.rows().await.err().map(|error| error.code()),
-        Err(error) => Some(error.code()),
+impl Default for ClusterOptions {
+    fn default() -> Self {
+        Self { nodes: 3, args: Vec::new(), proxies: true, ca_file: None }
     }
 }
 
-/// The whole number that a query of one row and column answers with.
-pub async fn number(connection: &Connection, sql: &str) -> i64 {
-    query(connection, sql).await.iter().next().expect("a row").get(0).expect("a number")
+/// A row of SHOW VNODES.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replica {
+    pub vgroup: u32,
+    pub dnode: u32,
+    pub status: String,
 }
 
-/// A consumer of `group` with the shortest timeouts there are, and these parameters.
-pub fn consumer(connection: &Connection, group: &str, parameters: &[(&str, &str)]) -> Consumer {
-    let mut config = ConsumerConfig::new(group);
-    let shortest = [("session.timeout.ms", "6000"), ("heartbeat.interval.ms", "1000")];
-    for (key, value) in shortest.iter().chain(parameters) {
-        config.set(key, value).unwrap_or_else(|e| panic!("{key}={value}: {e}"));
+/// Dropping it kills the nodes. If the test has failed, their logs are saved.
+pub struct Cluster {
+    options: ClusterOptions,
+    nodes: Vec<Node>,
+    /// Links from one node to another that are cut.
+    cuts: BTreeSet<(u32, u32)>,
+    _turn: Turn,
+}
+
+struct Node {
+    server: Server,
+    proxy: Option<Proxy>,
+    /// Started, and neither stopped nor paused since.
+    is_up: bool,
+    /// Its arguments without `--join`.
+    own_args: Vec<String>,
+    _ports: [ReservedPort; 2],
+}
+
+impl Cluster {
+    /// Three nodes, all of them mnodes.
+    pub async fn start() -> Self {
+        Self::start_with(ClusterOptions::default()).await
     }
-    connection.consumer(config).expect("a consumer")
-}
 
-/// Looks until `done` holds. The bound is for a hang, not a measurement.
-pub async fn wait_for<F: Future<Output = bool>>(what: &str, mut done: impl FnMut() -> F) {
-    let started = Instant::now();
-    while !done().await {
-        assert!(started.elapsed() < PATIENCE, "waited in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    pub async fn start_with(options: ClusterOptions) -> Self {
+        let mut cluster = Self { options, nodes: Vec::new(), cuts: BTreeSet::new(), _turn: Turn::wait() };
+        for _ in 0..cluster.options.nodes {
+            cluster.add_node();
+        }
+        cluster.await_healthy().await;
+        cluster
     }
-}
 
-/// Vgroups of a group by owner; `None` owns what nobody does.
-pub type Shares = BTreeMap<Option<String>, Vec<i64>>;
+    /// Starts a node that joins the others, and returns its id.
+    pub fn add_node(&mut self) -> u32 {
+        let ports = [ReservedPort::new(), ReservedPort::new()];
+        let mut proxy = self.options.proxies.then(|| Proxy::new(ports[0].address));
+        let mut args = self.options.args.clone();
+        args.extend(
+            [("--grpc", &ports[0]), ("--http", &ports[1])]
+                .into_iter()
+                .flat_map(|(flag, port)| [flag.to_owned(), port.address.to_string()]),
+        );
+        if let Some(proxy) = &mut proxy {
+            proxy.open();
+            args.extend(["--advertise".to_owned(), proxy.address().to_string()]);
+        }
+        let own_args = args.clone();
+        let seeds = self.up().into_iter().map(|id| self.endpoint(id)).collect::<Vec<_>>().join(",");
+        if !seeds.is_empty() {
+            args.extend(["--join".to_owned(), seeds]);
+        }
+        let server = Server::try_start(&Vec::from_iter(args.iter().map(String::as_str)), Some(SECRET))
+            .unwrap_or_else(|log| panic!("a new node does not start:\n{log}"));
+        self.nodes.push(Node { server, proxy, is_up: true, _ports: ports, own_args });
+        self.nodes.len() as u32
+    }
 
-/// Who owns what, as SHOW SUBSCRIPTIONS tells.
-pub async fn shares(connection: &Connection, group: &str) -> Shares {
-    let mut shares = Shares::new();
-    for row in query(connection, "SHOW SUBSCRIPTIONS").await.iter() {
-        if row.by_name::<String>("consumer_group").expect("consumer_group") == group {
-            let owner = row.by_name("consumer_id").expect("consumer_id");
-            shares.entry(owner).or_default().push(row.by_name("vgroup_id").expect("vgroup_id"));
+    /// The nodes that are neither stopped nor paused.
+    pub fn up(&self) -> Vec<u32> {
+        (1..).zip(&self.nodes).filter(|(_, node)| node.is_up).map(|(id, _)| id).collect()
+    }
+
+    /// The process of a node. Its `address` bypasses the proxy.
+    pub fn node(&self, id: u32) -> &Server {
+        &self.nodes[id as usize - 1].server
+    }
+
+    /// The address that a node advertises.
+    pub fn endpoint(&self, id: u32) -> String {
+        let node = &self.nodes[id as usize - 1];
+        node.proxy
+            .as_ref()
+            .map_or_else(|| node.server.address().to_owned(), |proxy| proxy.address().to_string())
+    }
+
+    /// The endpoints of all nodes, separated by commas.
+    pub fn endpoints(&self) -> String {
+        Vec::from_iter((1..=self.nodes.len() as u32).map(|id| self.endpoint(id))).join(",")
+    }
+
+    /// A connection that is given the addresses of all nodes.
+    pub async fn connect(&self) -> Connection {
+        Connection::connect(self.connect_options(self.endpoints())).await.expect("a node answers")
+    }
+
+    /// A connection that is given the address of one node.
+    pub async fn connect_to(&self, id: u32) -> Connection {
+        Connection::connect(self.connect_options(self.endpoint(id))).await.expect("the node answers")
+    }
+
+    fn connect_options(&self, host: String) -> ConnectOptions {
+        let options = ConnectOptions { host, ..ConnectOptions::default() };
+        match &self.options.ca_file {
+            Some(file) => options.with_tls_ca(file),
+            None => options,
         }
     }
-    shares
+
+    /// SIGKILL.
+    pub fn kill(&mut self, id: u32) {
+        self.node_mut(id).server.kill();
+        self.node_mut(id).went_down();
+    }
+
+    /// SIGTERM. The node must exit with success.
+    pub fn terminate(&mut self, id: u32) {
+        let status = self.node_mut(id).server.terminate();
+        self.node_mut(id).went_down();
+        assert!(status.success(), "dnode {id} ended with {status}");
+    }
+
+    /// Starts a stopped node on its old addresses, with `--join` naming the other nodes.
+    pub fn restart(&mut self, id: u32) {
+        self.try_restart(id, Some(SECRET)).unwrap_or_else(|log| panic!("dnode {id} does not start:\n{log}"));
+    }
+
+    /// Like [`Self::restart`], with another secret or none. `Err` is the node's stderr.
+    pub fn try_restart(&mut self, id: u32, secret: Option<&str>) -> Result<(), String> {
+        let others = (1..=self.nodes.len() as u32).filter(|&other| other != id);
+        let seeds = Vec::from_iter(others.map(|other| self.endpoint(other))).join(",");
+        let node = self.node_mut(id);
+        let mut args = Vec::from_iter(node.own_args.iter().map(String::as_str));
+        if !seeds.is_empty() && secret.is_some() {
+            args.extend(["--join", &seeds]);
+        }
+        node.server.reconfigure(&args, secret);
+        node.proxy.iter_mut().for_each(Proxy::open);
+        node.server.try_start_again().inspect_err(|_| node.went_down())?;
+        node.is_up = true;
+        self.apply_cuts();
+        Ok(())
+    }
+
+    /// Deletes the data directory of a stopped node.
+    pub fn wipe(&self, id: u32) {
+        std::fs::remove_dir_all(self.node(id).data_dir()).expect("the data directory is removed");
+    }
+
+    /// SIGSTOP.
+    pub fn pause(&mut self, id: u32) {
+        self.node(id).signal(Signal::STOP);
+        self.node_mut(id).is_up = false;
+    }
+
+    /// SIGCONT.
+    pub fn resume(&mut self, id: u32) {
+        self.node(id).signal(Signal::CONT);
+        self.node_mut(id).is_up = true;
+    }
+
+    /// While the disk is full, the node can write to no file.
+    pub fn set_disk_full(&self, id: u32, is_full: bool) {
+        self.node(id).limit_file_bytes_now(is_full.then_some(0));
+    }
+
+    /// Stalls the connections that `from` opens to `to`. Clients still reach both.
+    pub fn cut(&mut self, from: u32, to: u32) {
+        assert!(self.options.proxies, "only a proxy can cut a link");
+        self.cuts.insert((from, to));
+        self.apply_cuts();
+    }
+
+    /// Cuts all links between a node and the others.
+    pub fn isolate(&mut self, id: u32) {
+        for other in (1..=self.nodes.len() as u32).filter(|&other| other != id) {
+            self.cut(id, other);
+            self.cut(other, id);
+        }
+    }
+
+    /// Restores all links. The bytes that were held back arrive late.
+    pub fn heal(&mut self) {
+        self.cuts.clear();
+        self.apply_cuts();
+    }
+
+    fn apply_cuts(&self) {
+        for (id, node) in (1..).zip(&self.nodes) {
+            let sources = self.cuts.iter().filter(|(_, to)| *to == id);
+            let pids: BTreeSet<u32> = sources.map(|(from, _)| self.node(*from).pid()).collect();
+            node.proxy.iter().for_each(|proxy| proxy.block(pids.clone()));
+        }
+    }
+
+    /// All replicas of all vgroups, as one node sees them.
+    pub async fn replicas(connection: &Connection) -> Vec<Replica> {
+        let rows = super::query(connection, "SHOW VNODES").await;
+        let replica = |row: client::Row<'_>| Replica {
+            vgroup: row.by_name::<i64>("vgroup_id").unwrap() as u32,
+            dnode: row.by_name::<i64>("dnode_id").unwrap() as u32,
+            status: row.by_name("status").unwrap(),
+        };
+        rows.iter().map(replica).collect()
+    }
+
+    /// Waits until a node that is up leads `vgroup`, and returns it. Group 1 is the mnode.
+    pub async fn leader(&self, vgroup: u32) -> u32 {
+        let sql = match vgroup {
+            1 => "SELECT id FROM information_schema.ins_mnodes WHERE `role` = 'leader'".to_owned(),
+            _ => format!(
+                "SELECT dnode_id FROM information_schema.ins_vnodes WHERE vgroup_id = {vgroup} AND status = 'leader'"
+            ),
+        };
+        let (up, started) = (self.up(), Instant::now());
+        let connection = self.connect_to(up[0]).await;
+        loop {
+            let rows = super::query(&connection, &sql).await;
+            let leaders = Vec::from_iter(rows.iter().map(|row| row.get::<i64>(0).unwrap() as u32));
+            match leaders[..] {
+                [leader] if up.contains(&leader) => return leader,
+                _ => assert!(started.elapsed() < PATIENCE, "group {vgroup} has the leaders {leaders:?}"),
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Waits until each node that is up reports that all dnodes are ready, and that every group has one leader and
+    /// otherwise only followers.
+    pub async fn await_healthy(&mut self) {
+        let started = Instant::now();
+        for id in self.up() {
+            assert!(!self.node_mut(id).server.has_exited(), "dnode {id} has exited");
+            let connection = self.connect_to(id).await;
+            while let Err(problem) = health(&connection).await {
+                assert!(started.elapsed() < PATIENCE, "dnode {id} sees an unhealthy cluster: {problem}");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+
+    fn node_mut(&mut self, id: u32) -> &mut Node {
+        &mut self.nodes[id as usize - 1]
+    }
+}
+
+async fn health(connection: &Connection) -> Result<(), String> {
+    let column =
+        |rows: &Rows, name| Vec::from_iter(rows.iter().map(|row| row.by_name::<String>(name).unwrap()));
+    let dnodes = column(&super::query(connection, "SHOW DNODES").await, "status");
+    if dnodes.iter().any(|status| status != "ready") {
+        return Err(format!("dnodes: {dnodes:?}"));
+    }
+    let mnodes = column(&super::query(connection, "SHOW MNODES").await, "role");
+    let mut groups = BTreeMap::from([(1, mnodes)]);
+    for replica in Cluster::replicas(connection).await {
+        groups.entry(replica.vgroup).or_default().push(replica.status);
+    }
+    for (group, roles) in groups {
+        let count = |role: &str| roles.iter().filter(|found| *found == role).count();
+        if count("leader") != 1 || count("follower") + 1 != roles.len() {
+            return Err(format!("group {group}: {roles:?}"));
+        }
+    }
+    Ok(())
+}
+
+impl Node {
+    fn went_down(&mut self) {
+        self.is_up = false;
+        self.proxy.iter_mut().for_each(Proxy::close);
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        let test = std::thread::current().name().unwrap_or("test").replace("::", "-");
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cluster-logs").join(test);
+        let _ = std::fs::create_dir_all(&dir);
+        for (id, node) in (1..).zip(&self.nodes) {
+            let (log, file) = (node.server.log(), dir.join(format!("dnode{id}.log")));
+            let _ = std::fs::write(&file, &log);
+            let tail = log.lines().skip(log.lines().count().saturating_sub(LOG_TAIL_LINES));
+            eprintln!("--- the end of {}\n{}", file.display(), Vec::from_iter(tail).join("\n"));
+        }
+    }
+}
+
+/// The right to run one of [`CLUSTERS_MAX`] clusters. A test must not hold two.
+struct Turn;
+
+impl Turn {
+    fn wait() -> Self {
+        let mut running = RUNNING.0.lock();
+        RUNNING.1.wait_while(&mut running, |running| *running >= CLUSTERS_MAX);
+        *running += 1;
+        Self
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        *RUNNING.0.lock() -= 1;
+        RUNNING.1.notify_one();
+    }
 }

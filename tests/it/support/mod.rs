@@ -2,15 +2,21 @@
 
 mod by_hand;
 mod clients;
+#[cfg(target_os = "linux")]
 mod cluster;
 mod data;
 pub mod one_table;
 mod polling;
+#[cfg(target_os = "linux")]
+mod proxy;
+mod sdk;
 mod server;
 
 pub use by_hand::{ByHand, Held, patient, send};
 pub use clients::{fetch, pytest, pytest_with};
-pub use cluster::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
+#[cfg(target_os = "linux")]
+pub use cluster::{Cluster, ClusterOptions, Replica, SECRET};
 pub use data::{Csv, Dataset};
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
+pub use sdk::{Shares, connect, consumer, number, query, shares, sql_refusal, wait_for};
 pub use server::{PATIENCE, Server, tidemark};

@@ -1,6 +1,6 @@
 //! A `tidemark serve` process of its own, on ports that the system chose, in a folder that goes with it.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 /// How long anything may take that should be done in a second: a bound on a hang, not a measurement.
@@ -15,6 +16,8 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// In place of an argument: pass no `--http`.
 const DEFAULT_HTTP: &str = "(default http)";
+
+const SECRET_VARIABLE: &str = "TIDEMARK_CLUSTER_SECRET";
 
 /// A running server. Dropping it kills it.
 pub struct Server {
@@ -27,7 +30,13 @@ pub struct Server {
     args: Vec<String>,
     /// Arguments of `ulimit` for the next start.
     ulimit: Option<String>,
+    /// The cluster secret for the next start.
+    secret: Option<String>,
+    /// Everything that it has written to stderr, over all starts.
+    log: Log,
 }
+
+type Log = Arc<Mutex<String>>;
 
 impl Server {
     /// Starts one in a new folder.
@@ -37,11 +46,38 @@ impl Server {
 
     /// Starts one in a new folder with further arguments.
     pub fn start_with(args: &[&str]) -> Self {
+        Self::try_start(args, None).expect("the server starts")
+    }
+
+    /// Starts one in a new folder with a cluster secret or without. `Err` is its stderr.
+    pub fn try_start(args: &[&str], secret: Option<&str>) -> Result<Self, String> {
         let dir = Arc::new(tempfile::tempdir().expect("a temporary folder"));
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
-        let Spawned { child, grpc, http, said } =
-            spawn(&dir.path().join("data"), &args, None).expect("the server starts");
-        Self { child, grpc, http, said: Mutex::new(said), dir, args, ulimit: None }
+        let log = Log::default();
+        let Spawned { child, grpc, http, said } = spawn(&dir.path().join("data"), &args, None, secret, &log)?;
+        let secret = secret.map(str::to_owned);
+        Ok(Self { child, grpc, http, said: Mutex::new(said), dir, args, ulimit: None, secret, log })
+    }
+
+    /// Replaces the arguments and the cluster secret from the next start on.
+    pub fn reconfigure(&mut self, args: &[&str], secret: Option<&str>) {
+        self.args = args.iter().map(|&a| a.to_owned()).collect();
+        self.secret = secret.map(str::to_owned);
+    }
+
+    /// Its log so far, over all starts.
+    pub fn log(&self) -> String {
+        self.log.lock().clone()
+    }
+
+    /// Whether the process has ended.
+    pub fn has_exited(&mut self) -> bool {
+        self.child.try_wait().expect("the server can be waited for").is_some()
+    }
+
+    /// Sends a signal, such as SIGSTOP or SIGCONT.
+    pub fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("the server can be signalled");
     }
 
     /// Starts one that tries the default HTTP address.
@@ -84,7 +120,7 @@ impl Server {
     /// Sets the file size limit of the running server.
     #[cfg(target_os = "linux")]
     pub fn limit_file_bytes_now(&self, bytes: Option<u64>) {
-        use rustix::process::{Pid, Resource, Rlimit, prlimit};
+        use rustix::process::{Resource, Rlimit, prlimit};
         prlimit(
             Some(Pid::from_child(&self.child)),
             Resource::Fsize,
@@ -134,9 +170,7 @@ impl Server {
 
     /// SIGTERM, and how it ended.
     pub fn terminate(&mut self) -> ExitStatus {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM)
-            .expect("the server can be told to stop");
+        self.signal(Signal::TERM);
         self.child.wait().expect("the server can be waited for")
     }
 
@@ -159,7 +193,8 @@ impl Server {
     }
 
     fn spawn_again(&mut self, args: &[String]) -> Result<(), String> {
-        let Spawned { child, grpc, http, said } = spawn(&self.data_dir(), args, self.ulimit.as_deref())?;
+        let Spawned { child, grpc, http, said } =
+            spawn(&self.data_dir(), args, self.ulimit.as_deref(), self.secret.as_deref(), &self.log)?;
         (self.child, self.grpc, self.http, self.said) = (child, grpc, http, Mutex::new(said));
         Ok(())
     }
@@ -205,7 +240,13 @@ struct Spawned {
 }
 
 /// Starts a server and waits for its ready line; `Err` is what it wrote to stderr when it ended before that.
-fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawned, String> {
+fn spawn(
+    data_dir: &Path,
+    args: &[String],
+    ulimit: Option<&str>,
+    secret: Option<&str>,
+    log: &Log,
+) -> Result<Spawned, String> {
     let grpc: &[&str] = if args.iter().any(|a| a == "--grpc") { &[] } else { &["--grpc", "127.0.0.1:0"] };
     let http: &[&str] = if args.iter().any(|a| a == "--http" || a == DEFAULT_HTTP) {
         &[]
@@ -222,6 +263,7 @@ fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawn
             shell
         }
     };
+    command.env_remove(SECRET_VARIABLE).envs(secret.map(|secret| (SECRET_VARIABLE, secret)));
     let mut child = command
         .args(["serve", "--data-dir"])
         .arg(data_dir)
@@ -234,7 +276,7 @@ fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawn
         .spawn()
         .map_err(|e| e.to_string())?;
     let stdout = child.stdout.take().ok_or("no stdout")?;
-    let mut stderr = child.stderr.take().ok_or("no stderr")?;
+    let stderr = child.stderr.take().ok_or("no stderr")?;
     let (says, said) = sync_channel(16);
     std::thread::spawn(move || {
         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
@@ -242,9 +284,12 @@ fn spawn(data_dir: &Path, args: &[String], ulimit: Option<&str>) -> Result<Spawn
             let _ = says.try_send(line);
         }
     });
+    let (log, start) = (Arc::clone(log), log.lock().len());
     let log = std::thread::spawn(move || {
-        let mut text = String::new();
-        let _ = stderr.read_to_string(&mut text);
+        for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
+            log.lock().extend([&String::from_utf8_lossy(&line), "\n"]);
+        }
+        let text = log.lock()[start..].to_owned();
         if std::env::var_os("TIDEMARK_TEST_LOG").is_some() {
             eprintln!("{text}");
         }

@@ -1,0 +1,161 @@
+//! A loopback TCP proxy in front of one node, which can stall the connections of chosen processes.
+
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::LazyLock;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::{OnceCell, watch};
+use tokio::task::{JoinHandle, JoinSet};
+
+/// Proxies have their own thread, so that they keep forwarding while a test blocks.
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime"));
+
+/// A port that the system gives to nobody else, also while nothing listens on it.
+pub struct ReservedPort {
+    _socket: TcpSocket,
+    pub address: SocketAddr,
+}
+
+impl ReservedPort {
+    pub fn new() -> Self {
+        let socket = TcpSocket::new_v4().expect("a socket");
+        socket.set_reuseaddr(true).expect("SO_REUSEADDR");
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a free port");
+        Self { address: socket.local_addr().expect("an address"), _socket: socket }
+    }
+}
+
+/// The processes whose connections are stalled.
+type Blocked = watch::Receiver<BTreeSet<u32>>;
+
+pub struct Proxy {
+    port: ReservedPort,
+    target: SocketAddr,
+    blocked: watch::Sender<BTreeSet<u32>>,
+    listener: Option<JoinHandle<()>>,
+}
+
+impl Proxy {
+    /// A proxy that does not listen yet.
+    pub fn new(target: SocketAddr) -> Self {
+        Self { port: ReservedPort::new(), target, blocked: watch::Sender::default(), listener: None }
+    }
+
+    pub fn address(&self) -> SocketAddr {
+        self.port.address
+    }
+
+    pub fn open(&mut self) {
+        self.close();
+        let listener = std::net::TcpListener::bind(self.port.address).expect("the reserved port");
+        listener.set_nonblocking(true).expect("a non-blocking socket");
+        self.listener = Some(RUNTIME.spawn(accept(listener, self.target, self.blocked.subscribe())));
+    }
+
+    /// Closes all connections and refuses new ones, as the port of a dead process does.
+    pub fn close(&mut self) {
+        if let Some(listener) = self.listener.take() {
+            listener.abort();
+            let _cancelled = futures::executor::block_on(tokio::task::coop::unconstrained(listener));
+        }
+    }
+
+    /// Holds back all bytes on the connections that these processes open. They are delivered when the block is lifted.
+    pub fn block(&self, pids: BTreeSet<u32>) {
+        self.blocked.send_replace(pids);
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+async fn accept(listener: std::net::TcpListener, target: SocketAddr, blocked: Blocked) {
+    let listener = TcpListener::from_std(listener).expect("a listener");
+    let mut connections = JoinSet::new();
+    while let Ok((client, _)) = listener.accept().await {
+        connections.spawn(forward(client, target, blocked.clone()));
+        while connections.try_join_next().is_some() {}
+    }
+}
+
+async fn forward(mut client: TcpStream, target: SocketAddr, blocked: Blocked) -> std::io::Result<()> {
+    let link =
+        Link { ports: (client.peer_addr()?.port(), client.local_addr()?.port()), inode: OnceCell::new() };
+    let mut server = TcpStream::connect(target).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+    tokio::try_join!(
+        link.copy(from_client, to_server, blocked.clone()),
+        link.copy(from_server, to_client, blocked)
+    )
+    .map(drop)
+}
+
+/// One proxied connection.
+struct Link {
+    /// The local and the remote port of the client's socket.
+    ports: (u16, u16),
+    /// The inode of that socket. It is looked up only once something is blocked.
+    inode: OnceCell<Option<String>>,
+}
+
+impl Link {
+    async fn copy(
+        &self,
+        mut from: ReadHalf<'_>,
+        mut to: WriteHalf<'_>,
+        mut blocked: Blocked,
+    ) -> std::io::Result<()> {
+        let mut buffer = vec![0; 64 << 10];
+        // Marks the current block list as unchecked.
+        blocked.mark_changed();
+        loop {
+            let length = from.read(&mut buffer).await?;
+            while blocked.has_changed().unwrap_or(false) {
+                let pids = blocked.borrow_and_update().clone();
+                if self.is_opened_by(&pids).await {
+                    blocked.changed().await.map_err(std::io::Error::other)?;
+                    blocked.mark_changed();
+                }
+            }
+            if length == 0 {
+                return to.shutdown().await;
+            }
+            to.write_all(&buffer[..length]).await?;
+        }
+    }
+
+    async fn is_opened_by(&self, pids: &BTreeSet<u32>) -> bool {
+        if pids.is_empty() {
+            return false;
+        }
+        let inode = self.inode.get_or_init(async || socket_inode(self.ports)).await;
+        inode.as_ref().is_some_and(|inode| pids.iter().any(|&pid| has_socket(pid, inode)))
+    }
+}
+
+fn socket_inode((local, remote): (u16, u16)) -> Option<String> {
+    let addresses = format!("0100007F:{local:04X} 0100007F:{remote:04X}");
+    // The kernel can skip a line while other sockets open and close.
+    (0..3).find_map(|_| {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").expect("/proc/net/tcp");
+        Some(sockets.lines().find(|line| line.contains(&addresses))?.split_whitespace().nth(9)?.to_owned())
+    })
+}
+
+fn has_socket(pid: u32, inode: &str) -> bool {
+    let socket = format!("socket:[{inode}]");
+    let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    descriptors
+        .filter_map(|entry| std::fs::read_link(entry.path()).ok())
+        .any(|link| link.as_os_str() == &*socket)
+}
