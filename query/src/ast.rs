@@ -3,12 +3,16 @@
 //! Names are as they count: folded to lower case unless they were quoted with backticks. INSERT has no tree, its
 //! parser writes columns directly (see [`crate::insert`]).
 
+mod cluster;
+
 use std::fmt;
 
 use model::{
     ColumnStorage, Compression, DataType, DatabaseChange, DatabaseOptions, DurationLiteral, Encoding, Level,
     Place, TableSchema, Value,
 };
+
+pub use cluster::{ClusterStatement, DnodeName, DropMode};
 
 /// `[db.]name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -229,6 +233,8 @@ pub enum Statement {
         /// To or from whom.
         user: String,
     },
+    /// A statement on dnodes, mnodes or the placement of vgroups.
+    Cluster(ClusterStatement),
     /// RESET QUERY CACHE: succeeds and does nothing.
     ResetQueryCache,
     /// ALTER ALL DNODES 'name' 'value'; the value is empty where none was given.

@@ -5,6 +5,7 @@
 
 mod api_token;
 mod call;
+mod cluster;
 mod database;
 mod expr;
 mod grant;

@@ -22,8 +22,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["CREATE", "INDEX"], "CREATE INDEX"),
     (&["CREATE", "VTABLE"], "CREATE VTABLE"),
     (&["CREATE", "VIRTUAL"], "CREATE VTABLE"),
-    (&["CREATE", "DNODE"], "CREATE DNODE"),
-    (&["CREATE", "MNODE"], "CREATE MNODE"),
     (&["CREATE", "QNODE"], "CREATE QNODE"),
     (&["CREATE", "SNODE"], "CREATE SNODE"),
     (&["CREATE", "BNODE"], "CREATE BNODE"),
@@ -40,8 +38,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["DROP", "RSMA"], "DROP RSMA"),
     (&["DROP", "INDEX"], "DROP INDEX"),
     (&["DROP", "VTABLE"], "DROP VTABLE"),
-    (&["DROP", "DNODE"], "DROP DNODE"),
-    (&["DROP", "MNODE"], "DROP MNODE"),
     (&["DROP", "QNODE"], "DROP QNODE"),
     (&["DROP", "SNODE"], "DROP SNODE"),
     (&["DROP", "BNODE"], "DROP BNODE"),
@@ -63,9 +59,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["KILL", "CONNECTION"], "KILL CONNECTION"),
     (&["KILL", "QUERY"], "KILL QUERY"),
     (&["KILL", "TRANSACTION"], "KILL TRANSACTION"),
-    (&["BALANCE", "VGROUP"], "BALANCE VGROUP"),
-    (&["REDISTRIBUTE", "VGROUP"], "REDISTRIBUTE VGROUP"),
-    (&["SPLIT", "VGROUP"], "SPLIT VGROUP"),
     (&["MERGE", "VGROUP"], "MERGE VGROUP"),
     (&["ASSIGN", "LEADER"], "ASSIGN LEADER"),
     (&["RESTORE"], "RESTORE"),
@@ -90,6 +83,9 @@ impl Parser<'_> {
         }
         if first.kind != TokenKind::Word {
             return Err(self.unexpected());
+        }
+        if let Some(statement) = self.cluster_statement()? {
+            return Ok(Statement::Cluster(statement));
         }
         match self.text_of(first).to_ascii_uppercase().as_str() {
             "CREATE" => self.create(),

@@ -95,6 +95,7 @@ pub const CASES: &[Case] = &[
     case("REVOKE SUBSCRIBE ON {topic} FROM other", on_topic(PRIVILEGE, OK, OK, OK)),
     case("RESET QUERY CACHE", ALL),
     case("ALTER ALL DNODES 'tmqMaxTopicNum' '50'", ROOT),
+    case("DROP DNODE 99", [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, 0x0331]),
     case("SHOW DATABASES", ALL),
     case("SHOW {db}.STABLES", SEES),
     case("SHOW {db}.TABLES", SEES),

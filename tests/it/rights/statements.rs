@@ -24,7 +24,7 @@ kinds!(STATEMENTS, statement(Statement):
     CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, Compact, KillCompact, CreateStable,
     CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUserPassword, AlterUserEnable,
-    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, AlterConfig);
+    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, AlterConfig, Cluster);
 kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, Tags, TableTags, Vgroups, Topics,
     Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,

@@ -459,11 +459,11 @@ fn statements_that_are_not_built() {
     for (sql, construct) in [
         ("CREATE VIEW v AS SELECT 1", "CREATE VIEW"),
         ("CREATE STREAM s INTO x AS SELECT 1", "CREATE STREAM"),
-        ("CREATE DNODE 'h:6030'", "CREATE DNODE"),
+        ("CREATE QNODE ON DNODE 1", "CREATE QNODE"),
         ("GRANT ALTER ON d.* TO u", "GRANT ALTER"),
         ("GRANT ALL ON d.t TO u", "GRANT on a single table"),
         ("KILL QUERY 'x'", "KILL QUERY"),
-        ("BALANCE VGROUP", "BALANCE VGROUP"),
+        ("MERGE VGROUP 2 3", "MERGE VGROUP"),
         ("ALTER LOCAL 'debugFlag' '131'", "ALTER LOCAL"),
     ] {
         assert_eq!(unsupported(sql), construct, "{sql}");

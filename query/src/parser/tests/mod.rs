@@ -1,5 +1,6 @@
 //! Tests of the parser, by subject.
 
+mod cluster;
 mod ddl;
 mod errors;
 mod expressions;

@@ -1,0 +1,81 @@
+use model::{Code, DnodeId, VgroupId};
+
+use super::{parse, refused};
+use crate::ast::{ClusterStatement as Cluster, DnodeName, DropMode, Statement};
+
+fn cluster(sql: &str) -> Cluster {
+    match parse(sql) {
+        Ok(Statement::Cluster(statement)) => statement,
+        other => panic!("{sql}: {other:?}"),
+    }
+}
+
+#[test]
+fn endpoints_get_a_port() {
+    for (written, endpoint) in [
+        ("'h:6130'", "h:6130"),
+        ("\"h\"", "h:6030"),
+        ("'h' PORT 7", "h:7"),
+        ("node-2.example.org PORT 6130;", "node-2.example.org:6130"),
+        ("127.0.0.1 port 6130", "127.0.0.1:6130"),
+        ("localhost;", "localhost:6030"),
+        ("'[::1]'", "[::1]:6030"),
+        ("'[::1]:7'", "[::1]:7"),
+    ] {
+        assert_eq!(cluster(&format!("CREATE DNODE {written}")), Cluster::CreateDnode(endpoint.into()));
+    }
+}
+
+#[test]
+fn invalid_endpoints_are_refused() {
+    for written in
+        ["''", "':1'", "'h:'", "'h:0'", "'h:65536'", "'h:1' PORT 2", "'a b'", "'::1'", "'http://h:1'"]
+    {
+        assert_eq!(refused(&format!("CREATE DNODE {written}")).0, Code::InvalidParameters, "{written}");
+    }
+}
+
+#[test]
+fn every_statement_is_parsed() {
+    let drop = |id, mode| Cluster::DropDnode(DnodeName::Id(DnodeId(id)), mode);
+    let leaders = |vgroup, database: Option<&str>| Cluster::BalanceLeaders {
+        vgroup,
+        database: database.map(Into::into),
+    };
+    for (sql, statement) in [
+        ("DROP DNODE 2", drop(2, DropMode::Drain)),
+        ("drop dnode 2 force", drop(2, DropMode::Force)),
+        ("DROP DNODE 4294967298 UNSAFE", drop(u32::MAX, DropMode::Unsafe)),
+        ("DROP DNODE 'h' FORCE", Cluster::DropDnode(DnodeName::Endpoint("h:6030".into()), DropMode::Force)),
+        ("CREATE MNODE ON DNODE 3", Cluster::CreateMnode(DnodeId(3))),
+        ("DROP MNODE ON DNODE 3", Cluster::DropMnode(DnodeId(3))),
+        ("REDISTRIBUTE VGROUP 5 DNODE 1", Cluster::Redistribute(VgroupId(5), vec![DnodeId(1)])),
+        (
+            "REDISTRIBUTE VGROUP 5 DNODE 4 DNODE 1 DNODE 2",
+            Cluster::Redistribute(VgroupId(5), [4, 1, 2].map(DnodeId).into()),
+        ),
+        ("BALANCE VGROUP", Cluster::BalanceVgroups),
+        ("BALANCE VGROUP LEADER", leaders(None, None)),
+        ("BALANCE VGROUP LEADER ON 5", leaders(Some(VgroupId(5)), None)),
+        ("BALANCE VGROUP LEADER DATABASE Power", leaders(None, Some("power"))),
+        ("SPLIT VGROUP 5", Cluster::SplitVgroup(VgroupId(5))),
+        ("SPLIT VGROUP 5 FORCE", Cluster::SplitVgroup(VgroupId(5))),
+    ] {
+        assert_eq!(cluster(sql), statement, "{sql}");
+    }
+}
+
+#[test]
+fn malformed_statements_are_refused() {
+    for (sql, code) in [
+        ("CREATE DNODE", Code::IncompleteSql),
+        ("DROP DNODE 2 FORCE UNSAFE", Code::Syntax),
+        ("CREATE MNODE 2", Code::Syntax),
+        ("REDISTRIBUTE VGROUP 5", Code::IncompleteSql),
+        ("REDISTRIBUTE VGROUP 5 DNODE 1 DNODE 2 DNODE 3 DNODE 4", Code::RedistributeDnodes),
+        ("BALANCE VGROUP LEADER ON 5 DATABASE d", Code::Syntax),
+        ("SPLIT VGROUP -1", Code::Syntax),
+    ] {
+        assert_eq!(refused(sql).0, code, "{sql}");
+    }
+}
