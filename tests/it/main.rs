@@ -7,6 +7,8 @@
 mod assignment;
 mod bad_input;
 mod bench;
+#[cfg(target_os = "linux")]
+mod cluster;
 mod command_line;
 mod composite;
 mod crash;

@@ -9,8 +9,6 @@ const FOLDERS: [&str; 6] = ["tests/it", "mnode/src", "vnode/src", "wal/tests", "
 /// Row, what it is about, and why it is not tested where it is not.
 type Row = (u32, &'static str, Option<&'static str>);
 
-const ONE_REPLICA: Option<&str> = Some("a vgroup has one replica: nobody else can lead it");
-const NO_SPLIT: Option<&str> = Some("SPLIT VGROUP is not built (docs/sql.md)");
 const NO_SNAPSHOT: Option<&str> = Some("experimental.snapshot.enable is not built");
 const NO_STREAMS: Option<&str> = Some("STREAM is not built (docs/sql.md)");
 
@@ -85,8 +83,8 @@ const ROWS: [Row; 78] = [
     (67, "snapshot mode", NO_SNAPSHOT),
     (68, "a group behind retention", None),
     (69, "the server restarts", None),
-    (70, "another leader", ONE_REPLICA),
-    (71, "a vgroup is split", NO_SPLIT),
+    (70, "another leader", None),
+    (71, "a vgroup is split", None),
     (72, "replay", None),
     (73, "topics that cannot be replayed", None),
     (74, "the right to subscribe", None),

@@ -1,0 +1,186 @@
+//! Seeded faults under load. `CHAOS_FAULTS` sets their number, and `CHAOS_SEED` their order and victims.
+
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand::{Rng as _, SeedableRng as _};
+
+use super::history::Event;
+use super::workload::{Workload, contents};
+use super::{await_settled, checker, force_leader, hosts, live_vgroups};
+use crate::support::{Cluster, ClusterOptions, query};
+
+/// Three replicas, and one more node to move them to.
+const NODES: u32 = 4;
+/// After so many faults the history is checked and a new cluster starts. This bounds the data and the splits.
+const FAULTS_PER_CLUSTER: usize = 48;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Kill,
+    KillAll,
+    Terminate,
+    Pause,
+    LoseQuorum,
+    Isolate,
+    CutOneWay,
+    FullDisk,
+    Wipe,
+    Flush,
+    Move,
+    Split,
+}
+
+const FAULTS: [Fault; 12] = {
+    use Fault::*;
+    [Kill, KillAll, Terminate, Pause, LoseQuorum, Isolate, CutOneWay, FullDisk, Wipe, Flush, Move, Split]
+};
+
+fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
+    Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_fault_loses_a_row_or_an_offset() {
+    let mut seed: u64 = variable("CHAOS_SEED").unwrap_or(1);
+    let mut left = variable("CHAOS_FAULTS").unwrap_or(FAULTS.len());
+    while left > 0 {
+        let faults = left.min(FAULTS_PER_CLUSTER);
+        eprintln!("repeat with CHAOS_SEED={seed} CHAOS_FAULTS={faults}");
+        run(seed, faults).await;
+        (seed, left) = (seed.wrapping_add(1), left - faults);
+    }
+}
+
+async fn run(seed: u64, faults: usize) {
+    let cluster = Cluster::start_with(ClusterOptions { nodes: NODES, ..ClusterOptions::default() }).await;
+    let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
+    let mut chaos = Chaos { cluster, workload, rng: StdRng::seed_from_u64(seed) };
+    let mut deck = FAULTS;
+    for number in 0..faults {
+        if number % deck.len() == 0 {
+            deck.shuffle(&mut chaos.rng);
+        }
+        let (fault, victim) = (deck[number % deck.len()], chaos.rng.random_range(1..=NODES));
+        eprintln!("{} fault {number}: {fault:?} on dnode {victim}", chrono::Utc::now().format("%T%.3f"));
+        chaos.inject(fault, victim).await;
+        await_settled(&mut chaos.cluster).await;
+        chaos.workload.await_delivery().await;
+    }
+
+    let Chaos { mut cluster, workload, .. } = chaos;
+    query(&cluster.connect_to(1).await, &format!("DROP DNODE {NODES}")).await;
+    cluster.kill(NODES);
+    let mut history = workload.stop().await;
+    for id in cluster.up() {
+        force_leader(&mut cluster, id, &["d"]).await;
+        history.contents.insert(id, contents(&cluster.connect_to(id).await).await);
+    }
+    assert_eq!(checker::check(&history), Ok(()));
+}
+
+struct Chaos {
+    cluster: Cluster,
+    workload: Workload,
+    rng: StdRng,
+}
+
+impl Chaos {
+    /// Injects a fault and lifts it again.
+    async fn inject(&mut self, fault: Fault, victim: u32) {
+        let others = Vec::from_iter((1..=NODES).filter(|&id| id != victim));
+        let other = *others.choose(&mut self.rng).unwrap();
+        // Some faults end before the election timeout, and most after it.
+        let hold = tokio::time::sleep(Duration::from_millis(self.rng.random_range(500..4_000)));
+        let Self { cluster, workload, .. } = self;
+        match fault {
+            Fault::Kill | Fault::Terminate | Fault::Wipe => {
+                if matches!(fault, Fault::Terminate) {
+                    cluster.terminate(victim)
+                } else {
+                    cluster.kill(victim)
+                }
+                workload.await_delivery().await;
+                if matches!(fault, Fault::Wipe) {
+                    cluster.wipe(victim);
+                }
+                cluster.restart(victim);
+            }
+            Fault::KillAll => {
+                (1..=NODES).for_each(|id| cluster.kill(id));
+                others.into_iter().chain([victim]).for_each(|id| cluster.restart(id));
+            }
+            Fault::Pause => {
+                cluster.pause(victim);
+                hold.await;
+                cluster.resume(victim);
+            }
+            Fault::LoseQuorum => {
+                others.iter().for_each(|&id| cluster.kill(id));
+                workload.record(Event::QuorumLost);
+                hold.await;
+                workload.record(Event::QuorumRestored);
+                others.iter().for_each(|&id| cluster.restart(id));
+            }
+            Fault::Isolate | Fault::CutOneWay => {
+                if matches!(fault, Fault::Isolate) {
+                    cluster.isolate(victim)
+                } else {
+                    cluster.cut(victim, other)
+                }
+                hold.await;
+                cluster.heal();
+            }
+            Fault::FullDisk => {
+                cluster.set_disk_full(victim, true);
+                hold.await;
+                cluster.set_disk_full(victim, false);
+            }
+            Fault::Flush => {
+                // The victim misses a checkpoint of its leaders.
+                cluster.kill(victim);
+                workload.await_writes().await;
+                query(&cluster.connect_to(other).await, "FLUSH DATABASE d").await;
+                cluster.restart(victim);
+            }
+            Fault::Move | Fault::Split => self.change_placement(fault, victim, other).await,
+        }
+    }
+
+    /// Starts a move or a split at `other`, and kills `victim` while it runs.
+    async fn change_placement(&mut self, fault: Fault, victim: u32, other: u32) {
+        let connection = self.cluster.connect_to(other).await;
+        let vgroups = live_vgroups(&connection, "d").await;
+        let vgroup = vgroups[self.rng.random::<u32>() as usize % vgroups.len()];
+        let leaving = hosts(&connection, vgroup).await[self.rng.random_range(0..3)];
+        let target = Vec::from_iter((1..=NODES).filter(|&id| id != leaving));
+        let sql = match fault {
+            Fault::Split => format!("SPLIT VGROUP {vgroup}"),
+            _ => format!(
+                "REDISTRIBUTE VGROUP {vgroup}{}",
+                String::from_iter(target.iter().map(|id| format!(" DNODE {id}")))
+            ),
+        };
+        let delay = Duration::from_millis(self.rng.random_range(0..400));
+        let crash = async {
+            tokio::time::sleep(delay).await;
+            tokio::task::block_in_place(|| {
+                self.cluster.kill(victim);
+                self.cluster.restart(victim);
+            });
+        };
+        let (first, ()) = tokio::join!(async { connection.sql(&sql).await.map(drop) }, crash);
+        eprintln!("{sql}: {first:?}");
+        await_settled(&mut self.cluster).await;
+        let is_done = async || match fault {
+            Fault::Split => live_vgroups(&connection, "d").await.len() == vgroups.len() + 1,
+            _ => hosts(&connection, vgroup).await == target,
+        };
+        // The crash may have come before the statement was recorded.
+        if first.is_err() && !is_done().await {
+            query(&connection, &sql).await;
+        }
+        assert!(is_done().await, "{sql} had no effect");
+    }
+}

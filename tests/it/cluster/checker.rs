@@ -1,0 +1,271 @@
+//! The guarantees of a cluster, checked on a [`History`]. A write that was not acknowledged may or may not be stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::history::{Event, History, Partition, Row};
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Violation {
+    /// An acknowledged row is not stored.
+    Lost {
+        dnode: u32,
+        row: Row,
+    },
+    /// A stored row was never sent, or is stored twice.
+    Spurious {
+        dnode: u32,
+        row: Row,
+    },
+    /// A group never got an acknowledged row.
+    Undelivered {
+        group: String,
+        row: Row,
+    },
+    /// A group got a row before an earlier one of the same table.
+    OutOfOrder {
+        group: String,
+        row: Row,
+    },
+    /// A group got a row that is not stored, so it was not committed.
+    DeliveredButNotStored {
+        group: String,
+        row: Row,
+    },
+    OffsetWentBack {
+        partition: Partition,
+        from: i64,
+        to: i64,
+    },
+    /// A write was sent and acknowledged while there was no majority.
+    AcknowledgedByMinority {
+        writer: u32,
+    },
+    ReplicasDiffer {
+        dnodes: (u32, u32),
+    },
+}
+
+/// The first violation.
+pub fn check(history: &History) -> Result<(), Violation> {
+    assert!(!history.contents.is_empty(), "the final contents were not read");
+    let writes = check_writes(&history.events)?;
+    for (&dnode, contents) in &history.contents {
+        let mut stored = BTreeSet::new();
+        if let Some(&row) =
+            contents.rows.iter().find(|&&row| !writes.sent.contains(&row) || !stored.insert(row))
+        {
+            return Err(Violation::Spurious { dnode, row });
+        }
+        if let Some(&row) = writes.acknowledged.difference(&stored).next() {
+            return Err(Violation::Lost { dnode, row });
+        }
+        for group in &history.groups {
+            check_delivery(&history.events, group, &writes.acknowledged, &stored)?;
+        }
+    }
+    check_offsets(history)?;
+    match history.contents.iter().zip(history.contents.iter().skip(1)).find(|(a, b)| a.1 != b.1) {
+        Some(((&a, _), (&b, _))) => Err(Violation::ReplicasDiffer { dnodes: (a, b) }),
+        None => Ok(()),
+    }
+}
+
+#[derive(Default)]
+struct Writes {
+    sent: BTreeSet<Row>,
+    acknowledged: BTreeSet<Row>,
+}
+
+fn check_writes(events: &[Event]) -> Result<Writes, Violation> {
+    let mut writes = Writes::default();
+    let mut in_flight = BTreeMap::new();
+    // While the quorum is lost: the writers that have sent since.
+    let mut without_quorum: Option<BTreeSet<u32>> = None;
+    for event in events {
+        match event {
+            Event::Sent { writer, rows } => {
+                writes.sent.extend(rows);
+                in_flight.insert(*writer, rows);
+                if let Some(writers) = &mut without_quorum {
+                    writers.insert(*writer);
+                }
+            }
+            &Event::Acknowledged { writer } => {
+                if without_quorum.as_ref().is_some_and(|writers| writers.contains(&writer)) {
+                    return Err(Violation::AcknowledgedByMinority { writer });
+                }
+                writes.acknowledged.extend(in_flight.remove(&writer).expect("a write in flight"));
+            }
+            Event::QuorumLost => without_quorum = Some(BTreeSet::new()),
+            Event::QuorumRestored => without_quorum = None,
+            _ => {}
+        }
+    }
+    Ok(writes)
+}
+
+/// Delivery may go back and repeat rows, but it never skips one.
+fn check_delivery(
+    events: &[Event],
+    group: &str,
+    acknowledged: &BTreeSet<Row>,
+    stored: &BTreeSet<Row>,
+) -> Result<(), Violation> {
+    let mut next_by_table: BTreeMap<u32, u32> = BTreeMap::new();
+    let delivered = events.iter().filter_map(|event| match event {
+        Event::Delivered { group: to, rows } if to == group => Some(rows),
+        _ => None,
+    });
+    for &row @ (table, number) in delivered.flatten() {
+        let next = next_by_table.entry(table).or_default();
+        if number > *next {
+            return Err(Violation::OutOfOrder { group: group.to_owned(), row });
+        }
+        if !stored.contains(&row) {
+            return Err(Violation::DeliveredButNotStored { group: group.to_owned(), row });
+        }
+        *next = (*next).max(number + 1);
+    }
+    match acknowledged
+        .iter()
+        .find(|(table, number)| next_by_table.get(table).is_none_or(|next| number >= next))
+    {
+        Some(&row) => Err(Violation::Undelivered { group: group.to_owned(), row }),
+        None => Ok(()),
+    }
+}
+
+/// A read returns at least every offset that was acknowledged or read before it began.
+fn check_offsets(history: &History) -> Result<(), Violation> {
+    // For each partition, the highest offset after each event that concerns it.
+    let mut highest: BTreeMap<&Partition, BTreeMap<usize, i64>> = BTreeMap::new();
+    let went_back = |partition: &Partition, from, to| Violation::OffsetWentBack {
+        partition: partition.clone(),
+        from,
+        to,
+    };
+    for (index, event) in history.events.iter().enumerate() {
+        let (partition, offset, began) = match event {
+            Event::Committed { partition, offset } => (partition, *offset, 0),
+            Event::OffsetRead { partition, offset, began } => (partition, *offset, *began),
+            _ => continue,
+        };
+        let known = highest.entry(partition).or_default();
+        if let Some((_, &floor)) = known.range(..began).next_back().filter(|(_, floor)| offset < **floor) {
+            return Err(went_back(partition, floor, offset));
+        }
+        let so_far = known.last_key_value().map_or(offset, |(_, &last)| last.max(offset));
+        known.insert(index, so_far);
+    }
+    for contents in history.contents.values() {
+        for (partition, &offset) in &contents.offsets {
+            let floor =
+                highest.get(partition).and_then(BTreeMap::last_key_value).map_or(offset, |(_, &floor)| floor);
+            if offset < floor {
+                return Err(went_back(partition, floor, offset));
+            }
+        }
+    }
+    Ok(())
+}
+
+mod tests {
+    use super::super::history::Contents;
+    use super::*;
+
+    fn partition() -> Partition {
+        ("g".into(), 2)
+    }
+
+    fn delivered(rows: &[Row]) -> Event {
+        Event::Delivered { group: "g".into(), rows: rows.to_vec() }
+    }
+
+    /// It has a repeated write, a repeated delivery, a slow read and a write whose outcome is unknown.
+    fn valid() -> History {
+        let events = vec![
+            Event::Sent { writer: 0, rows: vec![(0, 0), (1, 0)] },
+            Event::QuorumLost,
+            Event::Acknowledged { writer: 0 },
+            Event::Sent { writer: 0, rows: vec![(0, 1), (0, 2)] },
+            Event::QuorumRestored,
+            Event::Sent { writer: 0, rows: vec![(0, 1), (0, 2)] },
+            Event::Acknowledged { writer: 0 },
+            delivered(&[(1, 0), (0, 0), (0, 1)]),
+            Event::Committed { partition: partition(), offset: 7 },
+            Event::OffsetRead { partition: partition(), offset: 5, began: 8 },
+            delivered(&[(0, 1), (0, 2)]),
+            Event::Sent { writer: 0, rows: vec![(0, 3)] },
+        ];
+        let contents =
+            Contents { rows: vec![(0, 0), (0, 1), (0, 2), (1, 0)], offsets: [(partition(), 7)].into() };
+        History {
+            groups: ["g".into()].into(),
+            events,
+            contents: [(1, contents.clone()), (2, contents)].into(),
+        }
+    }
+
+    fn planted(plant: impl FnOnce(&mut History)) -> Violation {
+        let mut history = valid();
+        plant(&mut history);
+        check(&history).expect_err("the planted fault is found")
+    }
+
+    fn second(history: &mut History) -> &mut Contents {
+        history.contents.get_mut(&2).unwrap()
+    }
+
+    #[test]
+    fn duplicates_and_unknown_outcomes_are_allowed() {
+        let mut history = valid();
+        assert_eq!(check(&history), Ok(()));
+        history.contents.values_mut().for_each(|contents| contents.rows.push((0, 3)));
+        assert_eq!(check(&history), Ok(()));
+    }
+
+    #[test]
+    fn wrong_contents_are_found() {
+        assert_eq!(planted(|h| second(h).rows.truncate(3)), Violation::Lost { dnode: 2, row: (1, 0) });
+        for row in [(9, 0), (0, 0)] {
+            assert_eq!(planted(|h| second(h).rows.push(row)), Violation::Spurious { dnode: 2, row });
+        }
+        let differ = Violation::ReplicasDiffer { dnodes: (1, 2) };
+        assert_eq!(planted(|h| second(h).rows.push((0, 3))), differ);
+        assert_eq!(planted(|h| second(h).offsets.clear()), differ);
+    }
+
+    #[test]
+    fn wrong_deliveries_are_found() {
+        let group = || "g".to_owned();
+        assert_eq!(
+            planted(|h| h.events.truncate(10)),
+            Violation::Undelivered { group: group(), row: (0, 2) }
+        );
+        assert_eq!(
+            planted(|h| h.events[7] = delivered(&[(1, 0), (0, 1), (0, 0)])),
+            Violation::OutOfOrder { group: group(), row: (0, 1) }
+        );
+        assert_eq!(
+            planted(|h| h.events.push(delivered(&[(0, 3)]))),
+            Violation::DeliveredButNotStored { group: group(), row: (0, 3) }
+        );
+        assert_eq!(
+            planted(|h| h.groups.extend(["idle".to_owned()])),
+            Violation::Undelivered { group: "idle".into(), row: (0, 0) }
+        );
+    }
+
+    #[test]
+    fn an_offset_that_goes_back_is_found() {
+        let went_back = Violation::OffsetWentBack { partition: partition(), from: 7, to: 6 };
+        let read = Event::OffsetRead { partition: partition(), offset: 6, began: 10 };
+        assert_eq!(planted(|h| h.events.push(read)), went_back);
+        assert_eq!(planted(|h| second(h).offsets.extend([(partition(), 6)])), went_back);
+    }
+
+    #[test]
+    fn an_acknowledgement_without_a_majority_is_found() {
+        assert_eq!(planted(|h| h.events.swap(4, 6)), Violation::AcknowledgedByMinority { writer: 0 });
+    }
+}

@@ -1,0 +1,74 @@
+//! A damaged replica is rebuilt from its peers.
+
+use std::path::{Path, PathBuf};
+
+use super::{force_leader, live_vgroups};
+use crate::support::{Cluster, number, query, tidemark, wait_for};
+
+const VICTIM: u32 = 2;
+const ROWS: i64 = 30;
+/// Each database is named after the file that is damaged in it.
+const DATABASES: [&str; 4] = ["in_wal", "in_checkpoint", "in_data", "in_vote"];
+
+/// The files under `dir` with this extension, in order.
+fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let mut found =
+        Vec::from_iter(paths.filter(|path| path.extension().is_some_and(|found| found == extension)));
+    found.sort();
+    found
+}
+
+fn flip_a_bit(path: &Path, at: usize) {
+    let mut bytes = std::fs::read(path).unwrap();
+    bytes[at] ^= 0x10;
+    std::fs::write(path, bytes).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_files_are_replaced_from_the_peers() {
+    let mut cluster = Cluster::start().await;
+    let connection = cluster.connect_to(VICTIM).await;
+    let mut dirs = Vec::new();
+    for database in DATABASES {
+        let options = "VGROUPS 1 REPLICA 3 KEEP 36500 WAL_SEGMENT_SIZE 4 WAL_RETENTION_PERIOD 0";
+        query(&connection, &format!("CREATE DATABASE {database} {options}")).await;
+        query(&connection, &format!("CREATE TABLE {database}.n (ts TIMESTAMP, v INT, s VARCHAR(1000))"))
+            .await;
+        for n in 1..=ROWS {
+            let text = format!("{n:03}").repeat(250);
+            query(&connection, &format!("INSERT INTO {database}.n VALUES ({n}, {n}, '{text}')")).await;
+        }
+        let vgroup = live_vgroups(&connection, database).await[0];
+        dirs.push(cluster.node(VICTIM).data_dir().join(format!("vnode/{vgroup}")));
+    }
+    force_leader(&mut cluster, VICTIM, &DATABASES).await;
+    for sql in ["FLUSH DATABASE in_checkpoint", "TRIM DATABASE in_checkpoint WAL", "FLUSH DATABASE in_data"] {
+        query(&connection, sql).await;
+    }
+    cluster.kill(VICTIM);
+    flip_a_bit(&files(&dirs[0].join("wal"), "log")[1], 1_000);
+    std::fs::write(dirs[1].join("checkpoint.redb"), [7; 100]).unwrap();
+    flip_a_bit(&files(&dirs[2].join("data"), "parquet")[0], 10);
+    std::fs::write(dirs[3].join("vote"), b"").unwrap();
+    cluster.restart(VICTIM);
+    cluster.await_healthy().await;
+
+    // Damage in a data file is found when a query reads it. That query may fail, but it never answers wrongly.
+    force_leader(&mut cluster, VICTIM, &DATABASES).await;
+    wait_for("the data file is read", || async {
+        let rows = async { connection.sql("SELECT * FROM in_data.n").await?.rows().await }.await;
+        rows.inspect(|rows| assert_eq!(rows.len() as i64, ROWS)).is_ok()
+    })
+    .await;
+    cluster.await_healthy().await;
+
+    force_leader(&mut cluster, VICTIM, &DATABASES).await;
+    for database in DATABASES {
+        let sql = format!("SELECT SUM(v) FROM {database}.n WHERE LENGTH(s) = 750 AND ts > 0");
+        assert_eq!(number(&connection, &sql).await, ROWS * (ROWS + 1) / 2, "{database}");
+    }
+    cluster.terminate(VICTIM);
+    let verified = tidemark().arg("verify").arg(cluster.node(VICTIM).data_dir()).output().unwrap();
+    assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stdout));
+}

@@ -1,0 +1,148 @@
+//! Forming a cluster, and the nodes that it refuses.
+
+use client::Code;
+use rcgen::{CertificateParams, KeyPair};
+
+use super::workload::Workload;
+use super::{column, hosts, live_vgroups};
+use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, query, sql_refusal};
+
+const DNODES: &str = "SELECT id FROM information_schema.ins_dnodes";
+
+async fn one_node() -> Cluster {
+    Cluster::start_with(ClusterOptions { nodes: 1, proxies: false, ..ClusterOptions::default() }).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_nodes_form_a_cluster_that_survives_a_restart() {
+    let mut cluster = Cluster::start().await;
+    let connection = cluster.connect_to(3).await;
+    query(&connection, "CREATE DATABASE d VGROUPS 3 REPLICA 3").await;
+    query(&connection, "CREATE TABLE d.n (ts TIMESTAMP, v INT)").await;
+    query(&connection, "INSERT INTO d.n VALUES (now, 7)").await;
+    let cluster_id = number(&connection, "SHOW CLUSTER").await;
+
+    // Each comes back with --join, the first while no other is running.
+    (1..=3).for_each(|id| cluster.kill(id));
+    [2, 1, 3].into_iter().for_each(|id| cluster.restart(id));
+    cluster.await_healthy().await;
+    for id in 1..=3 {
+        let connection = cluster.connect_to(id).await;
+        let endpoints =
+            column::<String>(&connection, "SELECT endpoint FROM information_schema.ins_dnodes").await;
+        assert_eq!(endpoints.join(","), cluster.endpoints());
+        assert_eq!(column::<u32>(&connection, "SHOW MNODES").await, [1, 2, 3]);
+        assert_eq!(
+            column::<u32>(&connection, "SELECT vnodes FROM information_schema.ins_dnodes").await,
+            [3; 3]
+        );
+        assert_eq!(number(&connection, "SHOW CLUSTER").await, cluster_id);
+        assert_eq!(number(&connection, "SHOW CLUSTER ALIVE").await, 1);
+        assert_eq!(column::<u32>(&connection, &format!("SHOW VNODES ON DNODE {id}")).await, [id; 3]);
+        assert_eq!(number(&connection, "SELECT v FROM d.n").await, 7);
+        for row in &query(&connection, "SHOW d.VGROUPS").await {
+            let mut roles = [1, 2, 3].map(|k| row.by_name::<String>(&format!("v{k}_status")).unwrap());
+            roles.sort();
+            assert_eq!(roles, ["follower", "follower", "leader"]);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn joining_needs_the_same_secret_on_both_sides() {
+    let cluster = one_node().await;
+    let standalone = Server::start();
+    for (seed, secret) in [
+        (cluster.endpoint(1), Some("another secret, long enough")),
+        (cluster.endpoint(1), Some("short")),
+        (cluster.endpoint(1), None),
+        (standalone.address().to_owned(), Some(SECRET)),
+    ] {
+        let error = Server::try_start(&["--join", &seed], secret).err().expect("the node is refused");
+        assert!(error.to_lowercase().contains("secret"), "{secret:?}: {error}");
+        assert!(!error.contains(SECRET), "{error}");
+    }
+    assert_eq!(column::<u32>(&cluster.connect().await, DNODES).await, [1]);
+    assert!(!cluster.node(1).log().contains(SECRET));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_of_another_cluster_is_refused_and_kept() {
+    let cluster = one_node().await;
+    for secret in [Some(SECRET), None] {
+        let mut foreign = Server::try_start(&[], secret).unwrap();
+        foreign.sql("CREATE DATABASE theirs VGROUPS 1");
+        assert!(foreign.terminate().success());
+        foreign.reconfigure(&["--join", &cluster.endpoint(1)], Some(SECRET));
+        let error = foreign.try_start_again().expect_err("the node is refused");
+        assert!(error.contains(&format!("{:#06x}", Code::ClusterMismatch.number())), "{secret:?}: {error}");
+        foreign.reconfigure(&[], secret);
+        foreign.start_again();
+        assert!(foreign.sql("SHOW DATABASES").contains("theirs"));
+    }
+    assert_eq!(column::<u32>(&cluster.connect().await, DNODES).await, [1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_replicas_need_three_dnodes() {
+    let cluster = Cluster::start_with(ClusterOptions { nodes: 2, ..ClusterOptions::default() }).await;
+    let connection = cluster.connect_to(2).await;
+    assert_eq!(column::<u32>(&connection, "SHOW MNODES").await, [1]);
+    query(&connection, "CREATE DATABASE d VGROUPS 2").await;
+    for sql in ["CREATE DATABASE e REPLICA 3", "ALTER DATABASE d REPLICA 3"] {
+        assert_eq!(sql_refusal(&connection, sql).await, Some(Code::NotEnoughDnodes), "{sql}");
+    }
+    assert_eq!(column::<String>(&connection, "SHOW USER DATABASES").await, ["d"]);
+    assert_eq!(column::<u32>(&connection, "SELECT vnodes FROM information_schema.ins_dnodes").await, [1, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn peers_replicate_over_tls() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = KeyPair::generate().unwrap();
+    let certificate = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
+    let [cert_file, key_file] =
+        [("cert.pem", certificate.pem()), ("key.pem", key.serialize_pem())].map(|(name, pem)| {
+            std::fs::write(dir.path().join(name), pem).unwrap();
+            dir.path().join(name).display().to_string()
+        });
+    let args = ["--tls-cert", &cert_file, "--tls-key", &key_file].map(str::to_owned).into();
+    let mut cluster =
+        Cluster::start_with(ClusterOptions { args, ca_file: Some(cert_file), ..ClusterOptions::default() })
+            .await;
+    let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
+    cluster.kill(1);
+    workload.verify(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_node_grows_into_a_cluster_under_load() {
+    // The directory is first used without a secret.
+    let mut cluster = one_node().await;
+    cluster.terminate(1);
+    cluster.wipe(1);
+    cluster.try_restart(1, None).unwrap();
+    let workload = Workload::start(&cluster, "VGROUPS 2").await;
+    query(&cluster.connect().await, "FLUSH DATABASE d").await;
+    cluster.terminate(1);
+    cluster.restart(1);
+    workload.await_delivery().await;
+    let failures = workload.failures();
+
+    cluster.add_node();
+    cluster.add_node();
+    let connection = cluster.connect_to(2).await;
+    query(&connection, "ALTER DATABASE d REPLICA 3").await;
+    for vgroup in live_vgroups(&connection, "d").await {
+        assert_eq!(hosts(&connection, vgroup).await, [1, 2, 3]);
+    }
+    cluster.await_healthy().await;
+    workload.await_delivery().await;
+    assert_eq!(workload.failures(), failures);
+
+    // The new nodes alone have everything.
+    let mut history = workload.stop().await;
+    cluster.kill(1);
+    history.contents.insert(2, super::workload::contents(&connection).await);
+    assert_eq!(super::checker::check(&history), Ok(()));
+}
