@@ -46,8 +46,10 @@ use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner as _}
 use datafusion::prelude::SessionConfig;
 use futures::StreamExt as _;
 use model::{Error, Result};
+use tokio::runtime::Handle;
 
 use crate::ast::Query;
+use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
 use crate::error::from_datafusion;
 use crate::memory::{Budget, QueryMemory};
 use crate::operator::aggregate;
@@ -92,6 +94,8 @@ pub struct Engine {
     wide: Arc<SessionState>,
     budget: Arc<Budget>,
     plans: Arc<PlanCache>,
+    /// `None` outside a cluster.
+    distributor: Option<Arc<Distributor>>,
 }
 
 /// A query with everything needed to plan it.
@@ -185,7 +189,21 @@ impl Engine {
         };
         let budget = Budget::new(settings.memory_bytes);
         let (narrow, wide) = (state(1), state(settings.parallelism.max(1)));
-        Ok(Self { narrow, wide, budget, plans: Arc::default() })
+        Ok(Self { narrow, wide, budget, plans: Arc::default(), distributor: None })
+    }
+
+    /// An engine that can read the vgroups of other nodes, and serve their queries.
+    #[must_use]
+    pub fn in_cluster(self, dnodes: Arc<dyn Dnodes>) -> Self {
+        let (config, runtime) = (self.narrow.config().clone(), Arc::clone(self.narrow.runtime_env()));
+        let distributor = Distributor::new(dnodes, config, runtime, Arc::clone(&self.budget));
+        Self { distributor: Some(Arc::new(distributor)), ..self }
+    }
+
+    /// The service that runs the tasks of other nodes on `threads`. `None` outside a cluster.
+    #[must_use]
+    pub fn worker_service(&self, threads: Handle) -> Option<WorkerService> {
+        self.distributor.as_ref().map(|distributor| distributor.service(threads))
     }
 
     /// Access to the budget for memory that belongs to no query.
@@ -236,10 +254,18 @@ impl Engine {
         let runtime = Arc::new(RuntimeEnv { memory_pool: self.budget.query(), ..shared });
         let session = self.narrow.session_id().to_owned();
         let config = prepared.config.as_ref().clone();
-        // Functions by name are for plans that come over a wire.
         let (scalar, higher) = (HashMap::new(), HashMap::new());
         let (aggregate, window) = (HashMap::new(), HashMap::new());
         Arc::new(TaskContext::new(None, session, config, scalar, higher, aggregate, window, runtime))
+    }
+
+    /// The plan to execute, with a stage for each scan of remote vgroups.
+    fn executable(&self, prepared: &Prepared, collect_metrics: bool) -> Result<Executable> {
+        let local = Executable { plan: Arc::clone(&prepared.physical), context: self.context(prepared) };
+        match &self.distributor {
+            Some(distributor) => distributor.distribute(local, collect_metrics).map_err(from_datafusion),
+            None => Ok(local),
+        }
     }
 
     /// Plans and starts a query. Queries that differ only in child table or time range share a cached plan.
@@ -278,10 +304,10 @@ impl Engine {
     }
 
     fn start(&self, prepared: &Prepared) -> Result<QueryStream> {
-        let context = self.context(prepared);
+        let Executable { plan, context } = self.executable(prepared, false)?;
         let memory = QueryMemory::of(&context);
         let batches_between = batches_between(prepared.physical.as_ref());
-        let stream = execute_stream(Arc::clone(&prepared.physical), context).map_err(from_datafusion)?;
+        let stream = execute_stream(plan, context).map_err(from_datafusion)?;
         let stream = named(stream, &prepared.columns);
         Ok(QueryStream { columns: prepared.columns.clone(), stream, memory, batches_between })
     }
@@ -289,20 +315,20 @@ impl Engine {
     /// The plan as EXPLAIN shows it, a line an operator.
     pub async fn explain(&self, plan: &Plan) -> Result<Vec<String>> {
         let prepared = self.prepare(plan).await.map_err(from_datafusion)?;
-        let text = displayable(prepared.physical.as_ref()).indent(false).to_string();
+        let text = displayable(self.executable(&prepared, false)?.plan.as_ref()).indent(false).to_string();
         Ok(hide_yields(&text))
     }
 
     /// Runs the query to its end and gives its plan with what each operator did, a line an operator.
     pub async fn analyze(&self, plan: &Plan) -> Result<Vec<String>> {
         let prepared = self.prepare(plan).await.map_err(from_datafusion)?;
-        let context = self.context(&prepared);
-        let mut stream = execute_stream(Arc::clone(&prepared.physical), context).map_err(from_datafusion)?;
+        let Executable { plan, context } = self.executable(&prepared, true)?;
+        let mut stream = execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?;
         while let Some(batch) = stream.next().await {
             batch.map_err(from_datafusion)?;
         }
-        let text =
-            DisplayableExecutionPlan::with_metrics(prepared.physical.as_ref()).indent(false).to_string();
+        let plan = with_task_metrics(plan).await.map_err(from_datafusion)?;
+        let text = DisplayableExecutionPlan::with_metrics(plan.as_ref()).indent(false).to_string();
         Ok(hide_yields(&text))
     }
 }

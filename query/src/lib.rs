@@ -1,12 +1,12 @@
 //! The SQL dialect: parses statements, plans queries for DataFusion and executes them. Also compiles topic filters and
 //! decodes schemaless writes.
 //!
-//! This crate does not store rows (see [`source::VnodeSource`]), execute DDL or define a wire format.
+//! This crate does not store rows (see [`source::VnodeSource`]), execute DDL or define a client protocol.
 //!
 //! A module imports only from its own layer and the layers below. A test checks this against the following list, in
 //! which each module may use only those named after it.
 //!
-//! 1. Execution: [`engine`], [`topic`]
+//! 1. Execution: [`engine`], [`topic`], [`distributed`]
 //! 2. Planning: [`plan`], `binder`
 //! 3. Physical operators: [`operator`]
 //! 4. Functions: [`function`]
@@ -17,6 +17,7 @@ pub mod ast;
 mod binder;
 pub mod binding;
 mod calendar;
+pub mod distributed;
 pub mod engine;
 mod error;
 mod expr;

@@ -10,10 +10,11 @@ use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType, SchemaRef};
 use datafusion::physical_plan::{PhysicalExpr, SendableRecordBatchStream};
 use model::{
-    Code, ColumnId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind, TableSchema, TableUid,
-    Value, Version,
+    Code, ColumnId, DatabaseInfo, DnodeId, Error, Result, StableInfo, TableInfo, TableKind, TableSchema,
+    TableUid, Value, Version, VgroupId,
 };
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use crate::ast::ObjectName;
 use crate::memory::{QueryMemory, Reservation};
@@ -188,6 +189,34 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
 
     /// Child tables of a super table that pass `filter`, with tags, in uid order, as they are at this moment.
     fn tables(&self, request: TableListRequest) -> Result<TableChunks>;
+
+    /// Where the vgroup is led, if that is another node.
+    fn remote(&self) -> Option<RemoteVnode> {
+        None
+    }
+}
+
+/// A vgroup that another node leads. Its scans run there, see [`crate::distributed`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RemoteVnode {
+    /// The vgroup.
+    pub vgroup: VgroupId,
+    /// Its leader, as far as this node knows.
+    pub dnode: DnodeId,
+}
+
+impl VnodeSource for RemoteVnode {
+    fn scan(&self, _request: ScanRequest) -> Result<SendableRecordBatchStream> {
+        Err(Error::not_leader(self.vgroup.0, Some(self.dnode)))
+    }
+
+    fn tables(&self, _request: TableListRequest) -> Result<TableChunks> {
+        Err(Error::not_leader(self.vgroup.0, Some(self.dnode)))
+    }
+
+    fn remote(&self) -> Option<RemoteVnode> {
+        Some(*self)
+    }
 }
 
 /// Tables, some at a time: there may be millions.
@@ -214,9 +243,9 @@ impl From<&TableInfo> for SelectedTable {
     }
 }
 
-/// The placeholder for a vnode in a cached plan. It is replaced before execution.
+/// The placeholder for a vnode in a plan that is cached or only inspected. It cannot be scanned.
 #[derive(Debug)]
-pub(crate) struct UnboundVnode;
+pub struct UnboundVnode;
 
 impl VnodeSource for UnboundVnode {
     fn scan(&self, _request: ScanRequest) -> Result<SendableRecordBatchStream> {
@@ -362,7 +391,7 @@ pub struct ScanRequest {
 }
 
 /// One output column of a scan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScanColumn {
     /// A data column.
     Column(ColumnId),
@@ -456,7 +485,7 @@ impl TagCondition {
 }
 
 /// Order of a scan's rows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScanOrder {
     /// None needed.
     #[default]

@@ -20,7 +20,8 @@ pub(super) fn register(registry: &mut Registry) {
     registry.kernel(RAND);
 }
 
-/// Only the seed is serialized. A rebuilt generator restarts its sequence, or starts a new one if it has no seed.
+/// Only the seed is serialized, so a rebuilt generator restarts its sequence. Distributed queries therefore evaluate it
+/// on the coordinator.
 #[derive(Serialize, Deserialize)]
 struct Generator {
     seed: Option<i64>,

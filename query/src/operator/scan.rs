@@ -21,6 +21,7 @@ use datafusion::physical_plan::{
 };
 use futures::StreamExt as _;
 use model::{ColumnId, TableUid, Value};
+use serde::{Deserialize, Serialize};
 
 use crate::error::to_datafusion;
 use crate::expr::{all_of, conjuncts, physical_expr};
@@ -33,7 +34,7 @@ use crate::source::{
 };
 
 /// What a plan reads of a relation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reading {
     /// Its rows.
     Rows,
@@ -298,6 +299,18 @@ impl ScanParameters {
     pub(crate) const NONE: Self = Self { child: None, time: TimeRange::ALL };
 }
 
+/// A [`VnodeScan`] without its vnodes.
+#[derive(Clone, Debug)]
+pub(crate) struct ScanParts {
+    pub(crate) request: ScanRequest,
+    pub(crate) output: SchemaRef,
+    pub(crate) reading: Reading,
+    /// The columns of `output` by which each partition is sorted.
+    pub(crate) ordering: Vec<usize>,
+    pub(crate) tag_ids: Arc<[ColumnId]>,
+    pub(crate) fetch: Option<usize>,
+}
+
 /// Reads one vnode per partition.
 #[derive(Debug)]
 pub(crate) struct VnodeScan {
@@ -346,6 +359,30 @@ impl VnodeScan {
             metrics: ExecutionPlanMetricsSet::new(),
             properties,
         }
+    }
+
+    /// A scan of one vnode.
+    pub(crate) fn from_parts(parts: ScanParts, vnode: Arc<dyn VnodeSource>) -> Self {
+        let ScanParts { request, output, reading, ordering, tag_ids, fetch } = parts;
+        Self { fetch, ..Self::new(vec![vnode], request, output, reading, ordering, tag_ids) }
+    }
+
+    pub(crate) fn parts(&self) -> ScanParts {
+        let ordering = self.properties.output_ordering().into_iter().flatten();
+        let ordering = ordering.map_while(|sort| sort.expr.downcast_ref::<expressions::Column>());
+        ScanParts {
+            request: self.request.clone(),
+            output: self.schema(),
+            reading: self.reading,
+            ordering: ordering.map(expressions::Column::index).collect(),
+            tag_ids: Arc::clone(&self.tag_ids),
+            fetch: self.fetch,
+        }
+    }
+
+    /// The vnode of each partition.
+    pub(crate) fn vnodes(&self) -> &[Arc<dyn VnodeSource>] {
+        &self.vnodes
     }
 
     /// A fresh copy of a cached scan, bound to `parameters` and to the vnodes of `relations`.

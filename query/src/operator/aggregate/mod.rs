@@ -9,10 +9,12 @@ mod per_vnode;
 mod rewrite;
 mod run_length;
 mod scan_pushdown;
+mod strategy_kind;
 mod stream_input;
 mod union_pushdown;
 
 pub(crate) use per_vnode::FINALIZE_PER_VNODE;
 pub(crate) use run_length::RUN_LENGTH;
 pub(crate) use scan_pushdown::PUSH_INTO_SCAN;
+pub(crate) use strategy_kind::StrategyKind;
 pub(crate) use union_pushdown::PUSH_BELOW_UNION;

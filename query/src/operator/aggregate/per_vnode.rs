@@ -51,7 +51,7 @@ fn is_by_table(last: &AggregateExec) -> bool {
 
 /// Runs the final stage on each partition separately.
 #[derive(Clone, Debug)]
-struct PerVnode;
+pub(super) struct PerVnode;
 
 impl Strategy for PerVnode {
     fn name(&self) -> &'static str {

@@ -95,7 +95,7 @@ fn add_run_keys(key: &Arc<dyn PhysicalExpr>, run_keys: &mut Vec<Arc<dyn Physical
 }
 
 #[derive(Clone, Debug)]
-struct RunLength {
+pub(super) struct RunLength {
     /// A run ends where one of these changes.
     run_keys: Vec<Arc<dyn PhysicalExpr>>,
 }

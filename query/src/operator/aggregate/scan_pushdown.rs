@@ -52,7 +52,7 @@ fn rewrite(aggregate: &AggregateExec) -> Replacement {
 }
 
 #[derive(Clone, Debug)]
-struct ScanPushdown {
+pub(super) struct ScanPushdown {
     keys: Vec<Arc<dyn PhysicalExpr>>,
     /// Set if block sums can answer every call.
     states: Option<Vec<State>>,

@@ -1,0 +1,68 @@
+//! How a task's outcome reaches the coordinator.
+//!
+//! datafusion-distributed sends errors as text, and ends a task's stream normally if the worker stops or panics. So a
+//! remote task always ends its stream with an error that holds either a Tidemark error or the end marker. A stream that
+//! ends without one is incomplete.
+
+use std::fmt;
+
+use datafusion::common::DataFusionError;
+use model::{Code, DnodeId, Error};
+
+const END: &str = "tidemark:end";
+const ERROR_PREFIX: &str = "tidemark:error:";
+/// Errors travel in HTTP/2 trailers, which are limited to 16 KiB. A character takes up to 8 bytes there.
+const MESSAGE_CHARS_MAX: usize = 1000;
+
+/// Whether a query that failed with `error` may succeed once its vgroups are located again.
+#[must_use]
+pub fn is_transient(error: &Error) -> bool {
+    matches!(
+        error.code(),
+        Code::NotLeader | Code::VgroupSplit | Code::DnodeOffline | Code::Unreachable | Code::OutcomeUnknown
+    )
+}
+
+/// The last item of a remote task's stream.
+pub(super) fn encode(outcome: Result<(), Error>) -> DataFusionError {
+    let Err(mut error) = outcome else { return DataFusionError::Execution(END.to_owned()) };
+    if error.message().chars().count() > MESSAGE_CHARS_MAX {
+        let start: String = error.message().chars().take(MESSAGE_CHARS_MAX).collect();
+        error = Error::text(error.code(), start + "...").hint(error.help());
+    }
+    let json = serde_json::to_string(&error).unwrap_or_default();
+    DataFusionError::Execution(format!("{ERROR_PREFIX}{json}"))
+}
+
+/// Reverses [`encode`]. Any other error comes from the connection to `dnode`.
+pub(super) fn decode(dnode: DnodeId, error: &DataFusionError) -> Result<(), Error> {
+    if let DataFusionError::Execution(text) = error.find_root() {
+        if text == END {
+            return Ok(());
+        }
+        if let Some(json) = text.strip_prefix(ERROR_PREFIX) {
+            return Err(serde_json::from_str(json).unwrap_or_else(Error::internal));
+        }
+    }
+    Err(lost(dnode, error.find_root()))
+}
+
+/// The error for a query that has lost one of its nodes.
+pub(super) fn lost(dnode: DnodeId, reason: impl fmt::Display) -> Error {
+    Error::with(Code::DnodeOffline, format_args!("query interrupted: dnode={dnode} reason={reason}"))
+        .hint("run the query again; SHOW DNODES shows which nodes are offline")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_messages_are_cut_and_keep_code_and_hint() {
+        let long = Error::text(Code::ParameterValue, "é".repeat(100_000)).hint("shorten it");
+        let sent = encode(Err(long));
+        assert!(sent.to_string().len() < 4096);
+        let received = decode(DnodeId(2), &sent).unwrap_err();
+        assert_eq!((received.code(), received.help()), (Code::ParameterValue, "shorten it"));
+    }
+}

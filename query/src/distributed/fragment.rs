@@ -1,0 +1,141 @@
+//! The part of a plan that runs beside a vnode: a scan and the operators above it that work on each vnode separately.
+
+use std::sync::Arc;
+
+use datafusion::common::Result as DfResult;
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::execution::TaskContext;
+use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_optimizer::PhysicalOptimizerRule as _;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::limit::{GlobalLimitExec, LocalLimitExec};
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
+use model::ColumnId;
+use serde::{Deserialize, Serialize};
+
+use super::codec::{decode_operator, decode_schema, encode_operator, encode_schema, malformed};
+use super::request::WireScanRequest;
+use crate::operator::aggregate::StrategyKind;
+use crate::operator::cooperative::{InsertYields, YieldExec};
+use crate::operator::scan::{Reading, ScanParts, VnodeScan};
+use crate::source::VnodeSource;
+
+/// A chain of operators over one scan, without its yield nodes.
+#[derive(Debug)]
+pub(super) struct Fragment {
+    scan: ScanParts,
+    /// Bottom up.
+    operators: Vec<Arc<dyn ExecutionPlan>>,
+}
+
+impl Fragment {
+    /// `plan` as a fragment, with the vnodes of its scan. `None` if part of it must run on the coordinator.
+    pub(super) fn of(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Option<(Self, &[Arc<dyn VnodeSource>])>> {
+        let mut operators = Vec::new();
+        let mut node = YieldExec::below(plan);
+        loop {
+            if let Some(scan) = node.downcast_ref::<VnodeScan>() {
+                operators.reverse();
+                return Ok(Some((Self { scan: scan.parts(), operators }, scan.vnodes())));
+            }
+            let &[input] = node.children().as_slice() else { return Ok(None) };
+            if !is_per_partition(node, input) || has_volatile_call(node)? {
+                return Ok(None);
+            }
+            operators.push(Arc::clone(node));
+            node = YieldExec::below(input);
+        }
+    }
+
+    /// A plan with one partition and fresh state, which reads `vnode`.
+    pub(super) fn plan(&self, vnode: Arc<dyn VnodeSource>) -> DfResult<Arc<dyn ExecutionPlan>> {
+        let mut plan: Arc<dyn ExecutionPlan> = Arc::new(VnodeScan::from_parts(self.scan.clone(), vnode));
+        for operator in &self.operators {
+            let recompute = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
+            plan = Arc::clone(operator).replace_children(vec![plan], recompute)?.reset_state()?;
+        }
+        InsertYields.optimize(plan, &ConfigOptions::default())
+    }
+
+    pub(super) fn encode(&self) -> DfResult<Vec<u8>> {
+        let operator = |operator: &Arc<dyn ExecutionPlan>| match StrategyKind::of(operator) {
+            Some((kind, aggregate)) => Ok((Some(kind), encode_operator(Arc::new(aggregate.clone()))?)),
+            None => Ok((None, encode_operator(Arc::clone(operator))?)),
+        };
+        let ScanParts { request, output, reading, ordering, tag_ids, fetch } = &self.scan;
+        let wire = WireFragment {
+            request: WireScanRequest::encode(request)?,
+            output: encode_schema(output)?,
+            reading: *reading,
+            ordering: ordering.clone(),
+            tag_ids: tag_ids.to_vec(),
+            fetch: *fetch,
+            operators: self.operators.iter().map(operator).collect::<DfResult<_>>()?,
+        };
+        postcard::to_stdvec(&wire).map_err(malformed)
+    }
+
+    /// As [`Self::plan`] of the fragment that `bytes` encode.
+    pub(super) fn decode_plan(
+        bytes: &[u8],
+        vnode: Arc<dyn VnodeSource>,
+        context: &TaskContext,
+    ) -> DfResult<Arc<dyn ExecutionPlan>> {
+        let wire: WireFragment = postcard::from_bytes(bytes).map_err(malformed)?;
+        let scan = ScanParts {
+            request: wire.request.decode(context)?,
+            output: decode_schema(&wire.output)?,
+            reading: wire.reading,
+            ordering: wire.ordering,
+            tag_ids: wire.tag_ids.into(),
+            fetch: wire.fetch,
+        };
+        let mut plan: Arc<dyn ExecutionPlan> = Arc::new(VnodeScan::from_parts(scan, vnode));
+        for (strategy, operator) in wire.operators {
+            plan = decode_operator(&operator, plan, context)?;
+            if let Some(strategy) = strategy {
+                plan = strategy.apply(plan)?;
+            }
+        }
+        InsertYields.optimize(plan, &ConfigOptions::default())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct WireFragment {
+    request: WireScanRequest,
+    output: Vec<u8>,
+    reading: Reading,
+    ordering: Vec<usize>,
+    tag_ids: Vec<ColumnId>,
+    fetch: Option<usize>,
+    operators: Vec<(Option<StrategyKind>, Vec<u8>)>,
+}
+
+/// Whether each partition of `node` depends only on the same partition of `input`.
+fn is_per_partition(node: &Arc<dyn ExecutionPlan>, input: &Arc<dyn ExecutionPlan>) -> bool {
+    let partitions = |plan: &Arc<dyn ExecutionPlan>| plan.properties().partitioning.partition_count();
+    let is_known = node.is::<FilterExec>()
+        || node.is::<ProjectionExec>()
+        || node.is::<AggregateExec>()
+        || node.is::<SortExec>()
+        || node.is::<LocalLimitExec>()
+        || node.is::<GlobalLimitExec>()
+        || StrategyKind::of(node).is_some();
+    is_known && partitions(node) == partitions(input)
+}
+
+/// `RAND(seed)` is one sequence for the whole statement, and each task would start it again.
+fn has_volatile_call(node: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
+    let mut found = false;
+    node.apply_expressions(&mut |expr| {
+        found |= is_volatile(expr);
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
+}
