@@ -10,7 +10,7 @@ use wal::{Disk, DumpFilter, Version};
 use crate::checkpoint::Checkpoint;
 use crate::error::{of_io, of_wal};
 use crate::floor::floor_next;
-use crate::group::WAL_DIR;
+use crate::state_files::WAL_DIR;
 
 /// Checks that the log of the group in `dir` begins no later than where `checkpoint` ends, and that the two together reach
 /// the floor. This catches a missing or stale checkpoint. Damage inside the log is left to the replay. Blocks.

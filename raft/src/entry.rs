@@ -3,9 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model::{Code, Error, Result};
-use openraft::RaftLogId;
-use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
+use model::{Error, Result};
+use openraft::EmptyNode;
+use openraft::entry::{RaftEntry, RaftPayload};
+use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::raft::responder::Responder;
 use parking_lot::Mutex;
@@ -13,11 +14,13 @@ use serde::de::Error as _;
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
-use wal::Version;
+use wal::{Kind, SchemaBlock, Version};
 
+use crate::error::outcome_unknown;
+use crate::format;
 use crate::proposal::{Committed, Proposal};
 use crate::shared::Reservation;
-use crate::types::{LogId, Membership, TypeConfig};
+use crate::types::{LogId, Membership, Term, TypeConfig, dnode, log_id};
 
 /// A proposal on its way through openraft, with the way back to whoever waits for it.
 #[derive(Clone, Debug)]
@@ -59,6 +62,13 @@ impl Proposed {
         self.held.lock().permit = None;
     }
 
+    /// This node will not report the record as applied.
+    pub(crate) fn abandon(&self, error: Error) {
+        self.answer(Err(error));
+        self.written();
+        self.applied();
+    }
+
     /// Tells whoever waits. Only the first answer counts.
     pub(crate) fn answer(&self, answer: Result<Version>) {
         if let Some(waiting) = self.held.lock().waiting.take() {
@@ -78,19 +88,28 @@ impl fmt::Debug for Proposed {
 
 /// How openraft refuses a proposal. Success is answered where the record is applied (`machine`), which saves the way
 /// back through openraft's core; if the core ends, dropping the last handle of the proposal is the answer.
-pub(crate) struct Answer(Arc<Proposed>);
+pub(crate) struct Refusal<T> {
+    group: u32,
+    proposed: Arc<Proposed>,
+    /// openraft wants a responder for any `T`, and uses it for write results only.
+    error_of: fn(u32, T) -> Option<Error>,
+}
 
-impl Responder<TypeConfig> for Answer {
-    type Receiver = ();
-
-    fn from_app_data(command: Command) -> (Command, Self, ()) {
-        let answer = Self(Arc::clone(&command.0));
-        (command, answer, ())
+impl Refusal<ClientWriteResult<TypeConfig>> {
+    pub(crate) fn new(group: u32, proposed: Arc<Proposed>) -> Self {
+        let error_of = |group, result: ClientWriteResult<TypeConfig>| match result.err()? {
+            ClientWriteError::ForwardToLeader(to) => Some(Error::not_leader(group, to.leader_id.map(dnode))),
+            // Truncated here, but another node may still commit it.
+            _ => Some(outcome_unknown(group)),
+        };
+        Self { group, proposed, error_of }
     }
+}
 
-    fn send(self, result: ClientWriteResult<TypeConfig>) {
-        if let Err(e) = result {
-            self.0.answer(Err(Error::with(Code::InvalidVgroup, e)));
+impl<T: Send + 'static> Responder<TypeConfig, T> for Refusal<T> {
+    fn on_complete(self, result: T) {
+        if let Some(error) = (self.error_of)(self.group, result) {
+            self.proposed.abandon(error);
         }
     }
 }
@@ -100,12 +119,12 @@ impl Responder<TypeConfig> for Answer {
 pub(crate) struct Entry {
     pub(crate) log_id: LogId,
     pub(crate) content: Content,
-    /// The record, once it is in the log.
+    /// The record, once it is in this log or if it comes from the leader's.
     pub(crate) record: Option<Committed>,
 }
 
 /// What an entry says.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) enum Content {
     /// Nothing: a leader begins.
     Noop,
@@ -113,53 +132,134 @@ pub(crate) enum Content {
     Membership(Membership),
     /// A proposal of this process.
     Proposed(Arc<Proposed>),
-    /// A record of the state machine's that was read from the log.
-    Record,
+    /// A record of the state machine that was read from the log or received from the leader.
+    Record { flags: u8, schemas: Schemas },
+}
+
+/// The schemas that a record may name: the first `len` of a list that the entries of one message share. Every entry
+/// knows all of its own, because openraft skips the entries of a message that the log already has.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Schemas {
+    pub(crate) list: Arc<[SchemaBlock]>,
+    pub(crate) len: usize,
 }
 
 impl Entry {
+    /// The entry of a record.
+    pub(crate) fn of_record(term: u64, record: Committed, flags: u8, schemas: Schemas) -> Result<Self> {
+        let content = match record.kind {
+            Kind::Noop => Content::Noop,
+            Kind::Membership => Content::Membership(format::decode_membership(&record.body)?),
+            _ => Content::Record { flags, schemas },
+        };
+        Ok(Self { log_id: log_id(record.version, term), content, record: Some(record) })
+    }
+
+    /// The entry of a record that is read to be applied, so without schemas.
+    pub(crate) fn of_stored(record: wal::Record) -> Result<Self> {
+        let (term, flags) = (record.term, record.flags);
+        Self::of_record(term, record.into(), flags, Schemas::default())
+    }
+
     /// Whether it is openraft's own, and no proposal.
     pub(crate) fn is_of_raft(&self) -> bool {
         matches!(self.content, Content::Noop | Content::Membership(_))
     }
-}
 
-impl RaftPayload<u64, openraft::EmptyNode> for Entry {
-    fn is_blank(&self) -> bool {
-        matches!(self.content, Content::Noop)
+    pub(crate) fn version(&self) -> Version {
+        Version(self.log_id.index)
     }
 
-    fn get_membership(&self) -> Option<&Membership> {
+    pub(crate) fn body_bytes(&self) -> usize {
+        self.record.as_ref().map_or(0, |record| record.body.len())
+    }
+
+    pub(crate) fn flags(&self) -> u8 {
         match &self.content {
-            Content::Membership(membership) => Some(membership),
-            Content::Noop | Content::Proposed(_) | Content::Record => None,
+            Content::Noop | Content::Membership(_) => 0,
+            Content::Proposed(proposed) => proposed.proposal.flags,
+            Content::Record { flags, .. } => *flags,
+        }
+    }
+
+    /// The schemas of this entry. Leaves out those that `earlier`, an entry of the same batch, is known to have too.
+    pub(crate) fn schemas_after(&self, earlier: Option<&Self>) -> &[SchemaBlock] {
+        match &self.content {
+            Content::Noop | Content::Membership(_) => &[],
+            Content::Proposed(proposed) => &proposed.proposal.schemas,
+            Content::Record { schemas: own, .. } => {
+                let known = match earlier.map(|earlier| &earlier.content) {
+                    Some(Content::Record { schemas, .. }) if Arc::ptr_eq(&schemas.list, &own.list) => {
+                        schemas.len
+                    }
+                    _ => 0,
+                };
+                own.list.get(known..own.len).unwrap_or_default()
+            }
         }
     }
 }
 
-impl RaftLogId<u64> for Entry {
-    fn get_log_id(&self) -> &LogId {
-        &self.log_id
+impl RaftPayload for Content {
+    type D = Command;
+    type NodeId = u64;
+    type Node = EmptyNode;
+
+    fn blank() -> Self {
+        Self::Noop
     }
 
-    fn set_log_id(&mut self, log_id: &LogId) {
-        self.log_id = *log_id;
+    fn with_normal(self, command: Command) -> Self {
+        Self::Proposed(command.0)
+    }
+
+    fn with_membership(self, membership: Membership) -> Self {
+        Self::Membership(membership)
+    }
+
+    fn get_membership(&self) -> Option<Membership> {
+        match self {
+            Self::Membership(membership) => Some(membership.clone()),
+            Self::Noop | Self::Proposed(_) | Self::Record { .. } => None,
+        }
     }
 }
 
-impl RaftEntry<u64, openraft::EmptyNode> for Entry {
-    fn new_blank(log_id: LogId) -> Self {
-        Self { log_id, content: Content::Noop, record: None }
+impl RaftEntry for Entry {
+    type CommittedLeaderId = Term;
+    type Payload = Content;
+
+    fn new(log_id: LogId, content: Content) -> Self {
+        Self { log_id, content, record: None }
     }
 
-    fn new_membership(log_id: LogId, membership: Membership) -> Self {
-        Self { log_id, content: Content::Membership(membership), record: None }
+    fn log_id_parts(&self) -> (&Term, u64) {
+        (&self.log_id.leader_id, self.log_id.index)
+    }
+
+    fn set_log_id(&mut self, log_id: LogId) {
+        self.log_id = log_id;
+    }
+
+    fn get_membership(&self) -> Option<Membership> {
+        self.content.get_membership()
     }
 }
 
-impl FromAppData<Command> for Entry {
-    fn from_app_data(command: Command) -> Self {
-        Self { log_id: LogId::default(), content: Content::Proposed(command.0), record: None }
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0.proposal.kind.name())
+    }
+}
+
+impl fmt::Display for Content {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Noop => "noop",
+            Self::Membership(_) => "membership",
+            Self::Proposed(proposed) => proposed.proposal.kind.name(),
+            Self::Record { .. } => "record",
+        })
     }
 }
 
@@ -171,13 +271,7 @@ impl fmt::Debug for Entry {
 
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match &self.content {
-            Content::Noop => "noop",
-            Content::Membership(_) => "membership",
-            Content::Proposed(proposed) => proposed.proposal.kind.name(),
-            Content::Record => self.record.as_ref().map_or("record", |record| record.kind.name()),
-        };
-        write!(f, "{} {what}", self.log_id)
+        write!(f, "{} {}", self.log_id, self.content)
     }
 }
 
@@ -200,4 +294,4 @@ macro_rules! no_serde {
     )*};
 }
 
-no_serde! { Command Entry }
+no_serde! { Command Content Entry }

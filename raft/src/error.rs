@@ -1,11 +1,10 @@
 //! From the log's and openraft's errors to the one table of codes.
 
 use model::{Code, Error};
-use openraft::AnyError;
-use openraft::error::Fatal;
+use openraft::errors::{Fatal, RaftError};
 use wal::WalError;
 
-use crate::types::{StorageError, StorageIOError};
+use crate::types::TypeConfig;
 
 /// What a user is told about an error of the log.
 pub(crate) fn of_wal(error: WalError) -> Error {
@@ -28,11 +27,19 @@ pub(crate) fn of_io(what: &str, error: std::io::Error) -> Error {
 }
 
 /// Why openraft's core ended.
-pub(crate) fn of_fatal(error: Fatal<u64>) -> Error {
+pub(crate) fn of_fatal(error: Fatal<TypeConfig>) -> Error {
     match error {
         Fatal::StorageError(e) => Error::with(Code::Io, &e).caused_by(e),
         Fatal::Stopped => Error::with(Code::ShuttingDown, "raft group has stopped"),
         Fatal::Panicked => Error::internal("raft core panicked"),
+    }
+}
+
+/// As [`of_fatal`], for calls that have no error of their own.
+pub(crate) fn of_raft(error: RaftError<TypeConfig>) -> Error {
+    match error {
+        RaftError::Fatal(fatal) => of_fatal(fatal),
+        RaftError::APIError(never) => match never {},
     }
 }
 
@@ -45,19 +52,9 @@ pub fn of_join(error: tokio::task::JoinError) -> Error {
     Error::internal("blocking task failed").caused_by(error)
 }
 
-/// An error of ours as openraft takes it: it ends the core.
-pub(crate) fn to_write_error(error: &Error) -> StorageError {
-    StorageIOError::write_logs(AnyError::new(error)).into()
-}
-
-/// As [`to_write_error`], for reads.
-pub(crate) fn to_read_error(error: &Error) -> StorageError {
-    StorageIOError::read_logs(AnyError::new(error)).into()
-}
-
-/// As [`to_write_error`], for votes.
-pub(crate) fn to_vote_error(error: &Error) -> StorageError {
-    StorageIOError::write_vote(AnyError::new(error)).into()
+/// Leadership ended while a proposal was in the log and not yet applied.
+pub(crate) fn outcome_unknown(group: u32) -> Error {
+    Error::with(Code::OutcomeUnknown, format_args!("group={group}"))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use wal::{Disk, Version};
 
 use crate::error::of_io;
 use crate::format;
-use crate::log_store::{FLOOR_FILE, stored};
+use crate::state_files::{self, FLOOR_FILE};
 
 /// The version after the last one that the group in `dir` has given up, because a checkpoint holds it; zero if there is
 /// none. Blocks.
@@ -27,5 +27,7 @@ pub fn floor_next(disk: &dyn Disk, dir: &Path) -> Result<Version> {
 /// # Errors
 /// I/O errors; [`model::Code::Damaged`] with the file's name.
 pub fn verify_files(disk: &dyn Disk, dir: &Path) -> Result<()> {
-    stored(disk, dir).map(drop)
+    state_files::read_vote(disk, dir)?;
+    state_files::read_floor(disk, dir)?;
+    state_files::read_commit(disk, dir).map(drop)
 }

@@ -1,10 +1,9 @@
-//! Bytes on disk that are this crate's: bodies of Membership records, the `vote` file and the `floor` file.
+//! Bytes on disk that are this crate's: bodies of Membership records, and the `vote`, `floor` and `commit` files.
 //! Little-endian throughout.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use model::{Code, Error, Result, Version};
-use openraft::EmptyNode;
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::LogPosition;
@@ -53,8 +52,7 @@ fn members_of(membership: &Membership) -> Members {
 }
 
 fn members_to(members: Members) -> Membership {
-    let nodes: BTreeMap<u64, EmptyNode> = members.nodes.into_iter().map(|id| (id, EmptyNode {})).collect();
-    Membership::new(members.voters, nodes)
+    Membership::new_with_defaults(members.voters, members.nodes)
 }
 
 fn encode_members<T: Serialize>(value: &T) -> Result<Vec<u8>> {
@@ -115,8 +113,8 @@ const VOTE_MAGIC: [u8; 8] = *b"TIDEVOT\x01";
 /// Whether a quorum agreed is not stored. It is what a leader knows while it leads; without it a node starts as a
 /// follower and asks again in a new term, which saves one fsync per election and makes every start a term of its own.
 pub(crate) fn encode_vote(vote: &Vote) -> [u8; PAIR_BYTES] {
-    let leader = vote.leader_id();
-    encode_pair(VOTE_MAGIC, leader.term, leader.voted_for.unwrap_or_default())
+    let leader = vote.leader_id;
+    encode_pair(VOTE_MAGIC, leader.term, leader.voted_for)
 }
 
 /// Reads a `vote` file.
@@ -129,7 +127,7 @@ const FLOOR_MAGIC: [u8; 8] = *b"TIDEFLR\x01";
 /// Length of a `floor` file.
 pub(crate) const FLOOR_BYTES: usize = PAIR_BYTES;
 
-/// The `floor` file: the last record that Raft has given up, by version and term. Consumers may still read it.
+/// The `floor` file: the last record that a stored checkpoint holds, by version and term.
 pub(crate) fn encode_floor(floor: &LogId) -> [u8; PAIR_BYTES] {
     encode_pair(FLOOR_MAGIC, floor.index, floor.leader_id.term)
 }
@@ -137,6 +135,18 @@ pub(crate) fn encode_floor(floor: &LogId) -> [u8; PAIR_BYTES] {
 /// Reads a `floor` file.
 pub(crate) fn decode_floor(bytes: &[u8]) -> Result<LogId> {
     decode_pair(FLOOR_MAGIC, "floor", bytes).map(|(version, term)| log_id(Version(version), term))
+}
+
+const COMMIT_MAGIC: [u8; 8] = *b"TIDECMT\x01";
+
+/// The `commit` file: a record that is known to be committed, by version and term.
+pub(crate) fn encode_commit(commit: &LogId) -> [u8; PAIR_BYTES] {
+    encode_pair(COMMIT_MAGIC, commit.index, commit.leader_id.term)
+}
+
+/// Reads a `commit` file.
+pub(crate) fn decode_commit(bytes: &[u8]) -> Result<LogId> {
+    decode_pair(COMMIT_MAGIC, "commit", bytes).map(|(version, term)| log_id(Version(version), term))
 }
 
 #[cfg(test)]
@@ -147,7 +157,7 @@ mod tests {
     fn memberships_round_trip() -> Result<()> {
         let voters = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([2, 300])];
         let nodes: BTreeSet<u64> = [1, 2, 3, 300, 4].into();
-        let membership = Membership::new(voters, nodes);
+        let membership = Membership::new_with_defaults(voters, nodes);
         assert_eq!(decode_membership(&encode_membership(&membership)?)?, membership);
         for at in [None, Some(log_id(Version(7), 3))] {
             let stored = StoredMembership::new(at, membership.clone());
@@ -159,7 +169,7 @@ mod tests {
 
     #[test]
     fn bytes_are_fixed() -> Result<()> {
-        let alone = Membership::new(vec![BTreeSet::from([1])], ());
+        let alone = Membership::new_with_defaults(vec![BTreeSet::from([1])], []);
         assert_eq!(encode_membership(&alone)?, [1, 1, 1, 1, 1, 1]);
         let vote = encode_vote(&Vote::new(5, 1));
         assert_eq!(vote[..24], *b"TIDEVOT\x01\x05\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0");

@@ -1,37 +1,47 @@
-//! Tidemark's only door to openraft: one Raft group over one write-ahead log.
+//! Raft groups over the write-ahead log, built on openraft.
 //!
-//! Both the vnode and the mnode are state machines over the records of a [`wal`] log. A [`Group`] gives either of them
-//! a log that is agreed upon: it owns the log's writer, orders [`Proposal`]s, hands every committed record to the
-//! [`StateMachine`], and says what an answer rests on ([`Fsync`]). A log version *is* the Raft index.
+//! The vnode and the mnode are state machines over the records of a [`wal`] log. A [`Group`] is one node's replica of
+//! such a log: it owns the log's writer, orders [`Proposal`]s and hands every committed record to the [`StateMachine`].
+//! A log version *is* the Raft index. One [`Network`] per node connects its groups to their other replicas.
 //!
-//! What this crate is not for: it knows no tables, no topics and no SQL, makes no snapshots (a snapshot is a checkpoint
-//! of the state machine, which writes it), and decides no retention (it is told). No type of openraft appears in a
-//! public signature, so that replacing it is one crate's work.
+//! This crate knows no tables, topics or SQL, decides no retention and moves no snapshots: a snapshot is a replica
+//! directory, which the host downloads and opens. No type of openraft appears in a public signature.
 //!
-//! A group has one voter today. What several need (a network, moving a checkpoint) fails with "not supported" rather
-//! than being half there.
-//!
-//! Inside, from the top: `group` (the public face) and `upkeep` (its log's owner) > `core` (one life of an openraft core, and the next after a storage
-//! error) > `log_store`, `machine`, `network` (what openraft asks for) > `format` (bytes on disk). `syncer` is beside
-//! them: one fsync for all who wait.
+//! From the top: `group` and `upkeep` (the API) > `replica` (one open replica), `leadership`, `membership`, `driver`
+//! (elections and recovery), `inbound` (requests of peers) > `core` (one run of openraft) > `log_store`, `log_reader`,
+//! `machine`, `peer` (openraft's traits) > `recovery`, `state_files`, `format` (disk) and `wire` (messages). `network`
+//! sends the node heartbeats, `liveness` turns them into timeouts, and `syncer` batches fsyncs.
 
 mod checkpoint;
 mod core;
 mod coverage;
+mod driver;
 mod entry;
 mod error;
 mod floor;
 mod format;
 mod group;
+mod inbound;
+mod leadership;
+mod liveness;
+mod log_reader;
 mod log_store;
 mod machine;
+mod membership;
 mod network;
 mod options;
+mod peer;
 mod proposal;
+mod recovery;
+mod replica;
 mod shared;
+mod snapshot;
+mod state_files;
+mod status;
 mod syncer;
 mod types;
 mod upkeep;
+mod wire;
 
 #[cfg(test)]
 mod tests;
@@ -41,6 +51,9 @@ pub use coverage::check_log_covers;
 pub use error::of_join;
 pub use floor::{floor_next, verify_files};
 pub use group::{Group, Pending, Positions};
-pub use options::{Fsync, GroupOptions};
+pub use network::{Network, Transport};
+pub use options::{Fsync, GroupOptions, Replication};
 pub use proposal::{Committed, Proposal, StateMachine};
+pub use snapshot::{adopt_snapshot, fork};
+pub use status::{Role, Status};
 pub use wal::Version;

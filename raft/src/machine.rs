@@ -1,58 +1,70 @@
 //! The state machine as openraft asks for it.
 
+use std::io;
 use std::sync::Arc;
 
-use model::{Code, Error, Result};
-use openraft::storage::RaftStateMachine;
-use openraft::{AnyError, OptionalSend, RaftSnapshotBuilder};
+use futures::{Stream, StreamExt};
+use model::{Error, Result};
+use openraft::RaftSnapshotBuilder;
+use openraft::storage::{EntryResponder, RaftStateMachine};
 use parking_lot::RwLock;
 use tokio::sync::oneshot;
-use wal::Version;
 
 use crate::entry::{Content, Entry};
-use crate::error::{to_read_error, to_write_error};
 use crate::proposal::StateMachine;
 use crate::shared::{Progress, Shared};
+use crate::state_files;
 use crate::syncer::Syncer;
-use crate::types::{
-    LogId, Marker, Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership, TypeConfig,
-};
+use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// How many records are applied before readers of the state get a turn.
 const APPLY_MAX: usize = 256;
 
-/// Applies committed records. One per life of a core; its end is told through `_alive`.
-pub(crate) struct Machine<S> {
+/// Applies committed records. One per core; its end is told through `_alive`.
+pub(crate) struct Machine {
     shared: Arc<Shared>,
-    state: Arc<RwLock<S>>,
-    /// Whether the position is all the state there is, as in openraft's storage suite: it is then a snapshot at any
-    /// time, and that of another node may take its place. A group's snapshot is the checkpoint that was stored last, and
-    /// moving it to another node comes with replicas.
+    state: Arc<RwLock<dyn StateMachine>>,
+    /// Whether the applied position is all the state there is, as in openraft's storage suite.
     position_only: bool,
     /// See [`GroupOptions::sync_before_apply`](crate::GroupOptions::sync_before_apply).
     sync_before_apply: bool,
+    snapshot: Option<SnapshotMeta>,
     _alive: oneshot::Sender<()>,
 }
 
-impl<S: StateMachine> Machine<S> {
+impl Machine {
     /// The machine, and what resolves once it is dropped and nothing is applied through it any more.
     pub(crate) fn new(
         shared: Arc<Shared>,
-        state: Arc<RwLock<S>>,
+        state: Arc<RwLock<dyn StateMachine>>,
         sync_before_apply: bool,
     ) -> (Self, oneshot::Receiver<()>) {
         let (alive, ended) = oneshot::channel();
-        (Self { shared, state, position_only: false, sync_before_apply, _alive: alive }, ended)
+        (
+            Self { shared, state, position_only: false, sync_before_apply, snapshot: None, _alive: alive },
+            ended,
+        )
     }
 
     /// As [`Machine::new`] for a state machine without state.
     #[cfg(test)]
-    pub(crate) fn position_only(shared: Arc<Shared>, state: Arc<RwLock<S>>) -> Self {
+    pub(crate) fn position_only(shared: Arc<Shared>, state: Arc<RwLock<dyn StateMachine>>) -> Self {
         Self { position_only: true, ..Self::new(shared, state, false).0 }
     }
 
+    /// Makes sure that a restart replays the log up to `last`.
+    async fn make_durable(&self, last: LogId) -> Result<()> {
+        if last.index >= self.shared.wal.durable_next().get() {
+            Syncer::sync(&self.shared).await?;
+        }
+        if self.shared.is_lone_voter() {
+            return Ok(());
+        }
+        self.shared.blocking(move |shared| state_files::write_commit(&*shared.disk, &shared.dir, &last)).await
+    }
+
     /// Applies `entries` under one lock, then tells how far that is, then answers.
-    pub(crate) fn apply_some(&mut self, entries: &[Entry]) -> Result<()> {
+    fn apply_some(&self, entries: &[Entry]) -> Result<()> {
         // Such an entry has been through the log, which leaves its record with it. To pass over it would lose it.
         if let Some(entry) = entries.iter().find(|entry| entry.record.is_none() && !entry.is_of_raft()) {
             return Err(Error::internal(format_args!("committed entry without a record entry={entry}")));
@@ -66,13 +78,15 @@ impl<S: StateMachine> Machine<S> {
             note(&mut self.shared.progress.lock(), entry);
         }
         drop(state);
-        if let Some(last) = self.shared.progress.lock().next().prev() {
-            self.shared.applied.set(last);
+        if let Some(last) = entries.last() {
+            self.shared.applied.set(last.version());
         }
         for entry in entries {
             if let Content::Proposed(proposed) = &entry.content {
                 proposed.applied();
-                self.shared.syncer.applied(&self.shared, Version(entry.log_id.index), Arc::clone(proposed));
+                self.shared.syncer.applied(&self.shared, entry.version(), Arc::clone(proposed));
+            } else if entry.is_of_raft() {
+                self.shared.changed.notify_one();
             }
         }
         Ok(())
@@ -87,85 +101,67 @@ pub(crate) fn note(progress: &mut Progress, entry: &Entry) {
     }
 }
 
-/// The snapshot that `progress` amounts to.
-fn meta_of(applied: Option<LogId>, membership: StoredMembership) -> SnapshotMeta {
-    let snapshot_id = applied.map_or_else(String::new, |applied| applied.to_string());
-    SnapshotMeta { last_log_id: applied, last_membership: membership, snapshot_id }
-}
-
-impl Progress {
-    /// Notes that everything up to `applied` is stored outside the log.
-    pub(crate) fn stored(&mut self, applied: LogId, membership: StoredMembership) {
-        if self.snapshot.as_ref().and_then(|snapshot| snapshot.last_log_id) < Some(applied) {
-            self.snapshot = Some(meta_of(Some(applied), membership));
-        }
-    }
-}
-
-impl<S: StateMachine> RaftStateMachine<TypeConfig> for Machine<S> {
+impl RaftStateMachine<TypeConfig> for Machine {
+    type SnapshotData = ();
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let progress = self.shared.progress.lock();
         Ok((progress.applied, progress.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<()>, StorageError>
+    async fn apply<E>(&mut self, entries: E) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        E: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
-        let is_unsynced = |entry: &Entry| entry.log_id.index >= self.shared.wal.durable_next().get();
-        if self.sync_before_apply && entries.last().is_some_and(is_unsynced) {
-            Syncer::sync(&self.shared).await.map_err(|e| self.shared.ends_core(e, to_write_error))?;
+        let mut batches = entries.ready_chunks(APPLY_MAX);
+        while let Some(batch) = batches.next().await {
+            let (entries, responders): (Vec<_>, Vec<_>) = batch.into_iter().collect::<io::Result<_>>()?;
+            if let Some(last) = entries.last().filter(|_| self.sync_before_apply) {
+                self.make_durable(last.log_id).await.map_err(|e| self.shared.ends_core(e))?;
+            }
+            self.apply_some(&entries).map_err(|e| self.shared.ends_core(e))?;
+            responders.into_iter().flatten().for_each(|responder| responder.send(()));
         }
-        for some in entries.chunks(APPLY_MAX) {
-            self.apply_some(some).map_err(|e| self.shared.ends_core(e, to_read_error))?;
-        }
-        Ok(vec![(); entries.len()])
-    }
-
-    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        SnapshotBuilder { shared: Arc::clone(&self.shared), position_only: self.position_only }
-    }
-
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Marker>, StorageError> {
-        Ok(Box::new(Marker))
-    }
-
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, _: Box<Marker>) -> Result<(), StorageError> {
-        if !self.position_only {
-            let error = Error::with(Code::NotSupported, "installing a checkpoint from another replica");
-            return Err(StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error)).into());
-        }
-        let mut progress = self.shared.progress.lock();
-        progress.applied = meta.last_log_id;
-        progress.membership = meta.last_membership.clone();
-        progress.snapshot = Some(meta.clone());
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        let meta = self.shared.progress.lock().snapshot.clone();
-        Ok(meta.map(|meta| Snapshot { meta, snapshot: Box::new(Marker) }))
+    /// To openraft, the snapshot is the part of the log that is gone: a follower that has its last record can continue
+    /// from the log. openraft reads the membership only when it installs a snapshot, which it never does.
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        let Progress { applied, membership } = self.shared.progress.lock().clone();
+        let meta = if self.position_only {
+            SnapshotMeta { last_log_id: applied, last_membership: membership }
+        } else {
+            let gone = self.shared.before_first().max(*self.shared.purged.lock());
+            SnapshotMeta { last_log_id: gone, ..SnapshotMeta::default() }
+        };
+        self.snapshot = Some(meta.clone());
+        SnapshotBuilder(meta)
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, (): ()) -> io::Result<()> {
+        if !self.position_only {
+            return Err(io::Error::other("a snapshot is installed by reopening the replica"));
+        }
+        *self.shared.progress.lock() =
+            Progress { applied: meta.last_log_id, membership: meta.last_membership.clone() };
+        self.snapshot = Some(meta.clone());
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        Ok(self.snapshot.clone().map(|meta| Snapshot { meta, snapshot: () }))
     }
 }
 
-/// "Builds" a snapshot: the state machine has stored a checkpoint already, and this names it.
-pub(crate) struct SnapshotBuilder {
-    shared: Arc<Shared>,
-    position_only: bool,
-}
+/// Names a position; there is nothing to build.
+pub(crate) struct SnapshotBuilder(SnapshotMeta);
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        let mut progress = self.shared.progress.lock();
-        if let Some(applied) = progress.applied.filter(|_| self.position_only) {
-            let membership = progress.membership.clone();
-            progress.stored(applied, membership);
-        }
-        let meta = progress.snapshot.clone().unwrap_or_default();
-        Ok(Snapshot { meta, snapshot: Box::new(Marker) })
+    type SnapshotData = ();
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        Ok(Snapshot { meta: self.0.clone(), snapshot: () })
     }
 }

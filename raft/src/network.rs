@@ -1,61 +1,268 @@
-//! The way to other members of a group. There is none yet: a group has one voter, which openraft never calls here.
+//! A node's connection to its peers: routes messages to its groups, and sends one heartbeat per peer for all of them.
+//!
+//! A heartbeat lists the groups that the sender leads. It keeps their followers from campaigning, tells every node where
+//! the leaders are, and its answer tells the leaders who follows. An idle group therefore sends nothing of its own.
 
-use std::future::Future;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
-};
+use async_trait::async_trait;
+use bytes::Bytes;
+use model::{Code, DnodeId, Error, Result};
+use parking_lot::{Mutex, RwLock};
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::MissedTickBehavior;
 
-use crate::types::{Snapshot, TypeConfig, Vote};
+use crate::liveness::TICK;
+use crate::replica::Replica;
+use crate::types::dnode;
+use crate::wire::{self, Answer, Claim, Request};
 
-/// Makes [`NoPeer`]s.
-pub(crate) struct NoPeers;
+/// The interval of heartbeats.
+const HEARTBEAT_TICKS: u64 = 2;
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A peer that has answered no heartbeat for this long is unreachable.
+const REACHABLE_TICKS: u64 = 15;
+/// The timeout of a request, plus one second per MiB.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A member that cannot be reached.
-pub(crate) struct NoPeer;
-
-fn unreachable() -> Unreachable {
-    Unreachable::new(&io::Error::new(
-        io::ErrorKind::Unsupported,
-        "raft groups with more than one replica are not supported",
-    ))
+/// Carries messages to the [`Network`] of another node.
+#[async_trait]
+pub trait Transport: Send + Sync + fmt::Debug {
+    /// Returns what [`Network::handle`] returns at `to`. A message is about 1 MiB plus one record at most.
+    async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes>;
 }
 
-impl RaftNetworkFactory<TypeConfig> for NoPeers {
-    type Network = NoPeer;
+/// One per node: the registry of its groups, their heartbeats, and a failure detector.
+pub struct Network {
+    node: DnodeId,
+    transport: Arc<dyn Transport>,
+    groups: RwLock<BTreeMap<u32, Weak<Replica>>>,
+    state: Mutex<State>,
+    /// Asks for heartbeats before the next interval.
+    announce: Arc<Notify>,
+    ticker: Mutex<Option<AbortHandle>>,
+}
 
-    async fn new_client(&mut self, _target: u64, _node: &openraft::EmptyNode) -> NoPeer {
-        NoPeer
+struct State {
+    now: u64,
+    peers: BTreeSet<DnodeId>,
+    answered_at: BTreeMap<DnodeId, u64>,
+    /// The terms of the groups in each node's last heartbeat.
+    leads: BTreeMap<DnodeId, BTreeMap<u32, u64>>,
+    /// The peers with a heartbeat in flight.
+    sending: BTreeSet<DnodeId>,
+    random: ChaCha8Rng,
+}
+
+impl State {
+    fn is_reachable(&self, peer: DnodeId) -> bool {
+        self.answered_at.get(&peer).is_some_and(|at| self.now - at < REACHABLE_TICKS)
     }
 }
 
-impl RaftNetwork<TypeConfig> for NoPeer {
-    async fn append_entries(
-        &mut self,
-        _rpc: AppendEntriesRequest<TypeConfig>,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, openraft::EmptyNode, RaftError<u64>>> {
-        Err(unreachable().into())
+impl Network {
+    /// Starts the heartbeats of `node` on the current tokio runtime. `seed` varies the election timeouts.
+    #[must_use]
+    pub fn start(node: DnodeId, transport: Arc<dyn Transport>, seed: u64) -> Arc<Self> {
+        let state = State {
+            now: 0,
+            peers: BTreeSet::new(),
+            answered_at: BTreeMap::new(),
+            leads: BTreeMap::new(),
+            sending: BTreeSet::new(),
+            random: ChaCha8Rng::seed_from_u64(seed ^ u64::from(node.0)),
+        };
+        let (groups, state, announce, ticker) =
+            (RwLock::default(), Mutex::new(state), Arc::default(), Mutex::default());
+        let network = Arc::new(Self { node, transport, groups, state, announce, ticker });
+        let ticker = tokio::spawn(run(Arc::downgrade(&network), Arc::clone(&network.announce)));
+        *network.ticker.lock() = Some(ticker.abort_handle());
+        network
     }
 
-    async fn vote(
-        &mut self,
-        _rpc: VoteRequest<u64>,
-        _option: RPCOption,
-    ) -> Result<VoteResponse<u64>, RPCError<u64, openraft::EmptyNode, RaftError<u64>>> {
-        Err(unreachable().into())
+    /// This node.
+    #[must_use]
+    pub const fn node(&self) -> DnodeId {
+        self.node
     }
 
-    async fn full_snapshot(
-        &mut self,
-        _vote: Vote,
-        _snapshot: Snapshot,
-        _cancel: impl Future<Output = ReplicationClosed> + openraft::OptionalSend + 'static,
-        _option: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<TypeConfig, Fatal<u64>>> {
-        Err(unreachable().into())
+    /// Answers a message that the authenticated node `from` sent through its [`Transport`].
+    ///
+    /// # Errors
+    /// The message is malformed, its group is not open here, or the group cannot store it.
+    pub async fn handle(&self, from: DnodeId, message: Bytes) -> Result<Bytes> {
+        if from == self.node {
+            return Err(Error::with(
+                Code::ClusterMismatch,
+                format_args!("two nodes have the id dnode={from}"),
+            ));
+        }
+        match wire::decode(&message)? {
+            (Request::Heartbeat(claims), _) => wire::encode(&self.answer_heartbeat(from, &claims)),
+            (Request::Group(group, request), payload) => {
+                let closed =
+                    || Error::with(Code::Unreachable, format_args!("replica is not open group={group}"));
+                self.replica(group).ok_or_else(closed)?.handle(from.0.into(), request, payload).await
+            }
+        }
+    }
+
+    /// Sets the nodes that receive heartbeats, beside the members of the groups that this node leads.
+    pub fn set_peers(&self, peers: BTreeSet<DnodeId>) {
+        let mut state = self.state.lock();
+        if state.peers != peers {
+            state.peers = peers;
+            self.announce();
+        }
+    }
+
+    /// Whether `peer` has answered a heartbeat within the last 1.5 s. True for this node.
+    #[must_use]
+    pub fn is_reachable(&self, peer: DnodeId) -> bool {
+        peer == self.node || self.state.lock().is_reachable(peer)
+    }
+
+    /// The reachable node that leads `group` in the highest term, as far as the heartbeats tell.
+    #[must_use]
+    pub fn leader_of(&self, group: u32) -> Option<DnodeId> {
+        let own =
+            self.replica(group).and_then(|replica| replica.claim()).map(|claim| (claim.term, self.node));
+        let state = self.state.lock();
+        let reachable = state.leads.iter().filter(|(node, _)| state.is_reachable(**node));
+        let others = reachable.filter_map(|(node, leads)| Some((*leads.get(&group)?, *node)));
+        others.chain(own).max().map(|(_, node)| node)
+    }
+
+    /// Ends the heartbeats and all timeouts. Close the groups first.
+    pub fn stop(&self) {
+        if let Some(ticker) = self.ticker.lock().take() {
+            ticker.abort();
+        }
+    }
+
+    pub(crate) fn register(&self, replica: &Arc<Replica>) {
+        self.groups.write().insert(replica.shared.group, Arc::downgrade(replica));
+        self.announce();
+    }
+
+    pub(crate) fn unregister(&self, replica: &Replica) {
+        let mut groups = self.groups.write();
+        // The group may have been opened again.
+        if groups.get(&replica.shared.group).is_some_and(|known| std::ptr::eq(known.as_ptr(), replica)) {
+            groups.remove(&replica.shared.group);
+        }
+    }
+
+    /// Sends heartbeats now, because their content has changed.
+    pub(crate) fn announce(&self) {
+        self.announce.notify_one();
+    }
+
+    /// A random number of ticks below `bound`.
+    pub(crate) fn jitter(&self, bound: u64) -> u64 {
+        self.state.lock().random.random_range(0..bound)
+    }
+
+    pub(crate) async fn call<T: DeserializeOwned>(&self, to: DnodeId, message: Bytes) -> Result<T> {
+        let timeout = CALL_TIMEOUT + Duration::from_secs((message.len() >> 20) as u64);
+        let answer = tokio::time::timeout(timeout, self.transport.call(to, message)).await;
+        let timed_out = |_| Error::with(Code::Unreachable, format_args!("raft request timed out dnode={to}"));
+        Ok(wire::decode(&answer.map_err(timed_out)??)?.0)
+    }
+
+    fn replica(&self, group: u32) -> Option<Arc<Replica>> {
+        self.groups.read().get(&group)?.upgrade()
+    }
+
+    fn replicas(&self) -> Vec<Arc<Replica>> {
+        self.groups.read().values().filter_map(Weak::upgrade).collect()
+    }
+
+    fn answer_heartbeat(&self, from: DnodeId, claims: &[Claim]) -> Vec<Answer> {
+        let leads: BTreeMap<_, _> = claims.iter().map(|claim| (claim.group, claim.term)).collect();
+        let mut state = self.state.lock();
+        let mut lost = state.leads.remove(&from).unwrap_or_default();
+        lost.retain(|group, _| !leads.contains_key(group));
+        state.leads.insert(from, leads);
+        drop(state);
+        for (replica, term) in lost.into_iter().filter_map(|(group, term)| Some((self.replica(group)?, term)))
+        {
+            replica.shared.liveness.lock().lose_leader(from.0.into(), term);
+            replica.shared.changed.notify_one();
+        }
+        claims
+            .iter()
+            .filter_map(|claim| self.replica(claim.group)?.answer_claim(from.0.into(), *claim))
+            .collect()
+    }
+
+    /// Returns whether heartbeats are due.
+    fn tick(&self) -> bool {
+        self.replicas().iter().for_each(|replica| replica.tick());
+        let mut state = self.state.lock();
+        state.now += 1;
+        state.now.is_multiple_of(HEARTBEAT_TICKS)
+    }
+
+    fn send_heartbeats(self: &Arc<Self>, tasks: &mut JoinSet<()>) {
+        let (mut claims, mut targets) = (Vec::new(), self.state.lock().peers.clone());
+        for replica in self.replicas() {
+            if let Some(claim) = replica.claim() {
+                claims.push(claim);
+                targets.extend(replica.shared.members().nodes().map(|(node, _)| dnode(*node)));
+            }
+        }
+        let Ok(message) = wire::encode(&Request::Heartbeat(claims)) else { return };
+        for to in targets {
+            if to != self.node && self.state.lock().sending.insert(to) {
+                tasks.spawn(Arc::clone(self).send_heartbeat(to, message.clone()));
+            }
+        }
+    }
+
+    async fn send_heartbeat(self: Arc<Self>, to: DnodeId, message: Bytes) {
+        let answers = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.call::<Vec<Answer>>(to, message)).await;
+        let mut state = self.state.lock();
+        state.sending.remove(&to);
+        let Ok(Ok(answers)) = answers else { return };
+        let now = state.now;
+        state.answered_at.insert(to, now);
+        drop(state);
+        for answer in answers {
+            if let Some(replica) = self.replica(answer.group) {
+                replica.note_answer(to.0.into(), answer);
+            }
+        }
+    }
+}
+
+async fn run(network: Weak<Network>, announce: Arc<Notify>) {
+    let mut ticks = tokio::time::interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut heartbeats = JoinSet::new();
+    loop {
+        let is_tick = tokio::select! {
+            biased;
+            _ = ticks.tick() => true,
+            () = announce.notified() => false,
+        };
+        let Some(network) = network.upgrade() else { return };
+        while heartbeats.try_join_next().is_some() {}
+        if !is_tick || network.tick() {
+            network.send_heartbeats(&mut heartbeats);
+        }
+    }
+}
+
+impl fmt::Debug for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Network").field("node", &self.node).finish_non_exhaustive()
     }
 }

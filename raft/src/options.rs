@@ -1,27 +1,44 @@
 use std::path::PathBuf;
+use std::sync::Arc;
+
+use model::DnodeId;
+
+use crate::network::Network;
+
+/// How a group reaches its other replicas.
+#[derive(Clone, Debug, Default)]
+pub struct Replication {
+    /// This node's network. Without one, the group is dnode 1 alone.
+    pub network: Option<Arc<Network>>,
+    /// The voters of a group whose directory is new; empty means this node alone. The first one campaigns first.
+    pub initial_voters: Vec<DnodeId>,
+}
+
+impl Replication {
+    /// This node's Raft id.
+    pub(crate) fn node(&self) -> u64 {
+        self.network.as_ref().map_or(DnodeId::FIRST, |network| network.node()).0.into()
+    }
+}
 
 /// Settings of one group. Disk, clock and state machine are given beside them.
 #[derive(Clone, Debug)]
 pub struct GroupOptions {
     /// Names the group in traces: the vgroup's number, 1 for the mnode's group.
     pub group: u32,
-    /// This node's number within the group.
-    pub node: u64,
+    /// The other replicas.
+    pub replication: Replication,
     /// Where the log and the group's own small files lie. Created if it is missing.
     pub dir: PathBuf,
     /// The log's settings.
     pub wal: wal::Options,
-    /// What an answer rests on.
+    /// What an acknowledgement guarantees while the group has no other member. With others, a quorum fsyncs first.
     pub fsync: Fsync,
     /// Whether a record is fsynced before the state machine sees it. For state that others act on at once.
+    /// A replicated group also stores its commit index, so that its state never moves backwards across a restart.
     pub sync_before_apply: bool,
-    /// Interval of a leader's heartbeats when there are other voters, at least 1 s. A lone voter sends none and runs no
-    /// timer.
-    pub heartbeat_ms: u64,
     /// Bound of what is proposed and not yet applied. [`enqueue`](crate::Group::enqueue) waits at the bound.
     pub in_flight_bytes_max: u32,
-    /// Where all chance of this group starts: its election timeout. Give each replica another one.
-    pub seed: u64,
 }
 
 impl GroupOptions {
@@ -40,14 +57,12 @@ impl GroupOptions {
     pub fn new(group: u32, dir: impl Into<PathBuf>) -> Self {
         Self {
             group,
-            node: 1,
+            replication: Replication::default(),
             dir: dir.into(),
             wal: wal::Options::default(),
             fsync: Fsync::Never,
             sync_before_apply: false,
-            heartbeat_ms: 1_000,
             in_flight_bytes_max: 16 << 20,
-            seed: u64::from(group),
         }
     }
 }

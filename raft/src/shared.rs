@@ -1,22 +1,29 @@
 //! What the lives of a group's core have in common: the log, how far it is applied, and why it does not work.
 
 use std::fmt;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use model::{Clock, Error, Result};
-use parking_lot::Mutex;
+use model::{Clock, Code, Error, Result};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Notify;
 use wal::{Disk, Rolling, Version, Wal, Watermark};
 
 use crate::error::{of_join, of_wal};
+use crate::liveness::Liveness;
+use crate::options::GroupOptions;
 use crate::syncer::Syncer;
-use crate::types::{LogId, SnapshotMeta, StorageError, StoredMembership, Vote};
+use crate::types::{LogId, MembershipExt, StoredMembership, Vote};
+
+/// A follower that lags by more records than this no longer holds back retention.
+const LAG_HELD_MAX: u64 = 1 << 16;
 
 pub(crate) struct Shared {
     pub(crate) group: u32,
     pub(crate) node: u64,
-    /// Where the `vote` and `floor` files lie.
+    /// Where the `vote`, `floor` and `commit` files lie.
     pub(crate) dir: PathBuf,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -24,16 +31,27 @@ pub(crate) struct Shared {
     pub(crate) syncer: Syncer,
     /// As stored in the `vote` file.
     pub(crate) vote: Mutex<Option<Vote>>,
-    /// The last record that Raft has given up.
+    /// The last record that a stored checkpoint holds. Retention deletes nothing above it.
     pub(crate) floor: Mutex<Option<LogId>>,
-    /// As stored in the `floor` file: what Raft may give up.
-    pub(crate) floor_stored: Mutex<Option<LogId>>,
+    /// Held while the `floor` file is written.
+    pub(crate) storing_floor: Mutex<()>,
+    /// The last record that openraft no longer reads.
+    pub(crate) purged: Mutex<Option<LogId>>,
+    /// The last membership in the log, committed or not.
+    pub(crate) members: Mutex<Arc<StoredMembership>>,
     /// Changed only while the state machine is locked for writing.
     pub(crate) progress: Mutex<Progress>,
     /// Last applied version, told after the state machine is unlocked.
     pub(crate) applied: Arc<Watermark>,
     /// Version after the last committed one.
     pub(crate) committed_next: AtomicU64,
+    pub(crate) liveness: Mutex<Liveness>,
+    /// Wakes the driver.
+    pub(crate) changed: Notify,
+    /// Notified when a follower answers a node heartbeat.
+    pub(crate) answered: Notify,
+    /// Whether the group is open. Read-locked while a reservation may create files, so that none does after closing.
+    pub(crate) is_open: RwLock<bool>,
     reserved: Arc<AtomicU64>,
     segment_bytes_max: AtomicU64,
     failed: AtomicBool,
@@ -54,8 +72,6 @@ struct Failing {
 pub(crate) struct Progress {
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
-    /// The last checkpoint known to be stored.
-    pub(crate) snapshot: Option<SnapshotMeta>,
 }
 
 impl Progress {
@@ -79,35 +95,36 @@ impl Drop for Reservation {
 }
 
 impl Shared {
-    #[expect(clippy::too_many_arguments, reason = "called once, by `Group::open`")]
     pub(crate) fn new(
-        group: u32,
-        node: u64,
-        dir: PathBuf,
+        options: &GroupOptions,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         wal: Wal,
-        segment_bytes_max: u64,
-        syncer: Syncer,
         progress: Progress,
     ) -> Self {
         let applied = progress.applied.map_or(Version::ZERO, |applied| Version(applied.index));
         Self {
-            group,
-            node,
-            dir,
+            group: options.group,
+            node: options.replication.node(),
+            dir: options.dir.clone(),
             disk,
             clock,
             wal,
-            syncer,
+            syncer: Syncer::new(options.fsync),
             vote: Mutex::new(None),
             floor: Mutex::new(None),
-            floor_stored: Mutex::new(None),
+            storing_floor: Mutex::new(()),
+            purged: Mutex::new(None),
+            members: Mutex::new(Arc::new(progress.membership.clone())),
+            liveness: Mutex::default(),
+            changed: Notify::new(),
+            answered: Notify::new(),
+            is_open: RwLock::new(true),
             committed_next: AtomicU64::new(progress.next().get()),
             progress: Mutex::new(progress),
             applied: Arc::new(Watermark::new(applied)),
             reserved: Arc::default(),
-            segment_bytes_max: AtomicU64::new(segment_bytes_max),
+            segment_bytes_max: AtomicU64::new(options.wal.segment_bytes_max),
             failed: AtomicBool::new(false),
             failing: Mutex::default(),
         }
@@ -133,8 +150,14 @@ impl Shared {
         let share = self.segment_bytes_max.load(Ordering::Relaxed) / 4;
         let all = before.saturating_add(bytes).min(share).max(bytes);
         if !self.wal.try_reserve(all, self.clock.now_ns()).map_err(of_wal)? {
-            self.blocking(move |shared| shared.wal.reserve(all, shared.clock.now_ns()).map_err(of_wal))
-                .await?;
+            let reserve = move |shared: &Self| {
+                let is_open = shared.is_open.read();
+                if !*is_open {
+                    return Err(Error::of(Code::ShuttingDown));
+                }
+                shared.wal.reserve(all, shared.clock.now_ns()).map_err(of_wal)
+            };
+            self.blocking(reserve).await.inspect_err(|_| self.liveness.lock().note_write_failure())?;
         }
         Ok(reservation)
     }
@@ -156,6 +179,15 @@ impl Shared {
         }
         failing.failure = Some((life, error));
         self.failed.store(true, Ordering::Release);
+        drop(failing);
+        self.liveness.lock().note_write_failure();
+        self.changed.notify_one();
+    }
+
+    pub(crate) fn note_poison(&self) {
+        if self.wal.is_poisoned() {
+            self.fail(Error::with(Code::Io, "log is read-only after a failed fsync"));
+        }
     }
 
     /// A core is about to be built anew: what ends that one is why the group is read-only from then on.
@@ -164,8 +196,8 @@ impl Shared {
     }
 
     /// As [`Shared::fail`], for an error that openraft gets to see: it ends the core.
-    pub(crate) fn ends_core(&self, error: Error, to_storage: fn(&Error) -> StorageError) -> StorageError {
-        let seen = to_storage(&error);
+    pub(crate) fn ends_core(&self, error: Error) -> io::Error {
+        let seen = io::Error::other(error.clone());
         self.fail(error);
         seen
     }
@@ -190,7 +222,43 @@ impl Shared {
         self.failed.store(false, Ordering::Release);
     }
 
-    /// The first version that Raft may still ask for.
+    pub(crate) fn members(&self) -> Arc<StoredMembership> {
+        Arc::clone(&self.members.lock())
+    }
+
+    /// Whether this node is the only voter of an applied membership with no change after it. Its state then holds
+    /// everything that was acknowledged, and no other node can become leader.
+    pub(crate) fn is_lone_voter(&self) -> bool {
+        let members = self.members();
+        members.membership().has_only_voter(self.node)
+            && self.progress.lock().membership.membership().has_only_voter(self.node)
+    }
+
+    /// Switches between a log that Raft fsyncs and one that reserves versions instead.
+    pub(crate) fn set_replicated(&self, replicated: bool) {
+        if replicated {
+            self.wal.suspend_reservation();
+        } else {
+            self.wal.resume_reservation();
+        }
+        self.syncer.set_replicated(replicated);
+    }
+
+    /// The first version that a follower which keeps up has yet to receive.
+    pub(crate) fn needed_by_followers(&self) -> Option<Version> {
+        if !self.syncer.is_replicated() {
+            return None;
+        }
+        let oldest = Version(self.wal.next_version().get().saturating_sub(LAG_HELD_MAX));
+        self.liveness.lock().replicated_next().filter(|next| *next >= oldest).min()
+    }
+
+    /// The record before the first one that retention has left.
+    pub(crate) fn before_first(&self) -> Option<LogId> {
+        self.wal.handle().before_first().map(|before| crate::types::log_id(before.version, before.term))
+    }
+
+    /// The version after the floor.
     pub(crate) fn floor_next(&self) -> Version {
         self.floor.lock().map_or(Version::ZERO, |floor| Version(floor.index).next())
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::{Error, Result};
+use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wal::Version;
@@ -15,6 +16,7 @@ use crate::entry::Proposed;
 use crate::error;
 use crate::options::Fsync;
 use crate::shared::Shared;
+use crate::types::TypeConfig;
 
 /// How much may lie in the page cache only, whatever [`Fsync`] says. A segment is fsynced when it is closed, while
 /// appends wait; this leaves little for that fsync to do.
@@ -24,6 +26,10 @@ pub(crate) struct Syncer {
     when: Mutex<Fsync>,
     /// Applied, not yet durable; in order of versions.
     waiting: Mutex<VecDeque<(Version, Arc<Proposed>)>>,
+    /// Whether the group has other members. Raft then waits for every fsync, whatever `when` says.
+    replicated: AtomicBool,
+    /// Appends that Raft waits for, by their last version.
+    flushes: Mutex<VecDeque<(Version, IOFlushed<TypeConfig>)>>,
     work: Notify,
     /// Ends a period before its time, if there is a reason.
     hurry: Notify,
@@ -37,6 +43,8 @@ impl Syncer {
         Self {
             when: Mutex::new(when),
             waiting: Mutex::default(),
+            replicated: AtomicBool::new(false),
+            flushes: Mutex::default(),
             work: Notify::new(),
             hurry: Notify::new(),
             stopped: AtomicBool::new(false),
@@ -51,7 +59,26 @@ impl Syncer {
     }
 
     fn when(&self) -> Fsync {
-        *self.when.lock()
+        if self.is_replicated() { Fsync::BeforeAck } else { *self.when.lock() }
+    }
+
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.replicated.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_replicated(&self, replicated: bool) {
+        self.replicated.store(replicated, Ordering::Release);
+        self.hurry.notify_one();
+    }
+
+    /// Reports an append that ends at `last` to Raft: after its fsync if the group is replicated, otherwise at once.
+    pub(crate) fn report_flush(&self, last: Version, callback: IOFlushed<TypeConfig>) {
+        if self.is_replicated() {
+            self.flushes.lock().push_back((last, callback));
+            self.work.notify_one();
+        } else {
+            callback.io_completed(Ok(()));
+        }
     }
 
     /// Records of `bytes` have been written. Called before they are applied, so that the disk works meanwhile.
@@ -82,7 +109,8 @@ impl Syncer {
 
     /// Answers a proposal that is applied at `version`, at once or when it is as durable as an answer promises.
     pub(crate) fn applied(&self, shared: &Shared, version: Version, proposed: Arc<Proposed>) {
-        if self.when() == Fsync::BeforeAck {
+        // A replicated record is durable on a quorum by the time it is applied.
+        if !self.is_replicated() && self.when() == Fsync::BeforeAck {
             let mut waiting = self.waiting.lock();
             // Under the lock: whoever publishes durability serves this queue afterwards.
             if shared.wal.durable_next() <= version {
@@ -113,6 +141,13 @@ impl Syncer {
             // An error that has been mended meanwhile made everything durable too.
             Ok(_) | Err(_) => shared.syncer.serve(shared),
         }
+        if let Err(e) = &synced
+            && !shared.syncer.flushes.lock().is_empty()
+        {
+            // Nothing else would retry the fsync that Raft waits for.
+            shared.fail(e.clone());
+            shared.syncer.refuse(e);
+        }
         synced
     }
 
@@ -123,12 +158,21 @@ impl Syncer {
         while let Some((version, proposed)) = waiting.pop_front_if(|(version, _)| *version < durable_next) {
             proposed.answer(Ok(version));
         }
+        drop(waiting);
+        let mut flushes = self.flushes.lock();
+        let durable_next = shared.wal.durable_next();
+        while let Some((_, callback)) = flushes.pop_front_if(|(last, _)| *last < durable_next) {
+            callback.io_completed(Ok(()));
+        }
     }
 
     /// Tells all who wait that their records may be lost.
     fn refuse(&self, error: &Error) {
         for (_, proposed) in self.waiting.lock().drain(..) {
             proposed.answer(Err(error.clone()));
+        }
+        for (_, callback) in self.flushes.lock().drain(..) {
+            callback.io_completed(Err(std::io::Error::other(error.clone())));
         }
     }
 

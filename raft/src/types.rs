@@ -1,14 +1,14 @@
 //! openraft's types, filled in. The aliases are what the rest of the crate says.
 
-use model::Version;
-use openraft::impls::{EmptyNode, TokioRuntime};
+use model::{DnodeId, Version};
+use openraft::impls::{BoxedErrorSource, EmptyNode, InlineBatch, TokioRuntime, leader_id_std};
+use openraft::type_config::alias;
 
-use crate::entry::{Answer, Command, Entry};
+use crate::entry::{Command, Content, Entry, Refusal};
+use crate::machine::Machine;
 
-/// Everything openraft wants to know at compile time.
-///
-/// The runtime is tokio's as it comes: openraft 0.9 takes chance from its runtime in one place only, the election
-/// timeout, and `core` leaves it a range of one value there.
+/// Everything openraft wants to know at compile time. The standard leader id allows one leader per term, so a record
+/// stores only its term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TypeConfig;
 
@@ -17,28 +17,75 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type R = ();
     type NodeId = u64;
     type Node = EmptyNode;
+    type Term = u64;
+    type LeaderId = leader_id_std::LeaderId<u64, u64>;
+    type Vote = Vote;
+    type Payload = Content;
     type Entry = Entry;
-    type SnapshotData = Marker;
     type AsyncRuntime = TokioRuntime;
-    type Responder = Answer;
+    type Responder<T: Send + 'static> = Refusal<T>;
+    type Batch<T: Send + 'static> = InlineBatch<T>;
+    type ErrorSource = BoxedErrorSource;
 }
 
-/// Stands for a checkpoint that the state machine has stored. It carries nothing: moving a checkpoint to another node
-/// comes with replicas.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Marker;
-
-pub(crate) type Raft = openraft::Raft<TypeConfig>;
-pub(crate) type LogId = openraft::LogId<u64>;
-pub(crate) type Vote = openraft::Vote<u64>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
+pub(crate) type Term = alias::CommittedLeaderIdOf<TypeConfig>;
+pub(crate) type LogId = alias::LogIdOf<TypeConfig>;
+pub(crate) type Vote = openraft::Vote<leader_id_std::LeaderId<u64, u64>>;
 pub(crate) type Membership = openraft::Membership<u64, EmptyNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<u64, EmptyNode>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, EmptyNode>;
-pub(crate) type Snapshot = openraft::Snapshot<TypeConfig>;
-pub(crate) type StorageError = openraft::StorageError<u64>;
-pub(crate) type StorageIOError = openraft::StorageIOError<u64>;
+pub(crate) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
+pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
+/// Only a position: the host moves the data.
+pub(crate) type Snapshot = alias::SnapshotOf<TypeConfig, ()>;
+
+/// No node has this id. A vote for it grants nothing in its term.
+pub(crate) const NOBODY: u64 = 0;
 
 /// The id of the record at `version` that a leader of `term` proposed.
 pub(crate) fn log_id(version: Version, term: u64) -> LogId {
-    LogId::new(openraft::CommittedLeaderId::new(term, 0), version.get())
+    LogId::new(Term::new(term), version.get())
+}
+
+/// The version after `id`.
+pub(crate) fn next_of(id: Option<LogId>) -> Version {
+    id.map_or(Version::ZERO, |id| Version(id.index).next())
+}
+
+/// The dnode with a Raft node id. Every id comes from a dnode's, so it fits.
+pub(crate) fn dnode(node: u64) -> DnodeId {
+    DnodeId(u32::try_from(node).unwrap_or(u32::MAX))
+}
+
+/// The membership in which exactly `voters` vote.
+pub(crate) fn membership_of(voters: impl IntoIterator<Item = u64>) -> Membership {
+    Membership::new_with_defaults(vec![voters.into_iter().collect()], [])
+}
+
+pub(crate) trait MembershipExt {
+    fn has_voter(&self, node: u64) -> bool;
+    fn has_only_voter(&self, node: u64) -> bool;
+    /// Whether a voter or learner other than `node` exists.
+    fn has_others(&self, node: u64) -> bool;
+    /// Whether `agrees` holds for a majority of the voters, and of both sets while they change.
+    fn has_quorum(&self, agrees: impl Fn(u64) -> bool) -> bool;
+}
+
+impl MembershipExt for Membership {
+    fn has_voter(&self, node: u64) -> bool {
+        self.get_joint_config().iter().any(|voters| voters.contains(&node))
+    }
+
+    fn has_only_voter(&self, node: u64) -> bool {
+        self.has_voter(node)
+            && self.get_joint_config().iter().all(|voters| voters.iter().all(|id| *id == node))
+    }
+
+    fn has_others(&self, node: u64) -> bool {
+        self.nodes().any(|(id, _)| *id != node)
+    }
+
+    fn has_quorum(&self, agrees: impl Fn(u64) -> bool) -> bool {
+        let mut sets = self.get_joint_config().iter();
+        sets.all(|voters| voters.iter().filter(|id| agrees(**id)).count() * 2 > voters.len())
+    }
 }

@@ -1,43 +1,35 @@
 //! What a group's owner does to the log beside proposing: sync, close segments, delete old ones, alter options, and tell
 //! that a checkpoint is stored.
 
-use model::{Code, Error, Result, WalOptions};
+use model::{Result, WalOptions};
 use wal::{RetainOutcome, Retention, Version};
 
 use crate::checkpoint::Checkpoint;
-use crate::error::{of_fatal, of_wal};
-use crate::format;
+use crate::error::of_wal;
 use crate::group::Group;
-use crate::log_store;
 use crate::options::{Fsync, rolling_of};
 use crate::proposal::StateMachine;
 use crate::shared::Shared;
+use crate::state_files;
 use crate::syncer::Syncer;
-use crate::types::{Raft, log_id};
+use crate::types::log_id;
 
 impl<S: StateMachine> Group<S> {
-    /// A checkpoint has been stored: Raft gives up the records that it holds. They stay readable for consumers until
-    /// [`retain`](Self::retain) deletes their segments.
+    /// A checkpoint has been stored: the floor rises to it. Consumers and lagging followers can read the records below
+    /// the floor until [`retain`](Self::retain) deletes their segments.
     ///
     /// # Errors
-    /// I/O errors. Nothing is given up then; call again.
+    /// I/O errors. The floor stays then; call again.
     pub async fn compacted(&self, checkpoint: &Checkpoint) -> Result<()> {
         let Some(applied) = checkpoint.applied else { return Ok(()) };
-        let membership = format::decode_stored_membership(&checkpoint.membership)?;
         let upto = log_id(applied.version, applied.term);
-        let _one_at_a_time = self.compacting.lock().await;
-        let core = self.working().await?;
-        // Here and not when Raft asks for it: there it would end the core where the disk has no room.
-        self.shared.blocking(move |shared| log_store::store_floor(shared, upto)).await?;
-        self.shared.progress.lock().stored(upto, membership);
-        let purged = purge(&core.raft, applied.version).await;
-        purged.map_err(|e| self.shared.failure().unwrap_or(e))
+        self.shared.blocking(move |shared| state_files::store_floor(shared, upto)).await
     }
 
     /// Makes everything that is in the log now durable.
     ///
     /// # Errors
-    /// [`Code::Io`]: the log is read-only then, and mends itself with the next proposal.
+    /// [`model::Code::Io`]: the log is read-only then, and mends itself with the next proposal.
     pub async fn sync(&self) -> Result<Version> {
         let next = Syncer::sync(&self.shared).await?;
         Ok(next.prev().unwrap_or_default())
@@ -76,14 +68,19 @@ impl<S: StateMachine> Group<S> {
     #[must_use]
     pub fn awaits_checkpoint(&self, retention: Retention) -> bool {
         let applied_next = self.shared.progress.lock().next();
-        let reachable = self.keep.lock().map_or(applied_next, |keep| keep.min(applied_next));
+        let reachable = self.held_from().map_or(applied_next, |held| held.min(applied_next));
         self.shared.wal.holds_back(self.shared.clock.now_ns(), self.retained_below(), reachable, retention)
     }
 
-    /// Up to where segments may go: the floor, or the keep version if that is lower.
+    /// Up to where segments may go: the floor, the keep version or what a follower still needs, whichever is lowest.
     fn retained_below(&self) -> Version {
         let floor_next = self.shared.floor_next();
-        self.keep.lock().map_or(floor_next, |keep| keep.min(floor_next))
+        self.held_from().map_or(floor_next, |held| held.min(floor_next))
+    }
+
+    fn held_from(&self) -> Option<Version> {
+        let keep = *self.keep.lock();
+        keep.into_iter().chain(self.shared.needed_by_followers()).min()
     }
 
     /// Deletes segments that are past `retention` and lie wholly below the floor and the keep version.
@@ -133,33 +130,7 @@ impl<S: StateMachine> Group<S> {
         let done = self.shared.blocking(move |shared| work(shared).map_err(of_wal)).await;
         // Rolling makes records durable, and may find out that it cannot.
         self.shared.syncer.serve(&self.shared);
-        self.note_poison();
+        self.shared.note_poison();
         done
-    }
-}
-
-async fn purge(raft: &Raft, upto: Version) -> Result<()> {
-    raft.trigger().snapshot().await.map_err(of_fatal)?;
-    reached(raft, upto, |metrics| metrics.snapshot).await?;
-    raft.trigger().purge_log(upto.get()).await.map_err(of_fatal)?;
-    reached(raft, upto, |metrics| metrics.purged).await
-}
-
-/// Waits until openraft reports `version` or a later one.
-async fn reached(
-    raft: &Raft,
-    version: Version,
-    what: impl Fn(&openraft::RaftMetrics<u64, openraft::EmptyNode>) -> Option<crate::types::LogId>,
-) -> Result<()> {
-    let mut metrics = raft.metrics();
-    loop {
-        {
-            let now = metrics.borrow_and_update();
-            if what(&now).is_some_and(|at| at.index >= version.get()) {
-                return Ok(());
-            }
-            now.running_state.clone().map_err(of_fatal)?;
-        }
-        metrics.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
     }
 }

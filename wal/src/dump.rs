@@ -140,7 +140,16 @@ impl Walk {
                     self.version = version.next();
                     if filter.takes(&block.header) {
                         let segment = Arc::clone(segment);
-                        return Ok(Some(Record { version, term, time_ns, kind, flags, body, segment }));
+                        return Ok(Some(Record {
+                            version,
+                            term,
+                            time_ns,
+                            kind,
+                            flags,
+                            body,
+                            segment,
+                            offset: block.offset,
+                        }));
                     }
                 }
             }

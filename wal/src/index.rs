@@ -61,6 +61,13 @@ impl Index {
         self.schemas.keys().copied().collect()
     }
 
+    /// The schemas with their file offsets, in file order.
+    pub(crate) fn schemas_by_offset(&self) -> Vec<(u64, SchemaKey)> {
+        let mut schemas: Vec<_> = self.schemas.iter().map(|(key, offset)| (*offset, *key)).collect();
+        schemas.sort_unstable();
+        schemas
+    }
+
     pub(crate) fn to_file(&self, salt: u64, end: u64) -> IndexFile {
         let schemas = self.schemas.iter().map(|(key, offset)| (*key, *offset)).collect();
         IndexFile { salt, end, entries: self.entries.clone(), schemas }

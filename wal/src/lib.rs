@@ -44,6 +44,7 @@ mod cursor;
 pub mod disk;
 mod dump;
 mod error;
+mod export;
 mod find;
 mod format;
 #[doc(hidden)]
@@ -77,6 +78,7 @@ pub use disk::{
 };
 pub use dump::{Dump, DumpFilter, Dumped, dump};
 pub use error::{Damage, Fault, Result, WalError};
+pub use export::CopyReader;
 pub use find::log_dirs;
 pub use format::record::Kind;
 pub use format::segment::LastRecord;

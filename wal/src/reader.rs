@@ -193,7 +193,7 @@ impl Reader {
             let body = position.cursor.verified_body(block);
             let segment = Arc::clone(&position.segment);
             let (version, time_ns) = (block.header.version, block.header.time_ns);
-            Ok(Some(Record { version, term, time_ns, kind, flags, body, segment }))
+            Ok(Some(Record { version, term, time_ns, kind, flags, body, segment, offset: block.offset }))
         })
     }
 

@@ -59,6 +59,8 @@ pub struct Record {
     /// segment's mapping alive. To keep bodies for long, copy them or use [`Reader::unmapped`](crate::Reader::unmapped).
     pub body: Bytes,
     pub(crate) segment: Arc<Segment>,
+    /// Where the record starts in its segment.
+    pub(crate) offset: u64,
 }
 
 impl Record {

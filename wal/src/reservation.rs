@@ -31,6 +31,8 @@ pub(crate) struct Reservation {
     is_stored: bool,
     /// The limit found at opening: versions below it may have been seen by readers.
     recovered_limit: Version,
+    /// See [`Wal::suspend_reservation`].
+    is_suspended: bool,
     versions: u64,
     reserved_ns: i64,
 }
@@ -41,7 +43,14 @@ impl Reservation {
         if let Some(end) = unclean_end.filter(|_| marker.limit == Version::ZERO) {
             marker.limit = Version(end.0.saturating_add(VERSIONS_ASSUMED));
         }
-        Self { recovered_limit: marker.limit, marker, is_stored: true, versions: 0, reserved_ns: i64::MIN }
+        Self {
+            recovered_limit: marker.limit,
+            marker,
+            is_stored: true,
+            is_suspended: false,
+            versions: 0,
+            reserved_ns: i64::MIN,
+        }
     }
 
     fn store(&mut self, shared: &Shared, marker: EndMarker) -> Result<()> {
@@ -55,7 +64,9 @@ impl Reservation {
 
     /// Strict, so that the position after the last record is never the end of later padding.
     fn covers(&self, shared: &Shared, records: u64) -> bool {
-        shared.options.reserved_versions == 0 || shared.next().0.saturating_add(records) < self.marker.limit.0
+        self.is_suspended
+            || shared.options.reserved_versions == 0
+            || shared.next().0.saturating_add(records) < self.marker.limit.0
     }
 
     /// Busy logs reserve much and sync seldom; quiet logs reserve little and need little padding.
@@ -98,6 +109,19 @@ impl Writer {
 }
 
 impl Wal {
+    /// Stops reserving versions and cancels pending padding. For a replicated log, whose records are durable before
+    /// anyone sees them, and which only its leader may extend.
+    pub fn suspend_reservation(&self) {
+        let reservation = &mut self.writer.lock().reservation;
+        reservation.is_suspended = true;
+        reservation.recovered_limit = Version::ZERO;
+    }
+
+    /// Reserves versions again from the next append on.
+    pub fn resume_reservation(&self) {
+        self.writer.lock().reservation.is_suspended = false;
+    }
+
     /// The versions that [`pad`](Self::pad) has yet to fill. Empty after a clean stop.
     #[must_use]
     pub fn unpadded(&self) -> Range<Version> {

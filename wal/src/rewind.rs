@@ -168,7 +168,7 @@ impl Writer {
 }
 
 /// The end that a segment has without `version` and what follows, and the record before that.
-fn end_before(segment: &Segment, version: Version) -> Result<(End, Option<LastRecord>)> {
+pub(crate) fn end_before(segment: &Segment, version: Version) -> Result<(End, Option<LastRecord>)> {
     let start = match version.prev() {
         Some(before) => segment.start_near(before)?,
         None => segment.start(),

@@ -73,6 +73,30 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Option<Bytes>> {
     Ok(Some(content.into()))
 }
 
+/// Copies a file and syncs the copy.
+pub(super) fn copy(disk: &(impl Disk + ?Sized), from: &Path, to: &Path) -> io::Result<()> {
+    let from = disk.open(from, Access::Read)?;
+    copy_prefix(disk, &*from, from.len()?, to)
+}
+
+/// Copies the first `len` bytes of `from` to a new file and syncs it.
+pub(crate) fn copy_prefix(
+    disk: &(impl Disk + ?Sized),
+    from: &dyn DiskFile,
+    len: u64,
+    to: &Path,
+) -> io::Result<()> {
+    const CHUNK_BYTES: usize = 1 << 20;
+    let to = disk.create(to)?;
+    let mut chunk = Vec::new();
+    for offset in (0..len).step_by(CHUNK_BYTES) {
+        chunk.resize(usize::try_from(len - offset).map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES)), 0);
+        from.read_at(&mut chunk, offset)?;
+        write_all_at(&*to, &mut [IoSlice::new(&chunk)], offset)?;
+    }
+    to.sync()
+}
+
 /// `<path>.tmp`: never a valid name of anything, removed when found at start.
 pub(crate) fn temp_path(path: &Path) -> PathBuf {
     let mut name = OsString::from(path);

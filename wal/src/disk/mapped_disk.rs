@@ -40,6 +40,10 @@ impl Disk for MappedDisk {
         StdDisk.rename(from, to)
     }
 
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        StdDisk.link(from, to)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         StdDisk.remove(path)
     }

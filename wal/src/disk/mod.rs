@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 pub use buffer::ReadBuffer;
 pub use descriptor_cache::DescriptorCache;
-pub(crate) use durable::temp_path;
+pub(crate) use durable::{copy_prefix, temp_path};
 pub use durable::{is_out_of_space, read_file, reserve_replacement, write_file_atomic};
 pub use mapped_disk::MappedDisk;
 pub use read_mode::ReadMode;
@@ -62,6 +62,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
     /// Gives a file another name, replacing what had it. Durable after [`sync_dir`](Disk::sync_dir).
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Makes the content of `from`, which is durable and never changes again, available as the new file `to`: a hard link,
+    /// or a synced copy where there are none. The name is durable after [`sync_dir`](Disk::sync_dir).
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        durable::copy(self, from, to)
+    }
     /// Removes a file name. Handles stay usable. Durable after [`sync_dir`](Disk::sync_dir).
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Makes created, renamed and removed names of this directory durable.

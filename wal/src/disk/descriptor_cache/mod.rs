@@ -183,6 +183,10 @@ impl Disk for DescriptorCache {
         Ok(())
     }
 
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.0.retrying(|| self.0.disk.link(from, to))
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.0.retrying(|| self.0.remove(path))?;
         self.0.shrink_to(self.0.capacity);

@@ -1,0 +1,177 @@
+//! How a replica answers the other members.
+
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use model::{Code, Error, Result};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use wal::{Version, WalError};
+
+use crate::core::Core;
+use crate::error::{of_fatal, of_raft, of_wal};
+use crate::format::position_of;
+use crate::replica::Replica;
+use crate::shared::Shared;
+use crate::status::Role;
+use crate::types::{LogId, NOBODY, TypeConfig, Vote};
+use crate::wire::{self, Answer, Appended, Claim, GroupRequest, Voted, WireVote};
+
+/// How long a replica holds back its own campaign for a candidate that it supports.
+const SUPPORT_TICKS: u64 = 3;
+
+impl Replica {
+    pub(crate) async fn handle(&self, from: u64, request: GroupRequest, payload: &[u8]) -> Result<Bytes> {
+        let core = self
+            .current()
+            .ok_or_else(|| self.shared.failure().unwrap_or_else(|| Error::of(Code::Unreachable)))?;
+        match request {
+            GroupRequest::Append { term, prev, commit, entries } => {
+                let vote = Vote::new_committed(wire::checked_term(term)?, from);
+                let (prev_log_id, leader_commit) =
+                    (wire::checked_id(prev, term)?, wire::checked_id(commit, term)?);
+                let entries = wire::decode_entries(entries, payload, prev_log_id, term)?;
+                self.hear_leader(from, term);
+                let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+                wire::encode(&self.append(&core, request).await?)
+            }
+            GroupRequest::PreVote { last } => {
+                wire::encode(&self.pre_vote(&core, wire::checked_id(last, u64::MAX)?))
+            }
+            GroupRequest::Vote { term, last } => {
+                let (vote, last_log_id) =
+                    (Vote::new(wire::checked_term(term)?, from), wire::checked_id(last, term)?);
+                // The flag bypasses openraft's endless lease. The candidate has won a pre-vote or been handed the lead.
+                let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
+                let response = core.raft.vote(request).await.map_err(of_raft)?;
+                if response.vote_granted {
+                    self.shared.liveness.lock().await_election(0);
+                }
+                let last = response.last_log_id.as_ref().map(position_of);
+                wire::encode(&Voted { vote: response.vote.into(), is_granted: response.vote_granted, last })
+            }
+            GroupRequest::Snapshot { term, last } => {
+                wire::encode(&self.check_snapshot(term, wire::checked_id(last, term)?).await?)
+            }
+            GroupRequest::Transfer { term, last } => {
+                let leader = Vote::new_committed(term, from);
+                let request =
+                    TransferLeaderRequest::new(leader, self.shared.node, wire::checked_id(last, term)?);
+                let transferred = core.raft.handle_transfer_leader(request).await.map_err(of_fatal)?;
+                transferred.map_err(|e| Error::with(Code::Conflict, e))?;
+                self.shared.liveness.lock().await_election(0);
+                wire::encode(&())
+            }
+        }
+    }
+
+    async fn append(&self, core: &Core, request: AppendEntriesRequest<TypeConfig>) -> Result<Appended> {
+        let mut earlier = None;
+        let lens = request.entries.iter().flat_map(|entry| {
+            let schemas = entry.schemas_after(earlier.replace(entry)).iter().map(|schema| schema.bytes.len());
+            schemas.chain([entry.body_bytes()])
+        });
+        let bytes: u64 = lens.map(wal::record_bytes).sum();
+        // A full disk then fails this request and not the core.
+        let reserved = if bytes > 0 { Some(self.shared.reserve(bytes).await) } else { None };
+        let _reservation = reserved.transpose().inspect_err(|_| self.shared.note_poison())?;
+        Ok(match core.raft.append_entries(request).await.map_err(of_raft)? {
+            AppendEntriesResponse::Success => {
+                if bytes > 0 {
+                    self.set_needs_snapshot(false);
+                }
+                Appended::Success
+            }
+            AppendEntriesResponse::Conflict => Appended::Conflict,
+            AppendEntriesResponse::HigherVote(vote) => Appended::HigherVote(vote.into()),
+            AppendEntriesResponse::PartialSuccess(_) => {
+                return Err(Error::internal("raft append was partial"));
+            }
+        })
+    }
+
+    /// Whether this replica would vote for a candidate whose log ends with `last`. It would not while it has a leader.
+    fn pre_vote(&self, core: &Core, last: Option<LogId>) -> bool {
+        let is_eligible = !core.vote().1 && last >= core.last_log_id();
+        let mut liveness = self.shared.liveness.lock();
+        let supports = is_eligible && liveness.leader().is_none();
+        if supports {
+            liveness.postpone_campaign(SUPPORT_TICKS);
+        }
+        supports
+    }
+
+    async fn check_snapshot(&self, term: u64, last: Option<LogId>) -> Result<(WireVote, bool)> {
+        let has_record = match last {
+            Some(last) => self.shared.blocking(move |shared| has_committed_record(shared, last)).await?,
+            None => true,
+        };
+        let vote = self.shared.vote.lock().unwrap_or_else(|| Vote::new(0, NOBODY));
+        if vote.leader_id.term <= term {
+            self.set_needs_snapshot(!has_record);
+        }
+        Ok((vote.into(), has_record))
+    }
+
+    fn set_needs_snapshot(&self, needs_snapshot: bool) {
+        if std::mem::replace(&mut self.shared.liveness.lock().needs_snapshot, needs_snapshot)
+            != needs_snapshot
+        {
+            self.shared.changed.notify_one();
+        }
+    }
+
+    fn hear_leader(&self, node: u64, term: u64) {
+        let is_stale = self.shared.vote.lock().is_some_and(|vote| term < vote.leader_id.term);
+        if !is_stale && self.shared.liveness.lock().hear_leader(node, term) {
+            self.shared.changed.notify_one();
+        }
+    }
+
+    /// What this replica puts in the node's heartbeats.
+    pub(crate) fn claim(&self) -> Option<Claim> {
+        let status = self.status.borrow();
+        let committed_next = Version(self.shared.committed_next.load(Ordering::Acquire));
+        (status.role == Role::Leader).then_some(Claim {
+            group: self.shared.group,
+            term: status.term,
+            committed_next,
+        })
+    }
+
+    /// Takes in the claim of the leader `from`.
+    pub(crate) fn answer_claim(&self, from: u64, claim: Claim) -> Option<Answer> {
+        self.hear_leader(from, claim.term);
+        let (vote, _) = self.current()?.vote();
+        let is_current = vote == Vote::new_committed(claim.term, from)
+            && self.shared.committed_next.load(Ordering::Acquire) >= claim.committed_next.get();
+        let can_write = self.shared.liveness.lock().can_write();
+        Some(Answer { group: claim.group, term: vote.leader_id.term, is_current, can_write })
+    }
+
+    /// Takes in a follower's answer to this replica's claim.
+    pub(crate) fn note_answer(&self, from: u64, answer: Answer) {
+        if self.shared.members().get_node(&from).is_none() {
+            return;
+        }
+        if answer.term <= self.status.borrow().term {
+            self.shared.liveness.lock().note_answer(from, answer.can_write);
+            self.shared.answered.notify_waiters();
+        }
+        if !answer.is_current {
+            self.needs_heartbeat.store(true, Ordering::Release);
+            self.shared.changed.notify_one();
+        }
+    }
+}
+
+/// Whether the committed record `id` is durable in this replica. Blocks.
+fn has_committed_record(shared: &Shared, id: LogId) -> Result<bool> {
+    if id.index >= shared.wal.durable_next().get() {
+        return Ok(false);
+    }
+    match shared.wal.handle().identity(Version(id.index)) {
+        Ok(found) => Ok(found.is_some_and(|found| found.term == id.leader_id.term)),
+        Err(WalError::Purged { .. }) => Ok(true),
+        Err(error) => Err(of_wal(error)),
+    }
+}

@@ -1,0 +1,233 @@
+//! What a replica has heard from the other members, and the timeouts that follow from it. No I/O.
+//!
+//! Time is counted in ticks of the node's [`Network`](crate::Network). A process that is paused or starved of CPU does
+//! not tick, so it does not mistake its own stall for the silence of others.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use wal::Version;
+
+use crate::types::{Membership, MembershipExt};
+
+pub(crate) const TICK: Duration = Duration::from_millis(100);
+
+/// After this much silence, a follower supports other candidates.
+const LEADER_TICKS: u64 = 9;
+/// After this much silence, the first follower campaigns.
+const ELECTION_TICKS: u64 = 11;
+/// The delay between one follower's campaign and the next one's, which avoids split votes.
+const STAGGER_TICKS: u64 = 2;
+/// A leader that no quorum has answered for this long steps down.
+const QUORUM_TICKS: u64 = 30;
+/// A leader that has committed none of its pending records for this long steps down.
+const COMMIT_TICKS: u64 = 100;
+/// A leader whose successor has not taken over after this long steps down.
+pub(crate) const TRANSFER_TICKS: u64 = 20;
+/// How long a failed write makes a replica unfit to lead.
+const WRITE_FAILURE_TICKS: u64 = 30;
+/// How long a follower holds back retention after its last append.
+const HOLD_TICKS: u64 = 100;
+/// The pause between attempts to restart a failed core.
+const RESTART_TICKS: u64 = 10;
+
+#[derive(Debug, Default)]
+pub(crate) struct Liveness {
+    now: u64,
+    /// This replica's place in the order of campaigns.
+    rank: u64,
+    leader: Option<Heard>,
+    campaign_at: u64,
+    restart_at: u64,
+    write_failed_at: Option<u64>,
+    leading: Option<Leading>,
+    /// Whether this replica has campaigned since it last had a leader.
+    pub(crate) is_candidate: bool,
+    pub(crate) needs_snapshot: bool,
+    /// A follower needs records that retention has deleted, and openraft does not know that yet.
+    pub(crate) must_purge: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Heard {
+    node: u64,
+    term: u64,
+    at: u64,
+}
+
+#[derive(Debug)]
+struct Leading {
+    term: u64,
+    since: u64,
+    followers: BTreeMap<u64, Follower>,
+    committed_next: Version,
+    committed_at: u64,
+    transfer_at: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Follower {
+    answered_at: Option<u64>,
+    cannot_write: bool,
+    /// The version after its last append, and when that was.
+    appended: Option<(Version, u64)>,
+}
+
+impl Liveness {
+    /// Schedules the first campaign. The preferred leader of a group starts at once, and the others leave it time.
+    pub(crate) fn start(&mut self, rank: u64, is_preferred: bool) {
+        self.rank = rank;
+        self.campaign_at = if is_preferred { 0 } else { LEADER_TICKS + rank * STAGGER_TICKS };
+    }
+
+    /// Returns whether the leader has just timed out.
+    pub(crate) fn tick(&mut self, committed_next: Version, appended_next: Version) -> bool {
+        self.now += 1;
+        if let Some(leading) = &mut self.leading
+            && (committed_next > leading.committed_next || committed_next >= appended_next)
+        {
+            (leading.committed_next, leading.committed_at) = (committed_next, self.now);
+        }
+        let now = self.now;
+        self.leader.take_if(|leader| now - leader.at >= LEADER_TICKS).is_some()
+    }
+
+    /// The other node that leads, if it has been heard recently.
+    pub(crate) fn leader(&self) -> Option<u64> {
+        self.leader.map(|leader| leader.node)
+    }
+
+    /// Returns whether the leader has changed.
+    pub(crate) fn hear_leader(&mut self, node: u64, term: u64) -> bool {
+        if self.leader.is_some_and(|leader| leader.term > term) {
+            return false;
+        }
+        self.is_candidate = false;
+        self.campaign_at = self.now + ELECTION_TICKS + self.rank * STAGGER_TICKS;
+        self.leader.replace(Heard { node, term, at: self.now }).is_none_or(|old| old.node != node)
+    }
+
+    /// `node` no longer leads in `term`, so there is no need to wait for a timeout.
+    pub(crate) fn lose_leader(&mut self, node: u64, term: u64) {
+        if self.leader.take_if(|leader| (leader.node, leader.term) == (node, term)).is_some() {
+            self.campaign_at = self.now + STAGGER_TICKS + self.rank * STAGGER_TICKS;
+        }
+    }
+
+    /// Forgets a leader of a term before `term`.
+    pub(crate) fn enter_term(&mut self, term: u64) {
+        self.leader.take_if(|leader| leader.term < term);
+    }
+
+    pub(crate) fn is_campaign_due(&self) -> bool {
+        self.leading.is_none() && self.now >= self.campaign_at
+    }
+
+    /// Starts no campaign for `ticks`.
+    pub(crate) fn postpone_campaign(&mut self, ticks: u64) {
+        self.campaign_at = self.campaign_at.max(self.now + ticks);
+    }
+
+    /// Leaves an election that has started time to finish.
+    pub(crate) fn await_election(&mut self, jitter_ticks: u64) {
+        self.postpone_campaign(LEADER_TICKS + self.rank * STAGGER_TICKS + jitter_ticks);
+    }
+
+    /// Records the term in which this replica leads, if it does.
+    pub(crate) fn set_leading(&mut self, term: Option<u64>) {
+        if self.leading.as_ref().map(|leading| leading.term) == term {
+            return;
+        }
+        self.is_candidate = false;
+        self.await_election(0);
+        self.leading = term.map(|term| Leading {
+            term,
+            since: self.now,
+            followers: BTreeMap::new(),
+            committed_next: Version::ZERO,
+            committed_at: self.now,
+            transfer_at: None,
+        });
+    }
+
+    /// Why this leader must step down, if it must.
+    pub(crate) fn reason_to_step_down(&self, node: u64, members: &Membership) -> Option<&'static str> {
+        let leading = self.leading.as_ref().filter(|_| !members.has_only_voter(node))?;
+        let answered_at = |id| leading.followers.get(&id).and_then(|follower| follower.answered_at);
+        let answers = |id| id == node || self.now - answered_at(id).unwrap_or(leading.since) < QUORUM_TICKS;
+        if !members.has_quorum(answers) {
+            Some("no quorum answers")
+        } else if self.now - leading.committed_at >= COMMIT_TICKS {
+            Some("no quorum stores new records")
+        } else if leading.transfer_at.is_some_and(|at| self.now - at >= TRANSFER_TICKS) {
+            Some("leader transfer timed out")
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn begin_transfer(&mut self) {
+        if let Some(leading) = &mut self.leading {
+            leading.transfer_at.get_or_insert(self.now);
+        }
+    }
+
+    fn follower_mut(&mut self, node: u64) -> Option<&mut Follower> {
+        Some(self.leading.as_mut()?.followers.entry(node).or_default())
+    }
+
+    pub(crate) fn note_answer(&mut self, node: u64, can_write: bool) {
+        let now = self.now;
+        if let Some(follower) = self.follower_mut(node) {
+            (follower.answered_at, follower.cannot_write) = (Some(now), !can_write);
+        }
+    }
+
+    pub(crate) fn note_append(&mut self, node: u64, next: Version) {
+        let now = self.now;
+        if let Some(follower) = self.follower_mut(node) {
+            (follower.answered_at, follower.appended) = (Some(now), Some((next, now)));
+        }
+    }
+
+    /// A request to `node` failed. It is not [ready](Self::is_ready) until it answers a heartbeat.
+    pub(crate) fn note_unready(&mut self, node: u64) {
+        if let Some(follower) = self.follower_mut(node) {
+            follower.cannot_write = true;
+        }
+    }
+
+    /// Whether the follower `node` has answered recently and can write.
+    pub(crate) fn is_ready(&self, node: u64) -> bool {
+        let follower = self.leading.as_ref().and_then(|leading| leading.followers.get(&node));
+        follower
+            .is_some_and(|f| !f.cannot_write && f.answered_at.is_some_and(|at| self.now - at < LEADER_TICKS))
+    }
+
+    /// For each follower that has appended recently, the version that it needs next.
+    pub(crate) fn replicated_next(&self) -> impl Iterator<Item = Version> {
+        let followers = self.leading.iter().flat_map(|leading| leading.followers.values());
+        followers.filter_map(|follower| {
+            let (next, at) = follower.appended?;
+            let is_idle = self.leading.as_ref().is_some_and(|leading| next >= leading.committed_next);
+            let answers = follower.answered_at.is_some_and(|at| self.now - at < QUORUM_TICKS);
+            (answers && (is_idle || self.now - at < HOLD_TICKS)).then_some(next)
+        })
+    }
+
+    pub(crate) fn note_write_failure(&mut self) {
+        self.write_failed_at = Some(self.now);
+    }
+
+    pub(crate) fn can_write(&self) -> bool {
+        self.write_failed_at.is_none_or(|at| self.now - at >= WRITE_FAILURE_TICKS)
+    }
+
+    pub(crate) fn is_restart_due(&self) -> bool {
+        self.now >= self.restart_at
+    }
+
+    pub(crate) fn note_restart(&mut self) {
+        self.restart_at = self.now + RESTART_TICKS;
+    }
+}

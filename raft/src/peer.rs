@@ -1,0 +1,202 @@
+//! The other members of a group as openraft calls them.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Code, Error, Result};
+use openraft::EmptyNode;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use serde::de::DeserializeOwned;
+
+use crate::checkpoint::LogPosition;
+use crate::format::position_of;
+use crate::network::Network;
+use crate::shared::Shared;
+use crate::types::{LogId, Snapshot, TypeConfig, Vote, dnode, next_of};
+use crate::wire::{self, Appended, GroupRequest, Request, Voted, WireVote};
+
+/// How long a failed request waits for the follower to come back before openraft retries it.
+const READY_WAIT_MAX: Duration = Duration::from_secs(60);
+/// The pause before openraft retries a request.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often the leader asks a follower whether it has installed a snapshot.
+const SNAPSHOT_POLL: Duration = Duration::from_millis(200);
+
+#[derive(Clone)]
+pub(crate) struct Peers {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) network: Option<Arc<Network>>,
+}
+
+pub(crate) struct Peer {
+    peers: Peers,
+    node: u64,
+    /// Whether this client sends only empty appends, which openraft neither retries nor expects to make progress.
+    is_heartbeat: bool,
+}
+
+impl RaftNetworkFactory<TypeConfig> for Peers {
+    type Network = Peer;
+
+    async fn new_client(&mut self, node: u64, _: &EmptyNode) -> Peer {
+        Peer { peers: self.clone(), node, is_heartbeat: false }
+    }
+
+    async fn new_heartbeat_client(&mut self, node: u64, _: &EmptyNode) -> Peer {
+        Peer { peers: self.clone(), node, is_heartbeat: true }
+    }
+}
+
+fn position(id: Option<LogId>) -> Option<LogPosition> {
+    id.as_ref().map(position_of)
+}
+
+fn unreachable(error: Error) -> RPCError<TypeConfig> {
+    RPCError::Unreachable(Unreachable::new(&error))
+}
+
+impl Peer {
+    async fn call<T: DeserializeOwned>(&self, request: GroupRequest, payloads: &[&[u8]]) -> Result<T> {
+        let network = self.peers.network.as_ref().ok_or_else(|| Error::of(Code::Unreachable))?;
+        let message = wire::encode_with(&Request::Group(self.peers.shared.group, request), payloads)?;
+        network.call(dnode(self.node), message).await
+    }
+
+    async fn append(
+        &self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendEntriesResponse<TypeConfig>> {
+        let (term, prev, commit) =
+            (rpc.vote.leader_id.term, position(rpc.prev_log_id), position(rpc.leader_commit));
+        let (entries, payloads) = wire::encode_entries(&rpc.entries)?;
+        match self.call(GroupRequest::Append { term, prev, commit, entries }, &payloads).await? {
+            Appended::Success => {
+                if !self.is_heartbeat {
+                    let next = next_of(rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id));
+                    self.peers.shared.liveness.lock().note_append(self.node, next);
+                }
+                Ok(AppendEntriesResponse::Success)
+            }
+            Appended::Conflict if prev.is_some() => Ok(AppendEntriesResponse::Conflict),
+            Appended::Conflict => Err(wire::malformed("conflict without a previous record")),
+            Appended::HigherVote(vote) => match vote.checked()? {
+                vote if vote.leader_id.term > term => Ok(AppendEntriesResponse::HigherVote(vote)),
+                _ => Err(wire::malformed("vote is not higher")),
+            },
+        }
+    }
+
+    /// Waits until the follower answers a node heartbeat and can write. Retrying by timer instead would cost every group
+    /// a log read and a warning each time, for as long as a node is down.
+    async fn await_ready(&self) {
+        let shared = &self.peers.shared;
+        shared.liveness.lock().note_unready(self.node);
+        let ready = async {
+            loop {
+                let answered = shared.answered.notified();
+                if shared.liveness.lock().is_ready(self.node) {
+                    return;
+                }
+                answered.await;
+            }
+        };
+        let _ = tokio::time::timeout(READY_WAIT_MAX, ready).await; // the retry finds out
+    }
+
+    /// Tells the follower that it needs a snapshot until it has reopened with the record `last`. Returns its vote.
+    async fn await_snapshot(&self, term: u64, last: Option<LogPosition>) -> Result<Vote> {
+        loop {
+            match self.call::<(WireVote, bool)>(GroupRequest::Snapshot { term, last }, &[]).await {
+                Ok((vote, has_record)) => {
+                    let vote = vote.checked()?;
+                    if has_record || vote.leader_id.term > term {
+                        return Ok(vote);
+                    }
+                    tokio::time::sleep(SNAPSHOT_POLL).await;
+                }
+                Err(_) => self.await_ready().await,
+            }
+        }
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Peer {
+    type SnapshotData = ();
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        if self.is_heartbeat {
+            return self.append(rpc).await.map_err(unreachable);
+        }
+        let shared = &self.peers.shared;
+        if rpc.entries.is_empty() && next_of(rpc.prev_log_id) < shared.wal.first_version() {
+            // The failure ends this replication stream. After the purge, openraft continues with `full_snapshot`.
+            shared.liveness.lock().must_purge = true;
+            shared.changed.notify_one();
+            return Err(unreachable(Error::with(Code::OutOfRange, "follower needs deleted records")));
+        }
+        let appended = self.append(rpc).await;
+        if appended.is_err() {
+            self.await_ready().await;
+        }
+        appended.map_err(unreachable)
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let request = GroupRequest::Vote { term: rpc.vote.leader_id.term, last: position(rpc.last_log_id) };
+        let voted = async {
+            let Voted { vote, is_granted, last } = self.call(request, &[]).await?;
+            let vote = vote.checked()?;
+            Ok(VoteResponse::new(vote, wire::checked_id(last, vote.leader_id.term)?, is_granted))
+        };
+        // A refusal has the same effect as an error, which openraft would log for every group when a node is down.
+        Ok(voted.await.unwrap_or_else(|_: Error| VoteResponse::new(rpc.vote, None, false)))
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        tokio::select! {
+            biased;
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            installed = self.await_snapshot(vote.leader_id.term, position(snapshot.meta.last_log_id)) => {
+                installed.map(SnapshotResponse::new).map_err(|e| StreamingError::Unreachable(Unreachable::new(&e)))
+            }
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        _: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        // The other voters have no lease to give up.
+        if *request.to_node_id() == self.node {
+            let (term, last) =
+                (request.from_leader().leader_id.term, position(request.last_log_id().copied()));
+            self.call::<()>(GroupRequest::Transfer { term, last }, &[]).await.map_err(unreachable)?;
+        }
+        Ok(Ok(()))
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(RETRY_PAUSE)))
+    }
+}

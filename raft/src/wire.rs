@@ -1,0 +1,228 @@
+//! Messages between nodes: a postcard header, followed by the bodies and schemas of any entries.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use model::{Code, Error, Result};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use wal::{Kind, SchemaBlock, SchemaKey, Version};
+
+use crate::checkpoint::LogPosition;
+use crate::entry::{Content, Entry, Schemas};
+use crate::proposal::Committed;
+use crate::types::{LogId, Vote, log_id, next_of};
+
+/// The alignment of received bodies, the same as that of bodies read from the WAL.
+const BODY_ALIGN: usize = 64;
+/// Terms and versions stay below this, so that counting on from a received one cannot overflow.
+const NUMBER_MAX: u64 = 1 << 62;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// The groups that the sender leads. Answered with a `Vec<Answer>`.
+    Heartbeat(Vec<Claim>),
+    Group(u32, GroupRequest),
+}
+
+/// The sender is the leader or candidate of `term`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum GroupRequest {
+    /// Answered with [`Appended`].
+    Append { term: u64, prev: Option<LogPosition>, commit: Option<LogPosition>, entries: EntryHeaders },
+    /// Answered with a `bool`.
+    PreVote { last: Option<LogPosition> },
+    /// Answered with [`Voted`].
+    Vote { term: u64, last: Option<LogPosition> },
+    /// The leader's log begins after `last`. Answered with the receiver's vote and whether it has that record.
+    Snapshot { term: u64, last: Option<LogPosition> },
+    /// The receiver is to campaign once it has `last`. Answered with `()`.
+    Transfer { term: u64, last: Option<LogPosition> },
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Claim {
+    pub(crate) group: u32,
+    pub(crate) term: u64,
+    pub(crate) committed_next: Version,
+}
+
+/// A running replica's answer to a [`Claim`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Answer {
+    pub(crate) group: u32,
+    pub(crate) term: u64,
+    /// Whether it has accepted this leader and knows its commit index.
+    pub(crate) is_current: bool,
+    pub(crate) can_write: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Appended {
+    Success,
+    Conflict,
+    HigherVote(WireVote),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Voted {
+    pub(crate) vote: WireVote,
+    pub(crate) is_granted: bool,
+    pub(crate) last: Option<LogPosition>,
+}
+
+/// A vote without whether it is committed: a node follows a leader only after hearing from that leader.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct WireVote {
+    term: u64,
+    node: u64,
+}
+
+impl From<Vote> for WireVote {
+    fn from(vote: Vote) -> Self {
+        Self { term: vote.leader_id.term, node: vote.leader_id.voted_for }
+    }
+}
+
+impl WireVote {
+    pub(crate) fn checked(self) -> Result<Vote> {
+        Ok(Vote::new(checked_term(self.term)?, self.node))
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct EntryHeaders(Vec<EntryHeader>);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct EntryHeader {
+    term: u64,
+    time_ns: i64,
+    kind: u8,
+    flags: u8,
+    /// Owner, version and length of the schemas that no earlier entry of the message has. They precede the body.
+    schemas: Vec<(u64, u32, usize)>,
+    body_len: usize,
+}
+
+pub(crate) fn malformed(what: &str) -> Error {
+    Error::with(Code::Internal, format_args!("malformed raft message: {what}"))
+        .hint("run the same release on every node")
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes> {
+    encode_with(value, &[])
+}
+
+pub(crate) fn encode_with(header: &impl Serialize, payloads: &[&[u8]]) -> Result<Bytes> {
+    let bytes = postcard::to_stdvec(header);
+    let mut bytes = bytes.map_err(|e| Error::internal("cannot encode raft message").caused_by(e))?;
+    bytes.reserve_exact(payloads.iter().map(|payload| payload.len()).sum());
+    payloads.iter().for_each(|payload| bytes.extend_from_slice(payload));
+    Ok(bytes.into())
+}
+
+/// The header and the payload that follows it.
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8])> {
+    postcard::take_from_bytes(bytes).map_err(|e| malformed("cannot decode the header").caused_by(e))
+}
+
+pub(crate) fn checked_term(term: u64) -> Result<u64> {
+    if term < NUMBER_MAX { Ok(term) } else { Err(malformed("term is out of range")) }
+}
+
+/// The log id of a received position, which no leader after `term` can have written.
+pub(crate) fn checked_id(position: Option<LogPosition>, term: u64) -> Result<Option<LogId>> {
+    match position {
+        Some(at) if at.term > term || at.version.get() >= NUMBER_MAX => {
+            Err(malformed("position is out of range"))
+        }
+        _ => Ok(position.map(|at| log_id(at.version, at.term))),
+    }
+}
+
+/// The headers and payloads of entries that have been through a log.
+pub(crate) fn encode_entries(entries: &[Entry]) -> Result<(EntryHeaders, Vec<&[u8]>)> {
+    let (mut headers, mut payloads) = (Vec::with_capacity(entries.len()), Vec::with_capacity(entries.len()));
+    let (mut sent, mut earlier) = (BTreeSet::new(), None);
+    for entry in entries {
+        let record = entry.record.as_ref().ok_or_else(|| Error::internal("raft entry has no record"))?;
+        let mut schemas = Vec::new();
+        for schema in
+            entry.schemas_after(earlier.replace(entry)).iter().filter(|schema| sent.insert(schema.key))
+        {
+            schemas.push((schema.key.owner, schema.key.version, schema.bytes.len()));
+            payloads.push(&schema.bytes[..]);
+        }
+        payloads.push(&record.body[..]);
+        let (term, time_ns, kind) = (entry.log_id.leader_id.term, record.time_ns, record.kind.number());
+        headers.push(EntryHeader {
+            term,
+            time_ns,
+            kind,
+            flags: entry.flags(),
+            schemas,
+            body_len: record.body.len(),
+        });
+    }
+    Ok((EntryHeaders(headers), payloads))
+}
+
+/// The entries after `prev` that the leader of `term` sent. Refuses what openraft or the WAL would.
+pub(crate) fn decode_entries(
+    headers: EntryHeaders,
+    mut payload: &[u8],
+    prev: Option<LogId>,
+    term: u64,
+) -> Result<Vec<Entry>> {
+    let mut take = |len: usize| {
+        let taken = payload.split_off(..len).filter(|_| len <= wal::BODY_BYTES_MAX);
+        taken.ok_or_else(|| malformed("length is out of range"))
+    };
+    let (mut entries, mut list, mut last) = (Vec::with_capacity(headers.0.len()), Vec::new(), prev);
+    let none: Arc<[SchemaBlock]> = Arc::default();
+    for header in headers.0 {
+        if header.term > term || last.is_some_and(|last| header.term < last.leader_id.term) {
+            return Err(malformed("terms are out of order"));
+        }
+        for (owner, version, len) in header.schemas {
+            list.push(SchemaBlock {
+                key: SchemaKey { owner, version },
+                bytes: Bytes::copy_from_slice(take(len)?),
+            });
+        }
+        let kind = Kind::from_number(header.kind).ok_or_else(|| malformed("unknown record kind"))?;
+        let body = aligned_copy(take(header.body_len)?);
+        let record = Committed { version: next_of(last), time_ns: header.time_ns, kind, body };
+        let schemas = Schemas { list: Arc::clone(&none), len: list.len() };
+        let entry = Entry::of_record(header.term, record, header.flags, schemas);
+        let entry = entry.map_err(|e| malformed("invalid membership").caused_by(e))?;
+        if let Content::Membership(members) = &entry.content {
+            let sets = members.get_joint_config();
+            if sets.is_empty() || sets.iter().any(BTreeSet::is_empty) {
+                return Err(malformed("membership has no voters"));
+            }
+        }
+        last = Some(entry.log_id);
+        entries.push(entry);
+    }
+    if !payload.is_empty() {
+        return Err(malformed("trailing bytes"));
+    }
+    let list: Arc<[SchemaBlock]> = list.into();
+    for entry in &mut entries {
+        if let Content::Record { schemas, .. } = &mut entry.content {
+            schemas.list = Arc::clone(&list);
+        }
+    }
+    Ok(entries)
+}
+
+/// State machines read Arrow buffers in place, and keep them. A copy also frees the rest of the message.
+fn aligned_copy(body: &[u8]) -> Bytes {
+    let mut buffer: Vec<u8> = Vec::with_capacity(body.len() + BODY_ALIGN);
+    let start = buffer.as_ptr().addr().wrapping_neg() % BODY_ALIGN;
+    buffer.resize(start, 0);
+    buffer.extend_from_slice(body);
+    Bytes::from_owner(buffer).slice(start..)
+}
