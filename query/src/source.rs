@@ -402,7 +402,7 @@ pub enum ScanColumn {
 }
 
 /// Closed range of ticks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct TimeRange {
     /// First wanted.
     pub first: i64,

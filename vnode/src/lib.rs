@@ -17,10 +17,10 @@
 //! | [`state`], `options` | The deterministic state machine; options for opening a vnode |
 //! | [`propose`] | Validates requests and appends them to the WAL |
 //! | `replica` | The Raft group, state and proposer of a running vnode |
-//! | `checkpoint`, [`subscribe`] | Persists the state; reads the WAL for consumers |
+//! | `checkpoint`, [`subscribe`] | Persists, exports and forks the state; reads the WAL for consumers |
 //! | `background` | Flush, retention, compaction and cache loading tasks |
 //! | `scan` | Plans scans for queries |
-//! | `vnode`, `verify`, `sim` | [`Vnode`]; offline checks; the synchronous vnode for simulation |
+//! | `vnode`, `verify`, `sim`, `wire` | [`Vnode`]; offline checks; the synchronous vnode for simulation; messages between dnodes |
 
 mod arrays;
 mod background;
@@ -41,6 +41,7 @@ pub mod store;
 pub mod subscribe;
 mod verify;
 mod vnode;
+mod wire;
 
 pub use options::VnodeOptions;
 pub use propose::{

@@ -10,7 +10,7 @@ use crate::store::VnodeMemory;
 /// The identity and location of a vnode.
 #[derive(Clone, Debug)]
 pub struct VnodeOptions {
-    /// The vgroup; one of `database.vgroups`.
+    /// The vgroup; one of `database.log_vgroups()`.
     pub vgroup: VgroupId,
     /// The database, with its current options.
     pub database: Arc<DatabaseInfo>,
@@ -18,4 +18,6 @@ pub struct VnodeOptions {
     pub dir: PathBuf,
     /// The memory shared with the server's other vnodes.
     pub memory: Arc<VnodeMemory>,
+    /// The network to the other replicas, and the voters of a new vgroup.
+    pub replication: raft::Replication,
 }

@@ -7,6 +7,7 @@ use parking_lot::RwLock;
 use query::source::TimeRange;
 use raft::Group;
 use tokio::sync::watch;
+use wal::Disk;
 
 use crate::propose::Proposer;
 use crate::state::VnodeState;
@@ -18,6 +19,7 @@ pub(crate) struct Replica {
     pub(crate) group: Arc<Group<VnodeState>>,
     pub(crate) state: Arc<RwLock<VnodeState>>,
     pub(crate) proposer: Arc<Proposer>,
+    pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) memory: Arc<VnodeMemory>,
     /// Set when the vnode starts to close. Ends waiting readers and background tasks.

@@ -94,7 +94,7 @@ impl SimVnode {
     /// What is wrong with them.
     pub fn write(&mut self, request: WriteRequest) -> Result<Ticket> {
         let context = self.context();
-        let shaped = write::shape(&self.state, &context, request)?;
+        let shaped = write::shape(&self.state, &context, &request)?;
         let mut resolved = {
             let state = self.state.read();
             self.overlay.settle(&state);
@@ -277,7 +277,12 @@ impl SimVnode {
     }
 
     fn context(&self) -> propose::Context {
-        Context { vgroup: self.vgroup, database: Arc::clone(&self.database), now_ns: self.clock.now_ns() }
+        Context {
+            vgroup: self.vgroup,
+            database: Arc::clone(&self.database),
+            now_ns: self.clock.now_ns(),
+            term: 1,
+        }
     }
 }
 

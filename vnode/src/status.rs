@@ -1,10 +1,11 @@
 //! Positions and statistics that a vnode reports.
 
 use model::Version;
+use serde::{Deserialize, Serialize};
 
 /// Positions of a vnode in its log; `docs/internals/positions.md` defines each. `retained <= checkpoint + 1`,
 /// `checkpoint <= applied <= committed <= appended`, `durable <= appended`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VnodePositions {
     /// First version that consumers can still read.
     pub retained: Version,
@@ -43,7 +44,7 @@ impl VnodePositions {
 }
 
 /// Table counts and storage sizes of a vnode.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VnodeCounts {
     /// Super tables.
     pub stables: usize,
@@ -68,7 +69,7 @@ pub struct VnodeCounts {
 }
 
 /// A consumer group's offsets for one topic on one vnode.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupOffsets {
     /// Committed offset: next version to deliver.
     pub committed: Option<Version>,

@@ -89,6 +89,7 @@ impl Vnodes {
             database: Arc::clone(database),
             dir: self.data_dir.vnode(vgroup),
             memory: Arc::clone(&self.memory),
+            replication: raft::Replication::default(),
         };
         Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock)).await
     }

@@ -3,12 +3,17 @@
 //! The commit is acknowledged without waiting for the keep version, and even if writing it fails. Requests that
 //! arrive during a write are coalesced, and the last one wins.
 
-use model::Version;
+use std::time::Duration;
+
+use model::{Code, Error, Version};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::propose;
 use crate::replica::Replica;
+
+/// A leader without a quorum must not hold up its flushes.
+const PERSIST_MAX: Duration = Duration::from_secs(5);
 
 /// A requested keep version that is not in the WAL yet.
 #[derive(Debug, Default)]
@@ -37,9 +42,12 @@ impl PendingKeepVersion {
         let Some(from) = self.from.lock().take() else { return };
         let logged = replica
             .proposer
-            .pipelined(|state, _, is_quiet| propose::control::keep_from(state, from, is_quiet))
-            .await;
-        if let Err(error) = logged {
+            .pipelined(|state, _, is_quiet| propose::control::keep_from(state, from, is_quiet));
+        let logged = tokio::time::timeout(PERSIST_MAX, logged).await;
+        // After a change of leader, the consumer's next commit sets the keep version there.
+        if let Err(error) = logged.unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown)))
+            && error.code() != Code::NotLeader
+        {
             tracing::warn!(vgroup = %replica.vgroup, %from, %error, "cannot persist the keep version, will retry");
             self.from.lock().get_or_insert(from);
         }

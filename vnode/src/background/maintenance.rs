@@ -91,21 +91,13 @@ impl Maintenance {
         if self.checkpoints.is_due(&self.replica) { self.flush().await } else { ticked }
     }
 
-    /// Requests a flush if the memtable exceeds BUFFER or the server is short of memory.
-    pub(crate) fn check_memory(&self) {
-        let used = self.replica.state.read().store.memtable_bytes();
-        if used > self.buffer_bytes() || self.replica.memory.should_flush(used) {
-            self.trigger.request();
-        }
-    }
-
     /// Stalls a write while memtables are over their limit.
     pub(crate) async fn wait_for_memory(&self) -> Result<()> {
         let memory = &self.replica.memory;
         let is_full = || {
             let state = self.replica.state.read();
             let used = state.store.memtable_bytes().saturating_add(state.store.frozen_bytes());
-            used > self.buffer_bytes().saturating_mul(BUFFERS_MAX) || memory.is_full()
+            used > state.store.buffer_bytes().saturating_mul(BUFFERS_MAX) || memory.is_full()
         };
         if !is_full() {
             return Ok(());
@@ -118,10 +110,6 @@ impl Maintenance {
             }
         };
         tokio::time::timeout(WRITE_STALL_MAX, freed).await.map_err(|_| Error::of(Code::Overloaded))
-    }
-
-    fn buffer_bytes(&self) -> usize {
-        usize::try_from(u64::from(self.replica.database().options.buffer_mib) << 20).unwrap_or(usize::MAX)
     }
 }
 
@@ -162,7 +150,7 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
         }
         let disk_was_full = trigger.take_disk_full();
         // An idle vnode may hold memory that others need.
-        service.check_memory();
+        service.replica.state.read().check_memory();
         let done = if trigger.is_requested() { service.flush().await } else { service.tick().await };
         if let Err(error) = &done {
             tracing::warn!(vgroup = %service.replica.vgroup, %error, "flush or retention failed, will retry");

@@ -38,6 +38,22 @@ impl CheckpointFile {
         Self { disk, dir: dir.to_owned(), path: dir.join(FILE) }
     }
 
+    /// The checkpoint file of another directory on the same disk.
+    pub(super) fn in_dir(&self, dir: &Path) -> Self {
+        Self::new(Arc::clone(&self.disk), dir)
+    }
+
+    /// Durably copies the file to another directory, after verifying that it is the checkpoint with the header `base`.
+    pub(super) fn copy_to(&self, dir: &Path, base: &Header) -> Result<()> {
+        let bytes = self.guarded(|| {
+            let bytes = wal::read_file(&*self.disk, &self.path).map_err(of_redb)?.unwrap_or_default();
+            let copy = MemoryFile::new(bytes.to_vec());
+            check_base(&builder().create_with_backend(copy).map_err(of_redb)?, base).map(|()| bytes)
+        })?;
+        let copy = self.in_dir(dir);
+        wal::write_file_atomic(&*self.disk, &copy.path, &bytes).map_err(|e| copy.named(&of_redb(e)))
+    }
+
     /// Verifies and decodes a copy of the file; `None` if there is no checkpoint. Takes no lock and writes nothing, so a
     /// file that a server is writing may look damaged.
     pub(super) fn read(&self) -> Result<Option<Contents>> {
@@ -75,10 +91,7 @@ impl CheckpointFile {
     pub(super) fn update(&self, base: &Header, header: &Header, changes: &Snapshot) -> Result<()> {
         self.guarded(|| {
             let database = builder().open(&self.path).map_err(of_redb)?;
-            let reader = Reader::new(&database)?.filter(|reader| reader.format == FORMAT);
-            if reader.map(|reader| reader.header()).transpose()?.as_ref() != Some(base) {
-                return Err(Error::text(Code::Damaged, "file differs from the last checkpoint written"));
-            }
+            check_base(&database, base)?;
             tables::write(&database, header, changes)?;
             if let Err(error) = database.close() {
                 // The commit is durable, and the next open recovers the rest.
@@ -115,6 +128,14 @@ impl CheckpointFile {
 pub(super) fn decode(bytes: Vec<u8>) -> Result<Option<Contents>> {
     let database = builder().create_with_backend(MemoryFile::new(bytes)).map_err(of_redb)?;
     Reader::new(&database)?.map(Reader::contents).transpose()
+}
+
+fn check_base(database: &Database, base: &Header) -> Result<()> {
+    let reader = Reader::new(database)?.filter(|reader| reader.format == FORMAT);
+    if reader.map(|reader| reader.header()).transpose()?.as_ref() != Some(base) {
+        return Err(Error::text(Code::Damaged, "file differs from the last checkpoint written"));
+    }
+    Ok(())
 }
 
 /// By default redb verifies checksums only after a crash. Updates need the check as much as reads do: copying a damaged

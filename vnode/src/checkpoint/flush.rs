@@ -11,9 +11,6 @@ use crate::replica::{Replica, Schemas};
 use crate::state::Dirty;
 use crate::store::{CompactionOutcome, FlushJob, FlushOutcome};
 
-/// Attempts to capture a checkpoint while Raft applies its own records.
-const CAPTURE_ATTEMPTS_MAX: usize = 100;
-
 /// The state captured at one version.
 struct Captured {
     header: Header,
@@ -33,9 +30,10 @@ impl Checkpoints {
     }
 
     async fn store(&self, replica: &Replica) -> Result<()> {
+        replica.proposer.recover_log().await;
         let mut jobs = self.lock().await?;
         let has_base = self.base().is_some();
-        let captured = replica.proposer.at_rest(|| capture(replica, &mut jobs, has_base)).await??;
+        let captured = capture(replica, &mut jobs, has_base)?;
         let applied = captured.header.applied();
         if has_base && applied == self.last() {
             replica.state.write().still_dirty(captured.dirty);
@@ -88,7 +86,7 @@ impl Checkpoints {
 
     /// Whether the floor was set by a checkpoint that has since been lost. The log below the floor is then the only
     /// durable copy of the state, and nothing may be deleted until there is a new checkpoint.
-    fn is_behind_floor(&self, replica: &Replica) -> bool {
+    pub(super) fn is_behind_floor(&self, replica: &Replica) -> bool {
         let floor = replica.group.positions().floor;
         floor > self.base().map_or_else(|| self.last(), |base| base.applied())
     }
@@ -106,8 +104,8 @@ impl Checkpoints {
 
     /// Applies retention to the WAL and to data files.
     pub(crate) async fn tick(&self, replica: &Replica) -> Result<()> {
-        let keep = replica.state.read().keep_version();
-        replica.group.set_keep_version(keep.map(|keep| keep.from));
+        let keep = replica.state.read().retain_from();
+        replica.group.set_keep_version(keep);
         let kept = self.tick_log(replica).await;
         let _jobs = self.lock().await?;
         kept.and(self.expire(replica).await)
@@ -117,6 +115,7 @@ impl Checkpoints {
         if !replica.group.needs_upkeep(retention(replica)) || self.is_behind_floor(replica) {
             return Ok(());
         }
+        let _retention = self.retention.lock().await;
         // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
         let rolled = replica.group.roll_if_due().await;
         let retained = replica.group.retain(retention(replica)).await;
@@ -136,6 +135,7 @@ impl Checkpoints {
         if self.is_behind_floor(replica) {
             self.store(replica).await?;
         }
+        let _retention = self.retention.lock().await;
         let trimmed = replica.group.trim(retention(replica)).await?;
         note_deleted(replica, trimmed);
         Ok(())
@@ -164,7 +164,7 @@ impl Checkpoints {
     }
 
     /// Saves the checkpoint with an updated manifest if some of its files are obsolete. The caller holds the lock.
-    async fn swap_manifest(&self, replica: &Replica) -> Result<()> {
+    pub(super) async fn swap_manifest(&self, replica: &Replica) -> Result<()> {
         if !replica.state.read().store.has_obsolete() {
             return Ok(());
         }
@@ -174,8 +174,16 @@ impl Checkpoints {
         // The record that made the files obsolete, such as DROP TABLE, may not be durable yet.
         replica.group.sync().await?;
         let mut header = Header::clone(&base);
-        header.manifest = replica.state.read().store.manifest_at(applied, header.manifest);
-        let header = self.save(header, Snapshot::default()).await?;
+        let mut snapshot = Snapshot::default();
+        {
+            let state = replica.state.read();
+            header.manifest = state.store.manifest_at(applied, header.manifest);
+            // Whether the rows are released must be saved together with the manifest.
+            if state.sealed_at().is_some_and(|sealed_at| sealed_at <= applied) {
+                snapshot.split = state.split.clone();
+            }
+        }
+        let header = self.save(header, snapshot).await?;
         replica.state.write().store.manifest_saved(&header.manifest);
         Ok(())
     }
@@ -195,21 +203,15 @@ fn note_deleted(replica: &Replica, deleted: RetainOutcome) {
     }
 }
 
-/// Captures the current state. No proposal is in flight, but Raft may apply its own records between the two reads,
-/// which requires a retry.
+/// Captures the applied state. Apply waits meanwhile; proposals in flight do not matter.
 fn capture(replica: &Replica, jobs: &mut Vec<FlushJob>, has_base: bool) -> Result<Captured> {
-    for _ in 0..CAPTURE_ATTEMPTS_MAX {
-        let raft = replica.group.checkpoint()?;
-        let mut state = replica.state.write();
-        if raft.applied.is_some_and(|applied| applied.version.get() != state.applied().0) {
-            continue;
-        }
+    replica.group.checkpoint_with_mut(|state, raft| {
         if let Some(fault) = state.fault() {
             return Err(fault.clone());
         }
         jobs.extend(state.store.freeze());
         let dirty = state.take_dirty();
-        let snapshot = if has_base { Snapshot::of(&state, &dirty) } else { Snapshot::complete(&state) };
+        let snapshot = if has_base { Snapshot::of(state, &dirty) } else { Snapshot::complete(state) };
         let header = Header {
             vgroup: replica.vgroup,
             raft,
@@ -217,9 +219,8 @@ fn capture(replica: &Replica, jobs: &mut Vec<FlushJob>, has_base: bool) -> Resul
             received_ns: state.received_ns(),
             next_table: state.next_table(),
         };
-        return Ok(Captured { header, snapshot, dirty });
-    }
-    Err(Error::of(Code::Conflict))
+        Ok(Captured { header, snapshot, dirty })
+    })?
 }
 
 struct Written {

@@ -4,8 +4,10 @@
 //! A checkpoint is consistent as of one version. It is captured while nothing is being applied, and includes the
 //! manifest of the data files with the rows up to that version.
 
+mod export;
 mod file;
 mod flush;
+mod fork;
 mod format;
 mod inspect;
 mod load;
@@ -19,6 +21,7 @@ mod writer;
 #[cfg(test)]
 pub(crate) use file::FILE;
 pub(crate) use file::{CheckpointFile, DATA_DIR};
+pub(crate) use fork::Child;
 pub(crate) use inspect::{Recovery, inspect};
 pub(crate) use load::Loading;
 pub(crate) use snapshot::{Header, Snapshot};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 
 use crate::record::TopicDefinition;
-use crate::state::{Dirty, GroupKey, GroupState, KeepVersion, Packed, StableEntry, VnodeState};
+use crate::state::{Dirty, GroupKey, GroupState, KeepVersion, Packed, SplitState, StableEntry, VnodeState};
 use crate::store::Manifest;
 
 /// Small and written with every checkpoint.
@@ -70,6 +70,8 @@ impl ChangedTables {
 pub(crate) struct Snapshot {
     /// `None` leaves those of the checkpoint before.
     pub(crate) marks: Option<Marks>,
+    /// The default leaves that of the checkpoint before.
+    pub(crate) split: SplitState,
     pub(crate) tables: ChangedTables,
     pub(crate) stables: Changes<TableUid, StableEntry>,
     pub(crate) schemas: Changes<(TableUid, SchemaVersion), Arc<TableSchema>>,
@@ -91,6 +93,7 @@ impl Snapshot {
         let group = |key: &GroupKey| (key.clone(), state.groups.get(key.0, &key.1).cloned());
         Self {
             marks: Some(Marks { shown_end: state.shown_end(), keep: state.keep_version() }),
+            split: state.split.clone(),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),
             schemas: dirty.schemas.iter().map(schema).collect(),

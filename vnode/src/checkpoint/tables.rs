@@ -10,7 +10,7 @@ use redb::{
 use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
-use crate::state::{Groups, KeepVersion, Stables, Tables, Topics};
+use crate::state::{Groups, KeepVersion, SplitState, Stables, Tables, Topics};
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
 
@@ -26,6 +26,7 @@ pub(super) const FORMAT_KEY: &str = "format";
 const SHOWN_END_KEY: &str = "shown_end";
 const HEADER_KEY: &str = "header";
 const KEEP_KEY: &str = "keep";
+const SPLIT_KEY: &str = "split";
 
 /// Everything in a checkpoint, decoded.
 #[derive(Debug)]
@@ -34,6 +35,7 @@ pub(crate) struct Contents {
     pub(super) format: u64,
     pub(super) shown_end: Option<Version>,
     pub(super) keep: Option<KeepVersion>,
+    pub(super) split: SplitState,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
     pub(super) topics: Topics,
@@ -82,6 +84,7 @@ impl Reader {
             format: self.format,
             shown_end: self.shown_end,
             keep,
+            split: self.header_entry(SPLIT_KEY)?.unwrap_or_default(),
             stables,
             tables,
             topics,
@@ -124,6 +127,9 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     }
     let Snapshot { tables, stables, schemas, gone, groups, topics, .. } = snapshot;
     put(&write, HEADER, [(HEADER_KEY, Some(header))])?;
+    if snapshot.split != SplitState::default() {
+        put(&write, HEADER, [(SPLIT_KEY, Some(&snapshot.split))])?;
+    }
     put(&write, STABLES, stables.iter().map(|(uid, entry)| (uid.0, entry.as_ref())))?;
     put(&write, SCHEMAS, schemas.iter().map(|((uid, at), schema)| ((uid.0, at.0), schema.as_deref())))?;
     put(&write, TOPICS, topics.iter().map(|(id, topic)| (id.0, topic.as_deref())))?;

@@ -14,13 +14,15 @@ use crate::store::FlushJob;
 /// Writes checkpoints, one at a time.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
-    file: CheckpointFile,
+    pub(super) file: CheckpointFile,
     /// Header of the file if it can be updated in place. `None` if the file is missing, damaged or of an earlier format:
     /// the next checkpoint then replaces it.
     base: Mutex<Option<Arc<Header>>>,
     pub(super) last: Mutex<Option<Version>>,
     /// Held during a flush. Holds the frozen memtables that failed to flush, for the next attempt.
     flushing: tokio::sync::Mutex<Vec<FlushJob>>,
+    /// Held while WAL segments are deleted or exported. Taken before `flushing`.
+    pub(super) retention: tokio::sync::Mutex<()>,
     /// The vnode's folder is about to be removed.
     is_closed: AtomicBool,
 }
@@ -32,6 +34,7 @@ impl Checkpoints {
             base: Mutex::new(base.map(Arc::new)),
             last: Mutex::new(last),
             flushing: tokio::sync::Mutex::default(),
+            retention: tokio::sync::Mutex::default(),
             is_closed: AtomicBool::new(false),
         }
     }
@@ -68,14 +71,18 @@ impl Checkpoints {
         .await;
         match &saved {
             Ok(header) => *self.base.lock() = Some(Arc::clone(header)),
-            Err(error) if error.code() == Code::Damaged => {
-                tracing::error!(%error, "checkpoint is unusable and will be rewritten from memory");
-                *self.base.lock() = None;
-                *self.last.lock() = None;
-            }
-            Err(_) => {}
+            Err(error) => self.note_damage(error),
         }
         saved
+    }
+
+    /// If `error` says that the file is damaged, makes the next checkpoint replace it. The caller holds the lock.
+    pub(super) fn note_damage(&self, error: &Error) {
+        if error.code() == Code::Damaged {
+            tracing::error!(%error, "checkpoint is unusable and will be rewritten from memory");
+            *self.base.lock() = None;
+            *self.last.lock() = None;
+        }
     }
 
     /// Last version that the stored checkpoint holds.

@@ -7,6 +7,7 @@ use raft::Proposal;
 use wal::{Kind, SchemaBlock};
 
 use crate::record::{REPLICATED, RecordError};
+use crate::state::VnodeState;
 
 /// The inputs of validation other than the state. Constant during one request.
 #[derive(Clone, Debug)]
@@ -16,6 +17,8 @@ pub(crate) struct Context {
     pub(crate) database: Arc<DatabaseInfo>,
     /// Receive time; never earlier than that of the previous request.
     pub(crate) now_ns: i64,
+    /// The Raft term that the record will have.
+    pub(crate) term: u64,
 }
 
 impl Context {
@@ -25,8 +28,20 @@ impl Context {
 
     /// Whether `name` hashes to this vnode. A table created on another vnode could never be found.
     pub(crate) fn is_placed_here(&self, name: &str) -> bool {
-        let slot = model::vgroup_slot(name, self.database.vgroups.len());
-        slot.and_then(|slot| self.database.vgroups.get(slot)) == Some(&self.vgroup)
+        self.database.vgroup_of(name) == Some(self.vgroup)
+    }
+
+    /// Fails if the vnode is sealed.
+    pub(crate) fn check_not_sealed(&self, state: &VnodeState) -> Result<()> {
+        if state.sealed_at().is_some() { Err(vgroup_split(self.vgroup)) } else { Ok(()) }
+    }
+
+    /// Fails if this vnode is the child of a split and `name` belongs to another vgroup.
+    pub(crate) fn check_not_moved(&self, state: &VnodeState, name: &str) -> Result<()> {
+        if state.split.origin.is_none() || self.is_placed_here(name) {
+            return Ok(());
+        }
+        Err(vgroup_split(self.vgroup).about(format_args!("table={name}")))
     }
 
     /// The uid for a value of this vnode's table counter.
@@ -58,6 +73,11 @@ impl Checked {
     pub(crate) fn proposal(self, time_ns: i64) -> Proposal {
         Proposal { kind: self.kind, flags: self.flags, time_ns, body: self.body, schemas: self.schemas }
     }
+}
+
+/// The error for a request that was routed with the layout from before a split.
+pub(crate) fn vgroup_split(vgroup: VgroupId) -> Error {
+    Error::with(Code::VgroupSplit, format_args!("vgroup={vgroup}"))
 }
 
 /// The error for a super table that was dropped after the caller resolved it.

@@ -1,9 +1,9 @@
-//! Checks of topics, owners and offsets.
+//! Checks of topics, owners, offsets and the seal.
 
 use model::{Code, Error, Result, TopicId, Version};
 use wal::Kind;
 
-use super::{Checked, CommitRequest, OwnerChange, TopicDdl};
+use super::{Checked, CommitRequest, Context, OwnerChange, TopicDdl};
 use crate::record::{OffsetRecord, OwnerRecord, TopicDefinition, TopicRecord};
 use crate::state::VnodeState;
 
@@ -59,6 +59,13 @@ pub(crate) fn keep_from(state: &VnodeState, from: Version, is_quiet: bool) -> Re
         return Ok(None);
     }
     Checked::new(Kind::Offset, OffsetRecord::Keep { from }.encode()).map(Some)
+}
+
+pub(crate) fn seal(state: &VnodeState, context: &Context) -> Result<Option<Checked>> {
+    if state.sealed_at().is_some() {
+        return Ok(None);
+    }
+    Checked::new(Kind::Offset, OffsetRecord::Seal { term: context.term }.encode()).map(Some)
 }
 
 fn beyond_end(offset: Version, end: Version) -> Error {

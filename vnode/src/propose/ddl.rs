@@ -11,8 +11,8 @@ use wal::Kind;
 
 use super::write::check_new_name;
 use super::{
-    Checked, Context, CreateTable, CreateTableKind, DropTable, Overlay, StableDdl, TableChange, no_stable,
-    tags,
+    Checked, Context, CreateTable, CreateTableKind, DropTable, Overlay, StableDdl, TableChange, TableDdl,
+    no_stable, tags,
 };
 use crate::record::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
 use crate::state::{TableEntry, TableKey, VnodeState};
@@ -41,8 +41,30 @@ pub(crate) fn stable(state: &VnodeState, ddl: StableDdl) -> Result<Option<Checke
     }
 }
 
+/// A change of child and normal tables.
+pub(crate) fn tables(
+    state: &VnodeState,
+    context: &Context,
+    overlay: &mut Overlay,
+    ddl: TableDdl,
+) -> Result<Option<Checked>> {
+    context.check_not_sealed(state)?;
+    let not_moved = |name: &str| context.check_not_moved(state, name);
+    match ddl {
+        TableDdl::Create(tables) => {
+            tables.iter().try_for_each(|table| not_moved(&table.name))?;
+            create_tables(state, context, overlay, tables)
+        }
+        TableDdl::Drop(tables) => {
+            tables.iter().try_for_each(|table| not_moved(&table.name))?;
+            drop_tables(state, tables)
+        }
+        TableDdl::Alter { name, change } => not_moved(&name).and_then(|()| alter_table(state, &name, change)),
+    }
+}
+
 /// Outcome of a check of CREATE TABLE: which of the tables are new, in the order of the statement.
-pub(crate) fn create_tables(
+fn create_tables(
     state: &VnodeState,
     context: &Context,
     overlay: &mut Overlay,
@@ -101,7 +123,7 @@ fn check_schema(schema: &TableSchema, changed: Option<&str>) -> Result<()> {
     if schema.columns.iter().all(is_new) { Ok(()) } else { Err(Error::of(Code::DuplicateColumn)) }
 }
 
-pub(crate) fn drop_tables(state: &VnodeState, tables: Vec<DropTable>) -> Result<Option<Checked>> {
+fn drop_tables(state: &VnodeState, tables: Vec<DropTable>) -> Result<Option<Checked>> {
     let (mut dropped, mut uids) = (Vec::new(), HashSet::new());
     for table in tables {
         match state.tables.find(&table.name) {
@@ -116,7 +138,7 @@ pub(crate) fn drop_tables(state: &VnodeState, tables: Vec<DropTable>) -> Result<
     if dropped.is_empty() { Ok(None) } else { meta(&MetaRecord::DropTables(dropped)) }
 }
 
-pub(crate) fn alter_table(state: &VnodeState, name: &str, change: TableChange) -> Result<Option<Checked>> {
+fn alter_table(state: &VnodeState, name: &str, change: TableChange) -> Result<Option<Checked>> {
     let entry = state.tables.named(name).ok_or_else(|| Error::with(Code::TableNotExist, name))?;
     match (&entry.info.kind, change) {
         (TableKind::Child { stable, .. }, TableChange::SetTags(values)) => {

@@ -4,7 +4,7 @@ use model::{Code, Error, Origin, Result, TableUid};
 use query::source::TimeRange;
 use wal::Kind;
 
-use super::{Checked, DeleteTarget, no_stable};
+use super::{Checked, Context, DeleteTarget, no_stable};
 use crate::record::{DeleteRecord, DeleteScope, DeletedTable};
 use crate::state::VnodeState;
 
@@ -19,7 +19,11 @@ pub(crate) struct DeletePlan {
 }
 
 /// Finds the tables.
-pub(crate) fn plan(state: &VnodeState, target: DeleteTarget) -> Result<DeletePlan> {
+pub(crate) fn plan(state: &VnodeState, context: &Context, target: DeleteTarget) -> Result<DeletePlan> {
+    context.check_not_sealed(state)?;
+    if let DeleteTarget::Table(name) = &target {
+        context.check_not_moved(state, name)?;
+    }
     let mut plan = scope(state, target)?;
     let first = state.current_schema(plan.owner).and_then(|schema| schema.columns.first());
     plan.timestamp_name = first.map(|column| column.name.clone()).unwrap_or_default();

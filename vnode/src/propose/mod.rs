@@ -6,6 +6,9 @@
 //! what they change, only the children made on the way matter to a later check, and the `overlay` keeps those until
 //! they are applied. Writes that come while some are on their way share a record (`join`). Everything else (DDL, owners, topics) is rare and waits until nothing is in flight, so that the
 //! applied state is all there is to check against.
+//!
+//! Only a leader that has applied its own first entry proposes, and what is in flight belongs to one term. An answer
+//! that writes no record is given after a read barrier, because a deposed leader's state may be stale.
 
 mod check;
 pub(crate) mod control;
@@ -20,7 +23,7 @@ mod shell;
 mod tags;
 pub(crate) mod write;
 
-pub(crate) use check::{Checked, Context, no_stable};
+pub(crate) use check::{Checked, Context, no_stable, vgroup_split};
 pub(crate) use delete::DeletePlan;
 pub(crate) use join::Joined;
 pub(crate) use overlay::Overlay;

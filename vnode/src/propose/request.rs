@@ -9,6 +9,7 @@ use model::{
 };
 use proto::write::WriteBlock;
 use query::source::TimeRange;
+use serde::{Deserialize, Serialize};
 
 use crate::record::{SchemaChange, TopicDefinition};
 
@@ -28,7 +29,7 @@ pub struct WriteRequest {
 }
 
 /// Options for the child tables that a write creates.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct NewChildren {
     /// TTL, 0 for ever.
     pub ttl_days: u32,
@@ -38,7 +39,7 @@ pub struct NewChildren {
 }
 
 /// What a write did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteOutcome {
     /// Where it stands in the log.
     pub version: Version,
@@ -47,7 +48,7 @@ pub struct WriteOutcome {
 }
 
 /// One table of CREATE TABLE.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CreateTable {
     /// Name, in the case that counts.
     pub name: String,
@@ -62,7 +63,7 @@ pub struct CreateTable {
 }
 
 /// What kind of table to create.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum CreateTableKind {
     /// USING a super table.
     Child {
@@ -76,7 +77,7 @@ pub enum CreateTableKind {
 }
 
 /// One table of DROP TABLE.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DropTable {
     /// Name.
     pub name: String,
@@ -85,7 +86,7 @@ pub struct DropTable {
 }
 
 /// ALTER TABLE of a child or normal table.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum TableChange {
     /// ADD COLUMN, normal tables only.
     AddColumn {
@@ -138,7 +139,7 @@ pub enum TableChange {
 }
 
 /// A change of child and normal tables.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum TableDdl {
     /// CREATE TABLE of children and normal tables that live here. What is wrong with the first that cannot be made; then
     /// none is.
@@ -169,7 +170,7 @@ impl TableDdl {
 }
 
 /// DELETE.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteRequest {
     /// Whose rows.
     pub target: DeleteTarget,
@@ -180,7 +181,7 @@ pub struct DeleteRequest {
 }
 
 /// Whose rows a DELETE takes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeleteTarget {
     /// A child or normal table.
     Table(String),
@@ -196,7 +197,7 @@ pub enum DeleteTarget {
 }
 
 /// What a DELETE did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteOutcome {
     /// Where it stands in the log.
     pub version: Version,
@@ -205,7 +206,7 @@ pub struct DeleteOutcome {
 }
 
 /// A change of a super table, by the mnode. Idempotent: what is applied already makes no second record.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StableDdl {
     /// CREATE STABLE
     Create(StableInfo),
@@ -225,7 +226,7 @@ pub enum StableDdl {
 }
 
 /// A change of a topic, by the mnode. Idempotent.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopicDdl {
     /// CREATE TOPIC
     Create(TopicDefinition),
@@ -247,7 +248,7 @@ impl TopicDdl {
 
 /// Who reads this vgroup for a (topic, group), by the mnode. Idempotent; an epoch below the one in force changes nothing
 /// and is no error.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerChange {
     /// Topic.
     pub topic: TopicId,
@@ -260,7 +261,7 @@ pub struct OwnerChange {
 }
 
 /// A commit of an offset.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitRequest {
     /// Topic.
     pub topic: TopicId,

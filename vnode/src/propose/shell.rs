@@ -24,6 +24,9 @@ use crate::state::VnodeState;
 /// How long an exclusive change waits for what is in flight. Far longer than any disk takes; then the caller may retry.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
 
+/// How long a closing vnode waits for what is in flight. A leader without a quorum would wait in vain.
+const FINISH_MAX: Duration = Duration::from_secs(2);
+
 /// While this many records are queued and not applied, writes wait to be joined: one is applied, the next is written.
 const RECORDS_IN_FLIGHT: u64 = 2;
 /// Writes that wait go to the log when they come to so many bytes, however many records are on their way.
@@ -48,11 +51,16 @@ pub(crate) struct Proposer {
 }
 
 /// What the next proposal has to know of those before it.
+#[derive(Default)]
 struct Order {
+    /// The term that the other fields belong to; `None` before the first request.
+    term: Option<u64>,
     overlay: Overlay,
     schemas: SchemaBlocks,
-    /// Records queued since the vnode was opened, counted as the state counts those applied.
+    /// The value of [`VnodeState::own_records`] once everything that was queued in this term is applied.
     queued: u64,
+    /// An exclusive record may be in flight, because its caller has left. Nothing may be validated until it is applied.
+    is_exclusive: bool,
     received_ns: i64,
     /// Set while the order is being mended: found set, whoever did so went away in the middle.
     recovering: bool,
@@ -177,25 +185,13 @@ impl Proposer {
         clock: Arc<dyn Clock>,
         flush_trigger: Arc<FlushTrigger>,
     ) -> Self {
-        let order = {
-            let state = state.read();
-            let overlay = Overlay::starting(state.next_table());
-            Order {
-                overlay,
-                schemas: SchemaBlocks::default(),
-                queued: state.own_records(),
-                received_ns: state.received_ns(),
-                recovering: false,
-                waiting: Waiting::default(),
-            }
-        };
         Self {
             vgroup,
             group,
             state,
             database: RwLock::new(database),
             clock,
-            order: Arc::new(Mutex::new(order)),
+            order: Arc::default(),
             doubts: Arc::default(),
             flush_trigger,
             is_dropped: AtomicBool::new(false),
@@ -217,15 +213,27 @@ impl Proposer {
 
     /// Queues rows: from when this answers their place in the log is fixed. The part of the check that looks at every
     /// value runs beside other writes.
-    pub(crate) async fn write(self: &Arc<Self>, request: WriteRequest) -> Result<(Flight, u64)> {
-        let context = self.context(self.clock.now_ns());
-        let shaped = write::shape(&self.state, &context, request)?;
+    ///
+    /// With a `term`, the write is queued in that term or not at all.
+    pub(crate) async fn write(
+        self: &Arc<Self>,
+        term: Option<u64>,
+        request: &WriteRequest,
+    ) -> Result<(Flight, u64)> {
+        let context = self.context(term.map_or_else(|| self.group.serving_term(), Ok)?);
+        let shaped = match write::shape(&self.state, &context, request) {
+            Ok(shaped) => shaped,
+            Err(error) => return self.confirmed(context.term, Err(error)).await,
+        };
         let affected_rows = shaped.rows();
-        Ok((self.queue_write(shaped).await?, affected_rows))
+        Ok((self.queue_write(term, shaped).await?, affected_rows))
     }
 
-    async fn queue_write(self: &Arc<Self>, shaped: ShapedWrite) -> Result<Flight> {
+    async fn queue_write(self: &Arc<Self>, term: Option<u64>, shaped: ShapedWrite<'_>) -> Result<Flight> {
         let mut order = self.lock().await?;
+        if term.is_some() && term != order.term {
+            return Err(self.not_leader());
+        }
         let bytes = shaped.bytes();
         if bytes >= ALONE_BYTES {
             // Before it is resolved: it may rest on tables that those which wait make, or fail to.
@@ -236,7 +244,14 @@ impl Proposer {
             let state = self.state.read();
             order.overlay.settle(&state);
             let Order { overlay, schemas, .. } = &mut *order;
-            (write::resolve(&state, overlay, schemas, &context, shaped)?, state.own_records())
+            (write::resolve(&state, overlay, schemas, &context, shaped), state.own_records())
+        };
+        let resolved = match resolved {
+            Ok(resolved) => resolved,
+            Err(error) => {
+                drop(order);
+                return self.confirmed(context.term, Err(error)).await;
+            }
         };
         let is_busy = order.queued.saturating_sub(applied) >= RECORDS_IN_FLIGHT;
         if bytes >= ALONE_BYTES || (!is_busy && order.waiting.joined.is_empty()) {
@@ -269,14 +284,14 @@ impl Proposer {
         mut write: ResolvedWrite,
         bytes: usize,
     ) -> oneshot::Receiver<Result<Version>> {
-        let Order { overlay, waiting, queued, .. } = order;
+        let Order { term, overlay, waiting, queued, .. } = order;
         for (name, child) in std::mem::take(&mut write.children) {
             waiting.children.push(name.clone());
             overlay.add(name, child);
         }
         if waiting.joined.is_empty() {
             let due = queued.saturating_sub(RECORDS_IN_FLIGHT - 1);
-            tokio::spawn(Arc::clone(self).send_when_due(waiting.turn, due));
+            tokio::spawn(Arc::clone(self).send_when_due(*term, waiting.turn, due));
         }
         waiting.joined.add(write);
         waiting.bytes = waiting.bytes.saturating_add(bytes);
@@ -286,10 +301,9 @@ impl Proposer {
     }
 
     /// Makes a record of the writes that wait in this `turn` once so many of our records are applied.
-    async fn send_when_due(self: Arc<Self>, turn: u64, due: u64) {
-        let is_due = || self.state.read().own_records() >= due || self.doubts.are_there();
+    async fn send_when_due(self: Arc<Self>, term: Option<u64>, turn: u64, due: u64) {
         // Where that takes for ever, the queue decides what becomes of them.
-        let _ = self.until(is_due).await;
+        let _ = self.until_applied(term, due).await;
         // An error has reached those who wait already.
         if let Ok(order) = self.lock().await
             && order.waiting.turn == turn
@@ -334,18 +348,17 @@ impl Proposer {
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, bool) -> Result<Option<Checked>>,
     ) -> Result<Option<Version>> {
-        let flight = {
-            let mut order = self.lock().await?;
-            let context = self.receive(&mut order);
-            let checked = {
-                let state = self.state.read();
-                check(&state, &context, state.own_records() >= order.queued)?
-            };
-            match checked {
-                Some(checked) => self.queue(order, checked, |_, queued| queued).await?.1?,
-                None => return Ok(None),
-            }
+        let mut order = self.lock().await?;
+        let context = self.receive(&mut order);
+        let checked = {
+            let state = self.state.read();
+            check(&state, &context, state.own_records() >= order.queued)
         };
+        let Ok(Some(checked)) = checked else {
+            drop(order);
+            return self.confirmed(context.term, checked.map(|_| None)).await;
+        };
+        let flight = self.queue(order, checked, |_, queued| queued).await?.1?;
         flight.landed().await.map(Some)
     }
 
@@ -354,20 +367,21 @@ impl Proposer {
         self: &Arc<Self>,
         check: impl FnOnce(&VnodeState, &Context, &mut Overlay) -> Result<Option<Checked>>,
     ) -> Result<Option<Version>> {
-        let mut order = self.send_waiting(self.lock().await?).await?;
-        self.drain(&order).await?;
+        let mut order = self.lock_drained().await?;
         let context = self.receive(&mut order);
         let checked = {
             let state = self.state.read();
             order.overlay.settle(&state);
-            check(&state, &context, &mut order.overlay)?
+            check(&state, &context, &mut order.overlay)
         };
-        let Some(checked) = checked else { return Ok(None) };
-        let (order, flight) = self.queue(order, checked, |_, queued| queued).await?;
-        // Together: a record whose append fails is never applied, and only its outcome says so.
-        let applied = async move { self.drain(&order).await };
-        let (version, ()) = futures::future::try_join(flight?.landed(), applied).await?;
-        Ok(Some(version))
+        let Ok(Some(checked)) = checked else {
+            drop(order);
+            return self.confirmed(context.term, checked.map(|_| None)).await;
+        };
+        order.is_exclusive = true;
+        let flight = self.queue(order, checked, |_, queued| queued).await?.1?;
+        let landed = tokio::time::timeout(DRAIN_MAX, flight.landed()).await;
+        landed.unwrap_or_else(|_| Err(Error::of(Code::OutcomeUnknown))).map(Some)
     }
 
     /// As [`exclusive`](Self::exclusive), and fsynced before it answers at every WAL level. For control records, which the
@@ -383,30 +397,55 @@ impl Proposer {
 
     /// Makes every applied record durable.
     pub(crate) async fn sync(&self) -> Result<()> {
-        if self.group.sync().await.is_ok() {
-            return Ok(());
-        }
+        let Err(failure) = self.group.sync().await else { return Ok(()) };
         // Only a proposal heals the log after a failed fsync, and a retry that finds nothing to do makes none.
         self.doubts.are_there.store(true, Ordering::Release);
-        drop(self.lock().await?);
+        // NotLeader would tell the caller that its record was not applied.
+        drop(
+            self.lock()
+                .await
+                .map_err(|error| if error.code() == Code::NotLeader { failure } else { error })?,
+        );
         self.group.sync().await.map(drop)
     }
 
-    /// Runs `work` while nothing of ours is in flight and nothing can be queued.
-    pub(crate) async fn at_rest<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> Result<T> {
-        let order = self.send_waiting(self.lock().await?).await?;
-        self.drain(&order).await?;
-        Ok(work())
+    /// Tries to make the log writable again after a storage error. For a flush, which reports the error if it remains.
+    pub(crate) async fn recover_log(&self) {
+        if self.group.failure().is_some() {
+            drop(self.lock().await);
+        }
     }
 
-    fn context(&self, now_ns: i64) -> Context {
-        Context { vgroup: self.vgroup, database: self.database(), now_ns }
+    /// Sends the writes that wait to the log, and waits briefly for them. Their callers learn the outcome.
+    pub(crate) async fn finish(self: &Arc<Self>) {
+        drop(tokio::time::timeout(FINISH_MAX, self.lock_drained()).await);
+    }
+
+    /// The context of a request that arrives now.
+    pub(crate) fn context(&self, term: u64) -> Context {
+        Context { vgroup: self.vgroup, database: self.database(), now_ns: self.clock.now_ns(), term }
     }
 
     /// The context of the next record: its receive time is fixed here and never falls.
     fn receive(&self, order: &mut Order) -> Context {
-        order.received_ns = order.received_ns.max(self.clock.now_ns());
-        self.context(order.received_ns)
+        let context = self.context(order.term.unwrap_or_default());
+        order.received_ns = order.received_ns.max(context.now_ns);
+        Context { now_ns: order.received_ns, ..context }
+    }
+
+    /// Returns an answer that rests on the applied state alone, once a quorum has confirmed that this replica still
+    /// leads in `term`. Otherwise another leader may have changed that state.
+    async fn confirmed<T>(&self, term: u64, answer: Result<T>) -> Result<T> {
+        self.group.read_barrier().await.map_err(|error| self.told(error))?;
+        if self.is_serving(Some(term)) { answer } else { Err(self.not_leader()) }
+    }
+
+    fn is_serving(&self, term: Option<u64>) -> bool {
+        self.group.serving_term().is_ok_and(|serving| Some(serving) == term)
+    }
+
+    fn not_leader(&self) -> Error {
+        Error::not_leader(self.vgroup.0, self.group.status().borrow().leader)
     }
 
     /// Queues a record of what was received up to now, and does `then` with the outcome before anybody else has the order.
@@ -420,8 +459,8 @@ impl Proposer {
         then: impl FnOnce(&mut Order, Result<Queued>) -> T + Send + 'static,
     ) -> Result<(Guard, T)> {
         let (proposer, proposal) = (Arc::clone(self), checked.proposal(order.received_ns));
-        let group = Arc::clone(&self.group);
-        let mut queueing = Box::pin(async move { group.enqueue(proposal).await });
+        let (group, term) = (Arc::clone(&self.group), order.term.unwrap_or_default());
+        let mut queueing = Box::pin(async move { group.enqueue_in(term, proposal).await });
         let first = futures::poll!(&mut queueing);
         let finish = move |mut order: Guard, queued| {
             let queued = proposer.queued(&mut order, queued);
@@ -460,59 +499,106 @@ impl Proposer {
         }
     }
 
+    /// Takes the order, ready to validate a request in the current term.
     async fn lock(&self) -> Result<Guard> {
         let mut order = Arc::clone(&self.order).lock_owned().await;
-        let fault = self.state.read().fault().cloned();
-        if let Some(fault) = fault {
-            order.waiting.take().refuse(&fault);
-            return Err(fault);
-        }
-        if order.recovering || self.doubts.are_there() {
-            // They may rest on children of a write that is lost.
-            order.waiting.take().refuse(&Error::of(Code::Conflict));
-            self.recover(&mut order).await?;
+        if let Err(error) = self.prepare(&mut order).await {
+            let waiting = order.waiting.take();
+            order.overlay.forget(&waiting.children);
+            waiting.refuse(&error);
+            return Err(error);
         }
         Ok(order)
     }
 
-    /// Waits until everything queued so far is applied.
-    async fn drain(&self, order: &Order) -> Result<()> {
-        self.until(|| self.state.read().own_records() >= order.queued || self.doubts.are_there()).await?;
-        if self.doubts.are_there() { Err(Error::of(Code::Conflict)) } else { Ok(()) }
+    async fn prepare(&self, order: &mut Order) -> Result<()> {
+        if let Some(fault) = self.state.read().fault() {
+            return Err(fault.clone());
+        }
+        self.enter_term(order)?;
+        if order.is_exclusive {
+            self.until_applied(order.term, order.queued).await?;
+            order.is_exclusive = false;
+        }
+        if order.recovering || self.doubts.are_there() {
+            self.recover(order).await?;
+            self.enter_term(order)?;
+        }
+        Ok(())
+    }
+
+    /// Starts afresh if the term has changed. The leader has then applied everything from earlier terms that survived.
+    fn enter_term(&self, order: &mut Order) -> Result<()> {
+        let term = Some(self.group.serving_term().map_err(|error| self.told(error))?);
+        if order.term != term {
+            order.term = term;
+            self.reset(order, &self.not_leader());
+        }
+        Ok(())
+    }
+
+    /// Forgets what was in flight. Writes that wait are refused, because they may use tables of a write that was lost.
+    fn reset(&self, order: &mut Order, refusal: &Error) {
+        order.waiting.take().refuse(refusal);
+        order.overlay.clear();
+        let state = self.state.read();
+        order.queued = state.own_records();
+        order.received_ns = order.received_ns.max(state.received_ns());
+        (order.recovering, order.is_exclusive) = (false, false);
+        self.doubts.recoveries.fetch_add(1, Ordering::AcqRel);
+        self.doubts.are_there.store(false, Ordering::Release);
+    }
+
+    /// Takes the order once everything that was queued is applied.
+    async fn lock_drained(self: &Arc<Self>) -> Result<Guard> {
+        let order = self.send_waiting(self.lock().await?).await?;
+        self.until_applied(order.term, order.queued).await?;
+        if !self.doubts.are_there() {
+            return Ok(order);
+        }
+        self.group.serving_term()?;
+        Err(Error::of(Code::Conflict))
     }
 
     /// Some proposals ended without a known outcome: whatever of them is in the log is found again when the group has
     /// mended itself, and that is so once another record of ours is applied.
     async fn recover(&self, order: &mut Order) -> Result<()> {
         order.recovering = true;
-        let settled = tokio::time::timeout(DRAIN_MAX, self.group.settled()).await;
-        settled.map_err(|_| Error::of(Code::Conflict))?;
         let nobody = OffsetRecord::DropGroup { topic: model::TopicId(0), group: String::new() };
-        let barrier = Checked::new(wal::Kind::Offset, nobody.encode())?;
-        let passed = self.group.propose(barrier.proposal(order.received_ns)).await;
-        passed.map_err(|error| self.told(error))?;
-        order.overlay.clear();
-        order.queued = self.state.read().own_records();
-        self.doubts.recoveries.fetch_add(1, Ordering::AcqRel);
-        self.doubts.are_there.store(false, Ordering::Release);
-        order.recovering = false;
-        Ok(())
+        let barrier = Checked::new(wal::Kind::Offset, nobody.encode())?.proposal(order.received_ns);
+        let passed = async {
+            self.group.settled().await;
+            self.group.propose(barrier).await
+        };
+        match tokio::time::timeout(DRAIN_MAX, passed).await.map_err(|_| Error::of(Code::Conflict))? {
+            Ok(_) => {
+                self.reset(order, &Error::of(Code::Conflict));
+                Ok(())
+            }
+            // Only the barrier is in doubt. The caller's request was never queued.
+            Err(error) if error.code() == Code::OutcomeUnknown => Err(self.not_leader()),
+            Err(error) => Err(self.told(error)),
+        }
     }
 
-    /// Waits for something that comes with the application of a record, or soon after.
-    async fn until(&self, done: impl Fn() -> bool) -> Result<()> {
+    /// Waits until the state counts `records` or a proposal fails. Fails if `term` ends first.
+    async fn until_applied(&self, term: Option<u64>, records: u64) -> Result<()> {
         const LOOK_AGAIN: Duration = Duration::from_millis(20);
         let applied = self.group.applied();
         let wait = async {
             loop {
                 let seen = applied.get();
-                if done() {
-                    return;
+                let is_applied = self.state.read().own_records() >= records;
+                if is_applied || self.doubts.are_there() {
+                    return Ok(());
+                }
+                if !self.is_serving(term) {
+                    return Err(self.not_leader());
                 }
                 let _ = tokio::time::timeout(LOOK_AGAIN, applied.passed(seen)).await;
             }
         };
-        tokio::time::timeout(DRAIN_MAX, wait).await.map_err(|_| Error::of(Code::Conflict))
+        tokio::time::timeout(DRAIN_MAX, wait).await.map_err(|_| Error::of(Code::Conflict))?
     }
 }
 

@@ -22,20 +22,20 @@ use crate::state::VnodeState;
 pub(super) const NAME_BYTES_MAX: usize = 192;
 
 /// A write whose values are in order.
-pub(crate) struct ShapedWrite {
-    blocks: Vec<ShapedBlock>,
+pub(crate) struct ShapedWrite<'a> {
+    blocks: Vec<ShapedBlock<'a>>,
     replicated: bool,
-    new_children: NewChildren,
+    new_children: &'a NewChildren,
 }
 
-struct ShapedBlock {
+struct ShapedBlock<'a> {
     owner: TableUid,
     owner_name: String,
     is_stable: bool,
     schema: Arc<TableSchema>,
     columns: Vec<(ColumnId, ArrayRef)>,
     complete: bool,
-    runs: Vec<TableRun>,
+    runs: &'a [TableRun],
 }
 
 /// A write with its tables.
@@ -48,7 +48,7 @@ pub(crate) struct ResolvedWrite {
     pub(crate) children: Vec<(String, PendingChild)>,
 }
 
-impl ShapedWrite {
+impl ShapedWrite<'_> {
     pub(crate) fn rows(&self) -> u64 {
         self.blocks.iter().filter_map(|block| block.runs.last()).map(|run| u64::from(run.end)).sum()
     }
@@ -85,21 +85,26 @@ impl SchemaBlocks {
 /// Checks columns and runs against the schemas in force.
 ///
 /// The state is locked only to look a schema up: the rows may be many.
-pub(crate) fn shape(
+pub(crate) fn shape<'a>(
     state: &RwLock<VnodeState>,
     context: &Context,
-    request: WriteRequest,
-) -> Result<ShapedWrite> {
+    request: &'a WriteRequest,
+) -> Result<ShapedWrite<'a>> {
+    context.check_not_sealed(&state.read())?;
     if request.blocks.is_empty() {
         return Err(bad("the write has no rows"));
     }
     let as_of_ns = request.as_of_ns.unwrap_or(context.now_ns);
     let shape = |block| shape_block(state, context, as_of_ns, block);
-    let blocks = request.blocks.into_iter().map(shape).collect::<Result<_>>()?;
-    Ok(ShapedWrite { blocks, replicated: request.replicated, new_children: request.new_children })
+    let blocks = request.blocks.iter().map(shape).collect::<Result<_>>()?;
+    Ok(ShapedWrite { blocks, replicated: request.replicated, new_children: &request.new_children })
 }
 
-fn owner_of(state: &VnodeState, block: &WriteBlock) -> Result<(TableUid, String, Arc<TableSchema>)> {
+fn owner_of(
+    state: &VnodeState,
+    context: &Context,
+    block: &WriteBlock,
+) -> Result<(TableUid, String, Arc<TableSchema>)> {
     match block.stable {
         Some(uid) => {
             let stable = state.stables.get(uid).ok_or_else(|| no_stable(uid))?;
@@ -109,18 +114,19 @@ fn owner_of(state: &VnodeState, block: &WriteBlock) -> Result<(TableUid, String,
             let [run] = &block.runs[..] else {
                 return Err(bad("a block for a normal table must have exactly one run"));
             };
+            context.check_not_moved(state, &run.table.name)?;
             normal_table(state, &run.table.name)
         }
     }
 }
 
-fn shape_block(
+fn shape_block<'a>(
     state: &RwLock<VnodeState>,
     context: &Context,
     as_of_ns: i64,
-    block: WriteBlock,
-) -> Result<ShapedBlock> {
-    let (owner, owner_name, schema) = owner_of(&state.read(), &block)?;
+    block: &'a WriteBlock,
+) -> Result<ShapedBlock<'a>> {
+    let (owner, owner_name, schema) = owner_of(&state.read(), context, block)?;
     let shaped = rows::shape_columns(&schema, context.precision(), &block.columns)?;
     let timestamps = shaped.columns.iter().find(|(id, _)| *id == ColumnId::TIMESTAMP);
     let (_, timestamps) = timestamps.ok_or_else(|| bad("the first column must be the primary timestamp"))?;
@@ -132,7 +138,7 @@ fn shape_block(
         schema,
         columns: shaped.columns,
         complete: shaped.complete,
-        runs: block.runs,
+        runs: &block.runs,
     })
 }
 
@@ -149,13 +155,14 @@ pub(crate) fn resolve(
     overlay: &Overlay,
     known: &mut SchemaBlocks,
     context: &Context,
-    mut shaped: ShapedWrite,
+    mut shaped: ShapedWrite<'_>,
 ) -> Result<ResolvedWrite> {
+    context.check_not_sealed(state)?;
     for block in &mut shaped.blocks {
         block.refresh(state, context)?;
     }
     let affected_rows = shaped.rows();
-    let new_children = &shaped.new_children;
+    let new_children = shaped.new_children;
     let mut resolver =
         Resolver { state, overlay, context, new_children, made: HashMap::new(), creates: Vec::new() };
     let mut blocks = Vec::with_capacity(shaped.blocks.len());
@@ -176,7 +183,7 @@ pub(crate) fn resolve(
     Ok(ResolvedWrite { record, blocks, schemas, children })
 }
 
-impl ShapedBlock {
+impl ShapedBlock<'_> {
     /// A DDL may have come between the check of the values and the lock: then the values are checked once more.
     fn refresh(&mut self, state: &VnodeState, context: &Context) -> Result<()> {
         let current = state.current_schema(self.owner);
@@ -201,10 +208,10 @@ struct Resolver<'a> {
 }
 
 impl Resolver<'_> {
-    fn block(&mut self, block: ShapedBlock) -> Result<RowBlock> {
+    fn block(&mut self, block: ShapedBlock<'_>) -> Result<RowBlock> {
         let mut runs = Vec::with_capacity(block.runs.len());
         let mut children = self.state.tables.finder(block.owner);
-        for run in &block.runs {
+        for run in block.runs {
             // What the name stood for last it still stands for, if that exists.
             let found = run.table.found.get().filter(|uid| children.has(*uid));
             let table = match found {
@@ -238,6 +245,7 @@ impl Resolver<'_> {
                 Some((table.uid, table.stable))
             }
             None => {
+                self.context.check_not_moved(self.state, name)?;
                 let in_flight = self.overlay.get(name).or_else(|| self.made.get(name).copied());
                 in_flight.map(|child| (child.uid, Some(child.stable)))
             }

@@ -45,6 +45,11 @@ pub enum OffsetRecord {
         /// First version to keep.
         from: Version,
     },
+    /// The vgroup is being split. No Data, Meta or Delete record follows.
+    Seal {
+        /// The Raft term of this record. The children's logs continue from it.
+        term: u64,
+    },
 }
 
 impl OffsetRecord {
@@ -94,6 +99,7 @@ mod tests {
         let record = OffsetRecord::Start { topic: TopicId(4), group: "g".into(), at: Version(9) };
         assert_eq!(&record.encode().unwrap()[..], [1, 1, 4, 1, b'g', 9]);
         assert_eq!(&OffsetRecord::Keep { from: Version(9) }.encode().unwrap()[..], [1, 3, 9]);
+        assert_eq!(&OffsetRecord::Seal { term: 5 }.encode().unwrap()[..], [1, 4, 5]);
     }
 
     proptest! {

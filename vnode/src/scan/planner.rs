@@ -12,7 +12,7 @@ use query::source::{ScanColumn, ScanOrder, ScanRequest, TableChunks, TableListRe
 use super::table_filter::{Candidates, Directory};
 use crate::arrays::of_datafusion;
 use crate::background::LastCacheLoader;
-use crate::propose::DeletePlan;
+use crate::propose::{DeletePlan, vgroup_split};
 use crate::replica::Replica;
 use crate::state::VnodeState;
 use crate::store::{LastRows, ScanPlan, Selection, StoreSnapshot, TableDirectory};
@@ -28,12 +28,20 @@ impl ScanPlanner {
         Self { replica, cache_loader }
     }
 
+    /// The children of a retired vgroup have newer rows and tables.
+    fn check_not_retired(&self, state: &VnodeState) -> Result<()> {
+        let Some(seal) = &state.split.seal else { return Ok(()) };
+        let is_retired = seal.rows_released || self.replica.database().is_retired(self.replica.vgroup);
+        if is_retired { Err(vgroup_split(self.replica.vgroup)) } else { Ok(()) }
+    }
+
     /// Lists the children of a super table that match a filter.
     pub(crate) fn tables(&self, request: TableListRequest) -> Result<TableChunks> {
         let (stable, filter) = (request.stable, request.filter.as_ref());
         Candidates::prepare(&self.replica.state, stable, filter);
         let candidates = {
             let state = self.replica.state.read();
+            self.check_not_retired(&state)?;
             Candidates::of(Directory::new(&self.replica.state, &state, stable), &state, stable, filter)?
         };
         Ok(Box::new(candidates.passing(request.filter)))
@@ -49,6 +57,7 @@ impl ScanPlanner {
         // Rows and tables are captured under one lock. Tag filters are evaluated after it is released.
         let (snapshot, schema, tables, directory, last) = {
             let state = self.replica.state.read();
+            self.check_not_retired(&state)?;
             if request.as_of.is_some_and(|wanted| wanted != state.applied()) {
                 return Err(Error::not_supported("reading as of an earlier version"));
             }

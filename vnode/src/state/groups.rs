@@ -15,7 +15,8 @@ pub struct GroupState {
     pub epoch: Epoch,
     /// The last commit.
     pub committed: Option<Committed>,
-    /// Where `latest` was resolved, while the group has members and has not committed.
+    /// Where `latest` was resolved, while the group has members and has not committed. In the child of a split, also
+    /// its first version, for a group that read the parent.
     pub start: Option<Version>,
 }
 
@@ -89,12 +90,13 @@ impl Groups {
         self.by_topic.entry(topic).or_default().entry(group.to_owned()).or_default()
     }
 
-    pub(super) fn set_owner(&mut self, record: &OwnerRecord) {
+    /// A start at `origin` comes from the parent of a split, and outlives the group's members.
+    pub(super) fn set_owner(&mut self, record: &OwnerRecord, origin: Option<Version>) {
         let state = self.entry(record.topic, &record.group);
         if state.is_new_owner(record.epoch) {
             state.owner = record.owner;
             state.epoch = record.epoch;
-            if record.owner.is_none() {
+            if record.owner.is_none() && state.start != origin {
                 state.start = None;
             }
         }
@@ -159,12 +161,12 @@ mod tests {
     fn only_the_owner_commits_and_late_retries_change_nothing() {
         let mut groups = Groups::default();
         assert_eq!(commit(&mut groups, 7, 1, 1, 100), None, "no owner yet");
-        groups.set_owner(&owner(1, Some(7)));
+        groups.set_owner(&owner(1, Some(7)), None);
         assert_eq!(commit(&mut groups, 7, 1, 1, 100), Some(Version(100)));
         assert_eq!(commit(&mut groups, 7, 1, 3, 220), Some(Version(220)));
         assert_eq!(commit(&mut groups, 7, 1, 2, 160), Some(Version(220)), "C021: an old request retried");
         assert_eq!(commit(&mut groups, 7, 1, 4, 130), Some(Version(130)), "going back on purpose");
-        groups.set_owner(&owner(2, Some(8)));
+        groups.set_owner(&owner(2, Some(8)), None);
         assert_eq!(commit(&mut groups, 7, 1, 9, 900), Some(Version(130)), "C006: a zombie");
         assert_eq!(commit(&mut groups, 8, 1, 1, 900), Some(Version(130)), "right consumer, old token");
         assert_eq!(
@@ -177,20 +179,20 @@ mod tests {
     #[test]
     fn an_overtaken_change_of_owner_changes_nothing() {
         let mut groups = Groups::default();
-        groups.set_owner(&owner(5, Some(7)));
-        groups.set_owner(&owner(4, Some(8)));
+        groups.set_owner(&owner(5, Some(7)), None);
+        groups.set_owner(&owner(4, Some(8)), None);
         assert!(groups.get(T, "g").unwrap().is_owned_by(ConsumerId(7), Epoch(5)));
     }
 
     #[test]
     fn latest_is_remembered_until_the_last_member_leaves() {
         let mut groups = Groups::default();
-        groups.set_owner(&owner(1, Some(7)));
+        groups.set_owner(&owner(1, Some(7)), None);
         groups.start(T, "g", Version(50));
         groups.start(T, "g", Version(60));
-        groups.set_owner(&owner(2, Some(8)));
+        groups.set_owner(&owner(2, Some(8)), None);
         assert_eq!(groups.get(T, "g").unwrap().start, Some(Version(50)));
-        groups.set_owner(&owner(3, None));
+        groups.set_owner(&owner(3, None), None);
         assert_eq!(groups.get(T, "g").unwrap().start, None);
     }
 }

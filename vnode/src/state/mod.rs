@@ -6,6 +6,7 @@
 
 mod dirty;
 mod groups;
+mod split;
 mod stables;
 mod tables;
 mod topics;
@@ -18,8 +19,10 @@ use model::{
     Error, SchemaVersion, StableInfo, TableInfo, TableKind, TableSchema, TableUid, TopicId, Version,
 };
 use query::source::{SelectedTable, TagCondition};
+use serde::{Deserialize, Serialize};
 use wal::Kind;
 
+use crate::flush_trigger::FlushTrigger;
 use crate::record::{
     DataRecord, DeleteRecord, DeleteScope, MetaRecord, NewTable, NewTableKind, OffsetRecord, OwnerRecord,
     RecordError, TopicRecord,
@@ -28,13 +31,14 @@ use crate::store::{DeleteScope as Hidden, Store};
 
 pub(crate) use dirty::Dirty;
 pub use groups::{Committed, GroupKey, GroupState, Groups};
+pub(crate) use split::{Seal, SealedGroup, SplitState};
 pub use stables::{StableEntry, Stables};
 pub(crate) use tables::{Matching, Packed, Zone};
 pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
 pub use topics::Topics;
 
 /// The version from which the WAL is exempt from retention. The latest request of any consumer wins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeepVersion {
     /// Segments with versions from here on are kept until TRIM DATABASE .. WAL.
     pub from: Version,
@@ -55,13 +59,16 @@ pub struct VnodeState {
     pub topics: Topics,
     pub(crate) store: Store,
     pub(crate) dirty: Dirty,
+    pub(crate) split: SplitState,
+    /// Apply requests flushes itself, because a follower has no writers.
+    pub(crate) flush_trigger: Arc<FlushTrigger>,
     applied: Version,
     /// Version after the last record of a kind that topics show.
     shown_end: Version,
     received_ns: i64,
     next_table: u64,
-    /// Records of our own kinds applied since the vnode was opened: how the proposer learns that all it has queued is
-    /// here.
+    /// Records applied since the vnode was opened, except Raft's own. Within one term, this tells the proposer how many
+    /// of its records are still in flight.
     own_records: u64,
     keep: Option<KeepVersion>,
     fault: Option<Error>,
@@ -77,6 +84,8 @@ impl VnodeState {
             topics: Topics::default(),
             store,
             dirty: Dirty::default(),
+            split: SplitState::default(),
+            flush_trigger: Arc::default(),
             applied,
             shown_end: applied.next(),
             received_ns,
@@ -164,8 +173,8 @@ impl VnodeState {
             Kind::Data => self.apply_data(version, DataRecord::decode(body)?),
             Kind::Meta => self.apply_meta(version, time_ns, MetaRecord::decode(body)?),
             Kind::Delete => self.apply_delete(version, DeleteRecord::decode(body)?),
-            Kind::Offset => self.apply_offset(time_ns, OffsetRecord::decode(body)?),
-            Kind::Owner => self.groups.set_owner(&OwnerRecord::decode(body)?),
+            Kind::Offset => self.apply_offset(version, time_ns, OffsetRecord::decode(body)?),
+            Kind::Owner => self.groups.set_owner(&OwnerRecord::decode(body)?, self.split.origin),
             Kind::Topic => self.apply_topic(TopicRecord::decode(body)?),
             _ => {}
         }
@@ -180,6 +189,14 @@ impl VnodeState {
         }
         for block in record.blocks {
             self.store.apply(version, block.rows);
+        }
+        self.check_memory();
+    }
+
+    /// Requests a flush if the memtable exceeds BUFFER or the server is short of memory.
+    pub(crate) fn check_memory(&self) {
+        if self.store.needs_flush() {
+            self.flush_trigger.request();
         }
     }
 
@@ -301,7 +318,7 @@ impl VnodeState {
         self.store.delete(version, record.owner, scope, range);
     }
 
-    fn apply_offset(&mut self, time_ns: i64, record: OffsetRecord) {
+    fn apply_offset(&mut self, version: Version, time_ns: i64, record: OffsetRecord) {
         match record {
             OffsetRecord::Commit { topic, group, offset, consumer, epoch, sequence } => {
                 self.groups.commit(topic, &group, epoch, Committed { offset, consumer, sequence });
@@ -309,6 +326,7 @@ impl VnodeState {
             OffsetRecord::Start { topic, group, at } => self.groups.start(topic, &group, at),
             OffsetRecord::DropGroup { topic, group } => self.groups.drop_group(topic, &group),
             OffsetRecord::Keep { from } => self.keep = Some(KeepVersion { from, set_ns: time_ns }),
+            OffsetRecord::Seal { term } => self.apply_seal(raft::LogPosition { version, term }),
         }
     }
 

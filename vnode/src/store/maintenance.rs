@@ -1,16 +1,17 @@
-//! Starts background jobs on a [`Store`] and installs their results: compaction, last cache loads and orphan removal.
+//! Starts background jobs on a [`Store`] and installs their results: compaction, last cache loads, orphan removal,
+//! exports and splits.
 
 use std::sync::Arc;
 
-use model::{Result, TableSchema, TableUid, Version};
+use model::{Error, Result, TableSchema, TableUid, Version};
 
 use super::Store;
-use super::cache::LoadedRows;
+use super::cache::{LastCache, LoadedRows};
 use super::compaction::{
     BucketKey, CompactionJob, CompactionOutcome, CompactionScope, CompactionSize, Picker,
 };
 use super::deletions::Deletions;
-use super::file::{DataFile, data_files, io_error};
+use super::file::{DataFile, Links, data_files, io_error};
 use super::manifest::Manifest;
 use super::scan::LastCacheLoad;
 
@@ -92,6 +93,29 @@ impl Store {
     #[must_use]
     pub fn has_obsolete(&self) -> bool {
         !self.obsolete.is_empty()
+    }
+
+    /// The first corruption that was detected in a data file.
+    pub(crate) fn damage(&self) -> Option<Error> {
+        self.files.iter().find_map(|file| file.damage().cloned())
+    }
+
+    /// Prepares hard links to the files of `manifest`.
+    pub(crate) fn links(&self, manifest: &Manifest) -> Links {
+        let damaged = self.files.iter().filter(|file| file.damage().is_some());
+        Links {
+            disk: Arc::clone(&self.disk),
+            from: self.options.dir.clone(),
+            names: manifest.files.iter().map(|file| file.name.clone()).collect(),
+            damaged: damaged.map(|file| file.meta.name.clone()).collect(),
+        }
+    }
+
+    /// Makes all files obsolete and empties the last cache. The caller must then save the manifest.
+    pub(crate) fn release_files(&mut self) {
+        self.retire(|_| true);
+        self.prune_deletions();
+        self.last = LastCache::new(self.options.precision, &self.options.memory.budget);
     }
 
     /// Starts loading uncached last rows. `tables` must list all tables of `owner`. Returns `None` if nothing is

@@ -1,10 +1,11 @@
 //! The manifest: the store's part of a checkpoint.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{TableUid, Version};
 use query::source::TimeRange;
+use serde::{Deserialize, Serialize};
 
 /// The data files and the deletions not yet applied to them. A manifest is replaced atomically, and a file is
 /// visible once a manifest lists it.
@@ -20,8 +21,34 @@ pub struct Manifest {
     pub next_generation: u64,
 }
 
+impl Manifest {
+    /// The manifest of a split's child: the tables in `moved`, listed by owner, are dropped at version `sealed_at`.
+    pub(crate) fn without_tables(
+        mut self,
+        moved: &BTreeMap<TableUid, Vec<TableUid>>,
+        sealed_at: Version,
+    ) -> Self {
+        let is_moved_normal_table =
+            |owner: TableUid| moved.get(&owner).is_some_and(|tables| *tables == [owner]);
+        self.files.retain(|file| !is_moved_normal_table(file.owner));
+        let owners: BTreeSet<TableUid> = self.files.iter().map(|file| file.owner).collect();
+        self.tombstones.retain(|tombstone| owners.contains(&tombstone.owner));
+        self.dropped.retain(|owner, _| owners.contains(owner));
+        // A compaction of the sealed parent may have recorded a later version. Deletions only apply to files with
+        // an earlier version than their own, and no row has changed since the version before the seal.
+        for file in &mut self.files {
+            file.last_version = file.last_version.min(sealed_at.prev().unwrap_or_default());
+        }
+        for (owner, tables) in moved.iter().filter(|(owner, _)| owners.contains(owner)) {
+            let dropped = Arc::make_mut(self.dropped.entry(*owner).or_default());
+            dropped.extend(tables.iter().map(|table| (*table, sealed_at)));
+        }
+        self
+    }
+}
+
 /// One Parquet file: rows of one super table (all its children of this vnode) or normal table, of one time bucket.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileMeta {
     /// Name within the data directory.
     pub name: String,

@@ -52,7 +52,7 @@ use wal::disk::Disk;
 
 use self::cache::LastCache;
 use self::deletions::Deletions;
-use self::file::{DataFile, io_error};
+use self::file::DataFile;
 use self::flush::WriteOptions;
 use self::memtable::{Added, Memtable};
 use crate::block::RowBlock;
@@ -63,8 +63,8 @@ pub(crate) use compaction::CompactionPermit;
 pub use compaction::{
     BucketKey, CompactionJob, CompactionOutcome, CompactionProgress, CompactionScope, CompactionSize,
 };
-pub(crate) use file::check_manifest_is_current;
 pub use file::verify_file;
+pub(crate) use file::{check_manifest_is_current, io_error};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
 pub use format::encoding::CompressionLevels;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
@@ -100,6 +100,8 @@ pub struct Store {
     obsolete: Vec<Arc<DataFile>>,
     deletions: Arc<Deletions>,
     last: LastCache,
+    /// BUFFER.
+    buffer_bytes: usize,
     next_generation: u64,
     next_seq: u64,
     last_version: Version,
@@ -160,6 +162,7 @@ impl Store {
             active: TrackedMemtable::new(manifest.next_generation, Version(0), &options.memory),
             options,
             disk,
+            buffer_bytes: usize::MAX,
             frozen: Vec::new(),
             files: Arc::new(files),
             obsolete: Vec::new(),
@@ -170,9 +173,21 @@ impl Store {
         })
     }
 
-    /// Applies CACHEMODEL and CACHESIZE. The last cache is disabled until the first call.
+    /// Applies BUFFER, CACHEMODEL and CACHESIZE. The last cache is disabled until the first call.
     pub fn set_options(&mut self, options: &DatabaseOptions) {
+        self.buffer_bytes = usize::try_from(u64::from(options.buffer_mib) << 20).unwrap_or(usize::MAX);
         self.last.set_options(options);
+    }
+
+    /// The memtable size at which a flush is due.
+    pub(crate) const fn buffer_bytes(&self) -> usize {
+        self.buffer_bytes
+    }
+
+    /// Whether the memtable exceeds BUFFER, or should be flushed because the server is short of memory.
+    pub(crate) fn needs_flush(&self) -> bool {
+        let used = self.memtable_bytes();
+        used > self.buffer_bytes || self.options.memory.should_flush(used)
     }
 
     /// Registers a new table. Must be called before its first write.

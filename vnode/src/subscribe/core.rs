@@ -357,7 +357,7 @@ pub(super) fn check_owner(state: &VnodeState, request: &SubscribeRequest) -> Res
     }
 }
 
-fn of_wal(e: WalError) -> Error {
+pub(super) fn of_wal(e: WalError) -> Error {
     let code = match &e {
         e if e.is_damage() => Code::Damaged,
         WalError::Io { .. } => Code::Io,

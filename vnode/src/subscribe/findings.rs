@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::{Error, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use super::together::Together;
 use crate::state::GroupKey;
@@ -18,7 +20,7 @@ pub const SKIPPED_VERSIONS: &str = "tidemark_subscribe_skipped_versions_total";
 pub const GAPS: &str = "tidemark_subscribe_gaps_total";
 
 /// How far a group is behind, as SHOW SUBSCRIPTIONS tells it. `docs/internals/positions.md` defines both.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// Versions that may hold something for the group; `None` where it is not known where it would go on.
     pub lag: Option<u64>,
@@ -39,10 +41,18 @@ struct Reach {
     read_to: Version,
     /// End of the last gap. What lies below it has been counted.
     gap_to: Version,
+    /// The backlog check found that the topic shows nothing from the first of these to the second.
+    probed: (Version, Version),
     skipped: u64,
 }
 
 impl Reach {
+    /// The topic may now show records that it did not show before.
+    fn forget_hidden(&mut self) {
+        self.read_to = self.delivered;
+        self.probed = Default::default();
+    }
+
     /// Where a group at `position` has something to read at the earliest.
     fn unread_from(&self, position: Version) -> Version {
         let is_blank = self.delivered <= position && position < self.read_to;
@@ -57,13 +67,21 @@ pub(crate) struct Findings {
     groups: Mutex<BTreeMap<GroupKey, Reach>>,
     /// The version that could not be read, and why.
     damage: Mutex<Option<(Version, Error)>>,
+    /// The last term in which this replica was known to lead.
+    term: AtomicU64,
     /// Readers that may have the same work.
     pub(super) together: Arc<Together>,
 }
 
 impl Findings {
     pub(crate) fn new(vgroup: VgroupId) -> Self {
-        Self { vgroup, groups: Mutex::default(), damage: Mutex::default(), together: Arc::default() }
+        Self {
+            vgroup,
+            groups: Mutex::default(),
+            damage: Mutex::default(),
+            term: AtomicU64::new(0),
+            together: Arc::default(),
+        }
     }
 
     pub(super) const fn vgroup(&self) -> VgroupId {
@@ -85,6 +103,24 @@ impl Findings {
 
     fn of(&self, key: &GroupKey) -> Reach {
         self.groups.lock().get(key).copied().unwrap_or_default()
+    }
+
+    /// Call before using the findings as leader. A topic may have been reloaded under another leader.
+    pub(crate) fn enter_term(&self, term: u64) {
+        if self.term.swap(term, Ordering::AcqRel) != term {
+            self.groups.lock().values_mut().for_each(Reach::forget_hidden);
+        }
+    }
+
+    /// Where the backlog check of a group at `position` continues.
+    pub(super) fn probed_to(&self, key: &GroupKey, position: Version) -> Version {
+        let (from, to) = self.of(key).probed;
+        if (from..to).contains(&position) { to } else { position }
+    }
+
+    /// The backlog check found nothing to show in `range`.
+    pub(super) fn probed(&self, key: &GroupKey, range: Range<Version>) {
+        self.change(key, |reach| reach.probed = (range.start, range.end));
     }
 
     /// A batch that ends at `next` is handed out.
@@ -175,10 +211,7 @@ impl Findings {
     /// A topic shows other things from now on: also of what had nothing to show.
     fn reloaded(&self, topic: TopicId) {
         let mut groups = self.groups.lock();
-        groups
-            .iter_mut()
-            .filter(|(key, _)| key.0 == topic)
-            .for_each(|(_, reach)| reach.read_to = reach.delivered);
+        groups.iter_mut().filter(|(key, _)| key.0 == topic).for_each(|(_, reach)| reach.forget_hidden());
     }
 
     /// The record at `version` cannot be read. Logged once, however many readers come upon it.

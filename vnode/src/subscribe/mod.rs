@@ -6,8 +6,10 @@
 //!
 //! `start` resolves the first position and `core` reads. `evaluate` applies a topic to a record, using `rows` for
 //! expressions, `blocks` for unchanged rows, and `meta` and `json` for events. `together` shares the results
-//! between groups, `gather` builds batches, and `findings` tracks lag, gaps and corruption.
+//! between groups, `gather` builds batches, and `findings` tracks lag, gaps and corruption. `backlog` tells
+//! whether a group has drained the parent of a split.
 
+mod backlog;
 mod blocks;
 mod compiled;
 mod core;
@@ -32,6 +34,7 @@ use wal::Watermark;
 use crate::propose;
 use crate::replica::Replica;
 
+pub(crate) use backlog::has_backlog;
 pub(crate) use compiled::TopicCache;
 pub(crate) use findings::Findings;
 pub use findings::{Behind, GAPS, SKIPPED_VERSIONS};
@@ -52,6 +55,7 @@ pub struct Subscription {
     core: Core,
     applied: Arc<Watermark>,
     closing: watch::Receiver<bool>,
+    status: watch::Receiver<raft::Status>,
 }
 
 impl Subscription {
@@ -61,6 +65,8 @@ impl Subscription {
         findings: Arc<Findings>,
         request: SubscribeRequest,
     ) -> Result<Self> {
+        replica.group.read_barrier().await?;
+        findings.enter_term(replica.group.serving_term()?);
         let retained = replica.group.positions().first;
         let resolved = resolve(&replica.state.read(), &findings, retained, &request)?;
         let (position, skipped) = match resolved {
@@ -74,7 +80,8 @@ impl Subscription {
             findings,
         };
         let (applied, closing) = (replica.group.applied(), replica.closing.subscribe());
-        Ok(Self { replica, topics, core: Core::new(log, request, position, skipped), applied, closing })
+        let (core, status) = (Core::new(log, request, position, skipped), replica.group.status());
+        Ok(Self { replica, topics, core, applied, closing, status })
     }
 
     /// Next version to read.
@@ -93,24 +100,28 @@ impl Subscription {
     ///
     /// # Errors
     /// [`Code::ConsumerMismatch`] if the vgroup has another owner, even if it changes during the read;
-    /// [`Code::TopicNotExist`] if the topic was dropped; [`Code::ShuttingDown`]; I/O errors and WAL corruption. The
-    /// position is unchanged after an error.
+    /// [`Code::TopicNotExist`] if the topic was dropped; [`Code::NotLeader`]; [`Code::ShuttingDown`]; I/O errors and WAL
+    /// corruption. The position is unchanged after an error.
     pub fn read(&mut self, deadline_ns: i64) -> Result<Read> {
         if *self.closing.borrow() {
             return Err(Error::of(Code::ShuttingDown));
         }
+        self.replica.group.serving_term()?;
         self.core.read(&self.topics, deadline_ns)
     }
 
-    /// Waits until a record is applied after the last [`read`](Self::read), or the vnode closes. Wake-ups cannot be
-    /// missed; see [`Watermark`]. Cancel-safe.
+    /// Waits until a record is applied after the last [`read`](Self::read), the vnode closes, or it stops leading.
+    /// Wake-ups cannot be missed; see [`Watermark`]. Cancel-safe.
     pub async fn ready(&mut self) {
         if *self.closing.borrow_and_update() {
             return;
         }
+        let (status, group) = (&mut self.status, &self.replica.group);
+        let deposed = async { while group.serving_term().is_ok() && status.changed().await.is_ok() {} };
         tokio::select! {
             biased;
             _ = self.closing.changed() => {}
+            () = deposed => {}
             () = self.applied.passed(self.core.seen()) => {}
         }
     }
@@ -129,7 +140,11 @@ impl fmt::Debug for Subscription {
 /// next owner resumes there instead of at a newer `latest`.
 async fn remember_latest(replica: &Replica, request: &SubscribeRequest) -> Result<Version> {
     let mut here = Version(0);
-    let start = |state: &crate::state::VnodeState, _: &propose::Context, _| {
+    let start = |state: &crate::state::VnodeState, context: &propose::Context, _| {
+        // The children would not inherit this start, and the group would miss their first rows.
+        if !context.database.is_retired(context.vgroup) {
+            context.check_not_sealed(state)?;
+        }
         here = state.applied().next();
         start::remember(state, request)
     };

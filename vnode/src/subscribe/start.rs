@@ -8,9 +8,6 @@ use super::{OffsetReset, SubscribeRequest};
 use crate::propose::{self, Checked};
 use crate::state::VnodeState;
 
-/// Number of a log's first record, whether it is still there or not.
-const FIRST_VERSION: Version = Version(0);
-
 /// What the state says of a reader's start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resolved {
@@ -39,18 +36,22 @@ pub(crate) fn resolve(
     request: &SubscribeRequest,
 ) -> Result<Resolved> {
     check_owner(state, request)?;
+    // The first version that this vnode's own WAL ever had.
+    let origin = state.split.origin.unwrap_or_default();
+    // A start there was inherited from the parent of a split, and holds for every policy.
+    let inherited = || known(state, request).filter(|start| Some(*start) == state.split.origin);
     let committed_or_start = || match request.reset {
         OffsetReset::Latest => known(state, request),
-        OffsetReset::Earliest | OffsetReset::None => committed(state, request),
+        OffsetReset::Earliest | OffsetReset::None => committed(state, request).or_else(inherited),
     };
     if let Some(known) = request.position.or_else(committed_or_start) {
         return check_kept(findings, retained, request, known).map(|()| Resolved::at(known));
     }
     match request.reset {
         OffsetReset::None => Err(Error::of(Code::NoCommittedOffset)),
-        OffsetReset::Earliest if retained > FIRST_VERSION => {
-            findings.gap(&(request.topic, request.group.clone()), FIRST_VERSION, retained, span);
-            Ok(Resolved::At { position: retained, skipped: Some((FIRST_VERSION, retained)) })
+        OffsetReset::Earliest if retained > origin => {
+            findings.gap(&(request.topic, request.group.clone()), origin, retained, span);
+            Ok(Resolved::At { position: retained, skipped: Some((origin, retained)) })
         }
         OffsetReset::Earliest => Ok(Resolved::at(retained)),
         OffsetReset::Latest => Ok(Resolved::Latest),

@@ -8,9 +8,10 @@ use bytes::Bytes;
 use model::{ConsumerId, DataType, Epoch, Error, Result, TopicId, Version};
 use proto::frame;
 use proto::size::rows_bytes;
+use serde::{Deserialize, Serialize};
 
 /// Who reads what, from where, and how much at a time.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubscribeRequest {
     /// Topic.
     pub topic: TopicId,
@@ -29,7 +30,7 @@ pub struct SubscribeRequest {
 }
 
 /// Where a group without a committed offset starts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OffsetReset {
     /// The first version kept.
     Earliest,
@@ -41,7 +42,7 @@ pub enum OffsetReset {
 }
 
 /// How much a batch carries, and in which form.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadOptions {
     /// `min.poll.rows`: a batch ends with the record that reaches it, or 16 MiB.
     pub min_poll_rows: u64,
@@ -74,7 +75,7 @@ pub enum Read {
 }
 
 /// Where a reader stands in the log, all of one moment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
     /// Next version to read.
     pub position: Version,
@@ -129,7 +130,7 @@ impl Batch {
 }
 
 /// A record's share of a [`Batch`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordRun {
     /// The record.
     pub version: Version,
@@ -138,7 +139,7 @@ pub struct RecordRun {
 }
 
 /// Kind of a [`Batch`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BatchKind {
     /// Rows.
     Data,
@@ -161,7 +162,7 @@ pub struct Block {
 }
 
 /// Tables and how many rows of each there are, run after run.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tables {
     /// Their names, one after the other: a table costs no memory of its own.
     pub names: String,
@@ -210,7 +211,7 @@ pub enum Values {
 }
 
 /// Names and types of a block's columns.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct BlockSchema {
     /// In order.
     pub columns: Vec<(String, DataType)>,

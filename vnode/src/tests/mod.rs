@@ -4,6 +4,7 @@
 mod aggregates;
 mod changes;
 mod checkpoint_damage;
+mod cluster;
 mod compaction;
 mod groups;
 mod joining;
@@ -16,10 +17,13 @@ mod model_based;
 mod optimizer;
 mod power_loss;
 mod reading;
+mod replicated;
 mod restart;
 mod retention;
+mod split;
 mod tags;
 mod together;
+mod wire;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -77,7 +81,13 @@ pub(super) async fn try_open(
 /// Of a vnode that shares its memory with no other.
 pub(super) fn options(dir: &Path, database: DatabaseInfo) -> VnodeOptions {
     let (database, dir) = (Arc::new(database), dir.to_path_buf());
-    VnodeOptions { vgroup: VgroupId(2), database, dir, memory: Arc::default() }
+    VnodeOptions {
+        vgroup: VgroupId(2),
+        database,
+        dir,
+        memory: Arc::default(),
+        replication: Default::default(),
+    }
 }
 
 /// A vnode with a super table on a disk that the test can fill.

@@ -8,7 +8,7 @@ use model::{Result, TableSchema};
 
 use super::Header;
 use crate::record::TopicDefinition;
-use crate::state::{GroupState, KeepVersion, StableEntry, TableEntry};
+use crate::state::{GroupState, KeepVersion, SplitState, StableEntry, TableEntry};
 
 /// The format that this version writes. All values of a file have the same format.
 pub(super) const FORMAT: u64 = 2;
@@ -44,6 +44,17 @@ entry!(TableSchema, formats::v1::TableSchema, common::TableSchema);
 entry!(TableEntry, v1::TableEntry, pb::TableEntry);
 entry!(TopicDefinition, v1::TopicDefinition, pb::TopicDefinition);
 entry!(GroupState, v1::GroupState, pb::GroupState);
+
+/// Format 1 has no such value.
+impl Entry for SplitState {
+    fn encode(&self) -> Vec<u8> {
+        formats::v2::encode::<pb::SplitState, _>(self)
+    }
+
+    fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
+        formats::v2::decode::<pb::SplitState, _>(bytes)
+    }
+}
 
 #[cfg(test)]
 mod tests {

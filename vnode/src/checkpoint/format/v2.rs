@@ -31,6 +31,9 @@ message!(
 oneof!(store::DeleteScope = pb::DeleteScope in delete_scope { All {}, Tables(value) });
 message!(store::Tombstone = pb::Tombstone { owner, version, scope, first_tick, last_tick_inclusive });
 message!(state::KeepVersion = pb::KeepVersion { from, set_ns });
+message!(state::SplitState = pb::SplitState { origin, seal });
+message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_released });
+message!(state::SealedGroup = pb::SealedGroup { topic, group });
 message!(state::GroupState = pb::GroupState { owner, epoch, committed, start });
 message!(state::Committed = pb::Committed { offset, consumer, sequence });
 message!(state::StableEntry = pb::StableEntry { info, tags_since, dropped_at });

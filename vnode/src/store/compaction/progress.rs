@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 /// The progress counters and cancellation flag of a compaction.
@@ -16,7 +17,7 @@ pub struct CompactionProgress {
 }
 
 /// The amount of work in a compaction.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompactionSize {
     /// Number of buckets to compact, over all owners.
     pub buckets: u64,
@@ -49,7 +50,7 @@ impl CompactionProgress {
     }
 
     /// Waits until the compaction is cancelled.
-    pub(crate) async fn stopped(&self) {
+    pub async fn stopped(&self) {
         let stop = self.stop.notified();
         tokio::pin!(stop);
         stop.as_mut().enable();
@@ -72,7 +73,8 @@ impl CompactionProgress {
         if total == 0 { 100 } else { u8::try_from(share).unwrap_or(100) }
     }
 
-    pub(super) fn done(&self, rows: u64) {
+    /// Records processed input rows.
+    pub fn done(&self, rows: u64) {
         self.rows.fetch_add(rows, Ordering::Relaxed);
     }
 }

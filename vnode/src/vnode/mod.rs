@@ -1,6 +1,10 @@
 //! The public handle of a vnode: an async facade over the state machine, proposer, background tasks and
 //! subscriptions.
 
+mod replication;
+mod split;
+
+use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -20,7 +24,6 @@ use crate::background::{Compactor, LastCacheLoader, Maintenance};
 use crate::blocking::blocking;
 use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
-use crate::flush_trigger::FlushTrigger;
 use crate::options::VnodeOptions;
 use crate::propose::{
     self, CommitRequest, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, StableDdl, TableDdl,
@@ -37,7 +40,9 @@ use crate::subscribe::{Behind, Findings, SubscribeRequest, Subscription, TopicCa
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
 
-/// One partition of a database.
+/// One replica of a partition of a database. Only the leader accepts changes; any other replica answers
+/// [`Code::NotLeader`](model::Code::NotLeader). Lookups and scans read the local state, so call
+/// [`read_barrier`](Self::read_barrier) first.
 pub struct Vnode {
     vgroup: VgroupId,
     pub(crate) replica: Arc<Replica>,
@@ -69,9 +74,15 @@ impl Vnode {
         let mut group_options = GroupOptions::new(options.vgroup.0, &options.dir).with_wal(&wal);
         group_options.wal.salt_seed = clock.now_ns().cast_unsigned() ^ u64::from(options.vgroup.0);
         group_options.wal.reserved_versions = RESERVED_VERSIONS;
-        let opened =
-            Group::open(group_options, disk, Arc::clone(&clock), Arc::clone(&state), loaded.checkpoint)
-                .await?;
+        group_options.replication = options.replication;
+        let opened = Group::open(
+            group_options,
+            Arc::clone(&disk),
+            Arc::clone(&clock),
+            Arc::clone(&state),
+            loaded.checkpoint,
+        )
+        .await?;
         let (group, report) = opened;
         if let Some(torn) = &report.torn {
             tracing::warn!(vgroup = %options.vgroup, ?torn, "truncated a torn write at the end of the WAL");
@@ -81,7 +92,7 @@ impl Vnode {
         }
         let group = Arc::new(group);
         let (database, vgroup) = (options.database, options.vgroup);
-        let flush_trigger = Arc::new(FlushTrigger::default());
+        let flush_trigger = Arc::clone(&state.read().flush_trigger);
         let proposer = Arc::new(Proposer::new(
             vgroup,
             database,
@@ -91,7 +102,7 @@ impl Vnode {
             Arc::clone(&flush_trigger),
         ));
         let (memory, closing) = (options.memory, watch::Sender::new(false));
-        let replica = Arc::new(Replica { vgroup, group, state, proposer, clock, memory, closing });
+        let replica = Arc::new(Replica { vgroup, group, state, proposer, disk, clock, memory, closing });
         let checkpoints = Arc::new(loaded.checkpoints);
         checkpoints.remove_orphans(&replica).await;
         let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
@@ -150,11 +161,29 @@ impl Vnode {
     ///
     /// # Errors
     /// Invalid rows, or a retryable error if the vnode is overloaded or the disk is full. Nothing is written.
-    pub async fn begin_write(self: &Arc<Self>, request: WriteRequest) -> Result<PendingWrite> {
+    pub async fn begin_write(&self, request: impl Borrow<WriteRequest> + Send) -> Result<PendingWrite> {
+        self.queue_write(None, request.borrow()).await
+    }
+
+    /// Like [`Vnode::begin_write`], but only in `term`. Once a write fails for lack of leadership, all later writes of
+    /// its term fail too, so a caller can resend its pipelined writes without reordering them.
+    ///
+    /// # Errors
+    /// Also [`Code::NotLeader`](model::Code::NotLeader) if `term` is not the [serving term](Self::serving_term).
+    pub async fn begin_write_in(
+        &self,
+        term: u64,
+        request: impl Borrow<WriteRequest> + Send,
+    ) -> Result<PendingWrite> {
+        self.queue_write(Some(term), request.borrow()).await
+    }
+
+    async fn queue_write(&self, term: Option<u64>, request: &WriteRequest) -> Result<PendingWrite> {
+        self.serving_term()?;
         self.maintenance.wait_for_memory().await?;
         let _foreground = self.replica.memory.scheduler.foreground().enter();
-        let (flight, affected_rows) = self.replica.proposer.write(request).await?;
-        Ok(PendingWrite { vnode: Arc::clone(self), flight, affected_rows })
+        let (flight, affected_rows) = self.replica.proposer.write(term, request).await?;
+        Ok(PendingWrite { vgroup: self.vgroup, flight, affected_rows })
     }
 
     /// Creates, drops or alters tables of this vnode. Returns `None` if nothing changed.
@@ -164,11 +193,7 @@ impl Vnode {
     pub async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {
         let must_sync = ddl.assigns_column_ids();
         let check = |state: &VnodeState, context: &propose::Context, overlay: &mut propose::Overlay| {
-            let checked = match ddl {
-                TableDdl::Create(tables) => propose::ddl::create_tables(state, context, overlay, tables),
-                TableDdl::Drop(tables) => propose::ddl::drop_tables(state, tables),
-                TableDdl::Alter { name, change } => propose::ddl::alter_table(state, &name, change),
-            };
+            let checked = propose::ddl::tables(state, context, overlay, ddl);
             Ok(checked?.map(|checked| checked.brought_by(origin)))
         };
         if must_sync {
@@ -183,10 +208,16 @@ impl Vnode {
     /// # Errors
     /// The table does not exist.
     pub async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        let plan = propose::delete::plan(&self.replica.state.read(), request.target)?;
+        self.read_barrier().await?;
+        let context = self.replica.proposer.context(self.serving_term()?);
+        let plan = propose::delete::plan(&self.replica.state.read(), &context, request.target)?;
         let found = self.planner.count_rows(&plan, request.range).await?;
         let range = found.range.unwrap_or(request.range);
-        let version = self.replica.proposer.pipelined(|_, _, _| plan.checked(range, request.origin)).await?;
+        let check = |state: &VnodeState, context: &propose::Context, _| {
+            context.check_not_sealed(state)?;
+            plan.checked(range, request.origin)
+        };
+        let version = self.replica.proposer.pipelined(check).await?;
         let version = version.unwrap_or_else(|| self.replica.state.read().applied());
         Ok(DeleteOutcome { version, affected_rows: found.rows })
     }
@@ -196,24 +227,34 @@ impl Vnode {
     /// # Errors
     /// WAL errors.
     pub async fn apply_stable(&self, ddl: StableDdl, origin: Origin) -> Result<Option<Version>> {
-        let check = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
+        let check = |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
             let checked = propose::ddl::stable(state, ddl)?;
+            if checked.is_some() {
+                context.check_not_sealed(state)?;
+            }
             Ok(checked.map(|checked| checked.brought_by(origin)))
         };
         self.replica.proposer.durable(check).await
     }
 
-    /// Updates a super table to its catalog definition if the WAL has lost records of it.
+    /// Updates a super table to its catalog definition if the WAL has lost records of it. Does nothing to a sealed
+    /// vnode.
     ///
     /// # Errors
     /// WAL errors.
     pub async fn restore_stable(&self, stable: &StableInfo) -> Result<()> {
+        if self.sealed_at().is_some() {
+            return Ok(());
+        }
         let known = self.replica.state.read().stables.named(&stable.name).cloned();
         match known {
             Some(known) if known.uid == stable.uid && known.schema.version < stable.schema.version => {
                 for change in propose::schema_diff::changes(&known.schema, &stable.schema) {
                     let record = MetaRecord::AlterStable { stable: stable.clone(), change };
-                    self.replica.proposer.exclusive(|_, _, _| propose::ddl::meta(&record)).await?;
+                    let check = |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
+                        context.check_not_sealed(state).and_then(|()| propose::ddl::meta(&record))
+                    };
+                    self.replica.proposer.exclusive(check).await?;
                 }
                 self.replica.proposer.sync().await
             }
@@ -410,7 +451,8 @@ impl Vnode {
         if !self.has_table_of(topic) {
             return self.findings.beside(&key, position);
         }
-        let shown_end = self.replica.state.read().shown_end();
+        self.refresh_findings();
+        let shown_end = self.shown_end();
         let log = self.replica.group.log();
         self.findings.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
     }
@@ -504,6 +546,7 @@ impl Vnode {
     /// I/O errors. The vnode is closed regardless, and acknowledged writes are in the WAL.
     pub async fn close(&self) -> Result<()> {
         self.stop_tasks().await;
+        self.replica.proposer.finish().await;
         let flushed = if self.replica.group.failure().is_none() { self.flush().await } else { Ok(()) };
         let closed = self.replica.group.close().await;
         flushed.and(closed)
@@ -517,6 +560,12 @@ impl Vnode {
         self.replica.state.read().store.discard();
         if let Err(error) = self.replica.group.close().await {
             tracing::debug!(vgroup = %self.vgroup, %error, "a dropped vnode did not close cleanly");
+        }
+    }
+
+    fn refresh_findings(&self) {
+        if let Ok(term) = self.serving_term() {
+            self.findings.enter_term(term);
         }
     }
 
@@ -546,7 +595,7 @@ impl VnodeSource for Vnode {
 
 /// A queued write.
 pub struct PendingWrite {
-    vnode: Arc<Vnode>,
+    vgroup: VgroupId,
     flight: Flight,
     affected_rows: u64,
 }
@@ -558,14 +607,13 @@ impl PendingWrite {
     /// WAL errors. The rows may or may not have been written; retrying is safe.
     pub async fn finish(self) -> Result<WriteOutcome> {
         let version = self.flight.landed().await?;
-        self.vnode.maintenance.check_memory();
         Ok(WriteOutcome { version, affected_rows: self.affected_rows })
     }
 }
 
 impl fmt::Debug for PendingWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PendingWrite").field("vgroup", &self.vnode.vgroup).finish_non_exhaustive()
+        f.debug_struct("PendingWrite").field("vgroup", &self.vgroup).finish_non_exhaustive()
     }
 }
 

@@ -1,0 +1,36 @@
+//! Copies a replica into a directory that another dnode can open.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use model::{Code, Error, Result};
+use wal::Disk;
+
+use super::{Checkpoints, DATA_DIR};
+use crate::blocking::blocking;
+use crate::replica::Replica;
+use crate::store::io_error;
+
+impl Checkpoints {
+    /// Writes the checkpoint, its data files and the retained WAL to `into`. Flushes and retention wait meanwhile.
+    pub(crate) async fn export(&self, replica: &Replica, into: &Path) -> Result<()> {
+        if self.base().is_none() || self.is_behind_floor(replica) {
+            self.flush(replica).await?;
+        }
+        let _retention = self.retention.lock().await;
+        let _jobs = self.lock().await?;
+        let base = self.base().ok_or_else(|| Error::with(Code::Conflict, "checkpoint is being rewritten"))?;
+        let (disk, dir) = (Arc::clone(&replica.disk), into.to_owned());
+        let links = replica.state.read().store.links(&base.manifest);
+        blocking(move || reset_dir(&*disk, &dir).and_then(|()| links.create(&dir.join(DATA_DIR)))).await?;
+        let (file, dir) = (self.file.clone(), into.to_owned());
+        blocking(move || file.copy_to(&dir, &base)).await.inspect_err(|error| self.note_damage(error))?;
+        replica.group.export_log(into).await
+    }
+}
+
+/// Creates an empty directory, deleting what an earlier attempt left there.
+pub(super) fn reset_dir(disk: &dyn Disk, dir: &Path) -> Result<()> {
+    let reset = disk.remove_dir_all(dir).and_then(|()| disk.create_dir_all(dir));
+    reset.map_err(|e| io_error("create directory", dir, e))
+}

@@ -1,0 +1,125 @@
+//! Builds the directory of a split's child from its sealed parent, and frees the parent's rows afterwards.
+//!
+//! A child shares the parent's data files through hard links. Its manifest lists the sibling's tables as dropped, so
+//! scans skip their rows and compaction removes them. No WAL record says so, and consumers see no drop.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use model::{Code, DatabaseInfo, DnodeId, Error, Result, TableUid, Version, VgroupId};
+
+use super::export::reset_dir;
+use super::snapshot::Marks;
+use super::{Checkpoints, DATA_DIR, Header, Snapshot};
+use crate::blocking::blocking;
+use crate::replica::Replica;
+use crate::state::{GroupState, KeepVersion, Seal, SplitState, VnodeState};
+
+/// The child to build.
+pub(crate) struct Child {
+    /// The database after the split.
+    pub(crate) database: Arc<DatabaseInfo>,
+    pub(crate) vgroup: VgroupId,
+    pub(crate) voters: Vec<DnodeId>,
+    pub(crate) dir: PathBuf,
+}
+
+impl Checkpoints {
+    pub(crate) async fn fork(&self, replica: &Arc<Replica>, child: Child) -> Result<()> {
+        if child.database.parent_of(child.vgroup) != Some(replica.vgroup) {
+            let what = format_args!("vgroup={} is not a child of vgroup={}", child.vgroup, replica.vgroup);
+            return Err(Error::with(Code::InvalidPlacement, what));
+        }
+        // Checked before the flush, which then covers all rows.
+        seal_of(replica)?;
+        self.flush(replica).await?;
+        // No data file is deleted while this is held.
+        let _jobs = self.lock().await?;
+        let seal = seal_of(replica)?;
+        if seal.rows_released {
+            let what = format_args!("vgroup={} has already released its rows", replica.vgroup);
+            return Err(Error::with(Code::VgroupSplit, what).hint("copy the child from another replica"));
+        }
+        let (replica, file) = (Arc::clone(replica), self.file.in_dir(&child.dir));
+        blocking(move || {
+            let (header, snapshot) = write_child(&replica, &seal, &child)?;
+            file.replace(&header, &snapshot)
+        })
+        .await
+    }
+
+    /// Deletes the data files of a sealed vnode. Its WAL and tables stay for consumers.
+    pub(crate) async fn release_rows(&self, replica: &Replica) -> Result<()> {
+        if seal_of(replica)?.rows_released && !replica.state.read().store.has_obsolete() {
+            return Ok(());
+        }
+        self.flush(replica).await?;
+        let _jobs = self.lock().await?;
+        {
+            let mut state = replica.state.write();
+            state.store.release_files();
+            if let Some(seal) = &mut state.split.seal {
+                seal.rows_released = true;
+            }
+        }
+        self.swap_manifest(replica).await
+    }
+}
+
+fn seal_of(replica: &Replica) -> Result<Seal> {
+    let seal = replica.state.read().split.seal.clone();
+    seal.ok_or_else(|| {
+        Error::with(
+            Code::Conflict,
+            format_args!("this replica of vgroup={} is not sealed yet", replica.vgroup),
+        )
+    })
+}
+
+/// Writes the child's data files and WAL, and returns its checkpoint. Blocks.
+fn write_child(replica: &Replica, seal: &Seal, child: &Child) -> Result<(Header, Snapshot)> {
+    let state = replica.state.read();
+    let (snapshot, moved) = divide(&state, seal, child);
+    let manifest = state.store.manifest().without_tables(&moved, seal.at.version);
+    let links = state.store.links(&manifest);
+    let (received_ns, next_table) = (state.received_ns(), state.next_table());
+    drop(state);
+
+    let dir: &Path = &child.dir;
+    reset_dir(&*replica.disk, dir)?;
+    links.create(&dir.join(DATA_DIR))?;
+    let raft = raft::fork(&replica.disk, dir, seal.at, &child.voters, replica.clock.now_ns())?;
+    Ok((Header { vgroup: child.vgroup, raft, manifest, received_ns, next_table }, snapshot))
+}
+
+/// Returns the child's state, and the sibling's tables by owner.
+fn divide(state: &VnodeState, seal: &Seal, child: &Child) -> (Snapshot, BTreeMap<TableUid, Vec<TableUid>>) {
+    let mut keys = state.all_keys();
+    let mut moved: BTreeMap<TableUid, Vec<TableUid>> = BTreeMap::new();
+    keys.tables.retain(|&uid| {
+        // Dropped tables are only needed to read the parent's WAL.
+        let (Some(owner), Some(name)) = (state.tables.owner(uid), state.tables.name(uid)) else {
+            return false;
+        };
+        let stays = child.database.vgroup_of(name) == Some(child.vgroup);
+        if !stays {
+            moved.entry(owner).or_default().push(uid);
+        }
+        stays
+    });
+    keys.schemas.retain(|(owner, _)| keys.stables.contains(owner) || keys.tables.contains(owner));
+
+    let origin: Version = seal.at.version.next();
+    let inherited = GroupState { start: Some(origin), ..GroupState::default() };
+    let groups = seal.groups.iter().map(|key| ((key.topic, key.group.clone()), Some(inherited.clone())));
+    let keep = seal.has_keep_version.then(|| KeepVersion { from: origin, set_ns: state.received_ns() });
+    let snapshot = Snapshot {
+        marks: Some(Marks { shown_end: origin, keep }),
+        split: SplitState { origin: Some(origin), seal: None },
+        groups: groups.collect(),
+        topics: seal.topics.iter().map(|topic| (topic.id, Some(Arc::clone(topic)))).collect(),
+        ..Snapshot::of(state, &keys)
+    };
+    (snapshot, moved)
+}

@@ -1,0 +1,81 @@
+//! The methods of a [`Vnode`] that concern its Raft group: leadership, membership and snapshots.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use model::{DnodeId, Error, Result};
+use tokio::sync::watch;
+
+use super::Vnode;
+use crate::blocking::uncancellable;
+
+impl Vnode {
+    /// This replica's role, term, leader and members.
+    #[must_use]
+    pub fn status(&self) -> watch::Receiver<raft::Status> {
+        self.replica.group.status()
+    }
+
+    /// The term in which this replica leads and accepts requests.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`](model::Code::NotLeader).
+    pub fn serving_term(&self) -> Result<u64> {
+        self.replica.group.serving_term()
+    }
+
+    /// Waits until lookups and scans of this replica reflect every change that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`](model::Code::NotLeader).
+    pub async fn read_barrier(&self) -> Result<()> {
+        self.replica.group.read_barrier().await
+    }
+
+    /// Changes the replicas of the vgroup.
+    ///
+    /// # Errors
+    /// See [`raft::Group::set_members`].
+    pub async fn set_members(&self, voters: &[DnodeId], learners: &[DnodeId]) -> Result<()> {
+        self.replica.group.set_members(voters, learners).await
+    }
+
+    /// Hands leadership to `to`, or to the best reachable voter.
+    ///
+    /// # Errors
+    /// See [`raft::Group::transfer_leader`].
+    pub async fn transfer_leader(&self, to: Option<DnodeId>) -> Result<()> {
+        self.replica.group.transfer_leader(to).await
+    }
+
+    /// Replaces the contents of `into` by a snapshot: a directory that another replica can open. Set `lost_state` if
+    /// that replica was wiped or damaged, so that the snapshot has everything that it may have acknowledged.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`](model::Code::NotLeader); I/O errors; this replica's [`damage`](Self::damage), which must not
+    /// spread.
+    pub async fn export(&self, into: &Path, lost_state: bool) -> Result<()> {
+        self.serving_term()?;
+        if let Some(damage) = self.damage() {
+            return Err(damage);
+        }
+        if lost_state {
+            self.replica.group.export_barrier().await?;
+        }
+        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+        let into = into.to_owned();
+        uncancellable(async move { checkpoints.export(&replica, &into).await }).await
+    }
+
+    /// Corruption found so far in the WAL, a data file or an applied record. Only a snapshot from another replica or a
+    /// backup repairs it. A damaged checkpoint is not reported, because it is rewritten from memory.
+    #[must_use]
+    pub fn damage(&self) -> Option<Error> {
+        let stored = {
+            let state = self.replica.state.read();
+            state.fault().cloned().or_else(|| state.store.damage())
+        };
+        let of_raft = || self.replica.group.failure().filter(|error| error.code() == model::Code::Damaged);
+        stored.or_else(|| self.log_damage()).or_else(of_raft)
+    }
+}

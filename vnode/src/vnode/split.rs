@@ -1,0 +1,78 @@
+//! The methods of a [`Vnode`] that split it: seal, fork both children, release the rows, and drain the WAL.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use model::{DatabaseInfo, DnodeId, Error, Result, TopicId, Version, VgroupId};
+
+use super::Vnode;
+use crate::blocking::uncancellable;
+use crate::checkpoint::Child;
+use crate::{propose, subscribe};
+
+impl Vnode {
+    /// Ends all changes of rows and tables, which fail with [`Code::VgroupSplit`](model::Code::VgroupSplit) from now on.
+    /// Topics, owners and offsets can still change. Returns the version of the Seal record. Idempotent.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`](model::Code::NotLeader); WAL errors.
+    pub async fn seal(&self) -> Result<Version> {
+        self.replica.proposer.durable(|state, context, _| propose::control::seal(state, context)).await?;
+        self.sealed_at().ok_or_else(|| Error::internal("the seal was acknowledged but not applied"))
+    }
+
+    /// The version of the Seal record, once this replica has applied it.
+    #[must_use]
+    pub fn sealed_at(&self) -> Option<Version> {
+        self.replica.state.read().sealed_at()
+    }
+
+    /// Replaces the contents of `into` by a replica of `child`, with the tables that `database_after` places there.
+    /// Its WAL continues after the seal. Every replica of the parent builds the same child.
+    ///
+    /// # Errors
+    /// [`Code::Conflict`](model::Code::Conflict) until this replica has applied the seal;
+    /// [`Code::VgroupSplit`](model::Code::VgroupSplit) after [`release_rows`](Self::release_rows); I/O errors.
+    pub async fn fork(
+        &self,
+        database_after: Arc<DatabaseInfo>,
+        child: VgroupId,
+        voters: &[DnodeId],
+        into: &Path,
+    ) -> Result<()> {
+        let child =
+            Child { database: database_after, vgroup: child, voters: voters.to_vec(), dir: into.into() };
+        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+        uncancellable(async move { checkpoints.fork(&replica, child).await }).await
+    }
+
+    /// Deletes this replica's data files after both children exist. Scans fail from now on. Idempotent.
+    ///
+    /// # Errors
+    /// [`Code::Conflict`](model::Code::Conflict) until this replica has applied the seal; I/O errors.
+    pub async fn release_rows(&self) -> Result<()> {
+        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+        uncancellable(async move { checkpoints.release_rows(&replica).await }).await
+    }
+
+    /// The version after the last Data, Meta or Delete record.
+    #[must_use]
+    pub fn shown_end(&self) -> Version {
+        self.replica.state.read().shown_end()
+    }
+
+    /// Whether the vnode is sealed and retention has deleted every record that a consumer could receive.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.sealed_at().is_some() && self.replica.group.positions().first >= self.shown_end()
+    }
+
+    /// Whether a group may still receive a message from this vnode, starting at its committed offset, or else its start
+    /// position, or else the first retained record. Always true before the seal. Reads at most 8 MiB of WAL, and is
+    /// true if that does not settle it; the next call continues there.
+    #[must_use]
+    pub fn has_backlog(&self, topic: TopicId, group: &str) -> bool {
+        self.refresh_findings();
+        subscribe::has_backlog(&self.replica, &self.topics, &self.findings, &(topic, group.to_owned()))
+    }
+}
