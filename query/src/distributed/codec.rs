@@ -1,10 +1,11 @@
 //! Encodes schemas, expressions and single operators with datafusion-proto.
 
+use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 
 use arrow_schema::{Schema, SchemaRef};
-use datafusion::common::{DataFusionError, Result as DfResult, internal_datafusion_err, internal_err};
+use datafusion::common::{DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
@@ -65,8 +66,8 @@ pub(super) fn malformed(reason: impl fmt::Display) -> DataFusionError {
     to_datafusion(error.hint("run the same Tidemark version on all nodes"))
 }
 
-/// Leaves out an operator's input, and makes each subexpression a message of its own: prost decodes at most 100 nested
-/// messages, which is fewer than a statement's expressions need.
+/// Leaves out an operator's input, and encodes each expression as a flat list of nodes. Statements nest deeper than
+/// prost decodes, and datafusion-proto's recursion could overflow the stack.
 #[derive(Default)]
 struct Converter {
     input: Option<Arc<dyn ExecutionPlan>>,
@@ -86,7 +87,7 @@ impl PhysicalProtoConverterExtension for Converter {
         _input: &PhysicalPlanNode,
         _context: &PhysicalPlanDecodeContext<'_>,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        self.input.clone().ok_or_else(|| internal_datafusion_err!("an expression contains a plan"))
+        self.input.clone().ok_or_else(|| malformed("an operator has no input"))
     }
 
     fn physical_expr_to_proto(
@@ -94,12 +95,13 @@ impl PhysicalProtoConverterExtension for Converter {
         expr: &Arc<dyn PhysicalExpr>,
         codec: &dyn PhysicalExtensionCodec,
     ) -> DfResult<PhysicalExprNode> {
-        let node = serialize_physical_expr_with_converter(expr, codec, self)?;
-        if expr.children().is_empty() {
-            return Ok(node);
+        let operands = Operands(RefCell::new(vec![Some(Arc::clone(expr))]));
+        let mut nodes = Vec::new();
+        while let Some(expr) = operands.take(nodes.len()) {
+            nodes.push(serialize_physical_expr_with_converter(&expr, codec, &operands)?);
         }
-        let wrapped = PhysicalExtensionExprNode { expr: node.encode_to_vec(), inputs: Vec::new() };
-        Ok(PhysicalExprNode { expr_id: None, expr_type: Some(ExprType::Extension(wrapped)) })
+        let list = PhysicalExtensionExprNode { expr: Vec::new(), inputs: nodes };
+        Ok(PhysicalExprNode { expr_id: None, expr_type: Some(ExprType::Extension(list)) })
     }
 
     fn proto_to_physical_expr(
@@ -108,11 +110,65 @@ impl PhysicalProtoConverterExtension for Converter {
         schema: &Schema,
         context: &PhysicalPlanDecodeContext<'_>,
     ) -> DfResult<Arc<dyn PhysicalExpr>> {
-        let Some(ExprType::Extension(wrapped)) = &node.expr_type else {
-            return self.default_proto_to_physical_expr(node, schema, context);
+        let Some(ExprType::Extension(list)) = &node.expr_type else {
+            return Err(malformed("an expression is not a list"));
         };
-        let node = PhysicalExprNode::decode(wrapped.expr.as_slice()).map_err(malformed)?;
-        self.default_proto_to_physical_expr(&node, schema, context)
+        let operands = Operands(RefCell::new(vec![None; list.inputs.len()]));
+        for (index, node) in list.inputs.iter().enumerate().rev() {
+            let expr = operands.default_proto_to_physical_expr(node, schema, context)?;
+            if let Some(slot) = operands.0.borrow_mut().get_mut(index) {
+                *slot = Some(expr);
+            }
+        }
+        operands.take(0).ok_or_else(|| malformed("an expression is empty"))
+    }
+}
+
+/// The nodes of one expression, parents first. A node refers to an operand by its index.
+struct Operands(RefCell<Vec<Option<Arc<dyn PhysicalExpr>>>>);
+
+impl Operands {
+    fn take(&self, index: usize) -> Option<Arc<dyn PhysicalExpr>> {
+        self.0.borrow_mut().get_mut(index)?.take()
+    }
+}
+
+impl PhysicalProtoConverterExtension for Operands {
+    fn execution_plan_to_proto(
+        &self,
+        _plan: &Arc<dyn ExecutionPlan>,
+        _codec: &dyn PhysicalExtensionCodec,
+    ) -> DfResult<PhysicalPlanNode> {
+        internal_err!("an expression contains a plan")
+    }
+
+    fn proto_to_execution_plan(
+        &self,
+        _plan: &PhysicalPlanNode,
+        _context: &PhysicalPlanDecodeContext<'_>,
+    ) -> DfResult<Arc<dyn ExecutionPlan>> {
+        Err(malformed("an expression contains a plan"))
+    }
+
+    fn physical_expr_to_proto(
+        &self,
+        operand: &Arc<dyn PhysicalExpr>,
+        _codec: &dyn PhysicalExtensionCodec,
+    ) -> DfResult<PhysicalExprNode> {
+        let mut operands = self.0.borrow_mut();
+        let reference = PhysicalExprNode { expr_id: Some(operands.len() as u64), expr_type: None };
+        operands.push(Some(Arc::clone(operand)));
+        Ok(reference)
+    }
+
+    fn proto_to_physical_expr(
+        &self,
+        reference: &PhysicalExprNode,
+        _schema: &Schema,
+        _context: &PhysicalPlanDecodeContext<'_>,
+    ) -> DfResult<Arc<dyn PhysicalExpr>> {
+        let operand = reference.expr_id.and_then(|index| self.take(usize::try_from(index).ok()?));
+        operand.ok_or_else(|| malformed("an operand is missing"))
     }
 }
 

@@ -19,7 +19,12 @@ const MESSAGE_CHARS_MAX: usize = 1000;
 pub fn is_transient(error: &Error) -> bool {
     matches!(
         error.code(),
-        Code::NotLeader | Code::VgroupSplit | Code::DnodeOffline | Code::Unreachable | Code::OutcomeUnknown
+        Code::ShuttingDown
+            | Code::NotLeader
+            | Code::VgroupSplit
+            | Code::DnodeOffline
+            | Code::Unreachable
+            | Code::OutcomeUnknown
     )
 }
 

@@ -2,9 +2,11 @@
 #![cfg(test)]
 
 mod acceptance;
+mod cluster;
 mod comparisons;
 mod cooperative;
 mod decimals;
+mod distributed;
 mod functions;
 mod groups;
 mod insert;

@@ -15,7 +15,7 @@ use arrow_schema::DataType as Arrow;
 use model::Zone;
 use serde_json::Value as Json;
 
-use crate::store::{Answer, Store};
+use crate::store::{Answer, Layout, Store};
 
 /// Areas whose lines are queries of kinds that are planned. The others belong to the parser, to INSERT, to DDL, or to a
 /// later release.
@@ -46,6 +46,15 @@ const ORACLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/oracle/sql.j
 
 #[test]
 fn answers_as_captured() {
+    check_all(Layout::Local);
+}
+
+#[test]
+fn answers_as_captured_when_another_node_leads_all_vgroups() {
+    check_all(Layout::Remote);
+}
+
+fn check_all(layout: Layout) {
     let text = std::fs::read_to_string(ORACLE).expect("the captured answers");
     let lines: Vec<Json> = text.lines().map(|l| serde_json::from_str(l).expect("a JSON line")).collect();
     let mut stores: BTreeMap<String, Result<Store, String>> = BTreeMap::new();
@@ -58,7 +67,7 @@ fn answers_as_captured() {
             continue;
         }
         let key = format!("{}{}", line["zone"], line["setup"]);
-        let store = stores.entry(key).or_insert_with(|| set_up(line));
+        let store = stores.entry(key).or_insert_with(|| set_up(line, layout));
         let outcome = match store {
             Ok(store) => check(store, &sql, line),
             Err(reason) => Err(format!("setup: {reason}")),
@@ -77,7 +86,7 @@ fn answers_as_captured() {
         let _ = writeln!(report, "{area:10} {passed:4} of {all}");
     }
     println!("{report}");
-    if std::env::var_os("UPDATE_KNOWN_FAILURES").is_some() {
+    if layout == Layout::Local && std::env::var_os("UPDATE_KNOWN_FAILURES").is_some() {
         let mut list = String::new();
         for (id, reason) in &failures {
             let _ = writeln!(list, "{id}\t{}", reason.replace('\n', " "));
@@ -106,9 +115,10 @@ fn is_query(sql: &str) -> bool {
     start.starts_with("select")
 }
 
-fn set_up(line: &Json) -> Result<Store, String> {
+fn set_up(line: &Json, layout: Layout) -> Result<Store, String> {
     let zone = line["zone"].as_str().map_or(Some(Zone::UTC), Zone::parse).ok_or("unknown zone")?;
     let mut store = Store::new(zone);
+    store.distribute(layout);
     for statement in line["setup"].as_array().into_iter().flatten() {
         let statement = statement.as_str().unwrap_or_default();
         store.run(statement).map_err(|e| format!("{statement}: {e}"))?;

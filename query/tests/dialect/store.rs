@@ -14,8 +14,9 @@ use query::ast::{
 use query::engine::{Engine, EngineSettings, QueryRequest};
 use query::literal::{LiteralContext, Raw, parse_tag, parse_value};
 use query::plan::{OutputColumn, Relations, Session, no_table, plan, relations_named};
-use query::source::{Relation, RelationKind};
+use query::source::{Relation, RelationKind, VnodeSource};
 
+use crate::cluster::Cluster;
 use crate::insert::{Block, Token, blocks, shift};
 use crate::vnode::{MemoryTable, MemoryVnode};
 
@@ -27,6 +28,18 @@ pub(crate) struct Store {
     databases: BTreeMap<String, Database>,
     next_uid: u64,
     pub(crate) engine: Engine,
+    cluster: Option<(Cluster, Layout)>,
+}
+
+/// Which vgroups another node leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layout {
+    /// None.
+    Local,
+    /// The second one of each database.
+    Mixed,
+    /// All.
+    Remote,
 }
 
 struct Database {
@@ -46,7 +59,24 @@ impl Store {
     pub(crate) fn new(zone: Zone) -> Self {
         let session = Session { zone, now_ns: NOW_NS, ..Session::default() };
         let engine = Engine::new(&EngineSettings { parallelism: 2, memory_bytes: 1 << 28 }).unwrap();
-        Self { session, databases: BTreeMap::new(), next_uid: 1, engine }
+        Self { session, databases: BTreeMap::new(), next_uid: 1, engine, cluster: None }
+    }
+
+    /// Sends the scans of later queries to another node.
+    pub(crate) fn distribute(&mut self, layout: Layout) {
+        if layout != Layout::Local {
+            let cluster = Cluster::new();
+            self.engine = cluster.coordinator.clone();
+            self.cluster = Some((cluster, layout));
+        }
+    }
+
+    fn source(&self, index: usize, vnode: &MemoryVnode) -> Arc<dyn VnodeSource> {
+        let vnode = Arc::new(vnode.clone());
+        match &self.cluster {
+            Some((cluster, layout)) if *layout == Layout::Remote || index == 1 => cluster.host(vnode),
+            _ => vnode,
+        }
     }
 
     /// A store with a current database in which `statements` have run.
@@ -105,7 +135,7 @@ impl Store {
         };
         let relations = self.relations(&query)?;
         let question = QueryRequest { query: *query, relations, session: self.session.clone() };
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             self.engine.answer(question.clone()).await?.collect().await?;
             let stream = self.engine.answer(question).await?;
@@ -125,7 +155,7 @@ impl Store {
     pub(crate) fn explain(&self, sql: &str) -> Vec<String> {
         let Ok(Statement::Query(query)) = query::parser::parse(sql) else { panic!("not a query: {sql}") };
         let plan = plan(&query, &self.relations(&query).unwrap(), &self.session).unwrap();
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(self.engine.explain(&plan)).unwrap()
     }
 
@@ -144,15 +174,13 @@ impl Store {
         let database = name.database.as_ref().or(self.session.database.as_ref());
         let database = database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified))?;
         let database = self.databases.get(database).ok_or_else(|| info(Code::DatabaseNotExist))?;
-        let relation = |kind, vnodes: &[MemoryVnode]| Relation {
-            database: Arc::clone(&database.info),
-            kind,
-            vnodes: vnodes.iter().map(|s| Arc::new(s.clone()) as _).collect(),
-        };
+        let relation = |kind, vnodes| Relation { database: Arc::clone(&database.info), kind, vnodes };
+        let vnodes = database.vnodes.iter().enumerate();
         if let Some(stable) = database.stables.get(&name.name) {
-            return Ok(relation(RelationKind::Stable(Arc::clone(stable)), &database.vnodes));
+            let sources = vnodes.map(|(index, vnode)| self.source(index, vnode)).collect();
+            return Ok(relation(RelationKind::Stable(Arc::clone(stable)), sources));
         }
-        for vnode in &database.vnodes {
+        for (index, vnode) in vnodes {
             if let Some(table) = vnode.tables.lock().unwrap().get(&name.name) {
                 let kind = match &table.info.kind {
                     TableKind::Normal { .. } => RelationKind::Normal(Arc::clone(&table.info)),
@@ -161,7 +189,7 @@ impl Store {
                         stable: Arc::clone(database.stables.values().find(|s| s.uid == *stable).unwrap()),
                     },
                 };
-                return Ok(relation(kind, std::slice::from_ref(vnode)));
+                return Ok(relation(kind, vec![self.source(index, vnode)]));
             }
         }
         Err(info(Code::TableNotExist))

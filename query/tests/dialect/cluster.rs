@@ -1,0 +1,93 @@
+//! Two query engines in one process. Dnode 1 coordinates, and calls the gRPC service of dnode 2 without a socket.
+
+use std::sync::{Arc, LazyLock, Mutex};
+
+use async_trait::async_trait;
+use model::{DnodeId, Error, Result, VgroupId};
+use query::distributed::{Dnodes, WorkerConnection, WorkerService};
+use query::engine::{Engine, EngineSettings};
+use query::source::{RemoteVnode, VnodeSource};
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::watch;
+use tower::ServiceExt as _;
+
+pub(crate) const WORKER_THREAD: &str = "worker";
+
+/// Threads for workers, named [`WORKER_THREAD`].
+pub(crate) fn worker_threads() -> Runtime {
+    let mut builder = Builder::new_multi_thread();
+    builder.enable_time().worker_threads(1).thread_name(WORKER_THREAD).build().unwrap()
+}
+
+static THREADS: LazyLock<Runtime> = LazyLock::new(worker_threads);
+
+pub(crate) struct Cluster {
+    pub(crate) coordinator: Engine,
+    pub(crate) worker: Engine,
+    pub(crate) state: Arc<State>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// The vnodes of dnode 2, by vgroup.
+    vnodes: Mutex<Vec<Arc<dyn VnodeSource>>>,
+    /// What the read barrier fails with.
+    pub(crate) refusal: Mutex<Option<Error>>,
+    /// The node that the other one considers unreachable.
+    pub(crate) lost: watch::Sender<Option<DnodeId>>,
+}
+
+impl Cluster {
+    pub(crate) fn new() -> Self {
+        Self::with_worker(1 << 28, &THREADS)
+    }
+
+    pub(crate) fn with_worker(memory_bytes: usize, threads: &Runtime) -> Self {
+        let state = Arc::new(State::default());
+        let engine = |id, memory_bytes, service| {
+            let node = Node { id: DnodeId(id), state: Arc::clone(&state), service };
+            Engine::new(&EngineSettings { parallelism: 2, memory_bytes }).unwrap().in_cluster(Arc::new(node))
+        };
+        let worker = engine(2, memory_bytes, None);
+        let coordinator = engine(1, 1 << 28, worker.worker_service(threads.handle().clone()));
+        Self { coordinator, worker, state }
+    }
+
+    /// Moves `vnode` to dnode 2.
+    pub(crate) fn host(&self, vnode: Arc<dyn VnodeSource>) -> Arc<dyn VnodeSource> {
+        let mut vnodes = self.state.vnodes.lock().unwrap();
+        let vgroup = VgroupId(u32::try_from(vnodes.len()).unwrap());
+        vnodes.push(vnode);
+        Arc::new(RemoteVnode { vgroup, dnode: DnodeId(2) })
+    }
+}
+
+#[derive(Debug)]
+struct Node {
+    id: DnodeId,
+    state: Arc<State>,
+    service: Option<WorkerService>,
+}
+
+#[async_trait]
+impl Dnodes for Node {
+    fn id(&self) -> DnodeId {
+        self.id
+    }
+
+    fn connection(&self, dnode: DnodeId) -> Result<WorkerConnection> {
+        assert_eq!(dnode, DnodeId(2));
+        Ok(WorkerConnection::new(self.service.clone().unwrap().map_err(|never| match never {})))
+    }
+
+    async fn lost(&self, dnode: DnodeId) {
+        self.state.lost.subscribe().wait_for(|lost| *lost == Some(dnode)).await.unwrap();
+    }
+
+    async fn open(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeSource>> {
+        match self.state.refusal.lock().unwrap().clone() {
+            Some(error) => Err(error),
+            None => Ok(Arc::clone(&self.state.vnodes.lock().unwrap()[vgroup.0 as usize])),
+        }
+    }
+}
