@@ -25,8 +25,16 @@ pub(crate) struct Channels {
 pub(crate) struct Lease(Arc<Channel>);
 
 impl Channels {
-    pub(crate) fn new(endpoint: Endpoint, first: Channel) -> Self {
-        Self { endpoint, open: Mutex::new(vec![Arc::new(first)]) }
+    pub(crate) fn new(endpoint: Endpoint) -> Self {
+        Self { endpoint, open: Mutex::default() }
+    }
+
+    pub(crate) fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    pub(crate) fn add(&self, channel: Channel) {
+        self.open.lock().push(Arc::new(channel));
     }
 
     pub(crate) fn lease(&self) -> Lease {
@@ -55,7 +63,7 @@ mod tests {
     async fn leases_spread_over_channels_and_are_returned() {
         // Lazy, and never called: nothing is dialled.
         let endpoint = Endpoint::from_static("http://127.0.0.1:0");
-        let channels = Channels::new(endpoint.clone(), endpoint.connect_lazy());
+        let channels = Channels::new(endpoint);
         for _ in 0..2 {
             let _held: Vec<_> = (0..130).map(|_| channels.lease()).collect();
             let leases: Vec<_> =

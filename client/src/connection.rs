@@ -1,4 +1,4 @@
-//! An authenticated connection to one server that reconnects automatically.
+//! An authenticated connection to a server or a cluster that reconnects automatically.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,27 +6,28 @@ use std::sync::Arc;
 use model::{Code, Error, Result, TimeUnit, Zone};
 use parking_lot::Mutex;
 use proto::v1;
-use proto::v1::session_client::SessionClient;
-use proto::v1::sql_client::SqlClient;
-use proto::v1::subscription_client::SubscriptionClient;
-use proto::v1::writer_client::WriterClient;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::Channel;
-use tonic::{Request, Status};
+use tokio::time::Instant;
+use tonic::Status;
 
-use crate::channels::{Channels, Lease};
-use crate::endpoint;
+use crate::failure::{Failure, Repeat};
+use crate::node::{Node, Session};
+use crate::nodes::Nodes;
 use crate::options::ConnectOptions;
-use crate::retry::is_server_gone;
-use crate::sql::QueryResult;
+use crate::retry::{is_server_gone, is_transient};
+use crate::sql::{Answer, QueryResult};
 
-/// A session with one server. Clones share the login, the current database and the TCP connections.
+/// A session with a server or a cluster. Clones share the login, the current database and the TCP connections.
 ///
 /// An unread result buffers up to 8 MiB and delays no other call. Up to 64 concurrent calls share a TCP connection.
 ///
-/// It reconnects after a lost connection and logs in again when its session ends. A call that never reached the server
-/// is retried according to [`ConnectOptions::retry`]. A call that may have reached it is retried only if it is
+/// It reconnects after a lost connection and logs in again when its session ends. A call that was certainly not executed
+/// is retried according to [`ConnectOptions::retry`]. A call that may have been executed is retried only if it is
 /// idempotent; otherwise the error says that the outcome is unknown.
+///
+/// # Failover
+/// With several addresses in [`ConnectOptions::host`], calls go to the first node that answers. They move to another
+/// when that node is unreachable, is stopping, is cut off from its cluster, or has been silent for about two seconds.
+/// Writers send to each vgroup's leader where they can reach it. With one address, no other node is contacted.
 #[derive(Clone)]
 pub struct Connection {
     inner: Arc<Inner>,
@@ -34,12 +35,8 @@ pub struct Connection {
 
 struct Inner {
     options: ConnectOptions,
-    channels: Channels,
-    token: Mutex<Option<MetadataValue<Ascii>>>,
-    /// Held while logging in, so that many calls that find the token stale log in once.
-    login: tokio::sync::Mutex<()>,
+    nodes: Nodes,
     database: Mutex<String>,
-    server_version: Mutex<String>,
 }
 
 impl fmt::Debug for Connection {
@@ -48,50 +45,8 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// What a call needs: the channel and the token.
-#[derive(Clone)]
-pub(crate) struct Session {
-    pub(crate) lease: Lease,
-    token: MetadataValue<Ascii>,
-}
-
-impl Session {
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
-        let mut request = Request::new(message);
-        request.metadata_mut().insert("authorization", self.token.clone());
-        request
-    }
-
-    pub(crate) fn sql(&self) -> SqlClient<Channel> {
-        SqlClient::new(self.lease.channel())
-            .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
-    }
-
-    pub(crate) fn writer(&self) -> WriterClient<Channel> {
-        WriterClient::new(self.lease.channel())
-            .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
-    }
-
-    pub(crate) fn subscription(&self) -> SubscriptionClient<Channel> {
-        SubscriptionClient::new(self.lease.channel())
-            .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
-    }
-}
-
-/// What a failed call allows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Repeat {
-    /// Doing it twice is as good as once.
-    Always,
-    /// Only when it surely was not done.
-    IfNotSent,
-}
-
 impl Connection {
-    /// Connects and logs in, without retries.
+    /// Connects and logs in. Each address is tried once, in order.
     ///
     /// # Errors
     /// [`Code::Unreachable`] if no server answers or TLS fails, [`Code::AuthFailure`] for wrong credentials,
@@ -100,77 +55,49 @@ impl Connection {
         if !options.zone.is_empty() && Zone::parse(&options.zone).is_none() {
             return Err(Error::with(Code::InvalidParameters, format!("zone={}", options.zone)));
         }
-        let channels = endpoint::connect(&options).await?;
-        let connection = Self {
-            inner: Arc::new(Inner {
-                channels,
-                token: Mutex::new(None),
-                login: tokio::sync::Mutex::new(()),
-                database: Mutex::new(options.database.clone()),
-                server_version: Mutex::new(String::new()),
-                options,
-            }),
-        };
-        // Every error of ours has details: without them the login broke on its way, or something else answered it.
-        match connection.session().await {
-            Ok(_) => Ok(connection),
-            Err(status) if status.details().is_empty() => {
-                Err(endpoint::no_answer(connection.options()).await.caused_by(status))
-            }
-            Err(status) => Err(proto::status::from_status(&status)),
-        }
+        let nodes = Nodes::connect(&options).await?;
+        let database = Mutex::new(options.database.clone());
+        Ok(Self { inner: Arc::new(Inner { options, nodes, database }) })
     }
 
-    /// Ends the session on the server, for all clones of this connection. Results that the server is still sending fail.
+    /// Ends the session on every node, for all clones of this connection. Results that are still being sent fail.
     /// A later call, a writer with pending rows or an open consumer logs in again.
     ///
     /// # Errors
     /// [`Code::Unreachable`], without retries. The session then ends at the server's idle timeout.
     pub async fn log_out(&self) -> Result<()> {
-        let Some(token) = self.inner.token.lock().take() else { return Ok(()) };
-        let session = Session { lease: self.inner.channels.lease(), token };
-        let request = session.request(v1::LogoutRequest {});
-        let Err(status) = SessionClient::new(session.lease.channel()).logout(request).await else {
-            return Ok(());
-        };
-        let error = proto::status::from_status(&status);
-        // The session has already ended, or the server is of a release without logout.
-        if error.code() == Code::AuthFailure || status.code() == tonic::Code::Unimplemented {
-            Ok(())
-        } else {
-            Err(error)
-        }
+        self.inner.nodes.log_out().await
     }
 
     /// Runs one statement and streams its result. Dropping the result or this future cancels the statement.
     ///
     /// # Errors
-    /// The server's error for the statement. [`Code::Unreachable`] if the connection is lost, or [`Code::ShuttingDown`]
-    /// if the server is stopping. In those two cases a read-only statement has already been retried, and any other
-    /// statement may or may not have been executed.
+    /// The server's error for the statement. [`Code::Unreachable`] if the connection is lost, [`Code::ShuttingDown`] if
+    /// the server is stopping, or [`Code::OutcomeUnknown`] if a leader was lost. In those cases a read-only statement has
+    /// already been retried, and any other statement may or may not have been executed.
     pub async fn sql(&self, sql: &str) -> Result<QueryResult> {
         if sql.len() > model::limits::STATEMENT_BYTES_MAX {
             return Err(model::limits::statement_too_long());
         }
-        let repeat = if only_reads(sql) { Repeat::Always } else { Repeat::IfNotSent };
         let request = v1::ExecuteRequest {
             sql: sql.to_owned(),
             database: self.database(),
             zone: self.inner.options.zone.clone(),
         };
-        let result = self
-            .call(repeat, |session| {
-                let (request, connection) = (session.request(request.clone()), self.clone());
-                async move {
-                    let stream = session.sql().execute(request).await?.into_inner();
-                    QueryResult::open(stream, session.lease, connection).await
-                }
-            })
-            .await;
-        match repeat {
-            Repeat::Always => result,
-            Repeat::IfNotSent => result.map_err(of_unknown_fate),
-        }
+        let repeat = if only_reads(sql) { Repeat::Always } else { Repeat::IfNotExecuted };
+        let answer = self.execute(&request, repeat).await?;
+        Ok(QueryResult::new(answer, self.clone(), (repeat == Repeat::Always).then_some(request)))
+    }
+
+    pub(crate) async fn execute(&self, request: &v1::ExecuteRequest, repeat: Repeat) -> Result<Answer> {
+        self.call(repeat, |session| {
+            let (request, connection) = (session.request(request.clone()), self.clone());
+            async move {
+                let stream = session.sql().execute(request).await?.into_inner();
+                Answer::open(stream, session, &connection).await
+            }
+        })
+        .await
     }
 
     /// Writes InfluxDB line protocol to the current database and returns the number of rows written. `unit` is the
@@ -193,11 +120,11 @@ impl Connection {
             lines: lines.to_owned(),
             unit: unit.letter().to_string(),
         };
-        let written = self.call(Repeat::IfNotSent, |session| {
+        let written = self.call(Repeat::IfNotExecuted, |session| {
             let request = session.request(request.clone());
             async move { Ok(session.writer().write_lines(request).await?.into_inner().affected_rows) }
         });
-        written.await.map_err(of_unknown_fate)
+        written.await
     }
 
     /// Makes one round trip to the server.
@@ -207,7 +134,7 @@ impl Connection {
     pub async fn ping(&self) -> Result<()> {
         self.call(Repeat::Always, |session| async move {
             let request = session.request(v1::PingRequest::default());
-            SessionClient::new(session.lease.channel()).ping(request).await.map(drop)
+            session.session().ping(request).await.map(drop)
         })
         .await
     }
@@ -238,7 +165,7 @@ impl Connection {
     /// Version of the server at the last login.
     #[must_use]
     pub fn server_version(&self) -> String {
-        self.inner.server_version.lock().clone()
+        self.inner.nodes.server_version()
     }
 
     /// Returns the options that the connection was opened with.
@@ -247,96 +174,81 @@ impl Connection {
         &self.inner.options
     }
 
-    /// Runs `call` with a valid login, again after a fresh one where the server no longer knows it, and again while the
-    /// server cannot be reached and `repeat` allows.
+    pub(crate) fn nodes(&self) -> &Nodes {
+        &self.inner.nodes
+    }
+
+    /// Runs `call`, and retries transient failures as far as `repeat` and the retry policy allow.
     pub(crate) async fn call<T, F, Fut>(&self, repeat: Repeat, call: F) -> Result<T>
     where
         F: Fn(Session) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
     {
-        let mut failed = 0;
+        let retry = &self.inner.options.retry;
+        let mut failed = 0_u32;
         loop {
-            let status = match self.once(&call).await {
+            let started = Instant::now();
+            let failure = match self.once(repeat, &call).await {
                 Ok(done) => return Ok(done),
-                Err(status) => status,
+                Err(failure) => failure,
             };
-            let error = proto::status::from_status(&status);
-            let again = is_server_gone(&error) && (repeat == Repeat::Always || was_not_sent(&status));
-            failed += 1;
-            match self.inner.options.retry.pause_after(failed) {
-                Some(pause) if again => tokio::time::sleep(pause).await,
-                _ => return Err(error),
+            failed = failed.saturating_add(retry.cost(&failure.error, started.elapsed()));
+            match retry.pause_after(failed) {
+                Some(pause) if failure.allows(repeat) => tokio::time::sleep(pause).await,
+                _ => return Err(failure.into_error(repeat)),
             }
         }
     }
 
-    /// One attempt, two where the first finds its login forgotten.
-    pub(crate) async fn once<T, F, Fut>(&self, call: &F) -> Result<T, Status>
+    /// One attempt. While nodes turn out to be gone and `repeat` allows, it goes on to the next address without a pause.
+    pub(crate) async fn once<T, F, Fut>(&self, repeat: Repeat, call: &F) -> Result<T, Failure>
     where
         F: Fn(Session) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
     {
-        let session = self.session().await?;
-        let token = session.token.clone();
-        match call(session).await {
-            Err(status) if proto::status::from_status(&status).code() == Code::AuthFailure => {
-                self.forget(&token);
-                call(self.session().await?).await
+        let mut untried = self.nodes().len();
+        loop {
+            let node = self.nodes().current();
+            let failure = match self.once_at(&node, repeat, call).await {
+                Ok(done) => return Ok(done),
+                Err(failure) => failure,
+            };
+            if is_transient(&failure.error) {
+                self.nodes().leave(&node);
             }
-            other => other,
+            untried = untried.saturating_sub(1);
+            if untried == 0 || !is_server_gone(&failure.error) || !failure.allows(repeat) {
+                return Err(failure);
+            }
         }
     }
 
-    fn forget(&self, stale: &MetadataValue<Ascii>) {
-        let mut token = self.inner.token.lock();
-        if token.as_ref() == Some(stale) {
-            *token = None;
+    /// Runs `call` at `node`, and once more after a new login if the session has ended.
+    pub(crate) async fn once_at<T, F, Fut>(
+        &self,
+        node: &Arc<Node>,
+        repeat: Repeat,
+        call: &F,
+    ) -> Result<T, Failure>
+    where
+        F: Fn(Session) -> Fut,
+        Fut: Future<Output = Result<T, Status>>,
+    {
+        let mut is_first = true;
+        loop {
+            let session = self.nodes().guard(node, Repeat::Always, node.session()).await;
+            let session = session.map_err(|status| Failure::not_executed(&status))?;
+            let token = session.token.clone();
+            let failure = match self.nodes().guard(node, repeat, call(session)).await {
+                Ok(done) => return Ok(done),
+                Err(status) => Failure::of(&status),
+            };
+            if failure.error.code() != Code::AuthFailure || !std::mem::take(&mut is_first) {
+                return Err(failure);
+            }
+            node.forget(&token);
         }
     }
-
-    pub(crate) async fn session(&self) -> Result<Session, Status> {
-        let lease = self.inner.channels.lease();
-        let known = || self.inner.token.lock().clone();
-        if let Some(token) = known() {
-            return Ok(Session { lease, token });
-        }
-        let _one_at_a_time = self.inner.login.lock().await;
-        if let Some(token) = known() {
-            return Ok(Session { lease, token });
-        }
-        let options = &self.inner.options;
-        let request = v1::LoginRequest {
-            user: if options.uses_token() { String::new() } else { options.user.clone() },
-            password: options.password.clone(),
-            replicates: options.replicates,
-        };
-        let login = SessionClient::new(lease.channel()).login(request).await?.into_inner();
-        let token: MetadataValue<Ascii> = format!("Bearer {}", login.token)
-            .parse()
-            .map_err(|_| Status::internal("the session token is not a valid header value"))?;
-        *self.inner.server_version.lock() = login.server_version;
-        *self.inner.token.lock() = Some(token.clone());
-        Ok(Session { lease, token })
-    }
-}
-
-/// Whether the request never left: there was no connection to send it on.
-fn was_not_sent(status: &Status) -> bool {
-    let mut source = std::error::Error::source(status);
-    while let Some(error) = source {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        source = error.source();
-    }
-    false
-}
-
-fn of_unknown_fate(error: Error) -> Error {
-    if !is_server_gone(&error) {
-        return error;
-    }
-    error.hint("the statement may or may not have been executed: check before retrying it")
 }
 
 /// Whether the statement changes nothing, by its first word.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use model::{Code, Error, Result};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 
-use crate::channels::{CONNECTION_WINDOW_BYTES, Channels, STREAM_WINDOW_BYTES};
+use crate::channels::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
 use crate::options::{Address, ConnectOptions};
 use crate::tls;
 
@@ -20,17 +20,20 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const TLS_ALERT: u8 = 0x15;
 
+/// The endpoint of the single address in `options`, with its TLS settings.
+pub fn endpoint_for(options: &ConnectOptions) -> Result<Endpoint> {
+    let endpoint = endpoint(options)?;
+    let Address { is_tls: true, ca_file, .. } = options.address() else { return Ok(endpoint) };
+    let name = host_and_port(&endpoint).0.split('%').next().unwrap_or_default().to_owned();
+    tls::configure(endpoint, &name, ca_file, options.connect_timeout)
+}
+
 /// Connects eagerly, so that a wrong address fails here. Channels reconnect by themselves later.
-pub(crate) async fn connect(options: &ConnectOptions) -> Result<Channels> {
-    let mut endpoint = endpoint(options)?;
-    if let Address { is_tls: true, ca_file, .. } = options.address() {
-        let name = host_and_port(&endpoint).0.split('%').next().unwrap_or_default().to_owned();
-        endpoint = tls::configure(endpoint, &name, ca_file, options.connect_timeout)?;
-    }
+pub(crate) async fn connect(endpoint: &Endpoint, options: &ConnectOptions) -> Result<Channel> {
     match endpoint.connect().await {
-        Ok(channel) => Ok(Channels::new(endpoint, channel)),
+        Ok(channel) => Ok(channel),
         Err(error) => {
-            let (why, hint) = unreachable(&endpoint, &error).await;
+            let (why, hint) = unreachable(endpoint, &error).await;
             Err(Error::with(Code::Unreachable, format!("host={}: {why}", options.host))
                 .hint(hint)
                 .caused_by(error))
@@ -95,7 +98,7 @@ async fn unreachable(endpoint: &Endpoint, error: &tonic::transport::Error) -> (S
 fn endpoint(options: &ConnectOptions) -> Result<Endpoint> {
     let wrong = || {
         Error::with(Code::InvalidParameters, format!("host={}", options.host))
-            .hint("write HOST:PORT, such as 127.0.0.1:6030 or [::1]:6030, or https://HOST:PORT for TLS")
+            .hint("write HOST:PORT, such as 127.0.0.1:6030 or [::1]:6030, or https://HOST:PORT for TLS; separate several with commas")
     };
     let Address { is_tls, authority, .. } = options.address();
     if authority.contains("://") || authority.contains('?') {

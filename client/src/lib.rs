@@ -28,6 +28,9 @@ mod connection;
 mod consumer;
 mod decode;
 mod endpoint;
+mod failure;
+mod node;
+mod nodes;
 mod options;
 #[doc(hidden)]
 pub mod pem;
@@ -46,6 +49,8 @@ pub use consumer::{
     Message, MessageKind, Messages, OfflineVgroup, Skipped, VgroupAssignment,
 };
 pub use decode::Column;
+#[doc(hidden)]
+pub use endpoint::endpoint_for;
 pub use model::{Code, DataType, Decimal, Error, Precision, Result, TimeUnit, Value};
 pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;

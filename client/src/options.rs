@@ -20,6 +20,9 @@ pub struct ConnectOptions {
     ///
     /// `https://host:port` uses TLS with the system's root certificates, and `https://host:port?ca=FILE` with those of
     /// a PEM file. The path is taken literally.
+    ///
+    /// Several nodes of one cluster are separated by commas: `a:6030,b:6030` or `https://a,b,c?ca=FILE`. The connection
+    /// then [fails over](crate::Connection#failover) between them.
     pub host: String,
     /// User name.
     pub user: String,
@@ -63,6 +66,11 @@ impl ConnectOptions {
     pub(crate) fn address(&self) -> Address<'_> {
         Address::parse(&self.host)
     }
+
+    /// These options for one node. The TLS settings stay the same.
+    pub(crate) fn at(&self, authority: &str) -> Self {
+        Self { host: Address { authority, ..self.address() }.to_string(), ..self.clone() }
+    }
 }
 
 impl Default for ConnectOptions {
@@ -96,7 +104,7 @@ impl fmt::Debug for ConnectOptions {
 #[derive(Clone, Copy)]
 pub(crate) struct Address<'a> {
     pub is_tls: bool,
-    /// The host and an optional port.
+    /// The host and an optional port, or several separated by commas.
     pub authority: &'a str,
     pub ca_file: Option<&'a str>,
 }
@@ -108,6 +116,14 @@ impl<'a> Address<'a> {
         };
         let (authority, ca_file) = rest.split_once(CA_PARAMETER).unzip();
         Self { is_tls: true, authority: authority.unwrap_or(rest).trim_end_matches('/'), ca_file }
+    }
+
+    /// The host and optional port of each node. In a TLS list, each may repeat the scheme.
+    pub(crate) fn authorities(self) -> impl Iterator<Item = &'a str> {
+        self.authority.split(',').map(str::trim).map(move |one| match self.is_tls {
+            true => one.strip_prefix(TLS_SCHEME).unwrap_or(one).trim_end_matches('/'),
+            false => one,
+        })
     }
 }
 
@@ -121,6 +137,20 @@ impl fmt::Display for Address<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_address_of_a_list_has_the_same_tls_settings() {
+        let hosts = |options: ConnectOptions| -> Vec<String> {
+            options.address().authorities().map(|one| options.at(one).host).collect()
+        };
+        let list = |host: &str| ConnectOptions { host: host.into(), ..ConnectOptions::default() };
+        assert_eq!(hosts(list("a:1, [::1]:2,c")), ["a:1", "[::1]:2", "c"]);
+        assert_eq!(hosts(list("https://a/,https://b,c")), ["https://a", "https://b", "https://c"]);
+        assert_eq!(
+            hosts(list("a,b").with_tls_ca("x,y.pem")),
+            ["https://a?ca=x,y.pem", "https://b?ca=x,y.pem"]
+        );
+    }
 
     #[test]
     fn a_password_is_not_shown() {

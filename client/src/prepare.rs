@@ -5,8 +5,9 @@ use model::{Code, ColumnId, Error, Result, Value};
 use proto::v1;
 use proto::v1::parameter::Meaning;
 
-use crate::connection::{Connection, Repeat};
+use crate::connection::Connection;
 use crate::decode::Column;
+use crate::failure::Repeat;
 use crate::row::value_at;
 use crate::writer::{Batch, Table, Writer};
 

@@ -40,6 +40,14 @@ impl RetryPolicy {
         let doubled = self.pause_first.saturating_mul(1_u32 << failed.saturating_sub(1).min(16));
         doubled.min(self.pause_max)
     }
+
+    /// How many attempts a failure uses up. A node looks for a leader for several seconds before it gives up, and that
+    /// time counts like the pauses it replaces. Otherwise a vgroup without a quorum would block a call for minutes.
+    pub(crate) fn cost(&self, error: &Error, took: Duration) -> u32 {
+        let waited = if has_no_leader(error) { took.as_nanos() } else { 0 };
+        let pauses = waited.checked_div(self.pause_max.as_nanos()).unwrap_or(0);
+        u32::try_from(pauses).unwrap_or(u32::MAX).saturating_add(1)
+    }
 }
 
 /// Whether the server is unreachable or shutting down, and so may be back soon.
@@ -47,9 +55,29 @@ pub(crate) fn is_server_gone(error: &Error) -> bool {
     matches!(error.code(), Code::Unreachable | Code::ShuttingDown)
 }
 
+/// Whether the node answered, but found no leader or lost it during the request.
+fn has_no_leader(error: &Error) -> bool {
+    matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown)
+}
+
+/// Whether an idempotent request may succeed at another node, or after a restart or an election.
+pub(crate) fn is_transient(error: &Error) -> bool {
+    is_server_gone(error) || has_no_leader(error)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn waiting_for_a_leader_uses_up_attempts() {
+        let cost =
+            |code, seconds| RetryPolicy::default().cost(&Error::of(code), Duration::from_secs(seconds));
+        assert_eq!(
+            [cost(Code::NotLeader, 0), cost(Code::NotLeader, 10), cost(Code::Unreachable, 10)],
+            [1, 6, 1]
+        );
+    }
 
     #[test]
     fn pauses_double_up_to_the_longest_and_end() {

@@ -8,11 +8,14 @@ use arrow_schema::SchemaRef;
 use model::{Code, Error, Result};
 use proto::v1;
 use proto::v1::execute_response::Part;
+use tokio::time::Instant;
 use tonic::Streaming;
 
-use crate::channels::Lease;
 use crate::connection::Connection;
 use crate::decode::{Column, Layout};
+use crate::failure::{Repeat, error_of};
+use crate::node::Session;
+use crate::retry::is_transient;
 use crate::row::Rows;
 
 /// The server's summary of a completed statement.
@@ -30,57 +33,55 @@ pub struct Summary {
 }
 
 /// The streaming result of a statement. Dropping it before the end cancels the statement.
+///
+/// If its node fails before any row has been returned, a read-only statement is run again.
 pub struct QueryResult {
+    answer: Answer,
+    connection: Connection,
+    /// The statement, for as long as it may be run again.
+    request: Option<v1::ExecuteRequest>,
+    /// Attempts used up after the header had arrived.
+    failed: u32,
+}
+
+/// The response to one execution of a statement.
+pub(crate) struct Answer {
     stream: Streaming<v1::ExecuteResponse>,
     /// Held until the stream has ended.
-    lease: Option<Lease>,
-    connection: Connection,
+    session: Option<Session>,
     layout: Layout,
     summary: Option<Summary>,
+    opened: Instant,
 }
 
 impl fmt::Debug for QueryResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { layout, summary, .. } = self;
+        let Answer { layout, summary, .. } = &self.answer;
         f.debug_struct("QueryResult").field("columns", &layout.columns).field("summary", summary).finish()
     }
 }
 
 impl QueryResult {
-    /// Reads the header; of a statement without columns also the end, so that its error is the call's.
-    pub(crate) async fn open(
-        mut stream: Streaming<v1::ExecuteResponse>,
-        lease: Lease,
-        connection: Connection,
-    ) -> Result<Self, tonic::Status> {
-        let header = match stream.message().await?.and_then(|m| m.part) {
-            Some(Part::Header(header)) => header,
-            _ => return Err(refused(&Error::with(Code::InvalidMessage, "response has no header"))),
-        };
-        let layout = Layout::from_wire(header.columns).map_err(|e| refused(&e))?;
-        let mut result = Self { stream, lease: Some(lease), connection, layout, summary: None };
-        if !result.has_rows() {
-            while result.next_status().await?.is_some() {}
-        }
-        Ok(result)
+    pub(crate) fn new(answer: Answer, connection: Connection, request: Option<v1::ExecuteRequest>) -> Self {
+        Self { answer, connection, request, failed: 0 }
     }
 
     /// Returns the column names and types; empty if the statement has no result set.
     #[must_use]
     pub fn columns(&self) -> &[Column] {
-        &self.layout.columns
+        &self.answer.layout.columns
     }
 
     /// Arrow schema of the batches.
     #[must_use]
     pub fn schema(&self) -> SchemaRef {
-        SchemaRef::clone(&self.layout.schema)
+        SchemaRef::clone(&self.answer.layout.schema)
     }
 
     /// Whether the statement has a result set, even an empty one.
     #[must_use]
     pub fn has_rows(&self) -> bool {
-        !self.layout.columns.is_empty()
+        !self.columns().is_empty()
     }
 
     /// Returns the next batch, or `None` at the end. [`QueryResult::summary`] is available after that.
@@ -88,10 +89,92 @@ impl QueryResult {
     /// # Errors
     /// The statement failed or the connection was lost.
     pub async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
-        self.next_status().await.map_err(|status| proto::status::from_status(&status))
+        loop {
+            match self.receive().await {
+                Ok(batch) => {
+                    self.request = None;
+                    return Ok(batch);
+                }
+                Err(error) => self.restart(error).await?,
+            }
+        }
     }
 
-    async fn next_status(&mut self) -> Result<Option<RecordBatch>, tonic::Status> {
+    async fn receive(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(node) = self.answer.session.as_ref().map(Session::node) else { return Ok(None) };
+        let next = self.answer.next(&self.connection);
+        let next = self.connection.nodes().guard(&node, Repeat::Always, next).await;
+        next.map_err(|status| error_of(&status))
+    }
+
+    /// Runs the statement again if that is safe and may help. Otherwise returns `error`.
+    async fn restart(&mut self, error: Error) -> Result<()> {
+        let Some(request) = self.request.as_ref().filter(|_| is_transient(&error)) else { return Err(error) };
+        let retry = &self.connection.options().retry;
+        self.failed = self.failed.saturating_add(retry.cost(&error, self.answer.opened.elapsed()));
+        let Some(pause) = retry.pause_after(self.failed) else { return Err(error) };
+        tokio::time::sleep(pause).await;
+        let answer = self.connection.execute(request, Repeat::Always).await?;
+        // The caller may already have read the columns.
+        if answer.layout.columns != self.answer.layout.columns {
+            return Err(error);
+        }
+        self.answer = answer;
+        Ok(())
+    }
+
+    /// Collects the remaining rows in memory.
+    ///
+    /// # Errors
+    /// The statement failed or the connection was lost.
+    pub async fn rows(mut self) -> Result<Rows> {
+        let mut batches = Vec::new();
+        loop {
+            match self.receive().await {
+                Ok(Some(batch)) => batches.push(batch),
+                Ok(None) => return Ok(Rows { columns: self.answer.layout.columns, batches }),
+                Err(error) => {
+                    self.restart(error).await?;
+                    batches.clear();
+                }
+            }
+        }
+    }
+
+    /// Returns the summary, or `None` until the result has been read to the end.
+    #[must_use]
+    pub fn summary(&self) -> Option<&Summary> {
+        self.answer.summary.as_ref()
+    }
+
+    /// Returns the number of rows written or deleted, or 0 if the statement does not report one.
+    #[must_use]
+    pub fn affected_rows(&self) -> u64 {
+        self.answer.summary.as_ref().and_then(|s| s.affected_rows).unwrap_or(0)
+    }
+}
+
+impl Answer {
+    /// Reads the header; of a statement without columns also the end, so that its error is the call's.
+    pub(crate) async fn open(
+        mut stream: Streaming<v1::ExecuteResponse>,
+        session: Session,
+        connection: &Connection,
+    ) -> Result<Self, tonic::Status> {
+        let header = match stream.message().await?.and_then(|m| m.part) {
+            Some(Part::Header(header)) => header,
+            _ => return Err(refused(&Error::with(Code::InvalidMessage, "response has no header"))),
+        };
+        let layout = Layout::from_wire(header.columns).map_err(|e| refused(&e))?;
+        let mut answer =
+            Self { stream, session: Some(session), layout, summary: None, opened: Instant::now() };
+        if answer.layout.columns.is_empty() {
+            while answer.next(connection).await?.is_some() {}
+        }
+        Ok(answer)
+    }
+
+    async fn next(&mut self, connection: &Connection) -> Result<Option<RecordBatch>, tonic::Status> {
         if self.summary.is_some() {
             return Ok(None);
         }
@@ -99,7 +182,7 @@ impl QueryResult {
             Some(Part::Batch(batch)) => self.layout.batch(&batch.frame).map(Some).map_err(|e| refused(&e)),
             Some(Part::End(end)) => {
                 if !end.database.is_empty() {
-                    self.connection.set_database(end.database);
+                    connection.set_database(end.database);
                 }
                 self.summary = Some(Summary {
                     rows: end.rows,
@@ -110,37 +193,13 @@ impl QueryResult {
                 // On to the end of the stream: one that is dropped before is reset, and a connection ends when that has
                 // happened a thousand times. What is said has been said, whatever comes of it.
                 let _ = self.stream.message().await;
-                self.lease = None;
+                self.session = None;
                 Ok(None)
             }
             Some(Part::Header(_)) => Err(refused(&Error::with(Code::InvalidMessage, "duplicate header"))),
             // A stream that just stops has lost its server; rows may be missing.
             None => Err(refused(&Error::with(Code::Unreachable, "the response ended early"))),
         }
-    }
-
-    /// Collects the remaining rows in memory.
-    ///
-    /// # Errors
-    /// The statement failed or the connection was lost.
-    pub async fn rows(mut self) -> Result<Rows> {
-        let mut batches = Vec::new();
-        while let Some(batch) = self.next_batch().await? {
-            batches.push(batch);
-        }
-        Ok(Rows { columns: self.layout.columns, batches })
-    }
-
-    /// Returns the summary, or `None` until the result has been read to the end.
-    #[must_use]
-    pub fn summary(&self) -> Option<&Summary> {
-        self.summary.as_ref()
-    }
-
-    /// Returns the number of rows written or deleted, or 0 if the statement does not report one.
-    #[must_use]
-    pub fn affected_rows(&self) -> u64 {
-        self.summary.as_ref().and_then(|s| s.affected_rows).unwrap_or(0)
     }
 }
 

@@ -280,6 +280,7 @@ impl Writer for Fake {
             schema_version: 1,
             columns: vec![column(1, "ts", 9), column(2, "v", 4)],
             tags: vec![],
+            leaders: vec![],
         }))
     }
 
@@ -300,7 +301,7 @@ impl Writer for Fake {
             if disk.refuse > 0 {
                 disk.refuse -= 1;
                 let error = Some(proto::status::to_detail(&client::Error::of(Code::Overloaded)));
-                return Ok(v1::WriteResponse { id, affected_rows: 0, error });
+                return Ok(v1::WriteResponse { id, affected_rows: 0, error, leader: None });
             }
             let mut affected_rows = 0;
             for (vgroup, block) in blocks {
@@ -317,7 +318,7 @@ impl Writer for Fake {
                 disk.lose -= 1;
                 return Err(Status::unavailable("broken"));
             }
-            Ok(v1::WriteResponse { id, affected_rows, error: None })
+            Ok(v1::WriteResponse { id, affected_rows, error: None, leader: None })
         });
         Ok(Response::new(answers.boxed()))
     }

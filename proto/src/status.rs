@@ -3,9 +3,12 @@
 use bytes::Bytes;
 use model::{Code, Error, ErrorKind, Place};
 use prost::Message as _;
+use tonic::metadata::MetadataValue;
 use tonic::{Code as GrpcCode, Status};
 
 use crate::v1::ErrorDetail;
+
+const NOT_EXECUTED: &str = "tidemark-not-executed";
 
 /// The gRPC code that proxies and foreign clients understand best.
 const fn grpc_code(kind: ErrorKind) -> GrpcCode {
@@ -56,6 +59,20 @@ pub fn from_detail(detail: ErrorDetail) -> Error {
 pub fn to_status(error: &Error) -> Status {
     let details = Bytes::from(to_detail(error).encode_to_vec());
     Status::with_details(grpc_code(error.code().kind()), model::truncate::message(error.to_string()), details)
+}
+
+/// The status of a call that was refused before it changed anything, so that a client can send it to another node.
+#[must_use]
+pub fn not_executed(error: &Error) -> Status {
+    let mut status = to_status(error);
+    status.metadata_mut().insert(NOT_EXECUTED, MetadataValue::from_static("true"));
+    status
+}
+
+/// Whether the status was made by [`not_executed`].
+#[must_use]
+pub fn is_not_executed(status: &Status) -> bool {
+    status.metadata().contains_key(NOT_EXECUTED)
 }
 
 /// The error back from a call's status; a status of the transport's own is a connection error, where it says so, else

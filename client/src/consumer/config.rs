@@ -293,15 +293,25 @@ impl ConsumerConfig {
         self.enable_auto_commit && !self.enable_replay
     }
 
+    /// `host` may be a list, whose entries may have their own ports. `port` replaces the port of every entry.
     fn set_host(&mut self, host: Option<&str>, port: Option<&str>) -> Result<(), Range> {
+        fn split(authority: &str) -> (&str, Option<&str>) {
+            match authority.trim().rsplit_once(':') {
+                Some((host, port)) if port.bytes().all(|b| b.is_ascii_digit()) && !host.ends_with(':') => {
+                    (host, Some(port))
+                }
+                _ => (authority.trim(), None),
+            }
+        }
         let address = self.connect.address();
-        let (old_host, old_port) = match address.authority.rsplit_once(':') {
-            Some((host, port)) if port.bytes().all(|b| b.is_ascii_digit()) => (host, port),
-            _ => (address.authority, "6030"),
-        };
-        let port = port.unwrap_or(old_port);
-        int(port, 1, 65_535, "1 to 65535")?;
-        let authority = &format!("{}:{port}", host.unwrap_or(old_host));
+        let old_port = address.authorities().next().and_then(|first| split(first).1).unwrap_or("6030");
+        let mut entries = Vec::new();
+        for (host, own_port) in host.unwrap_or(address.authority).split(',').map(split) {
+            let port = port.or(own_port).unwrap_or(old_port);
+            int(port, 1, 65_535, "1 to 65535")?;
+            entries.push(format!("{host}:{port}"));
+        }
+        let authority = &entries.join(",");
         self.connect.host = Address { authority, ..address }.to_string();
         Ok(())
     }
@@ -451,6 +461,10 @@ mod tests {
         config.set("td.connect.port", "7000").unwrap();
         config.set("td.connect.ip", "other").unwrap();
         assert_eq!(config.connect.host, "other:7000");
+        config.set("td.connect.ip", "a, b:7001").unwrap();
+        assert_eq!(config.connect.host, "a:7000,b:7001");
+        config.set("td.connect.port", "7002").unwrap();
+        assert_eq!(config.connect.host, "a:7002,b:7002");
     }
 
     #[test]

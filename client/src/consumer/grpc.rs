@@ -1,23 +1,46 @@
 //! The subscription service of a remote server.
 
+use std::sync::Arc;
+
+use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use futures::{StreamExt as _, TryStreamExt as _};
-use model::Result;
+use model::{Code, Error, Result};
 use parking_lot::Mutex;
-use proto::status::from_status;
+use proto::status::to_status;
 use proto::subscription::SubscriptionService;
 use proto::v1;
 use proto::v1::subscription_client::SubscriptionClient;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::connection::{Connection, Session};
+use crate::connection::Connection;
+use crate::failure::{Repeat, error_of};
+use crate::node::{Node, Session};
+use crate::retry::is_transient;
 
 #[derive(Debug)]
 pub(super) struct GrpcService(pub(super) Connection);
 
 impl GrpcService {
-    /// Sends `message`, and once more after a new login if the session has expired.
+    /// Sends `message` to the first node that takes it. All calls of this service are idempotent.
+    async fn call_at<M: Clone, T, F>(
+        &self,
+        message: M,
+        send: impl Fn(SubscriptionClient<Channel>, Request<M>) -> F,
+    ) -> Result<(Arc<Node>, T)>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let call = |session: Session| {
+            let response = send(session.subscription(), session.request(message.clone()));
+            async move {
+                let response = response.await?;
+                Ok((session.node(), response.into_inner()))
+            }
+        };
+        self.0.once(Repeat::Always, &call).await.map_err(|failure| failure.error)
+    }
+
     async fn call<M: Clone, T, F>(
         &self,
         message: M,
@@ -26,14 +49,24 @@ impl GrpcService {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let call = |session: Session| {
-            let response = send(session.subscription(), session.request(message.clone()));
-            async move {
-                let _lease = session;
-                response.await
+        self.call_at(message, send).await.map(|(_, response)| response)
+    }
+
+    /// The messages of a stream, which also fails if its node has to be abandoned.
+    fn guarded<T: Send + 'static>(
+        &self,
+        node: Arc<Node>,
+        stream: Streaming<T>,
+    ) -> BoxStream<'static, Result<T>> {
+        let next = |(connection, node, mut stream): (Connection, Arc<Node>, Streaming<T>)| async move {
+            let message = connection.nodes().guard(&node, Repeat::Always, stream.message()).await;
+            let message = message.map_err(|status| error_of(&status));
+            if message.as_ref().is_err_and(is_transient) {
+                connection.nodes().leave(&node);
             }
+            Some((message.transpose()?, (connection, node, stream)))
         };
-        self.0.once(&call).await.map(Response::into_inner).map_err(|status| from_status(&status))
+        futures::stream::unfold((self.0.clone(), node, stream), next).boxed()
     }
 }
 
@@ -53,9 +86,9 @@ impl SubscriptionService for GrpcService {
         &self,
         request: v1::WatchAssignmentRequest,
     ) -> Result<BoxStream<'static, Result<v1::Assignment>>> {
-        let stream =
-            self.call(request, |mut client, request| async move { client.watch_assignment(request).await });
-        stream.await.map(with_errors)
+        let stream = self
+            .call_at(request, |mut client, request| async move { client.watch_assignment(request).await });
+        stream.await.map(|(node, stream)| self.guarded(node, stream))
     }
 
     async fn consume(
@@ -63,8 +96,8 @@ impl SubscriptionService for GrpcService {
         requests: BoxStream<'static, v1::ConsumeRequest>,
     ) -> Result<BoxStream<'static, Result<v1::ConsumeResponse>>> {
         let requests = Mutex::new(Some(requests));
-        let stream = self.call((), |client, request| open(client, request, requests.lock().take()));
-        stream.await.map(with_errors)
+        let stream = self.call_at((), |client, request| open(client, request, requests.lock().take()));
+        stream.await.map(|(node, stream)| self.guarded(node, stream))
     }
 
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {
@@ -86,10 +119,8 @@ async fn open(
     request: Request<()>,
     requests: Option<BoxStream<'static, v1::ConsumeRequest>>,
 ) -> Result<Response<Streaming<v1::ConsumeResponse>>, Status> {
-    let requests = requests.ok_or_else(|| Status::unavailable("the session expired"))?;
+    let requests = requests.ok_or_else(|| {
+        to_status(&Error::text(Code::Terminated, "the session ended while the stream was opening"))
+    })?;
     futures::FutureExt::boxed(client.consume(request.map(|()| requests))).await
-}
-
-fn with_errors<T: 'static>(stream: Streaming<T>) -> BoxStream<'static, Result<T>> {
-    stream.map_err(|status| from_status(&status)).boxed()
 }

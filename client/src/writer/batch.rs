@@ -98,7 +98,7 @@ impl Batch {
 
     fn name(&mut self, place: Option<u32>, name: &str, create_tags: Option<Vec<Value>>) -> Result<Table> {
         let tables = Arc::make_mut(&mut self.tables);
-        let table = tables.put(place, name, create_tags, self.target.vgroups.len())?;
+        let table = tables.put(place, name, create_tags, &self.target.slots)?;
         self.next_table = table.place.wrapping_add(1);
         Ok(table)
     }

@@ -4,6 +4,7 @@ mod batch;
 mod column;
 mod driver;
 mod join;
+mod routes;
 mod split;
 #[cfg(test)]
 mod split_tests;
@@ -26,7 +27,8 @@ pub use column::ColumnBuilder;
 pub use tables::Table;
 pub use target::Target;
 
-use crate::connection::{Connection, Repeat};
+use crate::connection::Connection;
+use crate::failure::Repeat;
 use driver::Shared;
 use tables::KnownTables;
 use window::Window;
@@ -53,6 +55,9 @@ impl Default for WriterOptions {
 /// If the connection is lost, the writer resends each unacknowledged write and all later writes to the same vgroup. It
 /// also resends writes that fail with a retryable code, within the connection's [`RetryPolicy`](crate::RetryPolicy).
 /// Writes are upserts, so this stores no duplicates, but topics may deliver the rows twice.
+///
+/// With several addresses, each vgroup's writes go to its leader, or through the connection's node if the leader cannot
+/// be reached. They move to another node only after the earlier ones are answered or their stream has failed.
 ///
 /// If `flush` fails, all, some or none of those batches may have been written. It is safe to write them again.
 ///
@@ -116,15 +121,18 @@ impl Connection {
             let request = session.request(message.clone());
             async move { Ok(session.writer().describe_target(request).await?.into_inner()) }
         });
-        let target = Target::from_wire(database, table, answer.await?)?;
+        let mut answer = answer.await?;
+        let leaders = std::mem::take(&mut answer.leaders);
+        let target = Target::from_wire(database, table, answer)?;
         let shared = Shared {
             connection: self.clone(),
             database: database.to_owned(),
             started: Instant::now(),
             window: Mutex::new(Window::new(options.in_flight, self.options().retry.clone())),
             changed: Notify::new(),
-            session: Mutex::new(0),
+            leaders_changed: Notify::new(),
         };
+        leaders.into_iter().for_each(|leader| shared.learn(leader));
         let (target, shared) = (Arc::new(target), Arc::new(shared));
         Ok(Writer { target, known: KnownTables::default(), shared, driver: Mutex::new(None) })
     }

@@ -37,12 +37,12 @@ pub(super) fn split(target: &Target, batch: &Finished) -> Result<Vec<(VgroupId, 
     {
         // Rows of one device as they came from it: they go as they are.
         let (table, end) = (tables.get(table)?, u32::try_from(rows).unwrap_or(u32::MAX));
-        let vgroup = target.vgroups.get(table.slot).ok_or_else(no_vgroup)?;
+        let vgroup = target.vgroups.get(table.vgroup_index).ok_or_else(no_vgroup)?;
         let runs = vec![TableRun { table: Arc::clone(&table.name), end }];
         return Ok(vec![(*vgroup, WriteBlock { stable: target.stable, columns: columns.clone(), runs })]);
     }
     let mut writes = Vec::new();
-    for (vgroup, pieces) in target.vgroups.iter().zip(by_slot(target, tables, runs)?) {
+    for (vgroup, pieces) in target.vgroups.iter().zip(by_vgroup(target, tables, runs)?) {
         let ordered = ordered(pieces, &order);
         for part in cut(&ordered, rows_max) {
             let run = |(table, end): (Table, u32)| {
@@ -101,12 +101,12 @@ fn no_vgroup() -> Error {
 }
 
 /// The batch's rows for each vgroup.
-fn by_slot(target: &Target, tables: &Tables, runs: &[(Table, usize)]) -> Result<Vec<Vec<Piece>>> {
+fn by_vgroup(target: &Target, tables: &Tables, runs: &[(Table, usize)]) -> Result<Vec<Vec<Piece>>> {
     let mut slots = vec![Vec::new(); target.vgroups.len()];
     let mut start = 0;
     for (table, end) in runs {
         let end = u32::try_from(*end).unwrap_or(u32::MAX);
-        let slot = slots.get_mut(tables.get(*table)?.slot);
+        let slot = slots.get_mut(tables.get(*table)?.vgroup_index);
         slot.ok_or_else(no_vgroup)?.push(Piece { table: *table, start, end });
         start = end;
     }

@@ -34,6 +34,7 @@ fn described(stable: u64, values: &[(u32, &str, DataType, bool)]) -> Arc<Target>
         last_time: i64::MAX,
         precision: 0,
         vgroups: vec![2, 3, 4],
+        leaders: Vec::new(),
         stable,
         schema_version: 1,
         columns: [column(1, "ts", DataType::Timestamp)]

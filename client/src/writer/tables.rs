@@ -33,8 +33,8 @@ pub(super) struct Tables {
 #[derive(Clone, Debug)]
 pub(super) struct NamedTable {
     pub(super) name: Arc<TableName>,
-    /// Place of its vgroup in the database.
-    pub(super) slot: usize,
+    /// Index into the target's vgroups.
+    pub(super) vgroup_index: usize,
     /// The batch that said its tags: they are not for a later one that says none.
     batch: u32,
 }
@@ -81,10 +81,11 @@ impl Tables {
         place: Option<u32>,
         name: &str,
         create_tags: Option<Vec<Value>>,
-        vgroups: usize,
+        slots: &[usize],
     ) -> Result<Table> {
-        let (batch, slot) = (self.batch, vgroup_slot(name, vgroups).unwrap_or(0));
-        let table = NamedTable { name: Arc::new(TableName::new(name, create_tags)), slot, batch };
+        let slot = vgroup_slot(name, slots.len()).and_then(|slot| slots.get(slot));
+        let (batch, vgroup_index) = (self.batch, slot.copied().unwrap_or(0));
+        let table = NamedTable { name: Arc::new(TableName::new(name, create_tags)), vgroup_index, batch };
         if let Some((place, held)) =
             place.and_then(|place| Some((place, self.named.get_mut(place as usize)?)))
         {
@@ -137,7 +138,8 @@ mod tests {
         let call = |name: &&str| {
             let place = tables.find(name, next);
             let said = place.and_then(|place| tables.without_tags(place));
-            let table = said.unwrap_or_else(|| Arc::make_mut(&mut tables).put(place, name, None, 2).unwrap());
+            let table =
+                said.unwrap_or_else(|| Arc::make_mut(&mut tables).put(place, name, None, &[0, 1]).unwrap());
             next = table.place + 1;
             Arc::clone(&tables.get(table).unwrap().name)
         };
@@ -162,7 +164,7 @@ mod tests {
     fn tags_are_what_a_batch_says_itself() {
         let (known, tags) = (KnownTables::default(), [Value::Int(7)]);
         let mut tables = known.lend();
-        let made = Arc::make_mut(&mut tables).put(None, "a", Some(tags.to_vec()), 2).unwrap();
+        let made = Arc::make_mut(&mut tables).put(None, "a", Some(tags.to_vec()), &[0, 1]).unwrap();
         assert_eq!(tables.without_tags(made.place), Some(made), "it has said them");
         known.give_back(tables);
         let mut tables = known.lend();

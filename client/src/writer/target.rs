@@ -1,5 +1,6 @@
 //! What a writer knows of the table it writes to.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -23,7 +24,10 @@ pub struct Target {
     table: String,
     precision: Precision,
     times: RangeInclusive<i64>,
+    /// Each vgroup once.
     pub(super) vgroups: Vec<VgroupId>,
+    /// For each hash slot, the index of its vgroup. After a split, a vgroup can have several slots.
+    pub(super) slots: Vec<usize>,
     pub(super) stable: Option<TableUid>,
     columns: Vec<TargetColumn>,
     tags: Vec<TargetColumn>,
@@ -41,12 +45,22 @@ impl Target {
         if target.vgroups.is_empty() || target.columns.is_empty() {
             return Err(Error::with(Code::InvalidMessage, "a table without vgroups or columns"));
         }
+        let mut vgroups = Vec::new();
+        let mut indices = BTreeMap::new();
+        let index = |vgroup: u32| {
+            *indices.entry(vgroup).or_insert_with(|| {
+                vgroups.push(VgroupId(vgroup));
+                vgroups.len() - 1
+            })
+        };
+        let slots = target.vgroups.into_iter().map(index).collect();
         Ok(Self {
             database: database.to_owned(),
             table: table.to_owned(),
             precision,
             times: target.first_time..=target.last_time,
-            vgroups: target.vgroups.into_iter().map(VgroupId).collect(),
+            vgroups,
+            slots,
             stable: (target.stable != 0).then_some(TableUid(target.stable)),
             columns: read(target.columns)?,
             tags: read(target.tags)?,

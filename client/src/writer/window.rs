@@ -6,7 +6,7 @@
 //!
 //! A request leaves the window only behind every earlier one, so that when one has to be sent again, those after it for
 //! the same vgroup are sent again too: an older row never ends up over a newer one of the same instant. Sending twice is
-//! safe, rows are upserts.
+//! safe, rows are upserts. For the same reason, all unanswered requests of a vgroup are on one stream.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use model::{Error, Result, Retry, VgroupId, VgroupOutcomes};
 use proto::size::rows_bytes;
 use proto::write::WriteBlock;
 
-use crate::retry::RetryPolicy;
+use super::routes::{Route, Routes, StreamId};
+use crate::retry::{RetryPolicy, is_transient};
 
 /// While so many requests for a vgroup are unanswered, small writes for it wait and share the next.
 const REQUESTS_IN_FLIGHT: usize = 2;
@@ -55,6 +56,22 @@ struct Entry {
     not_before: Duration,
 }
 
+/// A request without an answer.
+#[derive(Clone, Copy, Debug)]
+struct Sent {
+    /// Of its entry.
+    number: u64,
+    vgroup: u32,
+    at: Duration,
+}
+
+/// The unanswered requests of one vgroup.
+#[derive(Clone, Copy, Debug)]
+struct InFlight {
+    stream: StreamId,
+    requests: usize,
+}
+
 /// What there is to send.
 #[derive(Debug)]
 pub(super) enum Next {
@@ -79,10 +96,11 @@ pub(super) struct Window {
     /// Writes in all entries.
     writes: usize,
     next_id: u64,
-    /// Requests without an answer, each with the number and the vgroup of its entry.
-    sent: BTreeMap<u64, (u64, u32)>,
-    /// How many they are, by vgroup.
-    in_flight: BTreeMap<u32, usize>,
+    /// By request id.
+    sent: BTreeMap<u64, Sent>,
+    /// By vgroup.
+    in_flight: BTreeMap<u32, InFlight>,
+    pub(super) routes: Routes,
     outcomes: VgroupOutcomes,
 }
 
@@ -152,6 +170,7 @@ impl Window {
             next_id: 1,
             sent: BTreeMap::new(),
             in_flight: BTreeMap::new(),
+            routes: Routes::default(),
             outcomes: VgroupOutcomes::default(),
         }
     }
@@ -189,8 +208,14 @@ impl Window {
         }
     }
 
-    /// The next request to send, marked as sent.
-    pub(super) fn next(&mut self, now: Duration) -> Next {
+    /// Whether some write can only be sent through the connection's node.
+    pub(super) fn needs_forwarding(&self) -> bool {
+        let is_forwarded = |entry: &Entry| self.routes.route(entry.vgroup) == Route::Forwarded;
+        self.entries.iter().any(|entry| entry.state != State::Done && is_forwarded(entry))
+    }
+
+    /// The next request to send on `stream`, marked as sent.
+    pub(super) fn next(&mut self, stream: StreamId, now: Duration) -> Next {
         // Not from the front: a window may have thousands on their way.
         let from = self.place(self.unsent_from).unwrap_or(0);
         let mut held = BTreeSet::new();
@@ -199,25 +224,29 @@ impl Window {
             if held.contains(&entry.vgroup) {
                 continue;
             }
-            let in_flight = self.in_flight.entry(entry.vgroup).or_default();
+            let in_flight = self.in_flight.entry(entry.vgroup).or_insert(InFlight { stream, requests: 0 });
+            let is_elsewhere = in_flight.requests > 0 && in_flight.stream != stream;
             match entry.state {
                 // Those behind it wait for its last.
                 State::Sent(_) if entry.one_by_one.is_some() => {
+                    held.insert(entry.vgroup);
+                }
+                State::Unsent if is_elsewhere || self.routes.stream(entry.vgroup) != Some(stream) => {
                     held.insert(entry.vgroup);
                 }
                 State::Unsent if entry.not_before > now => {
                     held.insert(entry.vgroup);
                     until = until.into_iter().chain([entry.not_before]).min();
                 }
-                State::Unsent if *in_flight >= REQUESTS_IN_FLIGHT && entry.bytes < SHARED_BYTES => {
+                State::Unsent if in_flight.requests >= REQUESTS_IN_FLIGHT && entry.bytes < SHARED_BYTES => {
                     held.insert(entry.vgroup);
                 }
                 State::Unsent => {
                     let id = self.next_id;
                     self.next_id += 1;
                     entry.state = State::Sent(id);
-                    self.sent.insert(id, (number, entry.vgroup));
-                    *in_flight += 1;
+                    self.sent.insert(id, Sent { number, vgroup: entry.vgroup, at: now });
+                    *in_flight = InFlight { stream, requests: in_flight.requests + 1 };
                     if held.is_empty() && entry.one_by_one.is_none() {
                         self.unsent_from = number + 1;
                     }
@@ -232,8 +261,8 @@ impl Window {
 
     /// The server's answer to the request called `id`.
     pub(super) fn answered(&mut self, id: u64, answer: Result<u64>, now: Duration) {
-        let Some((number, vgroup)) = self.sent.remove(&id) else { return };
-        self.in_flight.entry(vgroup).and_modify(|sent| *sent = sent.saturating_sub(1));
+        let Some(Sent { number, vgroup, at: sent_at }) = self.sent.remove(&id) else { return };
+        self.in_flight.entry(vgroup).and_modify(|sent| sent.requests = sent.requests.saturating_sub(1));
         let Some(at) = self.place(number) else { return };
         let Some(entry) = self.entries.get_mut(at).filter(|entry| entry.state == State::Sent(id)) else {
             return;
@@ -241,13 +270,15 @@ impl Window {
         match answer {
             Ok(rows) => self.outcomes.record(VgroupId(vgroup), Ok(entry.done(rows))),
             Err(error) => {
-                entry.refusals += 1;
-                let pause = self.retry.pause_after(entry.refusals).filter(|_| error.may_retry());
+                let cost = self.retry.cost(&error, now.saturating_sub(sent_at));
+                entry.refusals = entry.refusals.saturating_add(cost);
+                let may_retry = error.may_retry() || is_transient(&error);
+                let pause = self.retry.pause_after(entry.refusals).filter(|_| may_retry);
                 let is_shared = entry.writes.len() > 1 && entry.one_by_one.is_none();
                 if let Some(pause) = pause {
                     entry.not_before = now + pause;
                     self.again(at);
-                } else if is_shared && !error.may_retry() {
+                } else if is_shared && !may_retry {
                     entry.one_by_one = Some(0);
                     self.again(at);
                 } else {
@@ -278,12 +309,14 @@ impl Window {
     }
 
     /// The stream broke: what was sent and not answered is unknown and goes again, with all that came after it.
-    pub(super) fn disconnected(&mut self) {
-        self.sent.clear();
-        self.in_flight.clear();
+    pub(super) fn disconnected(&mut self, stream: StreamId) {
+        self.routes.close(stream);
+        let lost = self.in_flight.extract_if(.., |_, in_flight| in_flight.stream == stream);
+        let lost: BTreeSet<u32> = lost.map(|(vgroup, _)| vgroup).collect();
+        self.sent.retain(|_, sent| !lost.contains(&sent.vgroup));
         self.unsent_from = self.first;
         let mut again = BTreeSet::new();
-        for entry in &mut self.entries {
+        for entry in self.entries.iter_mut().filter(|entry| lost.contains(&entry.vgroup)) {
             if again.contains(&entry.vgroup) {
                 entry.again();
             } else if entry.is_sent() {
@@ -320,7 +353,19 @@ mod tests {
     const LARGE: usize = SHARED_BYTES / size_of::<i64>();
 
     fn window(room: usize) -> Window {
-        Window::new(room, RetryPolicy { attempts: 3, ..RetryPolicy::default() })
+        let mut window = Window::new(room, RetryPolicy { attempts: 3, ..RetryPolicy::default() });
+        window.routes.open(Route::Forwarded);
+        window
+    }
+
+    /// The stream through the connection's node. Vgroup 0 never has a leader.
+    fn forwarded(window: &Window) -> StreamId {
+        window.routes.stream(0).unwrap()
+    }
+
+    fn reconnect(window: &mut Window) {
+        window.disconnected(forwarded(window));
+        window.routes.open(Route::Forwarded);
     }
 
     fn write(rows: usize) -> WriteBlock {
@@ -334,7 +379,11 @@ mod tests {
 
     /// What goes up now: id, vgroup and writes of each request.
     fn sent(window: &mut Window, now: Duration) -> Vec<(u64, u32, usize)> {
-        let next = || match window.next(now) {
+        sent_on(window, forwarded(window), now)
+    }
+
+    fn sent_on(window: &mut Window, stream: StreamId, now: Duration) -> Vec<(u64, u32, usize)> {
+        let next = || match window.next(stream, now) {
             Next::Send(request) => Some((request.id, request.vgroup, request.writes.len())),
             Next::Wait(_) => None,
         };
@@ -347,6 +396,28 @@ mod tests {
 
     fn refused() -> Result<u64> {
         Err(Error::of(Code::TimestampOutOfRange))
+    }
+
+    #[test]
+    fn a_vgroup_changes_streams_only_when_nothing_is_unanswered() {
+        let mut window = window(9);
+        push(&mut window, LARGE, &[2, 3]);
+        assert_eq!(sent(&mut window, NOW), [(1, 2, 1), (2, 3, 1)]);
+        window.routes.learn(proto::v1::Leader { vgroup: 2, dnode: 5, ..Default::default() });
+        let direct = window.routes.open(Route::Leader(5));
+        push(&mut window, LARGE, &[2, 3, 2]);
+        assert_eq!(sent(&mut window, NOW), [(3, 3, 1)]);
+        assert_eq!(sent_on(&mut window, direct, NOW), [], "it could overtake request 1");
+        window.answered(1, Ok(1), NOW);
+        assert_eq!(sent_on(&mut window, direct, NOW), [(4, 2, 1), (5, 2, 1)]);
+        window.answered(5, Ok(1), NOW);
+        window.disconnected(direct);
+        assert_eq!(sent(&mut window, NOW), [(6, 2, 1), (7, 2, 1)], "vgroup 3 is not sent again");
+        for id in [2, 3, 6, 7] {
+            window.answered(id, Ok(1), NOW);
+        }
+        assert!(window.is_empty());
+        assert_eq!(window.take_result().unwrap(), 5);
     }
 
     #[test]
@@ -404,7 +475,7 @@ mod tests {
         window.answered(4, refused(), NOW);
         assert!(window.has_failed());
         assert_eq!(sent(&mut window, NOW), [(5, 2, 1)]);
-        window.disconnected();
+        reconnect(&mut window);
         assert_eq!(sent(&mut window, NOW), [(6, 2, 1)], "the one that is unknown");
         window.answered(6, Ok(1), NOW);
         assert_eq!(sent(&mut window, NOW), [(7, 2, 1)], "later rows win again");
@@ -423,7 +494,10 @@ mod tests {
         window.answered(3, Ok(5), NOW);
         window.answered(1, busy(), NOW);
         window.answered(4, Ok(5), NOW);
-        assert!(matches!(window.next(NOW), Next::Wait(Some(LATER))), "later ones are held too");
+        assert!(
+            matches!(window.next(forwarded(&window), NOW), Next::Wait(Some(LATER))),
+            "later ones are held too"
+        );
         let again = sent(&mut window, LATER);
         assert_eq!(again, [(5, 2, 1), (6, 2, 1), (7, 2, 1)], "the other vgroup's is done");
         for id in 5..=7 {
@@ -454,7 +528,7 @@ mod tests {
         sent(&mut window, NOW);
         window.answered(2, Ok(1), NOW);
         window.answered(3, Ok(1), NOW);
-        window.disconnected();
+        reconnect(&mut window);
         assert_eq!(sent(&mut window, NOW), [(5, 2, 1), (6, 2, 1), (7, 3, 1)]);
         window.answered(4, Ok(1), NOW);
         assert_eq!(window.outcomes.rows(), 2, "an answer to the stream before says nothing");

@@ -34,6 +34,6 @@ impl v1::session_server::Session for SessionService {
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Reply<v1::PingResponse> {
         session(&self.0, &request)?;
-        Ok(Response::new(v1::PingResponse { payload: request.into_inner().payload }))
+        Ok(Response::new(v1::PingResponse { payload: request.into_inner().payload, node: None }))
     }
 }

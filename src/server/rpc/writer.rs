@@ -41,7 +41,8 @@ impl v1::writer_server::Writer for WriterService {
             first_time: *times.start(),
             last_time: *times.end(),
             precision: precision_to_wire(target.database.options.precision),
-            vgroups: target.database.vgroups.iter().map(|vgroup| vgroup.0).collect(),
+            vgroups: target.database.slots().iter().map(|vgroup| vgroup.0).collect(),
+            leaders: Vec::new(),
             stable: target.stable.map_or(0, |uid| uid.0),
             schema_version: target.schema.version.0,
             columns: target.schema.columns.iter().map(column_to_wire).collect(),
@@ -117,7 +118,7 @@ async fn serve_writes(
                     Ok(affected_rows) => (affected_rows, None),
                     Err(error) => (0, Some(to_detail(&error))),
                 };
-                if answers.send(Ok(v1::WriteResponse { id, affected_rows, error })).await.is_err() {
+                if answers.send(Ok(v1::WriteResponse { id, affected_rows, error, leader: None })).await.is_err() {
                     return;
                 }
             }
