@@ -37,7 +37,7 @@ impl Engine {
         let catalog = self.cache.catalog();
         let mut parts = Vec::new();
         for topic in topics {
-            parts.extend(catalog.topic_vgroups(topic).iter().map(|&vgroup| (vgroup, topic)));
+            parts.extend(catalog.topic_vgroups(topic).into_iter().map(|vgroup| (vgroup, topic)));
         }
         let sources = self
             .router

@@ -79,7 +79,7 @@ macro_rules! ids {
     )*};
 }
 ids! {
-    ColumnId => u16, ColumnId => u32, ConsumerId => u64, DatabaseId => u32, Epoch => u64,
+    ColumnId => u16, ColumnId => u32, ConsumerId => u64, DatabaseId => u32, DnodeId => u32, Epoch => u64,
     SchemaVersion => u32, TableUid => u64, TopicId => u64, Version => u64, VgroupId => u32
 }
 

@@ -1,11 +1,29 @@
 //! Field-by-field conversions. Fields and variants are matched by name, and leaving one out is a compile error.
 
-/// Maps a live struct to a message: `message!(Live = pb::Message { field, .. })`.
+/// Maps a live struct to a message: `message!(Live = pb::Message { field, .. })`. With `or default` after the braces,
+/// a missing field of this type reads as the default, and the default is not written.
 #[macro_export]
 macro_rules! message {
     ($live:ty = $pb:ident::$message:ident { $($field:ident),* $(,)? }) => {
         $crate::required!($live = $pb::$message);
+        $crate::message!($live = $pb::$message { $($field),* } fields);
+    };
+    ($live:ty = $pb:ident::$message:ident { $($field:ident),* $(,)? } or default) => {
+        $crate::message!($live = $pb::$message { $($field),* } fields);
 
+        impl $crate::ToStored<Option<$pb::$message>> for $live {
+            fn to_stored(&self) -> Option<$pb::$message> {
+                (*self != Self::default()).then(|| $crate::ToStored::to_stored(self))
+            }
+        }
+
+        impl $crate::FromStored<Option<$pb::$message>> for $live {
+            fn from_stored(stored: Option<$pb::$message>) -> model::Result<Self> {
+                stored.map_or_else(|| Ok(Self::default()), $crate::FromStored::from_stored)
+            }
+        }
+    };
+    ($live:ty = $pb:ident::$message:ident { $($field:ident),* } fields) => {
         impl $crate::ToStored<$pb::$message> for $live {
             fn to_stored(&self) -> $pb::$message {
                 $pb::$message { $($field: $crate::ToStored::to_stored(&self.$field)),* }

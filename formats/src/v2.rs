@@ -19,6 +19,8 @@ pub fn decode<S: Message + Default, T: FromStored<S>>(bytes: &[u8]) -> Result<T>
     T::from_stored(S::decode(bytes).map_err(invalid)?)
 }
 
+required!(model::DatabaseInfo = pb::DatabaseInfo);
+
 impl ToStored<pb::DatabaseInfo> for model::DatabaseInfo {
     fn to_stored(&self) -> pb::DatabaseInfo {
         let Self { id, name, options, vgroups, create_time_ns, splits: model::Splits { slots, retired } } =

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{ConsumerId, Result, TableUid, Version};
+use model::{ConsumerId, DnodeId, Result, TableUid, Version, VgroupId};
 
 use crate::pb::common::Keep;
-use crate::pb::mnode::{Group, GroupEntry, GroupKey, OptionalConsumer};
+use crate::pb::mnode::{DnodeList, Group, GroupEntry, GroupKey, OptionalConsumer};
 use crate::pb::vnode::{DroppedTables, TableList};
 use crate::{FromStored, ToStored, invalid, required};
 
@@ -33,6 +33,31 @@ impl ToStored<OptionalConsumer> for Option<ConsumerId> {
 impl FromStored<OptionalConsumer> for Option<ConsumerId> {
     fn from_stored(stored: OptionalConsumer) -> Result<Self> {
         Self::from_stored(stored.id)
+    }
+}
+
+impl ToStored<DnodeList> for Vec<DnodeId> {
+    fn to_stored(&self) -> DnodeList {
+        DnodeList { ids: self.to_stored() }
+    }
+}
+
+impl FromStored<DnodeList> for Vec<DnodeId> {
+    fn from_stored(stored: DnodeList) -> Result<Self> {
+        Self::from_stored(stored.ids)
+    }
+}
+
+impl ToStored<Vec<u32>> for [VgroupId; 2] {
+    fn to_stored(&self) -> Vec<u32> {
+        self.to_vec().to_stored()
+    }
+}
+
+impl FromStored<Vec<u32>> for [VgroupId; 2] {
+    fn from_stored(stored: Vec<u32>) -> Result<Self> {
+        let ids: [u32; 2] = stored.try_into().map_err(|_| invalid("a split must have two children"))?;
+        Ok(ids.map(VgroupId))
     }
 }
 

@@ -1,5 +1,5 @@
-//! The metadata group: what exists (databases, super tables, topics, users), who consumes what, and the statements that
-//! several vnodes must carry out together.
+//! The metadata group: what exists (databases, super tables, topics, users, dnodes), where each vgroup is, who consumes
+//! what, and the statements that several vnodes must carry out together.
 //!
 //! Three layers, each knowing only the ones before it:
 //!
@@ -31,12 +31,13 @@ pub use node::{
 };
 pub use rebalance::{Assignment, rebalance};
 pub use spec::{
-    Access, ColumnSpec, ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant,
-    OffsetReset, ReloadSpec, StableChange, StableSpec, TopicKind, TopicMeta, TopicSpec,
+    Access, ClusterChange, ColumnSpec, ConsumerParameters, ConsumerSpec, DatabaseSpec, DnodeRef,
+    DropGroupSpec, DropTopicSpec, Grant, OffsetReset, ReloadSpec, StableChange, StableSpec, TopicKind,
+    TopicMeta, TopicSpec,
 };
 pub use state::{
-    Catalog, Command, Consumer, ConsumerState, Database, Event, Farewell, GROUPS_MAX, Group, GroupKey,
-    Intent, IntentKind, Metadata, MnodeState, Owner, Pending, Place, Privileges, ROOT, Rebalance,
-    ReportedOffset, Settled, Token, TokenOptions, TokenSpec, User, settings,
+    Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event, Farewell, GROUPS_MAX,
+    Group, GroupKey, Intent, IntentKind, Metadata, MnodeState, Move, Owner, Pending, Place, Placement,
+    Privileges, ROOT, Rebalance, ReportedOffset, Settled, Token, TokenOptions, TokenSpec, User, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

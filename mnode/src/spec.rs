@@ -1,11 +1,13 @@
 //! What callers hand in: statements and subscriptions, resolved from SQL or the wire but not yet checked.
 
 use model::{
-    ColumnDef, ColumnId, ColumnStorage, Compression, ConsumerId, DataType, DatabaseOptions, Encoding, Level,
+    ColumnDef, ColumnId, ColumnStorage, Compression, ConsumerId, DataType, DatabaseOptions, DnodeId,
+    Encoding, Level, VgroupId,
 };
+use serde::{Deserialize, Serialize};
 
 /// CREATE DATABASE. Ranges of the options are the parser's to check.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseSpec {
     /// Name, in the case that counts.
     pub name: String,
@@ -16,7 +18,7 @@ pub struct DatabaseSpec {
 }
 
 /// A column or tag in DDL.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnSpec {
     /// Name.
     pub name: String,
@@ -54,7 +56,7 @@ impl ColumnSpec {
 }
 
 /// CREATE STABLE.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StableSpec {
     /// Database.
     pub database: String,
@@ -71,7 +73,7 @@ pub struct StableSpec {
 }
 
 /// What ALTER STABLE changes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StableChange {
     /// ADD COLUMN
     AddColumn(ColumnSpec),
@@ -121,7 +123,7 @@ pub enum StableChange {
 }
 
 /// What a topic reads.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopicKind {
     /// AS SELECT: of one table.
     Query {
@@ -135,7 +137,7 @@ pub enum TopicKind {
 }
 
 /// Which kinds of records a topic shows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopicMeta {
     /// Rows.
     #[default]
@@ -147,7 +149,7 @@ pub enum TopicMeta {
 }
 
 /// CREATE TOPIC, its statement already checked and compiled.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicSpec {
     /// Name, literal.
     pub name: String,
@@ -168,7 +170,7 @@ pub struct TopicSpec {
 }
 
 /// RELOAD TOPIC, its statement already checked and compiled.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReloadSpec {
     /// Name.
     pub name: String,
@@ -187,7 +189,7 @@ pub struct ReloadSpec {
 }
 
 /// DROP TOPIC.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DropTopicSpec {
     /// Name.
     pub name: String,
@@ -198,7 +200,7 @@ pub struct DropTopicSpec {
 }
 
 /// DROP CONSUMER GROUP.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DropGroupSpec {
     /// Group.
     pub group: String,
@@ -211,7 +213,7 @@ pub struct DropGroupSpec {
 }
 
 /// A right that GRANT gives and REVOKE takes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Grant {
     /// SUBSCRIBE ON topic
     Subscribe(String),
@@ -225,7 +227,7 @@ pub enum Grant {
 }
 
 /// What a user may do with a database.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Access {
     /// Query it and make topics of it.
     pub read: bool,
@@ -242,7 +244,7 @@ impl Access {
 }
 
 /// Where a consumer starts in a vgroup without a committed offset.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OffsetReset {
     /// First version kept.
     Earliest,
@@ -266,7 +268,7 @@ impl OffsetReset {
 }
 
 /// Parameters of a consumer that the coordinator keeps: those it acts on, and those that SHOW CONSUMERS shows.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerParameters {
     /// `session.timeout.ms`, 6,000..=1,800,000.
     pub session_timeout_ms: u32,
@@ -299,7 +301,7 @@ impl Default for ConsumerParameters {
 }
 
 /// A consumer as it introduces itself with each subscribe request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerSpec {
     /// Chosen at random by the client.
     pub id: ConsumerId,
@@ -315,4 +317,54 @@ pub struct ConsumerSpec {
     pub end_point: String,
     /// Parameters.
     pub parameters: ConsumerParameters,
+}
+
+/// A statement that changes the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClusterChange {
+    /// CREATE DNODE: reserves an id for the node that will join from this address.
+    CreateDnode {
+        /// `host[:port]`
+        endpoint: String,
+    },
+    /// DROP DNODE
+    DropDnode {
+        /// The dnode to drain and remove.
+        dnode: DnodeRef,
+        /// FORCE: it may be offline.
+        force: bool,
+        /// UNSAFE: like FORCE, and unavailable vgroups with no other replica are replaced by empty ones.
+        allow_data_loss: bool,
+    },
+    /// CREATE MNODE ON DNODE
+    CreateMnode(DnodeId),
+    /// DROP MNODE ON DNODE
+    DropMnode(DnodeId),
+    /// REDISTRIBUTE VGROUP
+    Redistribute {
+        /// The vgroup to move.
+        vgroup: VgroupId,
+        /// One dnode for each replica.
+        dnodes: Vec<DnodeId>,
+    },
+    /// BALANCE VGROUP
+    BalanceVgroups,
+    /// BALANCE VGROUP LEADER
+    BalanceLeaders {
+        /// ON: only this vgroup may change its leader.
+        vgroup: Option<VgroupId>,
+        /// DATABASE: only its vgroups are balanced.
+        database: Option<String>,
+    },
+    /// SPLIT VGROUP
+    SplitVgroup(VgroupId),
+}
+
+/// How a statement names a dnode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DnodeRef {
+    /// By id.
+    Id(DnodeId),
+    /// By `host[:port]`.
+    Endpoint(String),
 }

@@ -4,13 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::{ConsumerId, DatabaseInfo, Epoch, Origin, Result, StableInfo, TableUid, TopicId, VgroupId};
+use model::{
+    ConsumerId, DatabaseInfo, DnodeId, Epoch, Origin, Result, StableInfo, TableUid, TopicId, VgroupId,
+};
+use serde::{Deserialize, Serialize};
 use wal::Watermark;
 
 use crate::spec::{StableChange, TopicKind, TopicMeta};
 
 /// A topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicInfo {
     /// Never reused: vnodes key offsets and groups by it, so that a topic made again remembers nothing.
     pub id: TopicId,
@@ -41,7 +44,7 @@ pub struct TopicInfo {
 }
 
 /// A change of a super table, to be applied by every vnode of its database.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StableDdl {
     /// CREATE STABLE. A vnode that has this uid with this schema version or a later one has nothing to do.
     Create(Arc<StableInfo>),
@@ -62,7 +65,7 @@ pub enum StableDdl {
 }
 
 /// A change of a topic, to be applied by every vnode of its database.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum TopicDdl {
     /// CREATE TOPIC.
     Create(Arc<TopicInfo>),
@@ -73,7 +76,7 @@ pub enum TopicDdl {
 }
 
 /// Who owns a vgroup for a (topic, group): what an Owner record in the vnode's log says.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerChange {
     /// Topic.
     pub topic: TopicId,
@@ -104,11 +107,16 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// that does not serve.
     fn applied(&self, vgroup: VgroupId) -> Option<Arc<Watermark>>;
 
-    /// Makes the vnode `vgroup` of a new database.
+    /// Creates the empty vgroup on `replicas`. The first one is its preferred leader.
     ///
     /// # Errors
     /// The vnode could not be made; called again or undone by [`drop_vnode`](Self::drop_vnode).
-    async fn create_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()>;
+    async fn create_vnode(
+        &self,
+        database: &Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+        replicas: &[DnodeId],
+    ) -> Result<()>;
 
     /// Takes over altered options. Success of a vnode that does not serve: it has them when it is opened.
     ///
@@ -116,7 +124,8 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// Of the vnode's log.
     async fn alter_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()>;
 
-    /// Removes the vnode with all its files, damaged ones too.
+    /// Removes the vnode with all its files, damaged ones too. The vgroup has no placement any more. Offline dnodes are
+    /// not waited for: they remove their replicas when they return.
     ///
     /// # Errors
     /// Of the disk.
@@ -148,4 +157,46 @@ pub trait VnodeControl: Send + Sync + fmt::Debug {
     /// Of the vnode's log. An epoch below the one it holds is success without effect: a later switch has overtaken
     /// this one.
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()>;
+
+    /// Whether this node can reach `dnode`. Does not block.
+    fn is_online(&self, dnode: DnodeId) -> bool;
+
+    /// The vgroup's leader, if it has a reachable one.
+    async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId>;
+
+    /// Makes the voter `to` the vgroup's leader.
+    ///
+    /// # Errors
+    /// If it has not taken over in time.
+    async fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> Result<()>;
+
+    /// Changes the vgroup's voters to `target`.
+    ///
+    /// # Errors
+    /// A retryable error until the voters equal `target`.
+    async fn set_replicas(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<()>;
+
+    /// Seals `parent`, and builds both children on `replicas`.
+    ///
+    /// # Errors
+    /// Until both children serve.
+    async fn split_vnode(
+        &self,
+        database_after: &Arc<DatabaseInfo>,
+        parent: VgroupId,
+        children: [VgroupId; 2],
+        replicas: &[DnodeId],
+    ) -> Result<()>;
+
+    /// Whether a retired vgroup retains no record that a consumer could read.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool>;
+
+    /// Whether a retired vgroup retains records that `group` has yet to read.
+    ///
+    /// # Errors
+    /// If the vgroup does not serve.
+    async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool>;
 }

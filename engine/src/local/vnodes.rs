@@ -163,7 +163,12 @@ impl VnodeControl for Vnodes {
         self.get(vgroup).ok().map(|vnode| vnode.applied())
     }
 
-    async fn create_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()> {
+    async fn create_vnode(
+        &self,
+        database: &Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+        _: &[model::DnodeId],
+    ) -> Result<()> {
         if self.get(vgroup).is_ok() {
             return Ok(());
         }
@@ -233,6 +238,40 @@ impl VnodeControl for Vnodes {
             Ok(vnode) => vnode.drop_group(topic, group).await.map(|_| ()),
             Err(_) => Ok(()),
         }
+    }
+
+    fn is_online(&self, dnode: model::DnodeId) -> bool {
+        dnode == model::DnodeId::FIRST
+    }
+
+    async fn leader(&self, vgroup: VgroupId) -> Option<model::DnodeId> {
+        self.get(vgroup).ok().map(|_| model::DnodeId::FIRST)
+    }
+
+    async fn transfer_leader(&self, _: VgroupId, _: model::DnodeId) -> Result<()> {
+        Err(Error::not_supported("leader transfer"))
+    }
+
+    async fn set_replicas(&self, _: VgroupId, _: &[model::DnodeId]) -> Result<()> {
+        Err(Error::not_supported("moving a vgroup"))
+    }
+
+    async fn split_vnode(
+        &self,
+        _: &Arc<DatabaseInfo>,
+        _: VgroupId,
+        _: [VgroupId; 2],
+        _: &[model::DnodeId],
+    ) -> Result<()> {
+        Err(Error::not_supported("SPLIT VGROUP"))
+    }
+
+    async fn is_drained(&self, _: VgroupId) -> Result<bool> {
+        Ok(false)
+    }
+
+    async fn has_backlog(&self, _: VgroupId, _: TopicId, _: &str) -> Result<bool> {
+        Ok(true)
     }
 
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {

@@ -144,7 +144,7 @@ impl Reader<'_> {
     /// A table lives in one vgroup, so it is dropped only if all of them are online and none has it.
     async fn is_table_dropped(&self) -> bool {
         let (engine, topic) = (&self.stream.engine, TopicId(self.start.topic));
-        for &vgroup in engine.cache.catalog().topic_vgroups(topic) {
+        for vgroup in engine.cache.catalog().topic_vgroups(topic) {
             let Ok(vnode) = engine.router.route(vgroup) else { return false };
             if vnode.has_topic_table(topic).await.unwrap_or(true) {
                 return false;

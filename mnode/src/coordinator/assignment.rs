@@ -117,7 +117,7 @@ fn offline(
         let owner = group.owners.get(&vgroup).and_then(|owner| owner.consumer);
         owner.is_some() && !coordinator.is_gone(vgroup)
     };
-    let vgroups = state.catalog().topic_vgroups(key.topic).iter().copied();
+    let vgroups = state.catalog().topic_vgroups(key.topic).into_iter();
     let vgroups = vgroups.filter(|vgroup| !is_owned(*vgroup));
     let offline = vgroups.filter_map(|vgroup| {
         let error = coordinator.offline(vgroup)?.clone();

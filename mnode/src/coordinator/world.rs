@@ -73,7 +73,7 @@ impl World {
     pub(super) fn database(&mut self, name: &str, vgroups: u32) {
         let options = DatabaseOptions { vgroups, ..DatabaseOptions::default() };
         let spec = DatabaseSpec { name: name.into(), if_not_exists: false, options };
-        self.run(Command::CreateDatabase { by: "root".into(), spec }).unwrap();
+        self.run(Command::CreateDatabase { by: "root".into(), spec, replicas: Vec::new() }).unwrap();
         self.finish_intents();
     }
 

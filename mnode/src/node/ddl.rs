@@ -32,15 +32,16 @@ pub enum DdlOutcome {
 /// 0x03D3. Dropping the future does not take the statement back. After an error that may be retried the outcome is
 /// unknown, and the statement may still be carried out.
 impl Mnode {
-    /// CREATE DATABASE: makes its vnodes. Its vgroup numbers are new for ever.
+    /// CREATE DATABASE: creates its vnodes, spread over the online dnodes. Its vgroup numbers are new for ever.
     ///
     /// # Errors
-    /// 0x2617, 0x0209 name; 0x0381 exists; 0x2619 options; errors of the vnodes, after which it is taken back.
+    /// 0x2617, 0x0209 name; 0x0381 exists; 0x2619 options; too few dnodes; errors of the vnodes, after which it is taken back.
     pub async fn create_database(&self, by: &str, spec: DatabaseSpec) -> Result<DdlOutcome> {
-        self.inner.statement(Command::CreateDatabase { by: by.into(), spec }).await
+        self.inner.statement(|| self.inner.place_database(by, &spec)).await
     }
 
-    /// ALTER DATABASE. Also while a vnode does not serve: it is given the options when it is opened.
+    /// ALTER DATABASE. Also while a vnode does not serve: it is given the options when it is opened. A new REPLICA
+    /// returns once every vgroup has it.
     ///
     /// # Errors
     /// 0x0388 unknown; 0x038A no difference; 0x038C retention 0 with topics.
@@ -50,8 +51,11 @@ impl Mnode {
         name: &str,
         changes: Vec<DatabaseChange>,
     ) -> Result<DdlOutcome> {
-        let command = Command::AlterDatabase { by: by.into(), name: name.into(), changes };
-        self.inner.statement(command).await
+        let outcome = self.inner.statement(|| self.inner.admit_alter_database(by, name, &changes)).await?;
+        if changes.iter().any(|change| matches!(change, DatabaseChange::Replica(_))) {
+            self.inner.replicas_settled(name).await?;
+        }
+        Ok(outcome)
     }
 
     /// DROP DATABASE.
@@ -59,7 +63,7 @@ impl Mnode {
     /// # Errors
     /// 0x0388 unknown; 0x03ED topics on it.
     pub async fn drop_database(&self, by: &str, name: &str, if_exists: bool) -> Result<DdlOutcome> {
-        self.inner.statement(Command::DropDatabase { by: by.into(), name: name.into(), if_exists }).await
+        self.inner.command(Command::DropDatabase { by: by.into(), name: name.into(), if_exists }).await
     }
 
     /// CREATE STABLE. Whether a child or normal table has the name only the vnodes know: ask them before.
@@ -115,7 +119,7 @@ impl Mnode {
     /// In this order: 0x03E0 exists; 0x0388; 0x038C; 0x4004; 0x0303; 0x03E5; 0x0362.
     pub async fn create_topic(&self, by: &str, spec: TopicSpec) -> Result<DdlOutcome> {
         self.inner.check_not_stale(&spec.database)?;
-        self.inner.statement(Command::CreateTopic { by: by.into(), spec }).await
+        self.inner.command(Command::CreateTopic { by: by.into(), spec }).await
     }
 
     /// RELOAD TOPIC: groups and offsets stay, live consumers are told to ask again.
@@ -132,7 +136,7 @@ impl Mnode {
     /// # Errors
     /// 0x03E1; 0x0303; 0x03EB subscribed; 0x03EF its last members are just leaving.
     pub async fn drop_topic(&self, by: &str, spec: DropTopicSpec) -> Result<DdlOutcome> {
-        self.inner.statement(Command::DropTopic { by: by.into(), spec }).await
+        self.inner.command(Command::DropTopic { by: by.into(), spec }).await
     }
 
     /// DROP CONSUMER GROUP with its committed offsets on the topic.
@@ -140,7 +144,7 @@ impl Mnode {
     /// # Errors
     /// 0x03E8, also where there is no such topic; 0x0303; 0x03EC in use.
     pub async fn drop_group(&self, by: &str, spec: DropGroupSpec) -> Result<DdlOutcome> {
-        self.inner.statement(Command::DropGroup { by: by.into(), spec }).await
+        self.inner.command(Command::DropGroup { by: by.into(), spec }).await
     }
 
     /// GRANT.
@@ -180,7 +184,7 @@ impl Inner {
 
     /// A statement that some vnode cannot take now is refused before anything is begun; after its own checks, so that
     /// whoever may not give it learns nothing of the vnodes.
-    async fn statement_on(&self, database: &str, command: Command) -> Result<DdlOutcome> {
+    pub(super) async fn statement_on(&self, database: &str, command: Command) -> Result<DdlOutcome> {
         match self.read(|state| state.check(&command)) {
             // That is worth waiting for.
             Err(error) if error.code() == Code::Conflict => {}
@@ -190,16 +194,23 @@ impl Inner {
         for vgroup in self.vgroups_of(database) {
             self.vnodes.ready(vgroup).await?;
         }
-        self.statement(command).await
+        self.command(command).await
     }
 
-    async fn statement(&self, command: Command) -> Result<DdlOutcome> {
+    async fn command(&self, command: Command) -> Result<DdlOutcome> {
+        self.statement(|| Ok(command.clone())).await
+    }
+
+    /// Submits the command that `plan` gives, and plans again after a conflict.
+    pub(super) async fn statement(&self, plan: impl Fn() -> Result<Command>) -> Result<DdlOutcome> {
+        let mut conflict = Error::of(Code::Conflict);
         let mut changes = self.notices.changes();
         let submitted = timeout(CONFLICT_WAIT, async {
             loop {
                 changes.mark_unchanged();
-                match self.submit(&command).await {
+                match async { self.submit(&plan()?).await }.await {
                     Err(e) if e.code() == Code::Conflict => {
+                        conflict = e;
                         self.is_stopping()?;
                         changes.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
                     }
@@ -207,7 +218,7 @@ impl Inner {
                 }
             }
         });
-        let outcome = submitted.await.unwrap_or_else(|_| Err(Error::of(Code::Conflict)))?;
+        let outcome = submitted.await.unwrap_or(Err(conflict))?;
         match outcome.intent {
             Some(intent) => self.intent_done(intent).await.map(|()| DdlOutcome::Done),
             None if outcome.unchanged => Ok(DdlOutcome::Unchanged),

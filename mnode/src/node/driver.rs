@@ -172,7 +172,7 @@ impl Inner {
     pub(super) async fn probe_all(&self) {
         let vgroups: BTreeSet<VgroupId> = self.read(|state| {
             let topics = state.groups().map(|(key, _)| key.topic);
-            topics.flat_map(|topic| state.catalog().topic_vgroups(topic).iter().copied()).collect()
+            topics.flat_map(|topic| state.catalog().topic_vgroups(topic)).collect()
         });
         for vgroup in vgroups {
             self.probe(vgroup).await;

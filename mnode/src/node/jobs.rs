@@ -10,8 +10,9 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::Inner;
+use super::cluster::{create_vgroup, replace_vgroup, split_vgroup};
 use super::refusals::Mark;
-use crate::state::{Command, GroupKey, Intent, IntentKind};
+use crate::state::{Command, GroupKey, Intent, IntentKind, Metadata};
 use crate::vnode_control::{StableDdl, TopicDdl, VnodeControl};
 
 /// Vnodes that one job asks at once.
@@ -26,10 +27,11 @@ impl Inner {
             state.intent(id).map(|intent| (Arc::new(intent.clone()), state.intent_vgroups(intent)))
         });
         let Some((intent, vgroups)) = found else { return Ok(()) };
+        let metadata = Arc::clone(&self.machine.read().metadata.borrow());
         let vnodes = &self.vnodes;
         let failures = on_each(vgroups, |vgroup| {
-            let (vnodes, intent) = (Arc::clone(vnodes), Arc::clone(&intent));
-            async move { carry_out(&*vnodes, &intent, vgroup).await }
+            let (vnodes, intent, metadata) = (Arc::clone(vnodes), Arc::clone(&intent), Arc::clone(&metadata));
+            async move { carry_out(&*vnodes, &metadata, &intent, vgroup).await }
         })
         .await;
         let Some((vgroup, error)) = failures.into_iter().next() else {
@@ -97,10 +99,20 @@ impl Inner {
 }
 
 /// One intent on one vnode.
-async fn carry_out(vnodes: &dyn VnodeControl, intent: &Intent, vgroup: VgroupId) -> Result<()> {
+async fn carry_out(
+    vnodes: &dyn VnodeControl,
+    metadata: &Metadata,
+    intent: &Intent,
+    vgroup: VgroupId,
+) -> Result<()> {
     match (&intent.kind, intent.undo) {
-        (IntentKind::CreateDatabase { database, .. }, false) => vnodes.create_vnode(database, vgroup).await,
-        (IntentKind::CreateDatabase { .. }, true) | (IntentKind::DropDatabase { .. }, _) => {
+        (IntentKind::CreateDatabase { .. }, false) => create_vgroup(vnodes, metadata, vgroup).await,
+        (IntentKind::ReplaceVgroup { .. }, false) => replace_vgroup(vnodes, metadata, vgroup).await,
+        (IntentKind::SplitVgroup { children, .. }, _) => {
+            split_vgroup(vnodes, metadata, vgroup, *children).await
+        }
+        (IntentKind::CreateDatabase { .. } | IntentKind::ReplaceVgroup { .. }, true)
+        | (IntentKind::DropDatabase { .. } | IntentKind::DropVgroups { .. }, _) => {
             vnodes.drop_vnode(vgroup).await
         }
         (IntentKind::AlterDatabase { database }, _) => vnodes.alter_vnode(database, vgroup).await,

@@ -81,9 +81,7 @@ impl raft::StateMachine for Machine {
         while self.outcomes.len() > OUTCOMES_MAX {
             self.outcomes.pop_first();
         }
-        // The catalog is copied on write, and the published snapshot keeps it shared.
-        let same_catalog = Arc::ptr_eq(self.metadata.borrow().catalog(), self.state.catalog());
-        if !same_catalog || events.iter().any(|event| matches!(event, Event::Users | Event::Settings)) {
+        if self.state.metadata_version() == record.version {
             self.metadata.send_replace(Arc::new(Metadata::of(&self.state)));
         }
         // From here and not from the proposer, which may have been cancelled.

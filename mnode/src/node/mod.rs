@@ -2,6 +2,7 @@
 
 mod admission;
 mod checkpoint;
+mod cluster;
 mod consumers;
 mod ddl;
 mod driver;

@@ -33,7 +33,7 @@ impl Mnode {
                 let known = state
                     .catalog()
                     .topic_by_id(id)
-                    .filter(|_| state.catalog().topic_vgroups(id) == database.info.vgroups);
+                    .filter(|_| state.catalog().topic_vgroups(id) == database.info.log_vgroups());
                 !state.has_issued_topic(id)
                     || known.is_some_and(|known| version.saturating_sub(pending) > known.definition_version)
             };

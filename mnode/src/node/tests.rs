@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use async_trait::async_trait;
 use model::{
-    Clock, Code, ConsumerId, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions, Epoch, Error,
+    Clock, Code, ConsumerId, DataType, DatabaseChange, DatabaseInfo, DatabaseOptions, DnodeId, Epoch, Error,
     ManualClock, Origin, Result, TopicId, Version, VgroupId,
 };
 use parking_lot::Mutex;
@@ -71,7 +71,7 @@ impl VnodeControl for TestVnodes {
         Some(Arc::clone(applied))
     }
 
-    async fn create_vnode(&self, _: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()> {
+    async fn create_vnode(&self, _: &Arc<DatabaseInfo>, vgroup: VgroupId, _: &[DnodeId]) -> Result<()> {
         self.call(vgroup, |h| {
             h.vnodes.insert(vgroup);
         })
@@ -114,6 +114,40 @@ impl VnodeControl for TestVnodes {
         self.call(vgroup, |h| {
             h.owners.remove(&(vgroup, topic, group.to_owned()));
         })
+    }
+
+    fn is_online(&self, _: DnodeId) -> bool {
+        true
+    }
+
+    async fn leader(&self, _: VgroupId) -> Option<DnodeId> {
+        Some(DnodeId::FIRST)
+    }
+
+    async fn transfer_leader(&self, vgroup: VgroupId, _: DnodeId) -> Result<()> {
+        self.call(vgroup, |_| ())
+    }
+
+    async fn set_replicas(&self, vgroup: VgroupId, _: &[DnodeId]) -> Result<()> {
+        self.call(vgroup, |_| ())
+    }
+
+    async fn split_vnode(
+        &self,
+        _: &Arc<DatabaseInfo>,
+        parent: VgroupId,
+        children: [VgroupId; 2],
+        _: &[DnodeId],
+    ) -> Result<()> {
+        self.call(parent, |h| h.vnodes.extend(children))
+    }
+
+    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
+        self.call(vgroup, |_| false)
+    }
+
+    async fn has_backlog(&self, vgroup: VgroupId, _: TopicId, _: &str) -> Result<bool> {
+        self.call(vgroup, |_| false)
     }
 
     async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {

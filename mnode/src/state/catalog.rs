@@ -66,10 +66,18 @@ impl Catalog {
         self.databases.values().find(|d| d.info.id == id)
     }
 
-    /// The database that has this vgroup.
+    /// The database that has this live or retired vgroup.
     #[must_use]
     pub fn database_of(&self, vgroup: VgroupId) -> Option<&Arc<Database>> {
-        self.databases.values().find(|d| d.info.vgroups.contains(&vgroup))
+        self.databases.values().find(|d| d.info.vgroups.contains(&vgroup) || d.info.is_retired(vgroup))
+    }
+
+    /// [`Self::database_of`] for a vgroup that a statement names.
+    pub(crate) fn vgroup_database(&self, vgroup: VgroupId) -> Result<&Arc<Database>> {
+        self.database_of(vgroup).ok_or_else(|| {
+            Error::with(Code::VgroupNotExist, format_args!("vgroup={vgroup}"))
+                .hint("SHOW VGROUPS lists the vgroups of a database")
+        })
     }
 
     /// The super table `database.name`.
@@ -102,11 +110,11 @@ impl Catalog {
         self.topics.get(&id)
     }
 
-    /// Vgroups that take part in the topic: all of its database.
+    /// Vgroups that take part in the topic: the retired ones of its database, oldest first, then the live ones.
     #[must_use]
-    pub fn topic_vgroups(&self, id: TopicId) -> &[VgroupId] {
+    pub fn topic_vgroups(&self, id: TopicId) -> Vec<VgroupId> {
         let database = self.topics.get(&id).and_then(|t| self.database_by_id(t.database));
-        database.map_or(&[], |d| &d.info.vgroups)
+        database.map_or_else(Vec::new, |d| d.info.log_vgroups())
     }
 
     /// Topics over a database.

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ConsumerId, DatabaseChange, Epoch, Origin, TopicId, VgroupId};
+use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, Origin, TopicId, VgroupId};
 
+use super::cluster::ClusterCommand;
 use super::group::{GroupKey, Settled};
 use super::tokens::{TokenOptions, TokenSpec};
 use crate::rebalance::Assignment;
@@ -43,8 +44,8 @@ pub enum Command {
     Grant { by: String, user: String, grant: Grant },
     /// REVOKE
     Revoke { by: String, user: String, grant: Grant },
-    /// CREATE DATABASE
-    CreateDatabase { by: String, spec: DatabaseSpec },
+    /// CREATE DATABASE, with the dnodes of each vgroup. If `replicas` is empty, all are on dnode 1.
+    CreateDatabase { by: String, spec: DatabaseSpec, replicas: Vec<Vec<DnodeId>> },
     /// ALTER DATABASE: the changes in the order given.
     AlterDatabase { by: String, name: String, changes: Vec<DatabaseChange> },
     /// DROP DATABASE
@@ -86,6 +87,8 @@ pub enum Command {
     },
     /// A command that replication brought: what it makes shards write is marked so. Of meaning for super tables.
     Replicated(Box<Command>),
+    /// A change of dnodes or placement.
+    Cluster(ClusterCommand),
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

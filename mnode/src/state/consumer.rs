@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use model::{ConsumerId, TopicId};
+use serde::{Deserialize, Serialize};
 
 use crate::spec::ConsumerParameters;
 
 /// What SHOW CONSUMERS says of a consumer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConsumerState {
     /// A subscribe or unsubscribe was accepted and is not applied on every topic yet.
     Rebalancing,

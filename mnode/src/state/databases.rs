@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Code, DatabaseChange, DatabaseId, DatabaseInfo, DatabaseOptions, Error, Result, VgroupId};
+use model::{
+    Code, DatabaseChange, DatabaseId, DatabaseInfo, DatabaseOptions, DnodeId, Error, Result, VgroupId,
+};
 
 use super::{Database, Event, Intent, IntentKind, MnodeState};
 use crate::spec::{Access, DatabaseSpec};
 
 const NAME_BYTES_MAX: usize = 64;
-const VGROUPS_MAX: u32 = 1_024;
+pub(super) const VGROUPS_MAX: u32 = 1_024;
 /// Vgroup numbers above this do not fit into the uids of their tables.
 const VGROUP_ID_MAX: u32 = (1 << 24) - 1;
 
 impl MnodeState {
-    pub(super) fn check_create_database(&self, by: &str, spec: &DatabaseSpec) -> Result<()> {
+    pub(crate) fn check_create_database(&self, by: &str, spec: &DatabaseSpec) -> Result<()> {
         check_name(&spec.name)?;
         self.require_createdb(by)?;
         if let Ok(database) = self.catalog.database(&spec.name) {
@@ -29,7 +31,28 @@ impl MnodeState {
             return Err(Error::of(Code::Conflict));
         }
         check_options(&spec.options)?;
-        if self.counters.vgroup > VGROUP_ID_MAX - spec.options.vgroups {
+        self.check_vgroup_ids(spec.options.vgroups)
+    }
+
+    pub(super) fn check_database_placement(
+        &self,
+        spec: &DatabaseSpec,
+        replicas: &[Vec<DnodeId>],
+    ) -> Result<()> {
+        if self.catalog.database(&spec.name).is_ok() {
+            return Ok(());
+        }
+        if replicas.is_empty() {
+            return self.check_replicas(&[DnodeId::FIRST], spec.options.replica);
+        }
+        if replicas.len() != spec.options.vgroups as usize {
+            return Err(Error::internal("the placement does not match the number of vgroups"));
+        }
+        replicas.iter().try_for_each(|dnodes| self.check_replicas(dnodes, spec.options.replica))
+    }
+
+    pub(super) fn check_vgroup_ids(&self, needed: u32) -> Result<()> {
+        if self.counters.vgroup.saturating_add(needed) > VGROUP_ID_MAX {
             return Err(Error::with(Code::InvalidDatabaseOptions, "no vgroup ids are left"));
         }
         Ok(())
@@ -39,6 +62,7 @@ impl MnodeState {
         &mut self,
         by: &str,
         spec: &DatabaseSpec,
+        replicas: &[Vec<DnodeId>],
         time_ns: i64,
     ) -> Vec<Event> {
         if self.catalog.database(&spec.name).is_ok() {
@@ -56,7 +80,13 @@ impl MnodeState {
             create_time_ns: time_ns,
             splits: model::Splits::default(),
         });
-        self.log_intent(id, IntentKind::CreateDatabase { database, creator: by.to_owned() }, time_ns)
+        for (vgroup, dnodes) in database.vgroups.iter().zip(replicas) {
+            self.place(*vgroup, dnodes.clone());
+        }
+        let mut events =
+            self.log_intent(id, IntentKind::CreateDatabase { database, creator: by.to_owned() }, time_ns);
+        events.push(Event::Catalog);
+        events
     }
 
     pub(super) fn check_alter_database(
@@ -110,9 +140,12 @@ impl MnodeState {
         let Ok(database) = self.privileges(by).database(name).cloned() else { return vec![Event::Unchanged] };
         let info = database.info.clone();
         self.catalog_mut().remove_database(info.id);
-        self.intents.retain(|_, i| i.database != info.id);
+        self.unplace(&info.log_vgroups());
+        let mut events =
+            self.cancel_intents(&info, time_ns, |kind| !matches!(kind, IntentKind::DropVgroups { .. }));
         self.forget_rights(None, Some(info.id));
-        let mut events = self.log_intent(info.id, IntentKind::DropDatabase { database: info }, time_ns);
+        // Last, because the proposer waits for the last intent.
+        events.extend(self.log_intent(info.id, IntentKind::DropDatabase { database: info }, time_ns));
         events.push(Event::Catalog);
         events
     }
@@ -153,8 +186,10 @@ fn check_options(options: &DatabaseOptions) -> Result<()> {
         ));
     }
     options.check_keep()?;
-    if options.replica != 1 {
-        return Err(Error::not_supported("REPLICA above 1").hint("use REPLICA 1"));
+    if !matches!(options.replica, 1 | 3) {
+        return Err(
+            Error::not_supported(format_args!("REPLICA {}", options.replica)).hint("use REPLICA 1 or 3")
+        );
     }
     Ok(())
 }

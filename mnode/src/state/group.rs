@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use model::{ConsumerId, Epoch, TopicId, VgroupId};
+use serde::{Deserialize, Serialize};
 
 use crate::rebalance::Assignment;
 use crate::spec::OffsetReset;
 
 /// Names a group on a topic. Each is balanced, fenced and shown on its own.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GroupKey {
     /// The topic.
     pub topic: TopicId,
@@ -29,7 +30,7 @@ pub struct Owner {
 }
 
 /// The position of a group in a vgroup's log as a consumer reported it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReportedOffset {
     /// Nothing was polled: the policy stands.
     Policy(OffsetReset),
@@ -48,7 +49,7 @@ impl fmt::Display for ReportedOffset {
 }
 
 /// Position and log end, read by the consumer at one moment, so that the position is never beyond the end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     /// Where it is.
     pub offset: ReportedOffset,

@@ -54,9 +54,40 @@ pub enum IntentKind {
     },
     /// The same as `Stable`, brought by replication: the shards mark their records so.
     ReplicatedStable(StableDdl),
+    /// SPLIT VGROUP. The children enter the catalog when it is finished.
+    SplitVgroup {
+        /// The vgroup that is sealed and then retired.
+        parent: VgroupId,
+        /// The vgroups that take over its tables.
+        children: [VgroupId; 2],
+    },
+    /// DROP DNODE .. UNSAFE replaces a vgroup by an empty one.
+    ReplaceVgroup {
+        /// The vgroup whose data is lost.
+        lost: VgroupId,
+        /// Its replacement.
+        vgroup: VgroupId,
+    },
+    /// Removes the files of vgroups that are no longer in the catalog. Other statements do not wait for it.
+    DropVgroups {
+        /// For SHOW TRANSACTIONS.
+        database_name: String,
+        /// The vgroups.
+        vgroups: Vec<VgroupId>,
+    },
 }
 
 impl IntentKind {
+    /// The vgroups that it creates.
+    pub(super) fn new_vgroups(&self) -> &[VgroupId] {
+        match self {
+            Self::CreateDatabase { database, .. } => &database.vgroups,
+            Self::SplitVgroup { children, .. } => children,
+            Self::ReplaceVgroup { vgroup, .. } => std::slice::from_ref(vgroup),
+            _ => &[],
+        }
+    }
+
     pub(super) const fn stable(ddl: StableDdl, origin: Origin) -> Self {
         match origin {
             Origin::Client => Self::Stable(ddl),
@@ -72,6 +103,7 @@ impl Intent {
         matches!(
             self.kind,
             IntentKind::CreateDatabase { .. }
+                | IntentKind::ReplaceVgroup { .. }
                 | IntentKind::Stable(StableDdl::Create(_))
                 | IntentKind::ReplicatedStable(StableDdl::Create(_))
                 | IntentKind::Topic(TopicDdl::Create(_))
@@ -94,13 +126,22 @@ impl MnodeState {
     /// The shards that an intent has to visit.
     #[must_use]
     pub fn intent_vgroups(&self, intent: &Intent) -> Vec<VgroupId> {
+        let listed = self.catalog.database_by_id(intent.database).map(|database| &database.info);
         match &intent.kind {
             IntentKind::CreateDatabase { database, .. }
             | IntentKind::AlterDatabase { database }
-            | IntentKind::DropDatabase { database } => database.vgroups.clone(),
-            _ => {
-                self.catalog.database_by_id(intent.database).map_or_else(Vec::new, |d| d.info.vgroups.clone())
+            | IntentKind::DropDatabase { database } => database.log_vgroups(),
+            // A retired vgroup takes no table changes.
+            IntentKind::Stable(_) | IntentKind::ReplicatedStable(_) => {
+                listed.map_or_else(Vec::new, |info| info.vgroups.clone())
             }
+            IntentKind::Topic(_) | IntentKind::DropGroup { .. } => {
+                listed.map_or_else(Vec::new, |info| info.log_vgroups())
+            }
+            IntentKind::SplitVgroup { parent: vgroup, .. } | IntentKind::ReplaceVgroup { vgroup, .. } => {
+                vec![*vgroup]
+            }
+            IntentKind::DropVgroups { vgroups, .. } => vgroups.clone(),
         }
     }
 
@@ -108,12 +149,18 @@ impl MnodeState {
     #[must_use]
     pub fn knows_vgroup(&self, vgroup: VgroupId) -> bool {
         self.catalog.database_of(vgroup).is_some()
-            || self.intents().any(|intent| self.intent_vgroups(intent).contains(&vgroup))
+            || self.intents().any(|intent| {
+                intent.kind.new_vgroups().contains(&vgroup) || self.intent_vgroups(intent).contains(&vgroup)
+            })
     }
 
     /// 0x03D3 while another statement is under way on this database.
     pub(super) fn check_free(&self, database: DatabaseId) -> Result<()> {
-        if self.intents.values().any(|i| i.database == database) {
+        if self
+            .intents
+            .values()
+            .any(|i| i.database == database && !matches!(i.kind, IntentKind::DropVgroups { .. }))
+        {
             return Err(Error::of(Code::Conflict));
         }
         Ok(())
@@ -134,7 +181,7 @@ impl MnodeState {
         Ok(())
     }
 
-    pub(super) fn finish_intent(&mut self, id: u64) -> Vec<Event> {
+    pub(super) fn finish_intent(&mut self, id: u64, time_ns: i64) -> Vec<Event> {
         let Some(intent) = self.intents.remove(&id) else { return Vec::new() };
         let mut events = vec![Event::IntentDone { id, undone: intent.undo }];
         if intent.undo {
@@ -149,17 +196,29 @@ impl MnodeState {
                 self.finish_stable(intent.database, &ddl);
             }
             IntentKind::Topic(ddl) => events.extend(self.finish_topic(ddl)),
-            IntentKind::DropDatabase { .. } | IntentKind::DropGroup { .. } => {}
+            IntentKind::SplitVgroup { parent, children } => {
+                events.extend(self.finish_split(intent.database, parent, children, time_ns));
+            }
+            IntentKind::ReplaceVgroup { lost, vgroup } => {
+                events.extend(self.finish_replace(intent.database, lost, vgroup, time_ns))
+            }
+            IntentKind::DropDatabase { .. }
+            | IntentKind::DropGroup { .. }
+            | IntentKind::DropVgroups { .. } => {}
         }
         events.push(Event::Catalog);
         events
     }
 
     pub(super) fn undo_intent(&mut self, id: u64) -> Vec<Event> {
-        if let Some(intent) = self.intents.get_mut(&id) {
-            intent.undo = true;
+        let Some(intent) = self.intents.get_mut(&id) else { return Vec::new() };
+        intent.undo = true;
+        let vgroups = intent.kind.new_vgroups().to_vec();
+        if vgroups.is_empty() {
+            return vec![Event::Intent(id)];
         }
-        vec![Event::Intent(id)]
+        self.unplace(&vgroups);
+        vec![Event::Intent(id), Event::Catalog]
     }
 }
 

@@ -3,16 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::privileges::Privileges;
-use super::{Catalog, MnodeState, Token, User, settings};
+use model::{DnodeId, Version, VgroupId};
 
-/// An immutable snapshot of the catalog, the users, their tokens and the settings.
+use super::privileges::Privileges;
+use super::{Catalog, Dnode, MnodeState, Placement, Token, User, settings};
+
+/// An immutable snapshot of the catalog, the users, their tokens, the settings, the dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
     users: BTreeMap<String, User>,
     tokens_by_hash: BTreeMap<String, Token>,
     settings: BTreeMap<String, i64>,
+    version: Version,
+    cluster_id: Option<u64>,
+    dnodes: BTreeMap<DnodeId, Dnode>,
+    placements: BTreeMap<VgroupId, Placement>,
+    next_vgroup: VgroupId,
 }
 
 impl Metadata {
@@ -21,7 +28,57 @@ impl Metadata {
         // Only the mnode verifies passwords.
         users.values_mut().for_each(|user| user.hash.clear());
         let tokens_by_hash = state.tokens.values().map(|token| (token.hash.clone(), token.clone())).collect();
-        Self { catalog: Arc::clone(&state.catalog), users, tokens_by_hash, settings: state.settings.clone() }
+        Self {
+            catalog: Arc::clone(&state.catalog),
+            users,
+            tokens_by_hash,
+            settings: state.settings.clone(),
+            version: state.metadata_version,
+            cluster_id: state.cluster.id,
+            dnodes: state.cluster.dnodes.clone(),
+            placements: state.placements(),
+            next_vgroup: VgroupId(state.counters.vgroup),
+        }
+    }
+
+    /// The version of the log record that last changed it. Equal versions mean equal metadata on every node.
+    #[must_use]
+    pub const fn version(&self) -> Version {
+        self.version
+    }
+
+    /// `None` on a node that has never been part of a cluster.
+    #[must_use]
+    pub const fn cluster_id(&self) -> Option<u64> {
+        self.cluster_id
+    }
+
+    /// All dnodes in id order. Empty without a cluster.
+    pub fn dnodes(&self) -> impl Iterator<Item = &Dnode> {
+        self.dnodes.values()
+    }
+
+    /// The dnode with this id.
+    #[must_use]
+    pub fn dnode(&self, id: DnodeId) -> Option<&Dnode> {
+        self.dnodes.get(&id)
+    }
+
+    /// Where a live, retired or new vgroup is.
+    #[must_use]
+    pub fn placement(&self, vgroup: VgroupId) -> Option<&Placement> {
+        self.placements.get(&vgroup)
+    }
+
+    /// All placements in vgroup order.
+    pub fn placements(&self) -> impl Iterator<Item = (VgroupId, &Placement)> {
+        self.placements.iter().map(|(vgroup, placement)| (*vgroup, placement))
+    }
+
+    /// Whether the vgroup once existed and its files may be removed.
+    #[must_use]
+    pub fn was_dropped(&self, vgroup: VgroupId) -> bool {
+        (VgroupId(2)..self.next_vgroup).contains(&vgroup) && !self.placements.contains_key(&vgroup)
     }
 
     /// Databases, super tables and topics.

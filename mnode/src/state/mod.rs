@@ -3,6 +3,7 @@
 
 mod alter;
 mod catalog;
+mod cluster;
 mod command;
 mod consumer;
 mod databases;
@@ -28,6 +29,10 @@ use std::sync::Arc;
 use model::{ConsumerId, Error, Result, Version};
 
 pub use catalog::{Catalog, Database};
+#[cfg(test)]
+pub(crate) use cluster::tests as cluster_tests;
+pub(crate) use cluster::{Cluster, MNODES_DEFAULT, unknown_dnode};
+pub use cluster::{ClusterCommand, Dnode, Move, Placement};
 pub use command::{Command, Rebalance};
 pub use consumer::{Consumer, ConsumerState};
 pub(crate) use format::Snapshot;
@@ -46,7 +51,7 @@ pub enum Event {
     Refused(Error),
     /// Nothing had to be changed: IF NOT EXISTS, IF EXISTS, unsubscribe of an unknown consumer.
     Unchanged,
-    /// The catalogue is another one.
+    /// The catalog, the dnodes or the placement changed.
     Catalog,
     /// Users, their privileges or their tokens changed.
     Users,
@@ -106,6 +111,9 @@ pub struct MnodeState {
     intents: BTreeMap<u64, Intent>,
     groups: BTreeMap<GroupKey, Group>,
     consumers: BTreeMap<ConsumerId, Consumer>,
+    cluster: Cluster,
+    /// Stored, so that nodes that started from different snapshots agree on it.
+    metadata_version: Version,
 }
 
 impl Default for MnodeState {
@@ -121,6 +129,8 @@ impl Default for MnodeState {
             intents: BTreeMap::new(),
             groups: BTreeMap::new(),
             consumers: BTreeMap::new(),
+            cluster: Cluster::default(),
+            metadata_version: Version(0),
         }
     }
 }
@@ -140,6 +150,12 @@ impl MnodeState {
     #[must_use]
     pub const fn applied(&self) -> Version {
         self.applied
+    }
+
+    /// The last command that changed what [`Metadata`] shows.
+    #[must_use]
+    pub const fn metadata_version(&self) -> Version {
+        self.metadata_version
     }
 
     /// Databases, super tables and topics as they are now.
@@ -171,7 +187,10 @@ impl MnodeState {
             }
             Command::DropToken { if_exists: true, .. } => Ok(()),
             Command::DropToken { by, name, .. } => self.visible_token(by, name).map(drop),
-            Command::CreateDatabase { by, spec } => self.check_create_database(by, spec),
+            Command::CreateDatabase { by, spec, replicas } => {
+                self.check_create_database(by, spec)?;
+                self.check_database_placement(spec, replicas)
+            }
             Command::AlterDatabase { by, name, changes } => self.check_alter_database(by, name, changes),
             Command::DropDatabase { by, name, if_exists } => self.check_drop_database(by, name, *if_exists),
             Command::CreateStable { by, spec } => self.check_create_stable(by, spec),
@@ -190,6 +209,7 @@ impl MnodeState {
             Command::Subscribe { consumer, topics } => self.check_subscribe(consumer, topics),
             Command::Rebalance(rebalance) => self.check_rebalance(rebalance),
             Command::Activate { key, epoch, .. } => self.check_activate(key, *epoch),
+            Command::Cluster(command) => self.check_cluster(command),
             Command::Replicated(command) => self.check(command),
         }
     }
@@ -201,6 +221,14 @@ impl MnodeState {
         if let Err(error) = self.check(command) {
             return vec![Event::Refused(error)];
         }
+        let events = self.apply_checked(command, time_ns);
+        if events.iter().any(|event| matches!(event, Event::Catalog | Event::Users | Event::Settings)) {
+            self.metadata_version = version;
+        }
+        events
+    }
+
+    fn apply_checked(&mut self, command: &Command, time_ns: i64) -> Vec<Event> {
         let (command, origin) = command.origin();
         match command {
             Command::Bootstrap { .. }
@@ -216,7 +244,9 @@ impl MnodeState {
                 self.apply_set(name, *value);
                 vec![Event::Settings]
             }
-            Command::CreateDatabase { by, spec } => self.apply_create_database(by, spec, time_ns),
+            Command::CreateDatabase { by, spec, replicas } => {
+                self.apply_create_database(by, spec, replicas, time_ns)
+            }
             Command::AlterDatabase { name, changes, .. } => self.apply_alter_database(name, changes, time_ns),
             Command::DropDatabase { by, name, .. } => self.apply_drop_database(by, name, time_ns),
             Command::CreateStable { spec, .. } => self.apply_create_stable(spec, origin, time_ns),
@@ -230,13 +260,14 @@ impl MnodeState {
             Command::ReloadTopic { by, spec } => self.apply_reload_topic(by, spec, time_ns),
             Command::DropTopic { by, spec } => self.apply_drop_topic(by, spec, time_ns),
             Command::DropGroup { by, spec } => self.apply_drop_group(by, spec, time_ns),
-            Command::FinishIntent { id } => self.finish_intent(*id),
+            Command::FinishIntent { id } => self.finish_intent(*id, time_ns),
             Command::UndoIntent { id } => self.undo_intent(*id),
             Command::Subscribe { consumer, topics } => self.apply_subscribe(consumer, topics, time_ns),
             Command::Expire { consumers } => self.apply_expire(consumers),
             Command::Delete { consumers } => self.apply_delete(consumers),
             Command::Rebalance(rebalance) => self.apply_rebalance(rebalance),
             Command::Activate { key, settled, .. } => self.apply_activate(key, settled, time_ns),
+            Command::Cluster(command) => self.apply_cluster(command, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

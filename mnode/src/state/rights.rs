@@ -70,7 +70,7 @@ impl MnodeState {
         if self.users.contains_key(&creator) { creator } else { ROOT.to_owned() }
     }
 
-    pub(super) fn require_super(&self, by: &str) -> Result<()> {
+    pub(crate) fn require_super(&self, by: &str) -> Result<()> {
         if self.privileges(by).is_super() {
             Ok(())
         } else {

@@ -107,7 +107,7 @@ impl MnodeState {
         settled: &BTreeMap<VgroupId, Settled>,
         time_ns: i64,
     ) -> Vec<Event> {
-        let vgroups: BTreeSet<VgroupId> = self.catalog.topic_vgroups(key.topic).iter().copied().collect();
+        let vgroups: BTreeSet<VgroupId> = self.catalog.topic_vgroups(key.topic).into_iter().collect();
         let Some(group) = self.groups.get_mut(key) else { return Vec::new() };
         let Some(pending) = group.pending.take() else { return Vec::new() };
         for (vgroup, add) in settled {

@@ -64,6 +64,7 @@ fn create_database(name: &str, change: impl FnOnce(&mut DatabaseOptions)) -> Com
     Command::CreateDatabase {
         by: by(),
         spec: DatabaseSpec { name: name.into(), if_not_exists: false, options },
+        replicas: Vec::new(),
     }
 }
 
@@ -133,11 +134,11 @@ fn databases_and_their_codes() {
     assert_eq!(db.fails(create_database("a.b", |_| ())), Code::InvalidIdentifier);
     assert_eq!(db.fails(create_database(&"x".repeat(65), |_| ())), Code::DatabaseNameTooLong);
     assert_eq!(db.fails(create_database("e", |o| o.vgroups = 0)), Code::InvalidDatabaseOption);
-    assert_eq!(db.fails(create_database("e", |o| o.replica = 3)), Code::NotSupported);
+    assert_eq!(db.fails(create_database("e", |o| o.replica = 2)), Code::NotSupported);
     assert_eq!(db.fails(drop_database("e")), Code::DatabaseNotExist);
     let options = DatabaseOptions::default();
     let again = DatabaseSpec { name: "d".into(), if_not_exists: true, options };
-    let events = db.run(Command::CreateDatabase { by: by(), spec: again }).unwrap();
+    let events = db.run(Command::CreateDatabase { by: by(), spec: again, replicas: Vec::new() }).unwrap();
     assert!(matches!(events[..], [Event::Unchanged]));
 
     let change = |changes| Command::AlterDatabase { by: by(), name: "d".into(), changes };
@@ -450,7 +451,7 @@ fn rights_come_from_root_creator_or_grant() {
     // A database of one's own.
     let options = DatabaseOptions::default();
     let own = DatabaseSpec { name: "own".into(), if_not_exists: false, options };
-    db.run(Command::CreateDatabase { by: "u".into(), spec: own }).unwrap();
+    db.run(Command::CreateDatabase { by: "u".into(), spec: own, replicas: Vec::new() }).unwrap();
     stable.database = "own".into();
     db.run(create(&stable)).unwrap();
 

@@ -1,6 +1,7 @@
 //! API tokens. The mnode sees only the hashes of their secrets.
 
 use model::{Code, Error, Result, Version};
+use serde::{Deserialize, Serialize};
 
 use super::{Event, MnodeState};
 
@@ -34,7 +35,7 @@ pub struct Token {
 }
 
 /// CREATE TOKEN.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenSpec {
     /// See [`Token::name`].
     pub name: String,
@@ -49,7 +50,7 @@ pub struct TokenSpec {
 }
 
 /// The options that a statement sets.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenOptions {
     /// See [`Token::enable`].
     pub enable: Option<bool>,

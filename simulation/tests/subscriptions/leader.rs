@@ -277,7 +277,7 @@ impl World {
             .leader
             .state
             .groups()
-            .flat_map(|(key, _)| self.leader.state.catalog().topic_vgroups(key.topic).to_vec())
+            .flat_map(|(key, _)| self.leader.state.catalog().topic_vgroups(key.topic))
             .collect();
         asked.into_iter().for_each(|vgroup| self.probe(vgroup));
         self.drive();

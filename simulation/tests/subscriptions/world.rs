@@ -129,7 +129,7 @@ impl World {
         for (name, vgroups) in [("d", d), ("e", e)] {
             let options = DatabaseOptions { vgroups, ..DatabaseOptions::default() };
             let spec = DatabaseSpec { name: name.into(), if_not_exists: false, options };
-            world.run(Command::CreateDatabase { by: "root".into(), spec }).unwrap();
+            world.run(Command::CreateDatabase { by: "root".into(), spec, replicas: Vec::new() }).unwrap();
             world.drive();
             let info = Arc::clone(&world.leader.state.catalog().database(name).unwrap().info);
             for vgroup in &info.vgroups {

@@ -31,7 +31,7 @@ frozen!(struct MnodeState => state::MnodeState {
     intents: BTreeMap<u64, Intent>,
     groups: BTreeMap<GroupKey, Group>,
     consumers: BTreeMap<u64, Consumer>,
-} with { tokens: BTreeMap::new() });
+} with { tokens: BTreeMap::new(), cluster: state::Cluster::default(), metadata_version: model::Version(0) });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,
     creator: String,
@@ -57,7 +57,7 @@ frozen!(enum Command => state::Command {
     DropUser { by: String, name: String, if_exists: bool },
     Grant { by: String, user: String, grant: Grant },
     Revoke { by: String, user: String, grant: Grant },
-    CreateDatabase { by: String, spec: DatabaseSpec },
+    CreateDatabase { by: String, spec: DatabaseSpec } with { replicas: Vec::new() },
     AlterDatabase { by: String, name: String, changes: Vec<DatabaseChange> },
     DropDatabase { by: String, name: String, if_exists: bool },
     CreateStable { by: String, spec: StableSpec },

@@ -8,8 +8,19 @@ use crate::{rebalance, spec, state, vnode_control};
 message!(state::Snapshot = pb::Snapshot { checkpoint, state });
 message!(state::Counters = pb::Counters { database, vgroup, stable, topic, intent });
 message!(
-    state::MnodeState =
-        pb::MnodeState { applied, counters, settings, users, tokens, catalog, intents, groups, consumers }
+    state::MnodeState = pb::MnodeState {
+        applied,
+        counters,
+        settings,
+        users,
+        tokens,
+        catalog,
+        intents,
+        groups,
+        consumers,
+        cluster,
+        metadata_version
+    }
 );
 message!(state::Database = pb::Database { info, creator, stables });
 message!(state::Catalog = pb::Catalog { databases, topics, topic_names });
@@ -21,7 +32,7 @@ oneof!(state::Command = pb::Command in command {
     DropUser { by, name, if_exists },
     Grant { by, user, grant },
     Revoke { by, user, grant },
-    CreateDatabase { by, spec },
+    CreateDatabase { by, spec, replicas },
     AlterDatabase { by, name, changes },
     DropDatabase { by, name, if_exists },
     CreateStable { by, spec },
@@ -42,7 +53,24 @@ oneof!(state::Command = pb::Command in command {
     CreateToken { by, spec },
     AlterToken { by, name, options },
     DropToken { by, name, if_exists },
+    Cluster(value),
 });
+oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
+    Init { id, endpoint },
+    Register { known, endpoint },
+    AddMnodes { dnodes },
+    DropMnode { dnode },
+    DrainDnode { dnode, successor, lost },
+    RemoveDnode { dnode },
+    PlanMoves { targets },
+    StartMoves { ids },
+    FinishMove { vgroup, id },
+    Split { vgroup },
+    ForgetRetired { vgroup, drained },
+});
+message!(state::Cluster = pb::Cluster { id, dnodes, last_dnode, mnodes_formed, replicas, moves } or default);
+message!(state::Dnode = pb::Dnode { id, endpoint, create_time_ns, is_mnode, leaving });
+message!(state::Move = pb::Move { id, target, abandoned, started, create_time_ns });
 message!(state::Rebalance = pb::Rebalance { key, from_epoch, members, next });
 message!(
     state::Consumer = pb::Consumer {
@@ -80,6 +108,9 @@ oneof!(state::IntentKind = pb::IntentKind in intent_kind {
     Topic(value),
     DropGroup { key },
     ReplicatedStable(value),
+    SplitVgroup { parent, children },
+    ReplaceVgroup { lost, vgroup },
+    DropVgroups { database_name, vgroups },
 });
 message!(
     state::User = pb::User {

@@ -1,0 +1,143 @@
+//! DROP DNODE: checks that the cluster can do without the dnode, marks it as leaving, and waits until it is drained.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, stream};
+use model::{Code, DnodeId, Error, Result, VgroupId};
+
+use super::plan::Planner;
+use super::register::normalize;
+use super::statements::require_mnode_quorum;
+use super::view::View;
+use super::wait::Progress;
+use super::{CALLS_AT_ONCE, bounded};
+use crate::node::Inner;
+use crate::spec::DnodeRef;
+use crate::state::{ClusterCommand, Command, Placement, unknown_dnode};
+
+impl Inner {
+    pub(super) async fn drop_dnode(
+        &self,
+        which: &DnodeRef,
+        force: bool,
+        allow_data_loss: bool,
+    ) -> Result<()> {
+        let dnode = self.view(|view| resolve(view, which, force || allow_data_loss))?;
+        let lost = self.lost_with(dnode).await;
+        if !lost.is_empty() && !allow_data_loss {
+            let names: Vec<String> = lost.iter().map(ToString::to_string).collect();
+            let detail = format!("dnode={dnode} holds the only replica of these unavailable vgroups:");
+            return Err(Error::with(Code::InvalidPlacement, detail).naming(names.iter().map(String::as_str)).hint(
+                format!("bring the dnode back, or replace them with empty vgroups and lose their data: DROP DNODE {dnode} UNSAFE"),
+            ));
+        }
+        let (command, successor) = self.view(|view| plan(view, dnode, &lost))?;
+        // A dropped node stops receiving the log, so it cannot be the one that waits for the end.
+        if let Some(successor) = successor
+            && self.read(|state| state.mnodes() == [dnode])
+        {
+            self.create_mnode(successor).await?;
+        }
+        self.step_down_if(dnode).await?;
+        self.submit(&command).await?;
+        self.wait_until(|view| {
+            if view.state.dnode(dnode).is_err() {
+                return Progress::Done;
+            }
+            // A lost vgroup has no move, and stays on the dnode until its replacement is ready.
+            let vgroups = hosted(view, dnode).map(|(vgroup, _)| vgroup);
+            match (Progress::of_vgroups(view, vgroups), self.mnode_progress(view, dnode)) {
+                (blocked @ Progress::Blocked(_), _) | (_, blocked @ Progress::Blocked(_)) => blocked,
+                _ => Progress::Running,
+            }
+        })
+        .await
+    }
+
+    /// The vgroups that do not serve, and whose data no other dnode has.
+    async fn lost_with(&self, dnode: DnodeId) -> BTreeSet<VgroupId> {
+        let (is_online, suspects) = self.view(|view| {
+            let suspects = hosted(view, dnode).filter(|(vgroup, placement)| {
+                let target = placement.target.as_deref().unwrap_or_default();
+                // During a move, the only voter may be on either side.
+                let may_be_alone = view.state.replicas(*vgroup).len() == 1 || target.len() == 1;
+                let others_online =
+                    placement.replicas.iter().chain(target).all(|id| *id == dnode || view.is_online(*id));
+                let is_source = view.state.replicas(*vgroup) == [dnode] && placement.target.is_none();
+                !placement.creating
+                    && !view.state.is_being_replaced(*vgroup)
+                    && (is_source || (may_be_alone && others_online))
+            });
+            let suspects = suspects.map(|(vgroup, placement)| (vgroup, placement.target.is_some()));
+            (view.is_online(dnode), suspects.collect::<Vec<_>>())
+        });
+        let is_lost = async |(vgroup, is_moving): (VgroupId, bool)| {
+            let may_serve = is_online || is_moving;
+            (!may_serve || bounded(self.vnodes.ready(vgroup)).await.is_err()).then_some(vgroup)
+        };
+        let lost: Vec<_> =
+            stream::iter(suspects).map(is_lost).buffer_unordered(CALLS_AT_ONCE).collect().await;
+        lost.into_iter().flatten().collect()
+    }
+}
+
+fn resolve(view: &View<'_>, which: &DnodeRef, force: bool) -> Result<DnodeId> {
+    view.state.require_cluster()?;
+    let id = match which {
+        DnodeRef::Id(id) => view.state.dnode(*id)?.id,
+        DnodeRef::Endpoint(endpoint) => {
+            view.state.dnode_at(&normalize(endpoint)?).ok_or_else(|| unknown_dnode(endpoint))?.id
+        }
+    };
+    if !force {
+        let hint = format!("start it, or remove it for good with DROP DNODE {id} FORCE");
+        view.require_online(&[id]).map_err(|error| error.hint(hint))?;
+    }
+    Ok(id)
+}
+
+fn hosted(view: &View<'_>, dnode: DnodeId) -> impl Iterator<Item = (VgroupId, Placement)> {
+    view.state.placements().into_iter().filter(move |(vgroup, placement)| {
+        placement.is_hosted_on(dnode) || view.state.planned_replicas(*vgroup).contains(&dnode)
+    })
+}
+
+/// The command that starts the drain, and the dnode that takes over the mnode role.
+fn plan(view: &View<'_>, dnode: DnodeId, lost: &BTreeSet<VgroupId>) -> Result<(Command, Option<DnodeId>)> {
+    let others: Vec<DnodeId> = view.available().filter(|id| *id != dnode).collect();
+    let mut planner = Planner::new(others.iter().copied(), &view.layout());
+    let mut leaving = view.leaving();
+    leaving.insert(dnode);
+    let mut replacements = BTreeMap::new();
+    for (vgroup, placement) in hosted(view, dnode) {
+        let (database, replica) = (&placement.database.name, placement.database.options.replica);
+        let no_spare = || {
+            let detail = format!(
+                "no online dnode can take the replica: dnode={dnode} vgroup={vgroup} database={database} replica={replica}"
+            );
+            Error::with(Code::NotEnoughDnodes, detail).hint(if replica > 1 {
+                "add a dnode with --join first, or run ALTER DATABASE .. REPLICA 1; to rebuild a dead dnode, start an empty one at its address"
+            } else {
+                "add a dnode with --join first"
+            })
+        };
+        if lost.contains(&vgroup) {
+            let host = planner.place(1).and_then(|hosts| hosts.first().copied());
+            replacements.insert(vgroup, host.ok_or_else(no_spare)?);
+            continue;
+        }
+        let replicas = view.state.replicas(vgroup);
+        if replicas.len() > 1 && !view.has_quorum(replicas) && placement.target.is_none() {
+            let detail = format!("vgroup={vgroup} has no quorum, so its replicas cannot change");
+            return Err(Error::with(Code::DnodeOffline, detail)
+                .hint(format!("start one of its offline dnodes, or drop database {database}")));
+        }
+        planner.repair(view.state.planned_replicas(vgroup), replica.into(), &leaving).ok_or_else(no_spare)?;
+    }
+    let mnodes = view.state.mnodes();
+    let successor = others.into_iter().find(|id| mnodes.contains(&dnode) && !mnodes.contains(id));
+    let command = Command::Cluster(ClusterCommand::DrainDnode { dnode, successor, lost: replacements });
+    view.state.check(&command)?;
+    require_mnode_quorum(view, dnode, successor)?;
+    Ok((command, successor))
+}

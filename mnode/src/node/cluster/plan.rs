@@ -1,0 +1,242 @@
+//! Chooses dnodes for replicas and leaders. Pure functions: the caller says which dnodes are online.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use model::{DnodeId, VgroupId};
+
+/// The replicas of each vgroup.
+pub(super) type Layout = BTreeMap<VgroupId, Vec<DnodeId>>;
+
+/// The dnodes that can take new replicas, and how much each one holds.
+#[derive(Clone, Debug)]
+pub(super) struct Planner {
+    loads: BTreeMap<DnodeId, Load>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Load {
+    replicas: usize,
+    /// Vgroups for which it is listed first.
+    first: usize,
+}
+
+impl Planner {
+    pub(super) fn new(available: impl IntoIterator<Item = DnodeId>, layout: &Layout) -> Self {
+        let mut planner = Self { loads: available.into_iter().map(|id| (id, Load::default())).collect() };
+        layout.values().for_each(|replicas| planner.add(replicas));
+        planner
+    }
+
+    pub(super) fn available(&self) -> usize {
+        self.loads.len()
+    }
+
+    /// The replicas of a new vgroup, with the preferred leader first. `None` if there are too few dnodes.
+    pub(super) fn place(&mut self, count: usize) -> Option<Vec<DnodeId>> {
+        let mut by_load: Vec<_> = self.loads.iter().collect();
+        by_load.sort_by_key(|(_, load)| (load.replicas, load.first));
+        let chosen = by_load.get_mut(..count)?;
+        chosen.sort_by_key(|(_, load)| load.first);
+        let replicas: Vec<DnodeId> = chosen.iter().map(|(id, _)| **id).collect();
+        self.add(&replicas);
+        Some(replicas)
+    }
+
+    /// Changes `replicas` as little as possible into `count` dnodes, none of them `leaving`. `None` if that needs a dnode
+    /// that is not available.
+    pub(super) fn repair(
+        &mut self,
+        replicas: &[DnodeId],
+        count: usize,
+        leaving: &BTreeSet<DnodeId>,
+    ) -> Option<Vec<DnodeId>> {
+        let mut target: Vec<DnodeId> = replicas.iter().copied().filter(|id| !leaving.contains(id)).collect();
+        if target.len() > count {
+            // Offline dnodes go first, then the busiest.
+            target.retain(|id| self.loads.contains_key(id));
+            target.sort_by_key(|id| self.loads.get(id).map(|load| Reverse(load.replicas)));
+            target.drain(..target.len().saturating_sub(count));
+        }
+        while target.len() < count {
+            let spare = self.loads.iter().filter(|(id, _)| !target.contains(id));
+            target.push(*spare.min_by_key(|(_, load)| load.replicas)?.0);
+        }
+        self.remove(replicas);
+        self.add(&target);
+        Some(target)
+    }
+
+    /// The new replicas of the vgroups that must move for the available dnodes to differ by at most one replica.
+    pub(super) fn balance(mut self, mut movable: Layout) -> Layout {
+        let mut targets = Layout::new();
+        loop {
+            let loads = || self.loads.iter().map(|(id, load)| (load.replicas, *id));
+            let Some(((least, to), (most, from))) = loads().min().zip(loads().max()) else { return targets };
+            let found = movable.iter_mut().find(|(_, ids)| ids.contains(&from) && !ids.contains(&to));
+            // Each step lowers the sum of the squared loads, so the loop ends.
+            let Some((vgroup, replicas)) = found.filter(|_| most > least + 1) else { return targets };
+            self.remove(replicas);
+            replicas.iter_mut().filter(|id| **id == from).for_each(|id| *id = to);
+            self.add(replicas);
+            targets.insert(*vgroup, replicas.clone());
+        }
+    }
+
+    fn add(&mut self, replicas: &[DnodeId]) {
+        for (index, id) in replicas.iter().enumerate() {
+            if let Some(load) = self.loads.get_mut(id) {
+                load.replicas += 1;
+                load.first += usize::from(index == 0);
+            }
+        }
+    }
+
+    fn remove(&mut self, replicas: &[DnodeId]) {
+        for (index, id) in replicas.iter().enumerate() {
+            if let Some(load) = self.loads.get_mut(id) {
+                load.replicas = load.replicas.saturating_sub(1);
+                load.first = load.first.saturating_sub(usize::from(index == 0));
+            }
+        }
+    }
+}
+
+/// The transfers that spread `leaders` as evenly as possible. Only a vgroup in `candidates` changes its leader, to one of
+/// the dnodes listed there.
+pub(super) fn balance_leaders(
+    leaders: &BTreeMap<VgroupId, DnodeId>,
+    candidates: &Layout,
+) -> BTreeMap<VgroupId, DnodeId> {
+    let mut next = leaders.clone();
+    loop {
+        let mut led: BTreeMap<DnodeId, Vec<VgroupId>> = BTreeMap::new();
+        next.iter().for_each(|(vgroup, leader)| led.entry(*leader).or_default().push(*vgroup));
+        let mut busiest_first: Vec<DnodeId> = led.keys().copied().collect();
+        busiest_first.sort_by_key(|id| Reverse(led.get(id).map(Vec::len)));
+        match busiest_first.into_iter().find_map(|from| relieve(from, &led, candidates)) {
+            Some(chain) => next.extend(chain),
+            None => break,
+        }
+    }
+    next.retain(|vgroup, leader| leaders.get(vgroup) != Some(leader));
+    next
+}
+
+/// The shortest chain of transfers that takes one leadership from `from` and gives one to a dnode with at least two fewer.
+fn relieve(
+    from: DnodeId,
+    led: &BTreeMap<DnodeId, Vec<VgroupId>>,
+    candidates: &Layout,
+) -> Option<Vec<(VgroupId, DnodeId)>> {
+    let count = |id: &DnodeId| led.get(id).map_or(0, Vec::len);
+    let mut seen = BTreeSet::from([from]);
+    let mut queue = VecDeque::from([(from, Vec::new())]);
+    while let Some((dnode, chain)) = queue.pop_front() {
+        let options =
+            led.get(&dnode).into_iter().flatten().flat_map(|vgroup| {
+                candidates.get(vgroup).into_iter().flatten().map(move |to| (*vgroup, *to))
+            });
+        let mut options: Vec<_> = options.filter(|(_, to)| seen.insert(*to)).collect();
+        options.sort_by_key(|(_, to)| count(to));
+        for (vgroup, to) in options {
+            let longer = [chain.as_slice(), &[(vgroup, to)]].concat();
+            if count(&to) + 1 < count(&from) {
+                return Some(longer);
+            }
+            queue.push_back((to, longer));
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn dnodes(count: u32) -> impl Iterator<Item = DnodeId> + Clone {
+        (1..=count).map(DnodeId)
+    }
+
+    /// The difference between the most and the least frequent of `among` in `ids`.
+    fn spread<'a>(
+        among: impl Iterator<Item = DnodeId>,
+        ids: impl Iterator<Item = &'a DnodeId> + Clone,
+    ) -> usize {
+        let counts: Vec<_> = among.map(|dnode| ids.clone().filter(|id| **id == dnode).count()).collect();
+        counts.iter().max().unwrap() - counts.iter().min().unwrap()
+    }
+
+    fn is_distinct(ids: &[DnodeId]) -> bool {
+        ids.iter().collect::<BTreeSet<_>>().len() == ids.len()
+    }
+
+    /// Vgroups with one or three replicas on dnodes 1 to 6.
+    fn layouts() -> impl Strategy<Value = Layout> {
+        let replicas = (Just(dnodes(6).collect::<Vec<_>>()).prop_shuffle(), any::<bool>())
+            .prop_map(|(ids, three)| ids[..if three { 3 } else { 1 }].to_vec());
+        prop::collection::vec(replicas, 0..30).prop_map(|all| (2..).map(VgroupId).zip(all).collect())
+    }
+
+    proptest! {
+        #[test]
+        fn new_vgroups_spread_evenly(nodes in 3..12_u32, vgroups in 1..60, three: bool) {
+            let count = if three { 3 } else { 1 };
+            let mut planner = Planner::new(dnodes(nodes), &Layout::new());
+            let placed: Vec<_> = (0..vgroups).map(|_| planner.place(count).unwrap()).collect();
+            prop_assert!(placed.iter().all(|ids| ids.len() == count && is_distinct(ids)));
+            prop_assert!(spread(dnodes(nodes), placed.iter().flatten()) <= 1);
+            prop_assert!(spread(dnodes(nodes), placed.iter().map(|ids| &ids[0])) <= 1);
+            prop_assert_eq!(planner.place(nodes as usize + 1), None);
+        }
+
+        #[test]
+        fn repair_keeps_what_it_can_and_adds_only_available_dnodes(layout in layouts(), three: bool) {
+            // Dnode 5 is offline and dnode 6 is leaving.
+            let (count, leaving) = (if three { 3 } else { 1 }, BTreeSet::from([DnodeId(6)]));
+            let mut planner = Planner::new(dnodes(4), &layout);
+            for replicas in layout.values() {
+                let target = planner.repair(replicas, count, &leaving).unwrap();
+                prop_assert!(target.len() == count && is_distinct(&target) && !target.contains(&DnodeId(6)));
+                let staying = replicas.iter().filter(|id| id.0 != 6).count();
+                prop_assert_eq!(target.iter().filter(|id| replicas.contains(id)).count(), staying.min(count));
+                let may_keep_offline = replicas.contains(&DnodeId(5)) && staying <= count;
+                prop_assert_eq!(target.contains(&DnodeId(5)), may_keep_offline);
+            }
+        }
+
+        #[test]
+        fn balancing_evens_out_the_available_dnodes_and_then_rests(mut layout in layouts()) {
+            // Dnode 1 is offline and dnode 7 is new.
+            let available = dnodes(7).skip(1);
+            for (vgroup, target) in Planner::new(available.clone(), &layout).balance(layout.clone()) {
+                let before = layout.insert(vgroup, target.clone()).unwrap();
+                prop_assert!(target.len() == before.len() && is_distinct(&target));
+                prop_assert_eq!(target.contains(&DnodeId(1)), before.contains(&DnodeId(1)));
+            }
+            prop_assert!(spread(available.clone(), layout.values().flatten()) <= 1);
+            prop_assert!(Planner::new(available, &layout).balance(layout).is_empty());
+        }
+
+        #[test]
+        fn leaders_end_even_on_an_even_layout(nodes in 3..9_u32, vgroups in 1..40_u32) {
+            let mut planner = Planner::new(dnodes(nodes), &Layout::new());
+            let layout: Layout = (0..vgroups).map(|n| (VgroupId(n), planner.place(3).unwrap())).collect();
+            let mut leaders: BTreeMap<_, _> =
+                layout.iter().map(|(vgroup, ids)| (*vgroup, *ids.iter().min().unwrap())).collect();
+            leaders.extend(balance_leaders(&leaders, &layout));
+            prop_assert!(leaders.iter().all(|(vgroup, leader)| layout[vgroup].contains(leader)));
+            prop_assert!(spread(dnodes(nodes), leaders.values()) <= 1);
+            prop_assert!(balance_leaders(&leaders, &layout).is_empty());
+        }
+    }
+
+    #[test]
+    fn repair_fails_without_a_spare_dnode() {
+        let replicas: Vec<_> = dnodes(3).collect();
+        let mut planner = Planner::new(dnodes(2), &Layout::new());
+        assert_eq!(planner.repair(&replicas, 3, &BTreeSet::from([DnodeId(3)])), None);
+    }
+}

@@ -1,0 +1,209 @@
+//! The statements that change mnodes, placement and leaders.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt, stream};
+use model::{Code, DnodeId, Error, Result, VgroupId};
+
+use super::plan::{Layout, balance_leaders};
+use super::view::View;
+use super::wait::Progress;
+use super::{CALLS_AT_ONCE, bounded};
+use crate::node::{GROUP, Inner, Mnode};
+use crate::spec::ClusterChange;
+use crate::state::{ClusterCommand, Command};
+
+impl Mnode {
+    /// Runs a cluster statement for the superuser `by`, and returns when it is done. Once a change is in the log, it
+    /// survives the caller and a crash. BALANCE VGROUP LEADER is not logged.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`], [`Code::NoPrivilege`], or the reason for the refusal. If an offline dnode blocks the work or it
+    /// takes too long, the error says that it continues.
+    pub async fn change_cluster(&self, by: &str, change: ClusterChange) -> Result<()> {
+        let inner = &self.inner;
+        inner.group.read_barrier().await?;
+        inner.read(|state| state.require_super(by))?;
+        match change {
+            ClusterChange::CreateDnode { endpoint } => inner.register(None, &endpoint).await.map(drop),
+            ClusterChange::DropDnode { dnode, force, allow_data_loss } => {
+                inner.drop_dnode(&dnode, force, allow_data_loss).await
+            }
+            ClusterChange::CreateMnode(dnode) => inner.create_mnode(dnode).await,
+            ClusterChange::DropMnode(dnode) => inner.drop_mnode(dnode).await,
+            ClusterChange::Redistribute { vgroup, dnodes } => inner.redistribute(vgroup, dnodes).await,
+            ClusterChange::BalanceVgroups => inner.balance_vgroups().await,
+            ClusterChange::BalanceLeaders { vgroup, database } => {
+                inner.balance_leaders(vgroup, database.as_deref()).await
+            }
+            ClusterChange::SplitVgroup(vgroup) => inner.split(vgroup).await,
+        }
+    }
+}
+
+impl Inner {
+    pub(super) async fn create_mnode(&self, dnode: DnodeId) -> Result<()> {
+        let command = Command::Cluster(ClusterCommand::AddMnodes { dnodes: vec![dnode] });
+        self.view(|view| view.state.check(&command).and_then(|()| view.require_online(&[dnode])))?;
+        self.submit(&command).await?;
+        self.wait_until(|view| self.mnode_progress(view, dnode)).await
+    }
+
+    async fn drop_mnode(&self, dnode: DnodeId) -> Result<()> {
+        let command = Command::Cluster(ClusterCommand::DropMnode { dnode });
+        self.view(|view| view.state.check(&command).and_then(|()| require_mnode_quorum(view, dnode, None)))?;
+        self.submit(&command).await?;
+        self.wait_until(|view| self.mnode_progress(view, dnode)).await
+    }
+
+    /// Whether the Raft membership of `dnode` matches the state.
+    pub(super) fn mnode_progress(&self, view: &View<'_>, dnode: DnodeId) -> Progress {
+        let mnodes = view.state.mnodes();
+        if self.group.status().borrow().voters.contains(&dnode) == mnodes.contains(&dnode) {
+            return Progress::Done;
+        }
+        let is_needed = |id: &DnodeId| *id == dnode || !view.has_quorum(&mnodes);
+        let missing = mnodes.iter().copied().filter(is_needed).find(|id| !view.is_online(*id));
+        missing.map_or(Progress::Running, Progress::offline)
+    }
+
+    /// Hands over the mnode's leadership if `dnode` has it, and returns the error that sends the caller to the new leader.
+    pub(super) async fn step_down_if(&self, dnode: DnodeId) -> Result<()> {
+        if self.group.status().borrow().leader != Some(dnode) {
+            return Ok(());
+        }
+        self.group.transfer_leader(None).await?;
+        Err(Error::not_leader(GROUP, self.group.status().borrow().leader))
+    }
+
+    async fn redistribute(&self, vgroup: VgroupId, dnodes: Vec<DnodeId>) -> Result<()> {
+        if !(1..=3).contains(&dnodes.len()) {
+            return Err(Error::of(Code::RedistributeDnodes));
+        }
+        let command =
+            Command::Cluster(ClusterCommand::PlanMoves { targets: [(vgroup, dnodes.clone())].into() });
+        self.statement(|| {
+            self.view(|view| {
+                view.state.check(&command)?;
+                view.require_online(&dnodes)?;
+                let replicas = view.state.replicas(vgroup);
+                let can_move = view.has_quorum(replicas) || view.state.move_of(vgroup).is_some();
+                if can_move { Ok(()) } else { view.require_online(replicas) }
+            })?;
+            Ok(command.clone())
+        })
+        .await?;
+        self.wait_until(|view| Progress::of_vgroups(view, [vgroup])).await?;
+        self.read(|state| {
+            state.catalog().vgroup_database(vgroup)?;
+            if state.replicas(vgroup).iter().all(|id| dnodes.contains(id)) {
+                return Ok(());
+            }
+            Err(Error::with(
+                Code::InvalidPlacement,
+                format_args!("a later statement redirected vgroup={vgroup}"),
+            ))
+        })
+    }
+
+    async fn balance_vgroups(&self) -> Result<()> {
+        let targets = self.view(|view| {
+            let placements = view.state.placements();
+            let mut movable = view.layout();
+            movable.retain(|vgroup, replicas| {
+                // A vgroup that fails this check is being created, split or repaired.
+                let stay = ClusterCommand::PlanMoves { targets: [(*vgroup, replicas.clone())].into() };
+                view.state.check(&Command::Cluster(stay)).is_ok()
+                    && view.has_quorum(replicas)
+                    && placements.get(vgroup).is_some_and(|placement| view.has_quorum(&placement.replicas))
+            });
+            view.planner().balance(movable)
+        });
+        let mut vgroups: Vec<VgroupId> = targets.keys().copied().collect();
+        if !targets.is_empty() {
+            self.submit_cluster(ClusterCommand::PlanMoves { targets }).await?;
+        }
+        // The plan counts earlier moves as done, so the cluster is balanced only after those too.
+        self.read(|state| vgroups.extend(state.moves().map(|(vgroup, _)| vgroup)));
+        self.wait_until(|view| Progress::of_vgroups(view, vgroups.iter().copied())).await
+    }
+
+    async fn balance_leaders(&self, only: Option<VgroupId>, database: Option<&str>) -> Result<()> {
+        let (vgroups, candidates) = self.view(|view| -> Result<(Vec<VgroupId>, Layout)> {
+            let catalog = view.state.catalog();
+            only.map(|vgroup| catalog.vgroup_database(vgroup)).transpose()?;
+            let vgroups = match database {
+                Some(name) => catalog.database(name)?.info.vgroups.clone(),
+                None => catalog.databases().flat_map(|d| d.info.vgroups.iter().copied()).collect(),
+            };
+            let available: Vec<DnodeId> = view.available().collect();
+            let may_change =
+                |v: &&VgroupId| only.is_none_or(|only| only == **v) && view.state.move_of(**v).is_none();
+            let candidates = vgroups.iter().filter(may_change).map(|&vgroup| {
+                let replicas = view.state.replicas(vgroup).iter().copied();
+                (vgroup, replicas.filter(|id| available.contains(id)).collect())
+            });
+            let candidates = candidates.collect();
+            Ok((vgroups, candidates))
+        })?;
+        let transfers = balance_leaders(&self.leaders(vgroups).await, &candidates);
+        let transfer = async |(vgroup, to): (VgroupId, DnodeId)| {
+            let transferred = bounded(self.vnodes.transfer_leader(vgroup, to)).await;
+            transferred.map_err(|error| {
+                // Not the vnode's own code: NotLeader would be taken for a change of the mnode's leader.
+                let text = format!(
+                    "cannot transfer the leader: vgroup={vgroup} dnode={to} cause={}",
+                    error.message()
+                );
+                Error::text(Code::InvalidVgroup, text).hint("check SHOW VNODES, then run the statement again")
+            })
+        };
+        let results: Vec<_> =
+            stream::iter(transfers).map(transfer).buffer_unordered(CALLS_AT_ONCE).collect().await;
+        results.into_iter().collect()
+    }
+
+    /// The leaders of those `vgroups` that have one.
+    pub(super) async fn leaders(&self, vgroups: Vec<VgroupId>) -> BTreeMap<VgroupId, DnodeId> {
+        let leader = async |vgroup: VgroupId| {
+            let leader = bounded(async { Ok(self.vnodes.leader(vgroup).await) }).await;
+            Some((vgroup, leader.ok()??))
+        };
+        let leaders: Vec<_> =
+            stream::iter(vgroups).map(leader).buffer_unordered(CALLS_AT_ONCE).collect().await;
+        leaders.into_iter().flatten().collect()
+    }
+
+    async fn split(&self, vgroup: VgroupId) -> Result<()> {
+        let command = Command::Cluster(ClusterCommand::Split { vgroup });
+        let database = self.view(|view| -> Result<String> {
+            let name = view.state.catalog().vgroup_database(vgroup)?.info.name.clone();
+            // The parent takes no writes from its seal until the children serve, so every replica should be there.
+            view.require_online(view.state.replicas(vgroup))?;
+            Ok(name)
+        })?;
+        self.statement_on(&database, command).await?;
+        // DROP DATABASE cancels a split.
+        let id = self.read(|state| state.catalog().database(&database).map(|database| database.info.id))?;
+        self.wait_until(|view| if view.state.is_altering(id) { Progress::Running } else { Progress::Done })
+            .await
+    }
+}
+
+/// Checks that the mnodes have a quorum after `dnode` has given its role to `successor`, or to nobody.
+pub(super) fn require_mnode_quorum(
+    view: &View<'_>,
+    dnode: DnodeId,
+    successor: Option<DnodeId>,
+) -> Result<()> {
+    let others = view.state.mnodes().into_iter().filter(|id| *id != dnode);
+    let remaining: Vec<DnodeId> = others.chain(successor).collect();
+    if view.has_quorum(&remaining) {
+        return Ok(());
+    }
+    view.require_online(&remaining).map_err(|error| {
+        error
+            .about("(the remaining mnodes would have no quorum)")
+            .hint("start the offline mnode, or drop it first")
+    })
+}

@@ -1,0 +1,176 @@
+use model::{ConsumerId, DatabaseChange};
+
+use super::*;
+use crate::node::cluster::moves::MOVES_MAX;
+use crate::spec::{ConsumerParameters, ConsumerSpec, DropTopicSpec};
+
+#[tokio::test]
+async fn a_single_node_splits_but_has_no_other_dnodes() {
+    let f = Fixture::new(0, 1, 1).await;
+    let refused = f.mnode.create_database(ROOT, database_spec("e", 1, 3)).await.unwrap_err();
+    assert_eq!(refused.code(), Code::NotEnoughDnodes);
+    let refused = f.mnode.alter_database(ROOT, "d", vec![DatabaseChange::Replica(3)]).await.unwrap_err();
+    assert_eq!(refused.code(), Code::NotEnoughDnodes);
+    assert_eq!(f.refusal(ClusterChange::CreateDnode { endpoint: "n2".into() }).await, Code::NotSupported);
+    assert_eq!(f.refusal(drop_dnode(1, true, true)).await, Code::NotSupported);
+    assert_eq!(f.refusal(redistribute(2, &[2])).await, Code::DnodeNotExist);
+    let refused = f.mnode.change_cluster("nobody", ClusterChange::BalanceVgroups).await.unwrap_err();
+    assert_eq!(refused.code(), Code::NoPrivilege);
+    f.run(ClusterChange::BalanceVgroups).await;
+    f.run(redistribute(2, &[1])).await;
+    f.run(ClusterChange::SplitVgroup(VgroupId(2))).await;
+    assert_eq!(f.layout(), [2, 3, 4].map(|vgroup| (vgroup, vec![1])).into());
+}
+
+#[tokio::test]
+async fn retired_vgroups_go_when_drained_or_without_a_topic() {
+    let f = Fixture::new(0, 2, 1).await;
+    f.run(ClusterChange::SplitVgroup(VgroupId(2))).await;
+    f.run(ClusterChange::SplitVgroup(VgroupId(3))).await;
+    let exists = |vgroup| f.vnodes.0.lock().vgroups.contains_key(&VgroupId(vgroup));
+    f.vnodes.0.lock().drained.insert(VgroupId(3));
+    until("the drained vgroup is dropped", || !exists(3)).await;
+    assert!(exists(2));
+    f.mnode
+        .drop_topic(ROOT, DropTopicSpec { name: "t".into(), if_exists: false, force: false })
+        .await
+        .unwrap();
+    until("the other is dropped", || !exists(2)).await;
+    assert_eq!(f.loads(), [4]);
+}
+
+#[tokio::test]
+async fn new_databases_avoid_offline_dnodes() {
+    let f = Fixture::new(4, 4, 3).await;
+    assert_eq!(f.loads(), [3; 4]);
+    f.kill(2);
+    f.mnode.create_database(ROOT, database_spec("e", 3, 3)).await.unwrap();
+    let metadata = f.mnode.watch_metadata().borrow().clone();
+    assert!(metadata.placements().skip(4).all(|(_, placement)| !placement.is_hosted_on(DnodeId(2))));
+    f.kill(3);
+    let refused = f.mnode.create_database(ROOT, database_spec("f", 1, 3)).await.unwrap_err();
+    assert_eq!(refused.code(), Code::NotEnoughDnodes);
+}
+
+#[tokio::test]
+async fn a_node_grows_to_three_replicas_a_few_vgroups_at_a_time_and_shrinks_again() {
+    let f = Fixture::new(0, 9, 1).await;
+    f.join(2).await;
+    f.join(3).await;
+    f.vnodes.0.lock().hold_moves = true;
+    let alter = |replica| f.mnode.alter_database(ROOT, "d", vec![DatabaseChange::Replica(replica)]);
+    let watch = async {
+        until("moves run", || f.running_moves() > 0).await;
+        assert_eq!(f.running_moves(), MOVES_MAX);
+        assert_eq!(f.mnode.pending_ddl(ROOT).iter().filter(|row| row.operation == "move-vgroup").count(), 9);
+        assert!(f.mnode.pending_ddl("nobody").is_empty());
+        f.vnodes.0.lock().hold_moves = false;
+    };
+    tokio::join!(alter(3), watch).0.unwrap();
+    assert_eq!(f.loads(), [9; 3]);
+
+    f.vnodes.0.lock().vgroups.values_mut().for_each(|vgroup| vgroup.voters.sort());
+    f.run(ClusterChange::BalanceLeaders { vgroup: None, database: Some("d".into()) }).await;
+    let led = |id| f.vnodes.0.lock().vgroups.values().filter(|vgroup| vgroup.voters[0].0 == id).count();
+    assert_eq!([1, 2, 3].map(led), [3; 3]);
+
+    f.kill(3);
+    alter(1).await.unwrap();
+    assert!(matches!(f.loads(), [4, 5, 0] | [5, 4, 0]));
+}
+
+#[tokio::test]
+async fn balancing_fills_a_new_dnode_and_dropping_it_drains_retired_vgroups_too() {
+    let f = Fixture::new(1, 4, 1).await;
+    f.join(2).await;
+    f.run(ClusterChange::BalanceVgroups).await;
+    assert_eq!(f.loads(), [2, 2]);
+    f.run(redistribute(2, &[2])).await;
+    f.run(ClusterChange::SplitVgroup(VgroupId(2))).await;
+    let dnode = DnodeRef::Endpoint("n2:6030".into());
+    f.run(ClusterChange::DropDnode { dnode, force: false, allow_data_loss: false }).await;
+    assert_eq!(f.loads(), [6, 0]);
+    assert_eq!(f.refusal(drop_dnode(2, true, false)).await, Code::DnodeNotExist);
+    assert_eq!(f.refusal(drop_dnode(1, true, false)).await, Code::NotEnoughDnodes);
+}
+
+#[tokio::test]
+async fn a_dead_dnode_needs_force_a_spare_and_a_quorum() {
+    let f = Fixture::new(3, 2, 3).await;
+    f.kill(3);
+    assert_eq!(f.refusal(drop_dnode(3, false, false)).await, Code::DnodeOffline);
+    assert_eq!(f.refusal(ClusterChange::SplitVgroup(VgroupId(2))).await, Code::DnodeOffline);
+    let refused = f.mnode.change_cluster(ROOT, drop_dnode(3, true, false)).await.unwrap_err();
+    assert!(refused.code() == Code::NotEnoughDnodes && refused.to_string().contains("--join"), "{refused}");
+    f.join(4).await;
+    f.kill(2);
+    assert_eq!(f.refusal(drop_dnode(3, true, true)).await, Code::DnodeOffline);
+    f.vnodes.0.lock().offline.remove(&DnodeId(2));
+    f.run(drop_dnode(3, true, false)).await;
+    assert_eq!(f.loads(), [2, 2, 0, 2]);
+}
+
+#[tokio::test]
+async fn losing_an_only_replica_needs_unsafe() {
+    let f = Fixture::new(2, 2, 1).await;
+    f.kill(2);
+    let refused = f.mnode.change_cluster(ROOT, drop_dnode(2, true, false)).await.unwrap_err();
+    assert!(refused.code() == Code::InvalidPlacement && refused.to_string().contains("UNSAFE"), "{refused}");
+    f.run(drop_dnode(2, false, true)).await;
+    f.mnode.settled().await.unwrap();
+    assert_eq!(f.layout(), [(2, vec![1]), (4, vec![1])].into());
+}
+
+#[tokio::test]
+async fn a_move_to_a_dnode_that_dies_reports_it_and_is_redirected() {
+    let f = Fixture::new(2, 1, 1).await;
+    f.vnodes.0.lock().hold_moves = true;
+    let moving = f.spawn(redistribute(2, &[2]));
+    until("the move runs", || f.running_moves() == 1).await;
+    f.kill(2);
+    tokio::time::pause();
+    let error = moving.await.unwrap().unwrap_err();
+    tokio::time::resume();
+    assert!(error.code() == Code::DnodeOffline && error.message().contains("continues"), "{error}");
+    f.run(drop_dnode(2, true, false)).await;
+    assert_eq!(f.loads(), [1, 0]);
+}
+
+#[tokio::test]
+async fn drop_database_ends_its_moves() {
+    let f = Fixture::new(2, 1, 1).await;
+    f.vnodes.0.lock().hold_moves = true;
+    let moving = f.spawn(redistribute(2, &[2]));
+    until("the move runs", || f.running_moves() == 1).await;
+    f.mnode
+        .drop_topic(ROOT, DropTopicSpec { name: "t".into(), if_exists: false, force: false })
+        .await
+        .unwrap();
+    f.mnode.drop_database(ROOT, "d", false).await.unwrap();
+    assert_eq!(moving.await.unwrap().unwrap_err().code(), Code::VgroupNotExist);
+    assert!(f.layout().is_empty() && f.mnode.pending_ddl(ROOT).is_empty());
+}
+
+#[tokio::test]
+async fn a_move_and_a_split_give_consumers_a_new_assignment() {
+    let f = Fixture::new(2, 1, 1).await;
+    let id = ConsumerId(1);
+    let consumer = ConsumerSpec {
+        id,
+        group: "g".into(),
+        client_id: String::new(),
+        user: ROOT.into(),
+        host: String::new(),
+        end_point: String::new(),
+        parameters: ConsumerParameters::default(),
+    };
+    f.mnode.subscribe(consumer, vec!["t".into()]).await.unwrap();
+    f.mnode.wait_ready(id).await.unwrap();
+    let epoch = || f.mnode.inner.read(|state| state.consumer(id).unwrap().epoch);
+    let before = epoch();
+    f.run(redistribute(2, &[2])).await;
+    assert!(epoch() > before);
+    f.run(ClusterChange::SplitVgroup(VgroupId(2))).await;
+    let owned = || f.mnode.inner.read(|state| state.groups().flat_map(|(_, g)| g.owned_by(id)).count());
+    until("the children are assigned", || owned() == 3).await;
+}

@@ -1,0 +1,88 @@
+//! The cluster's part of the state: its dnodes, where each vgroup's replicas are, and the moves under way.
+
+mod command;
+mod dnodes;
+mod layout;
+mod moves;
+mod placement;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeMap;
+
+use model::{DnodeId, Result, VgroupId};
+
+pub use command::ClusterCommand;
+pub use dnodes::Dnode;
+pub(crate) use dnodes::{MNODES_DEFAULT, unknown_dnode};
+pub use moves::Move;
+pub use placement::Placement;
+
+use super::{Event, MnodeState};
+
+/// Empty on a node that has never been part of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Cluster {
+    pub(super) id: Option<u64>,
+    pub(super) dnodes: BTreeMap<DnodeId, Dnode>,
+    /// The highest id issued.
+    pub(super) last_dnode: DnodeId,
+    /// Set once the cluster has had three mnodes. From then on, only statements change them.
+    pub(super) mnodes_formed: bool,
+    /// A vgroup without an entry is on dnode 1.
+    pub(super) replicas: BTreeMap<VgroupId, Vec<DnodeId>>,
+    pub(super) moves: BTreeMap<VgroupId, Move>,
+}
+
+impl MnodeState {
+    pub(super) fn check_cluster(&self, command: &ClusterCommand) -> Result<()> {
+        match command {
+            ClusterCommand::Init { .. } | ClusterCommand::StartMoves { .. } => Ok(()),
+            ClusterCommand::Register { known, endpoint } => self.check_register(*known, endpoint),
+            ClusterCommand::AddMnodes { dnodes } => {
+                dnodes.iter().try_for_each(|id| self.check_add_mnode(*id))
+            }
+            ClusterCommand::DropMnode { dnode } => self.check_drop_mnode(*dnode),
+            ClusterCommand::DrainDnode { dnode, successor, lost } => {
+                self.check_drain(*dnode, *successor)?;
+                self.check_lost(*dnode, lost)
+            }
+            ClusterCommand::RemoveDnode { dnode } => self.check_remove_dnode(*dnode),
+            ClusterCommand::PlanMoves { targets } => {
+                targets.iter().try_for_each(|(vgroup, target)| self.check_move(*vgroup, target))
+            }
+            ClusterCommand::FinishMove { vgroup, id } => self.check_finish_move(*vgroup, *id),
+            ClusterCommand::Split { vgroup } => self.check_split(*vgroup),
+            ClusterCommand::ForgetRetired { vgroup, drained } => self.check_forget_retired(*vgroup, *drained),
+        }
+    }
+
+    pub(super) fn apply_cluster(&mut self, command: &ClusterCommand, time_ns: i64) -> Vec<Event> {
+        let mut events = vec![Event::Catalog];
+        match command {
+            ClusterCommand::Init { id, endpoint } => self.apply_init(*id, endpoint, time_ns),
+            ClusterCommand::Register { known, endpoint } => self.apply_register(*known, endpoint, time_ns),
+            ClusterCommand::AddMnodes { dnodes } => dnodes.iter().for_each(|id| self.set_mnode(*id, true)),
+            ClusterCommand::DropMnode { dnode } => self.set_mnode(*dnode, false),
+            ClusterCommand::DrainDnode { dnode, successor, lost } => {
+                self.apply_drain(*dnode, *successor);
+                for (vgroup, host) in lost {
+                    events.extend(self.abandon_vgroup(*vgroup, *host, time_ns));
+                }
+            }
+            ClusterCommand::RemoveDnode { dnode } => {
+                self.cluster.dnodes.remove(dnode);
+            }
+            ClusterCommand::PlanMoves { targets } => {
+                targets.iter().for_each(|(vgroup, target)| self.plan_move(*vgroup, target, time_ns));
+            }
+            ClusterCommand::StartMoves { ids } => self.start_moves(ids),
+            ClusterCommand::FinishMove { vgroup, .. } => events.extend(self.finish_move(*vgroup, time_ns)),
+            ClusterCommand::Split { vgroup } => events.extend(self.apply_split(*vgroup, time_ns)),
+            ClusterCommand::ForgetRetired { vgroup, .. } => {
+                events.extend(self.forget_retired(*vgroup, time_ns))
+            }
+        }
+        events
+    }
+}
