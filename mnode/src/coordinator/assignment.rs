@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{ConsumerId, Epoch, Error, Result, VgroupId};
+use serde::{Deserialize, Serialize};
 
 use super::Coordinator;
+use super::lineage::Lineage;
 use crate::spec::OffsetReset;
 use crate::state::{ConsumerState, Group, GroupKey, MnodeState};
 use crate::vnode_control::TopicInfo;
 
 /// What a consumer owns: everything, never a part.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerAssignment {
     /// The consumer's epoch. Another one than it knows: something changed.
     pub epoch: u64,
@@ -26,7 +28,7 @@ pub struct ConsumerAssignment {
 }
 
 /// A consumer's part of one topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicAssignment {
     /// The topic, with its definition's version.
     pub topic: Arc<TopicInfo>,
@@ -45,7 +47,7 @@ pub struct TopicAssignment {
 
 /// A hand-over under way, as a consumer sees it that loses vgroups by it. It is waited for, some seconds at most, until it
 /// answers with [`Mnode::release`](crate::Mnode::release).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandOver {
     /// Of the assignment to come.
     pub epoch: Epoch,
@@ -54,7 +56,7 @@ pub struct HandOver {
 }
 
 /// A vgroup whose shard does not serve.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OfflineVgroup {
     /// Which.
     pub vgroup: VgroupId,
@@ -84,13 +86,17 @@ impl Coordinator {
             .filter_map(|topic| {
                 let key = GroupKey { topic: *topic, group: consumer.group.clone() };
                 let (topic, group) = (state.catalog().topic_by_id(*topic)?, state.group(&key)?);
+                let lineage = self.lineage(state, &key, group);
                 Some(TopicAssignment {
                     topic: Arc::clone(topic),
                     epoch: group.epoch,
                     // One that is gone is about to be taken away: its owner could only fail to read it.
-                    vgroups: group.owned_by(id).filter(|(vgroup, _)| !self.is_gone(*vgroup)).collect(),
+                    vgroups: group
+                        .owned_by(id)
+                        .filter(|(vgroup, _)| self.is_served(&lineage, *vgroup))
+                        .collect(),
                     hand_over: hand_over(group, id),
-                    offline: offline(state, self, &key, group),
+                    offline: self.offline_vgroups(&lineage, group),
                     permitted: state.privileges(&consumer.user).may_subscribe(topic),
                 })
             })
@@ -104,26 +110,24 @@ impl Coordinator {
             topics,
         })
     }
-}
 
-/// Vgroups that nobody of the group has. One that took no new owner may go on being read by the one that it has.
-fn offline(
-    state: &MnodeState,
-    coordinator: &Coordinator,
-    key: &GroupKey,
-    group: &Group,
-) -> Vec<OfflineVgroup> {
-    let is_owned = |vgroup: VgroupId| {
-        let owner = group.owners.get(&vgroup).and_then(|owner| owner.consumer);
-        owner.is_some() && !coordinator.is_gone(vgroup)
-    };
-    let vgroups = state.catalog().topic_vgroups(key.topic).into_iter();
-    let vgroups = vgroups.filter(|vgroup| !is_owned(*vgroup));
-    let offline = vgroups.filter_map(|vgroup| {
-        let error = coordinator.offline(vgroup)?.clone();
-        Some(OfflineVgroup { vgroup, error })
-    });
-    offline.collect()
+    /// A child is withheld with its undrained parent, whose records come first.
+    fn is_served(&self, lineage: &Lineage, vgroup: VgroupId) -> bool {
+        lineage.chain(vgroup).all(|vgroup| !self.is_gone(vgroup))
+    }
+
+    /// Vgroups that nobody of the group has. One that took no new owner may go on being read by the one that it has.
+    fn offline_vgroups(&self, lineage: &Lineage, group: &Group) -> Vec<OfflineVgroup> {
+        let is_owned = |vgroup: VgroupId| {
+            let owner = group.owners.get(&vgroup).and_then(|owner| owner.consumer);
+            owner.is_some() && self.is_served(lineage, vgroup)
+        };
+        let offline = lineage.vgroups().filter(|vgroup| !is_owned(*vgroup)).filter_map(|vgroup| {
+            let error = lineage.chain(vgroup).find_map(|vgroup| self.offline(vgroup))?.clone();
+            Some(OfflineVgroup { vgroup, error })
+        });
+        offline.collect()
+    }
 }
 
 fn hand_over(group: &Group, id: ConsumerId) -> Option<HandOver> {

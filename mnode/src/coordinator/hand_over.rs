@@ -31,6 +31,8 @@ pub(super) struct HandOvers {
     /// Watches of each consumer's assignment: one without any, a dead one say, is not waited for.
     listening: BTreeMap<ConsumerId, u32>,
     under_way: BTreeMap<GroupKey, HandOver>,
+    /// From a leader change to the first tick, every consumer counts as listening.
+    reconnecting: bool,
 }
 
 impl HandOvers {
@@ -44,6 +46,7 @@ impl HandOvers {
     }
 
     pub(super) fn tick(&mut self, state: &MnodeState) {
+        self.reconnecting = false;
         self.under_way.retain(|key, _| state.group(key).is_some_and(|group| group.pending.is_some()));
         for (key, group) in state.groups() {
             if let Some(pending) = &group.pending {
@@ -55,6 +58,12 @@ impl HandOvers {
 }
 
 impl super::Coordinator {
+    /// The coordinator of a leader that takes over from another. Consumers get one tick to resume their watches.
+    #[must_use]
+    pub fn after_failover() -> Self {
+        Self { hand_overs: HandOvers { reconnecting: true, ..HandOvers::default() }, ..Self::default() }
+    }
+
     /// The consumer begins, or ceases, to watch its assignment.
     pub fn listens(&mut self, consumer: ConsumerId, begins: bool) {
         let watches = self.hand_overs.listening.entry(consumer).or_default();
@@ -99,7 +108,7 @@ impl super::Coordinator {
         }
         let asked = self.hand_overs.under_way.get(key).filter(|asked| asked.epoch == pending.epoch);
         let is_done = |consumer: &ConsumerId| {
-            !self.hand_overs.listening.contains_key(consumer)
+            !(self.hand_overs.reconnecting || self.hand_overs.listening.contains_key(consumer))
                 || asked.is_some_and(|asked| asked.released.contains(consumer))
         };
         asked.is_some_and(|asked| asked.ticks >= PATIENCE_TICKS) || group.revoked().keys().all(is_done)

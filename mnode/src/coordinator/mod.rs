@@ -4,19 +4,23 @@
 mod assignment;
 mod farewell;
 mod hand_over;
+mod lineage;
 mod liveness;
 mod plan;
 mod progress;
 mod reach;
 #[cfg(test)]
 mod rules;
+#[cfg(test)]
+mod split_rules;
 mod work;
 #[cfg(test)]
 mod world;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ConsumerId, Result, TopicId};
+use model::{ConsumerId, Result, TopicId, VgroupId};
+use serde::{Deserialize, Serialize};
 
 use crate::state::{Command, GroupKey, MnodeState};
 
@@ -32,10 +36,13 @@ pub struct Coordinator {
     reach: reach::Reach,
     hand_overs: hand_over::HandOvers,
     farewells: farewell::Farewells,
+    drained: lineage::Drained,
+    /// Vnodes that have refused the owner in force.
+    missed_owners: BTreeSet<(GroupKey, VgroupId)>,
 }
 
 /// What a consumer says with each heartbeat.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// Who.
     pub consumer: ConsumerId,
@@ -46,7 +53,7 @@ pub struct Heartbeat {
 }
 
 /// The answer to a heartbeat.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeartbeatReply {
     /// The consumer's epoch: if it knows another one it has to fetch its assignment.
     pub epoch: u64,
@@ -68,6 +75,7 @@ impl Coordinator {
             self.removed(overdue.consumer, overdue.farewell);
         }
         self.progress.retain(state);
+        self.drained.retain(state);
         let mut commands = Vec::new();
         let delete = Command::Delete { consumers: clear };
         commands.extend(
@@ -128,9 +136,8 @@ impl Coordinator {
         let group = state.group(key)?;
         let pending = group.pending.as_ref()?;
         // Those that stay with their owner go on counting; those that cannot be reached lose theirs too.
-        let moved = |vgroup: &&model::VgroupId| {
-            pending.moved.contains(vgroup) || !pending.next.owners.contains_key(vgroup)
-        };
+        let moved =
+            |vgroup: &&VgroupId| pending.moved.contains(vgroup) || !pending.next.owners.contains_key(vgroup);
         let settled: BTreeMap<_, _> = group
             .owners
             .keys()

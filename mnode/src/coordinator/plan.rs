@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{ConsumerId, VgroupId};
 
 use super::Coordinator;
-use crate::rebalance::rebalance;
+use crate::rebalance::{Assignment, rebalance};
 use crate::state::{Command, Group, GroupKey, MnodeState, Owner, Rebalance};
 
 impl Coordinator {
@@ -21,9 +21,9 @@ impl Coordinator {
             let members = wanted.get(key).unwrap_or(&nobody);
             let vgroups: BTreeSet<VgroupId> =
                 state.catalog().topic_vgroups(key.topic).iter().copied().collect();
-            let reached: BTreeSet<VgroupId> =
-                vgroups.iter().copied().filter(|v| self.offline(*v).is_none()).collect();
-            let served: BTreeSet<VgroupId> = vgroups.iter().copied().filter(|v| !self.is_gone(*v)).collect();
+            let lineage = self.lineage(state, key, group);
+            let reached = lineage.select(|v| self.offline(v).is_none());
+            let served = lineage.select(|v| !self.is_gone(v));
             let readers = readers(state, key, members);
             let due = match group.pending {
                 Some(_) => self.has_failed(key),
@@ -31,19 +31,21 @@ impl Coordinator {
                     unapplied.contains(key)
                         || group.members != *members
                         || !group.fits(members, &vgroups, &served, &reached)
-                        || !group.is_shared_among(&readers, &reached)
+                        || !group.is_shared_among(&readers, &lineage.roots(&reached))
                 }
             };
             if due {
                 // Who joins is not told what was true of a shard a while ago: it is offered an owner now.
                 let joins = group.pending.is_none() && !members.is_subset(&group.members);
-                let offered = |v: &VgroupId| reached.contains(v) || (joins && self.is_worth_a_try(*v));
-                let offered = vgroups.iter().copied().filter(offered).collect();
+                let offered =
+                    lineage.select(|v| self.offline(v).is_none() || (joins && self.is_worth_a_try(v)));
+                let roots = rebalance(&group.assignment(), &readers, &lineage.roots(&offered));
+                let owner = |v| roots.owners.get(&lineage.root(v)).copied().flatten();
                 commands.push(Command::Rebalance(Rebalance {
                     key: key.clone(),
                     from_epoch: group.last_epoch(),
                     members: members.clone(),
-                    next: rebalance(&group.assignment(), &readers, &offered),
+                    next: Assignment { owners: offered.into_iter().map(|v| (v, owner(v))).collect() },
                 }));
             }
         }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use model::{ConsumerId, Epoch, TopicId, Version, VgroupId};
+use serde::{Deserialize, Serialize};
 
 use crate::state::{Group, GroupKey, MnodeState, Place, ReportedOffset, Settled};
 
 /// One vgroup in a heartbeat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlaceReport {
     /// Topic.
     pub topic: TopicId,
@@ -22,7 +23,7 @@ pub struct PlaceReport {
 }
 
 /// A commit that was stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerCommit {
     /// Whose.
     pub consumer: ConsumerId,

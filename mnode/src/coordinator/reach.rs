@@ -31,7 +31,15 @@ impl Failing {
 
     /// Whether it answered, and said no. One that did not answer would have everybody wait for it once more.
     fn has_refused(&self) -> bool {
-        !self.gone && self.error.code() != Code::InvalidVgroup
+        let is_silent = matches!(
+            self.error.code(),
+            Code::InvalidVgroup
+                | Code::NotLeader
+                | Code::OutcomeUnknown
+                | Code::Unreachable
+                | Code::DnodeOffline
+        );
+        !self.gone && !is_silent
     }
 }
 
@@ -145,7 +153,7 @@ impl super::Coordinator {
     }
 
     /// Whether an owner is offered to the shard when somebody joins, though it took none the last time.
-    pub(super) fn is_worth_a_try(&self, vgroup: VgroupId) -> bool {
+    pub(crate) fn is_worth_a_try(&self, vgroup: VgroupId) -> bool {
         self.reach.offline(vgroup).is_none_or(Failing::has_refused)
     }
 

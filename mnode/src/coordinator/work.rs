@@ -1,10 +1,10 @@
 //! What the leader has to do on shards, one job each, and which job waits for which.
 
-use model::TopicId;
+use model::{ConsumerId, Epoch, TopicId, VgroupId};
 
 use super::Coordinator;
-use crate::state::{GroupKey, IntentKind, MnodeState};
-use crate::vnode_control::TopicDdl;
+use crate::state::{Group, GroupKey, IntentKind, MnodeState, Owner};
+use crate::vnode_control::{OwnerChange, TopicDdl};
 
 /// Something that is done by one job at a time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +18,8 @@ pub enum Work {
     },
     /// The shards are to be told a group's new owners.
     Switch(GroupKey),
+    /// A vnode has lost or missed a group's owner, and is to be told again.
+    RestoreOwner(GroupKey, VgroupId),
 }
 
 impl Work {
@@ -26,7 +28,9 @@ impl Work {
     #[must_use]
     pub fn waits_for(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Intent { removes: Some(topic), .. }, Self::Switch(key)) => key.topic == *topic,
+            (Self::Intent { removes: Some(topic), .. }, Self::Switch(key) | Self::RestoreOwner(key, _)) => {
+                key.topic == *topic
+            }
             _ => false,
         }
     }
@@ -47,7 +51,45 @@ impl Coordinator {
         let switches = state.groups().filter(|(key, _)| self.may_switch(state, key));
         let switches = switches.map(|(key, _)| Work::Switch(key.clone()));
         let intents = state.intents().map(|i| Work::Intent { id: i.id, removes: removes(&i.kind) });
-        intents.chain(switches).collect()
+        let restores =
+            self.missed_owners.iter().map(|(key, vgroup)| Work::RestoreOwner(key.clone(), *vgroup));
+        intents.chain(switches).chain(restores).collect()
+    }
+
+    /// A vnode has refused a consumer's epoch. Returns whether that consumer is the owner in force, in which case the vnode
+    /// is told again: it was rebuilt empty, or its WAL was repaired.
+    #[must_use]
+    pub fn fenced(
+        &mut self,
+        state: &MnodeState,
+        consumer: ConsumerId,
+        topic: TopicId,
+        vgroup: VgroupId,
+        epoch: Epoch,
+    ) -> bool {
+        let Ok(known) = state.consumer(consumer) else { return false };
+        let key = GroupKey { topic, group: known.group.clone() };
+        let expected = Owner { consumer: Some(consumer), epoch, settled: true };
+        let is_owner =
+            |group: &Group| group.pending.is_none() && group.owners.get(&vgroup) == Some(&expected);
+        state.group(&key).is_some_and(is_owner) && self.missed_owners.insert((key, vgroup))
+    }
+
+    /// Begins a [`Work::RestoreOwner`]. Returns the owner in force, if there still is one.
+    pub fn take_missed_owner(
+        &mut self,
+        state: &MnodeState,
+        key: &GroupKey,
+        vgroup: VgroupId,
+    ) -> Option<OwnerChange> {
+        self.missed_owners.remove(&(key.clone(), vgroup));
+        let owner = state.group(key)?.owners.get(&vgroup).filter(|owner| owner.settled)?;
+        Some(OwnerChange {
+            topic: key.topic,
+            group: key.group.clone(),
+            epoch: owner.epoch,
+            owner: owner.consumer,
+        })
     }
 }
 

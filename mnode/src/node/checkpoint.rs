@@ -1,5 +1,6 @@
 //! Takes snapshots, so that a restart replays only the tail of the log.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,7 +10,8 @@ use wal::{Disk, Retention};
 use super::{Inner, MnodeOptions, snapshot_file};
 use crate::state::Snapshot;
 
-/// The log is small, and the only other copy of what a damaged snapshot held: it is kept for a week.
+/// The log is small, and the only other copy of what a damaged snapshot held: it is kept for a week. A node that
+/// was absent for less catches up from it and needs no snapshot.
 const RETENTION: Retention = Retention { period_s: 7 * 24 * 3_600, size_kb: 256 << 10 };
 
 pub(super) async fn read(options: &MnodeOptions, disk: &Arc<dyn Disk>) -> Result<Option<Snapshot>> {
@@ -27,13 +29,11 @@ impl Inner {
     }
 
     pub(super) async fn checkpoint(&self) -> Result<()> {
+        let _exclusive = self.checkpointing.lock().await;
         if self.records_since_checkpoint() == 0 {
             return Ok(());
         }
-        // State and place in the log under one lock; encoding happens outside of it.
-        let snapshot = self
-            .group
-            .checkpoint_with(|machine, checkpoint| Snapshot { checkpoint, state: machine.state.clone() })?;
+        let snapshot = self.snapshot()?;
         let applied = snapshot.state.applied();
         // The log must not end before the snapshot, or versions would be given out twice after a crash.
         self.group.sync().await?;
@@ -46,6 +46,25 @@ impl Inner {
         self.group.retain(RETENTION).await?;
         tracing::info!(version = %applied, "metadata snapshot written");
         Ok(())
+    }
+
+    /// See [`Mnode::export`](super::Mnode::export).
+    pub(super) async fn export(&self, into: &Path, lost_state: bool) -> Result<()> {
+        self.lead()?;
+        if lost_state {
+            self.group.export_barrier().await?;
+        }
+        // Only a checkpoint deletes segments.
+        let _no_retention = self.checkpointing.lock().await;
+        let (snapshot, dir, disk) = (self.snapshot()?, into.to_owned(), Arc::clone(&self.disk));
+        blocking(move || snapshot_file::write_new(&*disk, &dir, &snapshot)).await?;
+        self.group.export_log(into).await
+    }
+
+    /// The state and its place in the log, taken under one lock.
+    fn snapshot(&self) -> Result<Snapshot> {
+        self.group
+            .checkpoint_with(|machine, checkpoint| Snapshot { checkpoint, state: machine.state.clone() })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Consumers: subscribe, heartbeat, assignment.
 
-use model::{Code, ConsumerId, Epoch, Error, Result, TopicId};
+use model::{Code, ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
 
-use super::{Inner, Mnode};
+use super::{GROUP, Inner, Mnode};
 use crate::coordinator::{ConsumerAssignment, Heartbeat, HeartbeatReply, OwnerCommit};
 use crate::spec::ConsumerSpec;
 use crate::state::{Command, ConsumerState};
@@ -12,18 +12,30 @@ use crate::state::{Command, ConsumerState};
 pub struct Listening {
     mnode: Mnode,
     consumer: ConsumerId,
+    term: u64,
+}
+
+impl Listening {
+    /// As [`Mnode::wait_assignment`], and fails once the leader that registered this listener is deposed.
+    ///
+    /// # Errors
+    /// As [`Mnode::wait_assignment`].
+    pub async fn wait_assignment(&self, known: &ConsumerAssignment) -> Result<ConsumerAssignment> {
+        self.mnode.inner.wait(self.term, self.consumer, |a| a != known).await
+    }
 }
 
 impl Drop for Listening {
     fn drop(&mut self) {
         let notices = &self.mnode.inner.notices;
-        notices.coordinator.lock().listens(self.consumer, false);
+        notices.in_term(self.term, |coordinator| coordinator.listens(self.consumer, false));
         // Hand-overs that waited for it wait no longer.
         notices.wake.notify_one();
     }
 }
 
-/// Consumers. The server sees to it that a session only speaks for consumers of its own user.
+/// Consumers. The server sees to it that a session only speaks for consumers of its own user. Any replica answers
+/// [`check_consume`](Self::check_consume) and [`consumer_user`](Self::consumer_user); the rest needs the leader.
 impl Mnode {
     /// Replaces the whole topic set of a consumer, all or nothing; an empty list unsubscribes. Returns once the request is
     /// accepted; [`wait_ready`](Self::wait_ready) once it is applied. The same set again changes nothing.
@@ -40,6 +52,7 @@ impl Mnode {
     /// # Errors
     /// Of the log.
     pub async fn unsubscribe(&self, id: ConsumerId) -> Result<()> {
+        self.inner.read_barrier().await?;
         let spec = self.inner.read(|state| {
             state.consumer_or_expired(id).map(|c| ConsumerSpec {
                 id,
@@ -62,6 +75,7 @@ impl Mnode {
     /// # Errors
     /// 0x03E6
     pub fn heartbeat(&self, heartbeat: &Heartbeat) -> Result<HeartbeatReply> {
+        self.inner.lead()?;
         let now_ns = self.inner.clock.now_ns();
         let machine = self.inner.machine.read();
         let reply = self.inner.notices.coordinator.lock().heartbeat(&machine.state, heartbeat, now_ns);
@@ -72,6 +86,16 @@ impl Mnode {
     pub fn committed(&self, commit: &OwnerCommit) {
         let machine = self.inner.machine.read();
         self.inner.notices.coordinator.lock().committed(&machine.state, commit);
+    }
+
+    /// A vnode has refused this consumer's epoch. If the consumer does own the vgroup, the vnode is told again.
+    pub fn fenced(&self, id: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch) {
+        let notices = &self.inner.notices;
+        if self.inner.lead().is_ok()
+            && self.inner.read(|state| notices.coordinator.lock().fenced(state, id, topic, vgroup, epoch))
+        {
+            notices.wake.notify_one();
+        }
     }
 
     /// Why a consumer of `user` was removed, where that was by force or by a timeout and not long ago.
@@ -85,15 +109,19 @@ impl Mnode {
     /// # Errors
     /// 0x03E6
     pub fn assignment(&self, id: ConsumerId) -> Result<ConsumerAssignment> {
+        self.inner.lead()?;
         self.inner.assignment(id)
     }
 
     /// From now on hand-overs wait until this consumer has released what it loses by them: call it for one that watches
     /// its assignment.
-    #[must_use]
-    pub fn listen(&self, id: ConsumerId) -> Listening {
-        self.inner.notices.coordinator.lock().listens(id, true);
-        Listening { mnode: self.clone(), consumer: id }
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`].
+    pub fn listen(&self, id: ConsumerId) -> Result<Listening> {
+        let term = self.inner.lead()?;
+        self.inner.notices.in_term(term, |coordinator| coordinator.listens(id, true));
+        Ok(Listening { mnode: self.clone(), consumer: id, term })
     }
 
     /// The consumer has finished with what the hand-over `epoch` of `topic` takes from it. One that is over does no harm.
@@ -101,6 +129,7 @@ impl Mnode {
     /// # Errors
     /// 0x03E6
     pub fn release(&self, id: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()> {
+        self.inner.lead()?;
         let machine = self.inner.machine.read();
         self.inner.notices.coordinator.lock().released(&machine.state, id, topic, epoch)?;
         self.inner.notices.wake.notify_one();
@@ -110,13 +139,13 @@ impl Mnode {
     /// Waits until the assignment is another than `known`. The caller bounds the wait; dropping the future costs nothing.
     ///
     /// # Errors
-    /// 0x03E6 also when the consumer goes while this waits; 0x0131 at shutdown.
+    /// 0x03E6 also when the consumer goes while this waits; 0x0131 at shutdown; [`Code::NotLeader`] when the term ends.
     pub async fn wait_assignment(
         &self,
         id: ConsumerId,
         known: &ConsumerAssignment,
     ) -> Result<ConsumerAssignment> {
-        self.inner.wait(id, |a| a != known).await
+        self.inner.wait(self.inner.lead()?, id, |a| a != known).await
     }
 
     /// Waits until the last subscribe is applied on every topic.
@@ -124,7 +153,7 @@ impl Mnode {
     /// # Errors
     /// As [`wait_assignment`](Self::wait_assignment).
     pub async fn wait_ready(&self, id: ConsumerId) -> Result<ConsumerAssignment> {
-        self.inner.wait(id, |a| a.state == ConsumerState::Ready).await
+        self.inner.wait(self.inner.lead()?, id, |a| a.state == ConsumerState::Ready).await
     }
 
     /// Whether consumer `id` of user `by` may read a topic now, and commit what it has read.
@@ -163,12 +192,15 @@ impl Inner {
 
     async fn wait(
         &self,
+        term: u64,
         id: ConsumerId,
         enough: impl Fn(&ConsumerAssignment) -> bool,
     ) -> Result<ConsumerAssignment> {
         let mut stop = self.stop.subscribe();
         loop {
             self.is_stopping()?;
+            self.check_term(term)
+                .map_err(|_| Error::not_leader(GROUP, self.group.status().borrow().leader))?;
             // Known first, so that unknown ids cost no memory; then register, then look: no change falls in between.
             let known = self.read(|state| state.consumer(id).map(|_| ()));
             known.map_err(|error| self.why_removed(id, error))?;
@@ -180,6 +212,7 @@ impl Inner {
             tokio::select! {
                 // An error says that the consumer went: the next look tells.
                 _ = woken.changed() => {}
+                () = self.term_ended(term) => {}
                 stopped = stop.changed() => stopped.map_err(|_| Error::of(Code::ShuttingDown))?,
             }
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use model::{Code, DatabaseChange, Error, Origin, Result, VgroupId};
 use tokio::time::timeout;
 
@@ -185,15 +186,20 @@ impl Inner {
     /// A statement that some vnode cannot take now is refused before anything is begun; after its own checks, so that
     /// whoever may not give it learns nothing of the vnodes.
     pub(super) async fn statement_on(&self, database: &str, command: Command) -> Result<DdlOutcome> {
-        match self.read(|state| state.check(&command)) {
+        match self.check(&command).await {
             // That is worth waiting for.
             Err(error) if error.code() == Code::Conflict => {}
             checked => checked?,
         }
         self.check_not_stale(database)?;
-        for vgroup in self.vgroups_of(database) {
-            self.vnodes.ready(vgroup).await?;
-        }
+        let ready = self.vgroups_of(database).into_iter().map(|vgroup| self.vnodes.ready(vgroup));
+        try_join_all(ready).await.map_err(|error| match error.code() {
+            // Otherwise the caller would look for another mnode leader.
+            Code::NotLeader => {
+                Error::text(Code::InvalidVgroup, error.message()).hint(error.help().to_owned())
+            }
+            _ => error,
+        })?;
         self.command(command).await
     }
 
@@ -208,36 +214,39 @@ impl Inner {
         let submitted = timeout(CONFLICT_WAIT, async {
             loop {
                 changes.mark_unchanged();
-                match async { self.submit(&plan()?).await }.await {
+                let term = self.lead()?;
+                match async { self.submit_in(term, &plan()?).await }.await {
                     Err(e) if e.code() == Code::Conflict => {
                         conflict = e;
                         self.is_stopping()?;
                         changes.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
                     }
-                    outcome => return outcome,
+                    outcome => return outcome.map(|outcome| (term, outcome)),
                 }
             }
         });
-        let outcome = submitted.await.unwrap_or(Err(conflict))?;
+        let (term, outcome) = submitted.await.unwrap_or(Err(conflict))?;
         match outcome.intent {
-            Some(intent) => self.intent_done(intent).await.map(|()| DdlOutcome::Done),
+            Some(intent) => self.intent_done(term, intent).await.map(|()| DdlOutcome::Done),
             None if outcome.unchanged => Ok(DdlOutcome::Unchanged),
             None => Ok(DdlOutcome::Done),
         }
     }
 
-    async fn intent_done(&self, id: u64) -> Result<()> {
+    async fn intent_done(&self, term: u64, id: u64) -> Result<()> {
         let mut changes = self.notices.changes();
         let mut stop = self.stop.subscribe();
         let done = timeout(VNODES_WAIT, async {
             loop {
                 changes.mark_unchanged();
-                let (undoing, can_undo) =
-                    match self.read(|state| state.intent(id).map(|i| (i.undo, i.can_undo()))) {
-                        // It may have been taken back.
-                        None => return self.notices.take_error(id).map_or(Ok(()), Err),
-                        Some(intent) => intent,
-                    };
+                let intent = self.read(|state| state.intent(id).map(|i| (i.undo, i.can_undo())));
+                // After the read: only the leader that ended an intent knows whether it was rolled back.
+                self.check_term(term)?;
+                let (undoing, can_undo) = match intent {
+                    // It may have been taken back.
+                    None => return self.notices.take_error(id).map_or(Ok(()), Err),
+                    Some(intent) => intent,
+                };
                 if !undoing && let Some(error) = self.notices.take_error(id) {
                     return Err(error.hint(if can_undo {
                         "the statement is being rolled back: fix the cause and retry it with IF NOT \

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::{Result, VgroupId};
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
@@ -15,8 +14,8 @@ use super::refusals::{Mark, Refusals};
 use crate::coordinator::Work;
 use crate::state::Command;
 
-/// Jobs that run at once; the rest waits for its turn.
-const JOBS_MAX: usize = 64;
+/// Jobs that run at once. Generous, because each group that reads an unavailable vgroup holds one for seconds.
+const JOBS_MAX: usize = 1_024;
 
 /// How a job ended.
 struct Done {
@@ -26,8 +25,9 @@ struct Done {
     refusals: Vec<(VgroupId, Mark)>,
 }
 
-/// Runs until told to stop. What it leaves undone is found again at the next start.
-pub(super) async fn run(inner: Arc<Inner>, mut stop: watch::Receiver<bool>) {
+/// Runs until `term` ends or the mnode stops. The next leader finds what is left undone.
+pub(super) async fn run(inner: &Arc<Inner>, term: u64) {
+    let mut stop = inner.stop.subscribe();
     let mut jobs = JoinSet::new();
     let mut busy = BTreeSet::new();
     // Failed since the last tick: not again before the next one.
@@ -35,10 +35,16 @@ pub(super) async fn run(inner: Arc<Inner>, mut stop: watch::Receiver<bool>) {
     let mut refusals = Refusals::default();
     let mut checks = 0;
     let mut last_tick = Instant::now();
-    while !*stop.borrow_and_update() {
+    inner.probe_all();
+    // The last leader may have stopped between a change and its rebalance.
+    inner.notices.look_at_membership();
+    while !*stop.borrow_and_update() && inner.check_term(term).is_ok() {
         if inner.notices.take_membership() {
-            inner.probe_due().await;
-            inner.rebalance().await;
+            if let Err(error) = inner.bootstrap().await {
+                warn!(%error, "cannot create the root user; will retry");
+            }
+            inner.probe_offline();
+            inner.rebalance(term).await;
         }
         let made = inner.checks.load(Ordering::Acquire);
         if made != checks {
@@ -48,17 +54,19 @@ pub(super) async fn run(inner: Arc<Inner>, mut stop: watch::Receiver<bool>) {
         for work in inner.work() {
             let must_wait = jobs.len() >= JOBS_MAX
                 || resting.contains(&work)
+                || busy.contains(&work)
                 || busy.iter().any(|other| work.waits_for(other));
-            if must_wait || !busy.insert(work.clone()) {
-                continue;
+            if !must_wait {
+                busy.insert(work.clone());
+                jobs.spawn(do_work(Arc::clone(inner), work));
             }
-            jobs.spawn(do_work(Arc::clone(&inner), work));
         }
         // Read anew each time: the interval may be altered while this runs.
         let next_tick = last_tick + inner.check_interval();
         tokio::select! {
             biased;
             _ = stop.changed() => {}
+            () = inner.term_ended(term) => {}
             Some(done) = jobs.join_next(), if !jobs.is_empty() => match done {
                 Ok(done) => {
                     busy.remove(&done.work);
@@ -80,7 +88,7 @@ pub(super) async fn run(inner: Arc<Inner>, mut stop: watch::Receiver<bool>) {
             }
             () = sleep_until(next_tick), if inner.options.ticking => {
                 last_tick = Instant::now();
-                if let Err(error) = inner.tick().await {
+                if let Err(error) = inner.tick(term).await {
                     warn!(%error, "consumer liveness check failed");
                 }
             }
@@ -94,6 +102,7 @@ async fn do_work(inner: Arc<Inner>, work: Work) -> Done {
     let result = match &work {
         Work::Intent { id, .. } => inner.drive_intent(*id).await.map(|()| Vec::new()),
         Work::Switch(key) => inner.drive_switch(key).await,
+        Work::RestoreOwner(key, vgroup) => inner.restore_owner(key, *vgroup).await.map(|()| Vec::new()),
     };
     if let Err(error) = &result {
         warn!(?work, %error, "metadata job failed; will retry");
@@ -108,15 +117,14 @@ impl Inner {
     }
 
     /// Proposes the rebalances that are due, all together, so that they share the log's fsync.
-    async fn rebalance(&self) {
+    async fn rebalance(&self, term: u64) {
         let due = {
             let machine = self.machine.read();
             self.notices.coordinator.lock().plan(&machine.state)
         };
         let mut proposed = Vec::with_capacity(due.len());
         for command in due {
-            let enqueued = self.group.enqueue(self.proposal(&command)).await;
-            match enqueued {
+            match self.group.enqueue_in(term, self.proposal(&command)).await {
                 Ok(pending) => proposed.push((pending, matches!(command, Command::Rebalance(_)))),
                 Err(error) => warn!(%error, "cannot propose the rebalance; will retry"),
             }
@@ -136,7 +144,7 @@ impl Inner {
     }
 
     /// One check: see [`crate::Coordinator::tick`].
-    pub(super) async fn tick(&self) -> Result<()> {
+    pub(super) async fn tick(self: &Arc<Self>, term: u64) -> Result<()> {
         self.checks.fetch_add(1, Ordering::AcqRel);
         let commands = {
             let machine = self.machine.read();
@@ -147,36 +155,12 @@ impl Inner {
                 tracing::info!(consumers = consumers.len(), "consumers timed out");
                 metrics::counter!("tidemark_consumer_timeouts_total").increment(consumers.len() as u64);
             }
-            self.submit(&command).await?;
+            self.submit_in(term, &command).await?;
         }
-        self.probe_due().await;
+        self.probe_offline();
+        self.probe_backlogs();
         self.notices.look_at_membership();
         self.checkpoint_if_due().await
-    }
-
-    /// Asks the vnodes whose time has come whether they serve.
-    async fn probe_due(&self) {
-        let probes = self.notices.coordinator.lock().probes();
-        for vgroup in probes {
-            self.probe(vgroup).await;
-        }
-    }
-
-    /// Asks a vnode whether it serves.
-    async fn probe(&self, vgroup: VgroupId) {
-        let ready = self.vnodes.ready(vgroup).await;
-        self.notices.shard_answered(|coordinator| coordinator.probed(vgroup, ready));
-    }
-
-    /// Asks every vnode that some group reads: those that were damaged before this start have owners in the state.
-    pub(super) async fn probe_all(&self) {
-        let vgroups: BTreeSet<VgroupId> = self.read(|state| {
-            let topics = state.groups().map(|(key, _)| key.topic);
-            topics.flat_map(|topic| state.catalog().topic_vgroups(topic)).collect()
-        });
-        for vgroup in vgroups {
-            self.probe(vgroup).await;
-        }
     }
 
     pub(super) async fn settled(&self) -> Result<()> {

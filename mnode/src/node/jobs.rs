@@ -41,7 +41,7 @@ impl Inner {
         if intent.undo {
             return Err(error);
         }
-        self.notices.statement_failed(id, error.clone());
+        self.notices.statement_failed(id, once_logged(&error));
         if intent.can_undo() {
             return self.submit(&Command::UndoIntent { id }).await.map(|_| ());
         }
@@ -62,6 +62,9 @@ impl Inner {
             let (inner, changes) = (Arc::clone(self), Arc::clone(&changes));
             async move {
                 let Some(change) = changes.get(&vgroup) else { return Ok(()) };
+                if let Some(error) = inner.known_outage(vgroup) {
+                    return Err(error);
+                }
                 inner.vnodes.set_owner(vgroup, change).await?;
                 inner.notices.shard_answered(|coordinator| coordinator.switched(vgroup));
                 Ok(())
@@ -96,6 +99,34 @@ impl Inner {
         }
         Ok(Vec::new())
     }
+
+    /// Why it is no use to wait for a vgroup. A probe finds out when it is back.
+    fn known_outage(&self, vgroup: VgroupId) -> Option<Error> {
+        let coordinator = self.notices.coordinator.lock();
+        coordinator.offline(vgroup).filter(|_| !coordinator.is_worth_a_try(vgroup)).cloned()
+    }
+
+    /// Repeats a group's owner to a vnode that does not have it.
+    pub(super) async fn restore_owner(&self, key: &GroupKey, vgroup: VgroupId) -> Result<()> {
+        match self.read(|state| self.notices.coordinator.lock().take_missed_owner(state, key, vgroup)) {
+            Some(change) => bounded(self.vnodes.set_owner(vgroup, &change)).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// A vnode's error as the statement's. The statement is in the log, so its error must not say that nothing was applied.
+fn once_logged(error: &Error) -> Error {
+    match error.code() {
+        Code::NotLeader | Code::Unreachable => Error::text(Code::OutcomeUnknown, error.message()),
+        _ => error.clone(),
+    }
+}
+
+/// Fails a vnode request after [`CALL_MAX`].
+pub(super) async fn bounded<T>(call: impl Future<Output = Result<T>>) -> Result<T> {
+    let late = |_| Error::text(Code::InvalidVgroup, "vnode request timed out");
+    timeout(CALL_MAX, call).await.map_err(late)?
 }
 
 /// One intent on one vnode.
@@ -157,11 +188,8 @@ where
         while running.len() < AT_ONCE
             && let Some(vgroup) = rest.next()
         {
-            let call = timeout(CALL_MAX, call(vgroup));
-            running.spawn(async move {
-                let late = || Error::text(Code::InvalidVgroup, "vnode request timed out");
-                (vgroup, call.await.unwrap_or_else(|_| Err(late())))
-            });
+            let call = bounded(call(vgroup));
+            running.spawn(async move { (vgroup, call.await) });
         }
         match running.join_next().await {
             None => return failures,

@@ -6,11 +6,15 @@ mod cluster;
 mod consumers;
 mod ddl;
 mod driver;
+#[cfg(test)]
+mod failover_tests;
 mod jobs;
+mod leadership;
 mod machine;
 mod notify;
 mod password;
 mod pending_ddl;
+mod probes;
 mod refusals;
 mod show;
 mod snapshot_file;
@@ -22,18 +26,18 @@ mod users;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::{Clock, Code, DatabaseId, Error, Result, VgroupId};
+use model::{Clock, Code, DatabaseId, DnodeId, Error, Result, VgroupId};
 use parking_lot::{Mutex, RwLock};
-use raft::{Fsync, Group, GroupOptions, Proposal};
+use raft::{Fsync, Group, GroupOptions, Proposal, Replication, Status};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wal::{Disk, OpenReport};
+use wal::{Disk, OpenReport, Watermark};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
 use crate::state::{Catalog, Command, Metadata, MnodeState};
@@ -49,6 +53,7 @@ pub use stored::stored_state;
 use machine::{Machine, Outcome};
 use notify::Notices;
 use password::Hasher;
+use probes::Probes;
 
 /// The metadata group's number among the Raft groups; vgroups are 2 and up.
 const GROUP: u32 = 1;
@@ -68,6 +73,8 @@ pub struct MnodeOptions {
     pub ticking: bool,
     /// Start of the log's generator of segment salts; another one for each opening.
     pub salt_seed: u64,
+    /// The network to the other replicas. By default there are none.
+    pub replication: Replication,
 }
 
 impl MnodeOptions {
@@ -81,11 +88,15 @@ impl MnodeOptions {
             checkpoint_records: 4_096,
             ticking: true,
             salt_seed: 0,
+            replication: Replication::default(),
         }
     }
 }
 
-/// The metadata group of this node. Cheap to clone; [`close`](Self::close) ends it for all clones.
+/// This node's replica of the metadata group. Cheap to clone; [`close`](Self::close) ends it for all clones.
+///
+/// Only the leader takes changes and coordinates consumers; other replicas answer [`Code::NotLeader`]. Reads answer from
+/// this replica, so call [`read_barrier`](Self::read_barrier) first where the answer must be current.
 #[derive(Clone)]
 pub struct Mnode {
     inner: Arc<Inner>,
@@ -100,7 +111,10 @@ struct Inner {
     machine: Arc<RwLock<Machine>>,
     notices: Arc<Notices>,
     hasher: Hasher,
+    probes: Probes,
     checkpointed: AtomicU64,
+    /// Held during a checkpoint or an export.
+    checkpointing: tokio::sync::Mutex<()>,
     /// Checks of consumers made so far.
     checks: AtomicU64,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
@@ -117,7 +131,8 @@ impl fmt::Debug for Mnode {
 
 impl Mnode {
     /// Reads snapshot and log, and makes user `root` with [`DEFAULT_PASSWORD`] at the first start. Calls no vnode yet:
-    /// open the vnodes that [`catalog`](Self::catalog) lists, then [`start`](Self::start).
+    /// open the vnodes that [`catalog`](Self::catalog) lists, then [`start`](Self::start). A lone voter leads when this
+    /// returns, and any other replica follows.
     ///
     /// # Errors
     /// I/O errors; 0x6F01 damaged, 0x6F02 written by a later release.
@@ -130,13 +145,14 @@ impl Mnode {
         let snapshot = checkpoint::read(&options, &disk).await?;
         let (state, start) = snapshot.map_or_else(Default::default, |s| (s.state, Some(s.checkpoint)));
         let checkpointed = AtomicU64::new(state.applied().0);
-        let notices = Arc::new(Notices::new());
+        let notices = Arc::new(Notices::new(options.replication.network.is_some()));
         let machine = Arc::new(RwLock::new(Machine::new(state, Arc::clone(&notices))));
         let mut group_options = GroupOptions::new(GROUP, &options.dir);
         group_options.fsync = options.fsync;
         // The driver acts on applied state: vnodes must never hear of an intent or an epoch that a power loss can undo.
         group_options.sync_before_apply = options.fsync == Fsync::BeforeAck;
         group_options.wal.salt_seed = options.salt_seed;
+        group_options.replication = options.replication.clone();
         let (group, report) =
             Group::open(group_options, Arc::clone(&disk), Arc::clone(&clock), Arc::clone(&machine), start)
                 .await?;
@@ -153,24 +169,33 @@ impl Mnode {
             machine,
             notices,
             hasher,
+            probes: Probes::default(),
             checkpointed,
+            checkpointing: tokio::sync::Mutex::default(),
             checks: AtomicU64::new(0),
             stale_databases: Mutex::default(),
             report,
             stop: watch::Sender::new(false),
             driver: Mutex::default(),
         });
-        inner.bootstrap().await?;
+        if inner.lead().is_ok() {
+            inner.bootstrap().await?;
+        }
         Ok(Self { inner })
     }
 
-    /// Looks which vnodes serve, then begins to drive: finishes statements and hand-overs that a crash interrupted, then
-    /// ticks. Once is enough.
+    /// Starts the background task. Whenever this replica leads, it finishes interrupted statements and hand-overs and
+    /// checks the consumers. Otherwise it only writes checkpoints. Once is enough.
+    #[expect(clippy::unused_async, reason = "it spawns, and so needs a runtime")]
     pub async fn start(&self) {
-        self.inner.probe_all().await;
         let mut driver = self.inner.driver.lock();
         if driver.is_none() {
-            *driver = Some(tokio::spawn(driver::run(Arc::clone(&self.inner), self.inner.stop.subscribe())));
+            if self.inner.lead().is_ok() {
+                // So that the first assignment after a restart already leaves out damaged vnodes.
+                self.inner.probe_all();
+            }
+            *driver =
+                Some(tokio::spawn(leadership::run(Arc::clone(&self.inner), self.inner.stop.subscribe())));
         }
     }
 
@@ -184,8 +209,51 @@ impl Mnode {
         if let Some(driver) = driver {
             driver.await.map_err(|e| Error::internal(format_args!("metadata driver: {e}")))?;
         }
+        self.inner.probes.cancel();
         let checkpoint = self.inner.checkpoint().await;
         self.inner.group.close().await.and(checkpoint)
+    }
+
+    /// This replica's role and the group's members.
+    #[must_use]
+    pub fn status(&self) -> watch::Receiver<Status> {
+        self.inner.group.status()
+    }
+
+    /// Where this replica stands in the log.
+    #[must_use]
+    pub fn positions(&self) -> raft::Positions {
+        self.inner.group.positions()
+    }
+
+    /// The last version that this replica has applied.
+    #[must_use]
+    pub fn applied(&self) -> Arc<Watermark> {
+        self.inner.group.applied()
+    }
+
+    /// Confirms that this replica leads and has applied every acknowledged change. Free for a lone voter.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`].
+    pub async fn read_barrier(&self) -> Result<()> {
+        self.inner.read_barrier().await
+    }
+
+    /// Hands leadership to `to`, or to the best reachable voter.
+    ///
+    /// # Errors
+    /// As [`Group::transfer_leader`].
+    pub async fn transfer_leader(&self, to: Option<DnodeId>) -> Result<()> {
+        self.inner.group.transfer_leader(to).await
+    }
+
+    /// Writes a complete replica directory to `into`. `lost_state` says that the receiver has lost its log or vote.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`]; I/O errors.
+    pub async fn export(&self, into: &Path, lost_state: bool) -> Result<()> {
+        self.inner.export(into, lost_state).await
     }
 
     /// Databases, super tables and topics at this moment: a reference count, no copy.
@@ -235,7 +303,7 @@ impl Mnode {
     /// # Errors
     /// Of the log.
     pub async fn tick(&self) -> Result<()> {
-        self.inner.tick().await
+        self.inner.tick(self.inner.lead()?).await
     }
 
     /// Time between two checks of consumers: `mqRebalanceInterval`.
@@ -261,8 +329,18 @@ impl Inner {
 
     /// Checks a command, has the log agree on it, and says what came of it.
     async fn submit(&self, command: &Command) -> Result<Outcome> {
-        self.read(|state| state.check(command).and_then(|()| admission::check(state, command)))?;
-        let version = self.group.propose(self.proposal(command)).await?;
+        self.submit_in(self.lead()?, command).await
+    }
+
+    /// As [`submit`](Self::submit), for a command that was decided in `term` and is void in any other.
+    async fn submit_in(&self, term: u64, command: &Command) -> Result<Outcome> {
+        let check =
+            || self.read(|state| state.check(command).and_then(|()| admission::check(state, command)));
+        if check().is_err() {
+            self.read_barrier().await?;
+            check()?;
+        }
+        let version = self.group.enqueue_in(term, self.proposal(command)).await?.await?;
         let mut outcome = self.machine.write().take_outcome(version)?;
         outcome.refused.take().map_or(Ok(outcome), Err)
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use model::{ConsumerId, Error};
+use model::{ConsumerId, Error, Result};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
@@ -16,37 +16,67 @@ const ERRORS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Notices {
+    is_replicated: bool,
+    /// The term that `coordinator` belongs to, or `None` on a replica that does not lead. Locked before it.
+    term: Mutex<Option<u64>>,
     pub(super) coordinator: Mutex<Coordinator>,
     /// Work for the driver: an intent, a pending assignment, changed membership.
     pub(super) wake: Notify,
     membership: AtomicBool,
-    /// Raised when a statement ends or fails, or the catalogue, users or settings change.
+    /// Raised when a statement or a term ends, or the catalogue, users or settings change.
     changed: watch::Sender<u64>,
     consumers: Mutex<BTreeMap<ConsumerId, watch::Sender<()>>>,
     errors: Mutex<BTreeMap<u64, Error>>,
 }
 
 impl Notices {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(is_replicated: bool) -> Self {
         Self {
+            is_replicated,
+            term: Mutex::default(),
             coordinator: Mutex::default(),
             wake: Notify::new(),
-            // After a start, look once: a crash may have come between a change and its rebalance.
-            membership: AtomicBool::new(true),
+            membership: AtomicBool::new(false),
             changed: watch::Sender::new(0),
             consumers: Mutex::default(),
             errors: Mutex::default(),
         }
     }
 
+    /// Reads the term in which this node leads, and replaces the coordinator if that has changed. A new coordinator gives
+    /// every consumer a full session timeout.
+    pub(super) fn follow_term(&self, serving_term: impl FnOnce() -> Result<u64>) -> Result<u64> {
+        let mut current = self.term.lock();
+        let serving = serving_term();
+        let term = serving.as_ref().ok().copied();
+        if std::mem::replace(&mut *current, term) != term {
+            *self.coordinator.lock() =
+                if self.is_replicated { Coordinator::after_failover() } else { Coordinator::default() };
+            self.bump();
+        }
+        serving
+    }
+
+    /// Changes the coordinator, unless `term` is over.
+    pub(super) fn in_term(&self, term: u64, change: impl FnOnce(&mut Coordinator)) {
+        let current = self.term.lock();
+        if *current == Some(term) {
+            change(&mut self.coordinator.lock());
+        }
+    }
+
     pub(super) fn publish(&self, events: Vec<Event>) {
+        if self.term.lock().is_none() {
+            // A follower has no waiters, and nothing would clean up its coordinator.
+            return;
+        }
         for event in events {
             match event {
                 Event::Refused(_) | Event::Unchanged => {}
-                Event::Catalog | Event::Settings | Event::IntentDone { .. } => self.bump(),
-                Event::Users => {
+                Event::Settings | Event::IntentDone { .. } => self.bump(),
+                Event::Catalog | Event::Users => {
                     self.bump();
-                    // Who may read a topic has its vgroups.
+                    // Assignments depend on the vgroups of a topic, and on who may read it.
                     self.look_at_membership();
                 }
                 Event::Intent(_) => self.wake.notify_one(),

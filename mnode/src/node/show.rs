@@ -1,6 +1,7 @@
 //! What SHOW and the system tables read, as plain rows.
 
 use model::{ConsumerId, Epoch, StableInfo, TopicId, Version, VgroupId};
+use serde::{Deserialize, Serialize};
 
 use super::Mnode;
 use crate::spec::{ConsumerParameters, TopicKind, TopicMeta};
@@ -28,7 +29,7 @@ pub struct TopicRow {
 }
 
 /// SHOW CONSUMERS: one row a consumer and subscribed topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerRow {
     /// `consumer_id`; shown as `0x` and hex.
     pub id: ConsumerId,
@@ -59,7 +60,7 @@ pub struct ConsumerRow {
 }
 
 /// SHOW SUBSCRIPTIONS: one row a topic, group and vgroup, from the group's first rebalance on.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubscriptionRow {
     /// `topic_name`
     pub topic: String,
@@ -172,7 +173,8 @@ impl Mnode {
             if !state.privileges(by).sees_topic(topic) {
                 continue;
             }
-            for (vgroup, owner) in &group.owners {
+            let lineage = coordinator.lineage(state, key, group);
+            for (vgroup, owner) in group.owners.iter().filter(|(vgroup, _)| lineage.contains(**vgroup)) {
                 let consumer = owner.consumer.and_then(|id| state.consumer_or_expired(id));
                 let progress = coordinator.progress(group, key, *vgroup);
                 rows.push(SubscriptionRow {

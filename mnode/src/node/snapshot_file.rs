@@ -55,6 +55,12 @@ pub(super) fn write(disk: &dyn Disk, dir: &Path, snapshot: &Snapshot) -> Result<
     wal::write_file_atomic(disk, &path, &snapshot.encode()).map_err(|e| io_error(&path, e))
 }
 
+/// As [`write`], into a directory that may not exist yet.
+pub(super) fn write_new(disk: &dyn Disk, dir: &Path, snapshot: &Snapshot) -> Result<()> {
+    disk.create_dir_all(dir).map_err(|e| io_error(dir, e))?;
+    write(disk, dir, snapshot)
+}
+
 fn with_path(error: &Error, text: &str, path: &Path, hint_if_damaged: &'static str) -> Error {
     let named = Error::text(error.code(), format!("{text}: path={}", path.display()));
     if error.code() == Code::Damaged { named.hint(hint_if_damaged) } else { named }

@@ -12,6 +12,7 @@ use model::{
     ManualClock, Origin, Result, TopicId, Version, VgroupId,
 };
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use wal::{Disk, StdDisk, Watermark};
 
 use super::{DEFAULT_PASSWORD, DdlOutcome, Mnode, MnodeOptions, PasswordCost};
@@ -38,9 +39,19 @@ struct Held {
 }
 
 #[derive(Debug, Default)]
-struct TestVnodes(Mutex<Held>);
+pub(super) struct TestVnodes(Mutex<Held>, watch::Sender<BTreeSet<VgroupId>>);
 
 impl TestVnodes {
+    /// A hanging vgroup delays its answers, as during an election.
+    pub(super) fn set_hanging(&self, vgroup: VgroupId, hangs: bool) {
+        self.1
+            .send_if_modified(|hanging| if hangs { hanging.insert(vgroup) } else { hanging.remove(&vgroup) });
+    }
+
+    async fn answers(&self, vgroup: VgroupId) {
+        self.1.subscribe().wait_for(|hanging| !hanging.contains(&vgroup)).await.unwrap();
+    }
+
     fn call<T>(&self, vgroup: VgroupId, change: impl FnOnce(&mut Held) -> T) -> Result<T> {
         let mut held = self.0.lock();
         held.calls += 1;
@@ -60,6 +71,7 @@ impl TestVnodes {
 #[async_trait]
 impl VnodeControl for TestVnodes {
     async fn ready(&self, vgroup: VgroupId) -> Result<()> {
+        self.answers(vgroup).await;
         let held = self.0.lock();
         let down = held.broken.contains(&vgroup) && !held.secretly;
         if down { Err(Error::with(Code::InvalidVgroup, vgroup)) } else { Ok(()) }
@@ -88,6 +100,7 @@ impl VnodeControl for TestVnodes {
     }
 
     async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, _: Origin) -> Result<()> {
+        self.answers(vgroup).await;
         self.call(vgroup, |h| match ddl {
             StableDdl::Create(stable) | StableDdl::Alter { stable, .. } => {
                 h.stables.insert((vgroup, stable.name.clone()), stable.schema.version.0);
@@ -99,6 +112,7 @@ impl VnodeControl for TestVnodes {
     }
 
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
+        self.answers(vgroup).await;
         self.call(vgroup, |h| match ddl {
             TopicDdl::Create(topic) | TopicDdl::Reload(topic) => {
                 h.topics.insert((vgroup, topic.id), topic.definition_version);
@@ -160,15 +174,23 @@ impl VnodeControl for TestVnodes {
     }
 }
 
-struct Node {
-    mnode: Mnode,
-    vnodes: Arc<TestVnodes>,
+pub(super) struct Node {
+    pub(super) mnode: Mnode,
+    pub(super) vnodes: Arc<TestVnodes>,
 }
 
-async fn open(dir: &Path, vnodes: &Arc<TestVnodes>) -> Mnode {
+pub(super) fn options(dir: &Path) -> MnodeOptions {
     let mut options = MnodeOptions::new(dir);
     options.password_cost = PasswordCost { memory_kib: 8, passes: 1 };
     options.ticking = false;
+    options
+}
+
+async fn open(dir: &Path, vnodes: &Arc<TestVnodes>) -> Mnode {
+    open_with(options(dir), vnodes).await
+}
+
+pub(super) async fn open_with(options: MnodeOptions, vnodes: &Arc<TestVnodes>) -> Mnode {
     let disk: Arc<dyn Disk> = Arc::new(StdDisk);
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::at(1_700_000_000_000_000_000));
     Mnode::open(options, disk, clock, Arc::clone(vnodes) as Arc<dyn VnodeControl>).await.unwrap()
@@ -196,13 +218,13 @@ impl Node {
         Self { mnode, vnodes: self.vnodes }
     }
 
-    async fn database(&self, name: &str, vgroups: u32) -> Result<DdlOutcome> {
+    pub(super) async fn database(&self, name: &str, vgroups: u32) -> Result<DdlOutcome> {
         let options = DatabaseOptions { vgroups, ..DatabaseOptions::default() };
         let spec = DatabaseSpec { name: name.into(), if_not_exists: false, options };
         self.mnode.create_database("root", spec).await
     }
 
-    async fn stable(&self, name: &str) -> Result<DdlOutcome> {
+    pub(super) async fn stable(&self, name: &str) -> Result<DdlOutcome> {
         let spec = StableSpec {
             database: "d".into(),
             name: name.into(),
@@ -214,11 +236,15 @@ impl Node {
         self.mnode.create_stable("root", spec, Origin::Client).await
     }
 
-    async fn topic(&self, name: &str, kind: TopicKind) -> Result<DdlOutcome> {
+    pub(super) async fn topic(&self, name: &str, kind: TopicKind) -> Result<DdlOutcome> {
+        self.topic_on("d", name, kind).await
+    }
+
+    pub(super) async fn topic_on(&self, database: &str, name: &str, kind: TopicKind) -> Result<DdlOutcome> {
         let spec = TopicSpec {
             name: name.into(),
             if_not_exists: false,
-            database: "d".into(),
+            database: database.into(),
             kind,
             meta: TopicMeta::Without,
             sql: format!("create topic {name}"),
@@ -228,13 +254,13 @@ impl Node {
         self.mnode.create_topic("root", spec).await
     }
 
-    async fn join(&self, id: u64) -> usize {
+    pub(super) async fn join(&self, id: u64) -> usize {
         self.subscribe(id, &["t"]).await.unwrap();
         let assignment = self.mnode.wait_ready(ConsumerId(id)).await.unwrap();
         assignment.topics[0].vgroups.len()
     }
 
-    async fn subscribe(&self, id: u64, topics: &[&str]) -> Result<()> {
+    pub(super) async fn subscribe(&self, id: u64, topics: &[&str]) -> Result<()> {
         let spec = ConsumerSpec {
             id: ConsumerId(id),
             group: "g".into(),
@@ -248,7 +274,7 @@ impl Node {
     }
 }
 
-const QUERY: TopicKind = TopicKind::Query { of_stable: false };
+pub(super) const QUERY: TopicKind = TopicKind::Query { of_stable: false };
 
 #[tokio::test]
 async fn json_tag_beside_others_is_refused_but_replays_from_the_log() {
@@ -501,7 +527,7 @@ async fn a_listening_consumer_is_told_before_it_loses_vgroups() {
     node.database("d", 4).await.unwrap();
     node.topic("t", QUERY).await.unwrap();
     node.join(1).await;
-    let listening = node.mnode.listen(ConsumerId(1));
+    let listening = node.mnode.listen(ConsumerId(1)).unwrap();
     let before = node.mnode.assignment(ConsumerId(1)).unwrap();
     node.subscribe(2, &["t"]).await.unwrap();
     // Woken without any tick, with everything still its own.
@@ -579,7 +605,7 @@ async fn members_are_woken_when_a_shard_goes_and_comes_back() {
     node.topic("t", QUERY).await.unwrap();
     node.topic("u", QUERY).await.unwrap();
     node.join(1).await;
-    let _listening = node.mnode.listen(ConsumerId(1));
+    let _listening = node.mnode.listen(ConsumerId(1)).unwrap();
     // A hand-over that waits for this member keeps its group from being rebalanced.
     let alone = node.mnode.assignment(ConsumerId(1)).unwrap();
     node.subscribe(3, &["t"]).await.unwrap();
@@ -737,4 +763,19 @@ async fn a_checkpoint_shortens_the_replay_and_numbers_go_on() {
     let vnodes = Arc::new(TestVnodes::default());
     let refused = Mnode::open(MnodeOptions::new(dir.path()), Arc::new(disk), clock, vnodes).await;
     assert_eq!(refused.unwrap_err().code(), Code::Damaged);
+}
+
+#[tokio::test]
+async fn a_vnode_that_lost_its_owner_is_told_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    node.database("d", 1).await.unwrap();
+    node.topic("t", QUERY).await.unwrap();
+    node.join(1).await;
+    let assigned = node.mnode.assignment(ConsumerId(1)).unwrap().topics.remove(0);
+    let (vgroup, epoch) = assigned.vgroups[0];
+    let owners = std::mem::take(&mut node.vnodes.0.lock().owners);
+
+    node.mnode.fenced(ConsumerId(1), assigned.topic.id, vgroup, epoch);
+    super::failover_tests::until(|| node.vnodes.0.lock().owners == owners).await;
 }

@@ -23,7 +23,7 @@ impl Mnode {
     ) -> Result<()> {
         let make = |hash| Command::CreateUser { by: by.into(), name: name.into(), hash, sysinfo, createdb };
         // Before the slow hash; checked again when it is applied.
-        self.inner.read(|state| state.check(&make(String::new())))?;
+        self.inner.check(&make(String::new())).await?;
         let hash = self.inner.new_hash(password).await?;
         self.inner.submit(&make(hash)).await.map(|_| ())
     }
@@ -43,7 +43,7 @@ impl Mnode {
     ) -> Result<()> {
         let make =
             |hash| Command::AlterUser { by: by.into(), name: name.into(), hash, enable, sysinfo, createdb };
-        self.inner.read(|state| state.check(&make(password.map(str::to_owned))))?;
+        self.inner.check(&make(password.map(str::to_owned))).await?;
         let hash = match password {
             Some(password) => Some(self.inner.new_hash(password).await?),
             None => None,

@@ -192,6 +192,7 @@ impl World {
                 let epoch = state.group(key).map(|group| group.last_epoch());
                 (changes.map(|(v, change)| (v, Ask::Owner(change))).collect(), epoch)
             }
+            Work::RestoreOwner(..) => unreachable!("no simulated vnode reports a fenced owner"),
         };
         if self.planted == Some(Planted::ForgetsOneShard) && matches!(work, Work::Switch(_)) {
             asks.pop();
@@ -252,6 +253,7 @@ impl World {
                     self.leader.resting.insert(job.work);
                 }
             }
+            Work::RestoreOwner(..) => {}
             Work::Switch(_) if job.failed => self.leader.membership = true,
             Work::Switch(key) => {
                 let activation = self.leader.coordinator.activation(&self.leader.state, key);

@@ -1,0 +1,248 @@
+//! Three replicas over an in-memory network. They share one set of fake vnodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use model::{Code, ConsumerId, DnodeId, Error, Result, VgroupId};
+use parking_lot::Mutex;
+use raft::{Network, Replication, Transport};
+use tokio::time::{sleep, timeout};
+
+use super::tests::{Node, QUERY, TestVnodes, open_with, options};
+use super::{DEFAULT_PASSWORD, stored_state};
+use crate::coordinator::Heartbeat;
+
+const DNODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
+const HANG_DEADLINE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+struct Wires {
+    networks: Mutex<BTreeMap<DnodeId, Arc<Network>>>,
+    isolated: Mutex<BTreeSet<DnodeId>>,
+}
+
+#[derive(Debug)]
+struct Wire(DnodeId, Arc<Wires>);
+
+#[async_trait]
+impl Transport for Wire {
+    async fn call(&self, to: DnodeId, message: Bytes) -> Result<Bytes> {
+        let Self(from, wires) = self;
+        let is_cut = [from, &to].iter().any(|dnode| wires.isolated.lock().contains(dnode));
+        let network = wires.networks.lock().get(&to).filter(|_| !is_cut).cloned();
+        network.ok_or_else(|| Error::of(Code::Unreachable))?.handle(*from, message).await
+    }
+}
+
+/// Has the database `d` with four vgroups, and the topic `t`.
+struct Cluster {
+    nodes: BTreeMap<DnodeId, Node>,
+    vnodes: Arc<TestVnodes>,
+    wires: Arc<Wires>,
+    dir: tempfile::TempDir,
+}
+
+impl Cluster {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut cluster = Self { nodes: BTreeMap::new(), vnodes: Arc::default(), wires: Arc::default(), dir };
+        for dnode in DNODES {
+            let network =
+                Network::start(dnode, Arc::new(Wire(dnode, Arc::clone(&cluster.wires))), dnode.0.into());
+            network.set_peers(DNODES.into_iter().filter(|peer| *peer != dnode).collect());
+            cluster.wires.networks.lock().insert(dnode, Arc::clone(&network));
+            let mut options = options(&cluster.dir.path().join(dnode.to_string()));
+            options.checkpoint_records = 4;
+            options.replication = Replication { network: Some(network), initial_voters: DNODES.to_vec() };
+            let mnode = open_with(options, &cluster.vnodes).await;
+            mnode.start().await;
+            cluster.nodes.insert(dnode, Node { mnode, vnodes: Arc::clone(&cluster.vnodes) });
+        }
+        let (_, leader) = cluster.leader().await;
+        until(|| leader.mnode.watch_metadata().borrow().user("root").is_some()).await;
+        leader.database("d", 4).await.unwrap();
+        leader.topic("t", QUERY).await.unwrap();
+        cluster
+    }
+
+    /// The leader among the connected nodes.
+    async fn leader(&self) -> (DnodeId, &Node) {
+        let find = || {
+            let mut connected =
+                self.nodes.iter().filter(|(dnode, _)| !self.wires.isolated.lock().contains(dnode));
+            connected.find(|(_, node)| node.mnode.inner.lead().is_ok()).map(|(dnode, node)| (*dnode, node))
+        };
+        until(|| find().is_some()).await;
+        find().unwrap()
+    }
+
+    fn isolate(&self, dnode: DnodeId) {
+        self.wires.isolated.lock().insert(dnode);
+    }
+
+    fn heal(&self) {
+        self.wires.isolated.lock().clear();
+    }
+
+    fn follower_of(&self, leader: DnodeId) -> (DnodeId, &Node) {
+        self.nodes.iter().find(|(dnode, _)| **dnode != leader).map(|(dnode, node)| (*dnode, node)).unwrap()
+    }
+}
+
+pub(super) async fn until(condition: impl Fn() -> bool) {
+    let poll = async {
+        while !condition() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(HANG_DEADLINE, poll).await.expect("the condition never held");
+}
+
+fn heartbeat(consumer: u64) -> Heartbeat {
+    Heartbeat { consumer: ConsumerId(consumer), polled: true, places: Vec::new() }
+}
+
+#[tokio::test]
+async fn a_follower_applies_checkpoints_and_redirects() {
+    let cluster = Cluster::start().await;
+    let (leader_id, leader) = cluster.leader().await;
+    assert_eq!(leader.join(1).await, 4);
+    let (id, follower) = cluster.follower_of(leader_id);
+    until(|| follower.mnode.applied().get() >= leader.mnode.applied().get()).await;
+
+    let topic = follower.mnode.catalog().topic("t").unwrap().id;
+    follower.mnode.authenticate("root", DEFAULT_PASSWORD).await.unwrap();
+    follower.mnode.check_consume("root", ConsumerId(1), topic).unwrap();
+    for refused in [
+        follower.database("d", 1).await.map(drop),
+        follower.subscribe(2, &["t"]).await,
+        follower.mnode.unsubscribe(ConsumerId(9)).await,
+        follower.mnode.heartbeat(&heartbeat(1)).map(drop),
+        follower.mnode.assignment(ConsumerId(1)).map(drop),
+    ] {
+        let error = refused.unwrap_err();
+        assert_eq!((error.code(), error.leader()), (Code::NotLeader, Some(leader_id)));
+    }
+    until(|| cluster.dir.path().join(id.to_string()).join("mnode.snapshot").exists()).await;
+}
+
+#[tokio::test]
+async fn a_new_leader_keeps_the_assignment_and_restarts_the_session_timeout() {
+    let cluster = Cluster::start().await;
+    let (old_id, old) = cluster.leader().await;
+    old.join(1).await;
+    let assignment = old.mnode.assignment(ConsumerId(1)).unwrap();
+    // The sixth tick without a heartbeat removes a consumer.
+    for _ in 0..5 {
+        old.mnode.tick().await.unwrap();
+    }
+    let listening = old.mnode.listen(ConsumerId(1)).unwrap();
+    let (new_id, new) = cluster.follower_of(old_id);
+    let (watched, moved) =
+        tokio::join!(listening.wait_assignment(&assignment), old.mnode.transfer_leader(Some(new_id)));
+    moved.unwrap();
+    assert_eq!(watched.unwrap_err().code(), Code::NotLeader);
+    until(|| new.mnode.inner.lead().is_ok()).await;
+    assert_eq!(new.mnode.assignment(ConsumerId(1)).unwrap(), assignment);
+
+    // The first leader does not remember its count either.
+    new.mnode.transfer_leader(Some(old_id)).await.unwrap();
+    until(|| old.mnode.inner.lead().is_ok()).await;
+    for _ in 0..5 {
+        old.mnode.tick().await.unwrap();
+    }
+    assert_eq!(old.mnode.assignment(ConsumerId(1)).unwrap(), assignment);
+    old.mnode.tick().await.unwrap();
+    assert_eq!(old.mnode.assignment(ConsumerId(1)).unwrap_err().code(), Code::ConsumerNotExist);
+}
+
+#[tokio::test]
+async fn a_new_leader_finishes_statements_and_hand_overs() {
+    let cluster = Cluster::start().await;
+    let (old_id, old) = cluster.leader().await;
+    old.join(1).await;
+    let _listening = old.mnode.listen(ConsumerId(1)).unwrap();
+    old.subscribe(2, &["t"]).await.unwrap();
+    until(|| old.mnode.assignment(ConsumerId(1)).unwrap().topics[0].hand_over.is_some()).await;
+
+    cluster.vnodes.set_hanging(VgroupId(2), true);
+    let depose = async {
+        until(|| !old.mnode.pending_ddl("root").is_empty()).await;
+        cluster.isolate(old_id);
+    };
+    let (created, ()) = tokio::join!(old.topic("u", QUERY), depose);
+    assert_eq!(created.unwrap_err().code(), Code::OutcomeUnknown);
+    cluster.vnodes.set_hanging(VgroupId(2), false);
+
+    let (_, new) = cluster.leader().await;
+    until(|| new.mnode.catalog().topic("u").is_ok()).await;
+    let waiting = new.mnode.assignment(ConsumerId(1)).unwrap();
+    assert!(waiting.topics[0].hand_over.is_some(), "the owner has a tick to reconnect and commit");
+    new.mnode.tick().await.unwrap();
+    assert_eq!(new.mnode.wait_ready(ConsumerId(2)).await.unwrap().topics[0].vgroups.len(), 2);
+}
+
+#[tokio::test]
+async fn an_isolated_leader_gives_no_answer_from_its_state() {
+    let cluster = Cluster::start().await;
+    let (id, old) = cluster.leader().await;
+    cluster.isolate(id);
+    let (exists, unknown) = tokio::join!(old.database("d", 1), old.mnode.unsubscribe(ConsumerId(9)));
+    assert_eq!((exists.unwrap_err().code(), unknown.unwrap_err().code()), (Code::NotLeader, Code::NotLeader));
+}
+
+#[tokio::test]
+async fn a_briefly_absent_replica_catches_up_from_the_log() {
+    let cluster = Cluster::start().await;
+    let (leader_id, leader) = cluster.leader().await;
+    let (id, follower) = cluster.follower_of(leader_id);
+    until(|| follower.mnode.applied().get() >= leader.mnode.applied().get()).await;
+    cluster.isolate(id);
+    leader.stable("m").await.unwrap();
+    leader.mnode.inner.checkpoint().await.unwrap();
+    cluster.heal();
+    until(|| follower.mnode.catalog().stable("d", "m").is_ok()).await;
+    assert!(!follower.mnode.status().borrow().needs_snapshot);
+}
+
+#[tokio::test]
+async fn an_export_holds_the_whole_state() {
+    let cluster = Cluster::start().await;
+    let (id, leader) = cluster.leader().await;
+    let into = cluster.dir.path().join("export");
+    let refused = cluster.follower_of(id).1.mnode.export(&into, false).await;
+    assert_eq!(refused.unwrap_err().code(), Code::NotLeader);
+    leader.mnode.export(&into, true).await.unwrap();
+    let exported = stored_state(&leader.mnode.inner.disk, &into).unwrap().unwrap();
+    assert_eq!(exported, leader.mnode.inner.read(Clone::clone));
+}
+
+#[tokio::test]
+async fn a_hanging_vgroup_delays_no_other_group() {
+    let cluster = Cluster::start().await;
+    let (old_id, old) = cluster.leader().await;
+    assert_eq!(old.join(1).await, 4);
+    let assignment = old.mnode.assignment(ConsumerId(1)).unwrap();
+
+    // The new leader's first probe of this vgroup gets no answer.
+    cluster.vnodes.set_hanging(VgroupId(2), true);
+    let (new_id, new) = cluster.follower_of(old_id);
+    old.mnode.transfer_leader(Some(new_id)).await.unwrap();
+    until(|| new.mnode.inner.lead().is_ok()).await;
+    new.mnode.tick().await.unwrap();
+    new.database("e", 2).await.unwrap();
+    new.topic_on("e", "u", QUERY).await.unwrap();
+    new.subscribe(2, &["u"]).await.unwrap();
+    assert_eq!(new.mnode.wait_ready(ConsumerId(2)).await.unwrap().topics[0].vgroups.len(), 2);
+
+    cluster.vnodes.set_hanging(VgroupId(2), false);
+    new.mnode.settled().await.unwrap();
+    assert_eq!(
+        new.mnode.assignment(ConsumerId(1)).unwrap(),
+        assignment,
+        "a short outage causes no rebalance"
+    );
+}
