@@ -37,7 +37,12 @@ impl Engine {
         let catalog = self.cache.catalog();
         let mut parts = Vec::new();
         for topic in topics {
-            parts.extend(catalog.topic_vgroups(topic).into_iter().map(|vgroup| (vgroup, topic)));
+            // Live vgroups only: a retired one keeps the tables that it had at the split.
+            let database =
+                catalog.topic_by_id(topic).and_then(|topic| catalog.database_by_id(topic.database));
+            parts.extend(
+                database.iter().flat_map(|database| &database.info.vgroups).map(|&vgroup| (vgroup, topic)),
+            );
         }
         let sources = self
             .router

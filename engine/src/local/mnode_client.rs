@@ -6,12 +6,13 @@ use mnode::{
     ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, Mnode, OwnerCommit, PendingDdl,
     SubscriptionRow,
 };
-use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version};
+use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
 
 use crate::routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, WatchMode};
 
+/// Answers that depend on the leader's state pass a read barrier, which is free on a single node.
 #[derive(Debug)]
-pub(super) struct LocalMnode(pub Mnode);
+pub(crate) struct LocalMnode(pub Mnode);
 
 #[async_trait]
 impl MnodeClient for LocalMnode {
@@ -61,6 +62,7 @@ impl MnodeClient for LocalMnode {
             Change::Grant { user, grant } => mnode.grant(by, &user, grant).await,
             Change::Revoke { user, grant } => mnode.revoke(by, &user, grant).await,
             Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,
+            Change::Cluster(change) => mnode.change_cluster(by, change).await,
         }
     }
 
@@ -73,6 +75,7 @@ impl MnodeClient for LocalMnode {
     }
 
     async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String> {
+        self.0.read_barrier().await?;
         self.0
             .consumer_user(consumer)
             .map_err(|error| self.0.why_removed(asking_user, consumer).unwrap_or(error))
@@ -84,10 +87,12 @@ impl MnodeClient for LocalMnode {
         consumer: ConsumerId,
         topics: &[TopicId],
     ) -> Result<Vec<Result<()>>> {
+        self.0.read_barrier().await?;
         Ok(topics.iter().map(|&topic| self.0.check_consume(user, consumer, topic)).collect())
     }
 
     async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply> {
+        self.0.read_barrier().await?;
         self.0.heartbeat(&heartbeat)
     }
 
@@ -95,38 +100,49 @@ impl MnodeClient for LocalMnode {
         commits.iter().for_each(|commit| self.0.committed(commit));
     }
 
+    async fn report_fenced(&self, consumer: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch) {
+        self.0.fenced(consumer, topic, vgroup, epoch);
+    }
+
     async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()> {
+        self.0.read_barrier().await?;
         self.0.release(consumer, topic, epoch)
     }
 
     async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment> {
+        self.0.read_barrier().await?;
         self.0.assignment(consumer)
     }
 
     fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream {
-        let listening = (mode == WatchMode::Member).then(|| self.0.listen(consumer));
+        let listening = (mode == WatchMode::Member).then(|| self.0.listen(consumer)).transpose();
         futures::stream::try_unfold(
             (self.0.clone(), listening, None),
             move |(mnode, listening, last)| async move {
-                let next = match last {
-                    None => mnode.assignment(consumer)?,
-                    Some(last) => mnode.wait_assignment(consumer, &last).await?,
+                let listening = listening?;
+                let next = match (&last, &listening) {
+                    (None, _) => mnode.read_barrier().await.and_then(|()| mnode.assignment(consumer))?,
+                    (Some(last), Some(listening)) => listening.wait_assignment(last).await?,
+                    (Some(last), None) => mnode.wait_assignment(consumer, last).await?,
                 };
-                Ok(Some((next.clone(), (mnode, listening, Some(next)))))
+                Ok(Some((next.clone(), (mnode, Ok(listening), Some(next)))))
             },
         )
         .boxed()
     }
 
     async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
+        self.0.read_barrier().await?;
         Ok(self.0.show_consumers(user))
     }
 
     async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
+        self.0.read_barrier().await?;
         Ok(self.0.pending_ddl(user))
     }
 
     async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
+        self.0.read_barrier().await?;
         Ok(self.0.show_subscriptions(user))
     }
 }

@@ -5,11 +5,12 @@ use std::fmt;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use mnode::{
-    ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant,
-    Heartbeat, HeartbeatReply, OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec,
+    ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec,
+    Grant, Heartbeat, HeartbeatReply, OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec,
     SubscriptionRow, TokenOptions, TokenSpec, TopicSpec,
 };
-use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId, Version};
+use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId, Version, VgroupId};
+use serde::{Deserialize, Serialize};
 
 use super::catalog_cache::CatalogCache;
 
@@ -48,6 +49,9 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
     /// Reports stored commits for SHOW SUBSCRIPTIONS. Best effort: the next heartbeat reports the positions again.
     async fn report_commits(&self, commits: &[OwnerCommit]);
 
+    /// Reports that a vnode has refused a consumer's epoch, in case it has missed its owner. Best effort.
+    async fn report_fenced(&self, consumer: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch);
+
     /// Confirms that a consumer has stopped processing the vgroups that the rebalance `epoch` revokes.
     async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()>;
 
@@ -71,7 +75,7 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
 pub type AssignmentStream = BoxStream<'static, Result<ConsumerAssignment>>;
 
 /// Who reads an [`AssignmentStream`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WatchMode {
     /// The consumer itself. While the stream is open, a rebalance waits for it to release revoked vgroups.
     Member,
@@ -80,6 +84,7 @@ pub enum WatchMode {
 }
 
 /// A statement that the mnode applies. It has no `Debug`, because it can hold a password.
+#[derive(Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each variant is the SQL statement of the same name")]
 pub enum MetadataChange {
     CreateDatabase(Box<DatabaseSpec>),
@@ -102,4 +107,36 @@ pub enum MetadataChange {
     Grant { user: String, grant: Grant },
     Revoke { user: String, grant: Grant },
     AlterConfig { name: String, value: String },
+    Cluster(ClusterChange),
+}
+
+impl MetadataChange {
+    /// Whether a second attempt gives the same state and the same answer, even if the first one was applied.
+    pub(crate) const fn is_idempotent(&self) -> bool {
+        match self {
+            Self::CreateDatabase(spec) => spec.if_not_exists,
+            Self::CreateStable(spec) => spec.if_not_exists,
+            Self::CreateTopic(spec) => spec.if_not_exists,
+            Self::DropTopic(spec) => spec.if_exists,
+            Self::DropConsumerGroup(spec) => spec.if_exists,
+            Self::DropDatabase { if_exists, .. }
+            | Self::DropStable { if_exists, .. }
+            | Self::DropUser { if_exists, .. }
+            | Self::DropToken { if_exists, .. } => *if_exists,
+            Self::AlterUserPassword { .. }
+            | Self::AlterUserEnable { .. }
+            | Self::Grant { .. }
+            | Self::Revoke { .. }
+            | Self::AlterConfig { .. } => true,
+            Self::Cluster(change) => {
+                matches!(change, ClusterChange::BalanceVgroups | ClusterChange::BalanceLeaders { .. })
+            }
+            Self::AlterDatabase { .. }
+            | Self::AlterStable { .. }
+            | Self::ReloadTopic(_)
+            | Self::CreateUser { .. }
+            | Self::CreateToken(_)
+            | Self::AlterToken { .. } => false,
+        }
+    }
 }

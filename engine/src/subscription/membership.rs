@@ -1,13 +1,18 @@
 //! Joining and leaving a consumer group, and heartbeats.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use mnode::{ConsumerSpec, Heartbeat};
+use mnode::{ConsumerSpec, Heartbeat, OffsetReset};
 use model::{Code, ConsumerId, Error, Result, TopicId, VgroupId};
 use proto::v1;
+use tokio::time::timeout;
 
 use super::wire;
 use crate::engine::Engine;
+
+/// How long a heartbeat waits for a vgroup's WAL end. A vgroup without a leader must not cost the consumer its session.
+const LOG_END_WAIT: Duration = Duration::from_millis(500);
 
 /// A user can act only for their own consumers. Those of others appear not to exist.
 pub(super) async fn require_owner(engine: &Engine, user: &str, consumer: ConsumerId) -> Result<()> {
@@ -50,10 +55,14 @@ pub(super) async fn heartbeat(
 ) -> Result<v1::HeartbeatResponse> {
     let consumer = ConsumerId(request.consumer);
     require_owner(engine, user, consumer).await?;
-    let reset = engine.mnode.assignment(consumer).await?.offset_reset;
+    // Only shown for vgroups without a position.
+    let reset = match request.progress.iter().any(|report| report.position.is_none()) {
+        true => engine.mnode.assignment(consumer).await?.offset_reset,
+        false => OffsetReset::default(),
+    };
     let reports = request.progress.into_iter().map(|report| (VgroupId(report.vgroup), report)).collect();
     let checked = engine.router.scatter(reports, |vnode, reports: Vec<v1::Progress>| async move {
-        let end = vnode.log_end().await?.0;
+        let end = timeout(LOG_END_WAIT, vnode.log_end()).await.map_err(|_| Error::of(Code::NotLeader))??.0;
         let is_valid = |report: &v1::Progress| report.end <= end && report.position <= Some(end);
         Ok(reports
             .iter()
@@ -69,15 +78,17 @@ pub(super) async fn heartbeat(
 /// may not be allowed to see its name.
 pub(super) async fn error_context(
     engine: &Engine,
+    user: &str,
     consumer: ConsumerId,
     topic: TopicId,
     group: &str,
     vgroup: VgroupId,
 ) -> String {
-    let assignment = engine.mnode.assignment(consumer).await.ok();
-    let mut subscribed = assignment.iter().flat_map(|assignment| &assignment.topics);
-    match subscribed.find(|assigned| assigned.topic.id == topic) {
-        Some(assigned) => format!("topic={} group={group} vgroup={vgroup}", assigned.topic.name),
+    let checked = engine.mnode.check_consume(user, consumer, &[topic]).await;
+    let refusal = checked.and_then(|results| results.into_iter().collect::<Result<()>>()).err();
+    let is_subscribed = refusal.is_none_or(|error| error.code() == Code::NoPrivilege);
+    match engine.cache.catalog().topic_by_id(topic).filter(|_| is_subscribed) {
+        Some(topic) => format!("topic={} group={group} vgroup={vgroup}", topic.name),
         None => format!("topic_id={topic} group={group} vgroup={vgroup}"),
     }
 }

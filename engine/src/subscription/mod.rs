@@ -2,7 +2,7 @@
 //!
 //! The mnode decides who owns a vgroup, and the vnode fences everyone else. This module authorizes the calls and runs the
 //! consume streams: `stream` handles a client's requests, and one `reader` for each topic and vgroup pushes messages
-//! into the stream's `outbox`, as far as the client's credit allows.
+//! into the stream's `outbox`, as far as the client's credit allows. `split_order` holds back the children of a split vgroup.
 
 mod membership;
 mod offsets;
@@ -11,6 +11,7 @@ mod pace;
 mod reader;
 mod schemas;
 mod service;
+mod split_order;
 mod stream;
 mod wire;
 

@@ -7,6 +7,7 @@ use proto::v1;
 use vnode::{CommitRequest, GroupOffsets};
 
 use super::membership::error_context;
+use super::wire::is_outage;
 use crate::engine::Engine;
 
 /// Commits in request order within each vgroup, and concurrently across vgroups.
@@ -33,17 +34,23 @@ pub(super) async fn commit(
     let outcomes =
         engine.router.scatter(commits, |vnode, commits| async move { vnode.commit(commits).await }).await;
 
-    let mut stored = Vec::new();
+    let (mut stored, mut outage) = (Vec::new(), None);
     for ((commit, result), outcome) in authorized.into_iter().zip(outcomes) {
         match outcome.flatten() {
             Ok(()) => stored.push(commit),
+            Err(error) if is_outage(&error) => outage = Some(error),
             Err(error) => {
-                let context = error_context(engine, consumer, commit.topic, &group, commit.vgroup).await;
+                let context =
+                    error_context(engine, user, consumer, commit.topic, &group, commit.vgroup).await;
                 *result = Err(error.about(context));
             }
         }
     }
     engine.mnode.report_commits(&stored).await;
+    // Clients repeat a failed call, but not a failed offset. Sequence numbers make the repetition harmless.
+    if let Some(error) = outage {
+        return Err(error);
+    }
     let results =
         results.iter().map(|result| v1::CommitResult { error: result.as_ref().err().map(to_detail) });
     Ok(v1::CommitResponse { results: results.collect() })

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Clock as _, ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
+use model::{Clock as _, Code, ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
 use proto::v1;
@@ -13,6 +13,7 @@ use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRe
 use super::membership::error_context;
 use super::pace::Pace;
 use super::schemas::{Announced, SchemaNumbers};
+use super::split_order::{self, SplitOrder};
 use super::{outbox, wire};
 use crate::engine::Engine;
 use crate::routing::TopicReader;
@@ -29,6 +30,7 @@ pub(super) struct StreamContext {
     /// One permit for each message that the client is ready to receive.
     pub credit: Semaphore,
     pub schemas: Arc<SchemaNumbers>,
+    pub split_order: SplitOrder,
     pub outbox: outbox::Sender,
 }
 
@@ -36,20 +38,29 @@ pub(super) struct StreamContext {
 pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart) {
     let (topic, vgroup) = (TopicId(start.topic), VgroupId(start.vgroup));
     // Looked up first, because a dropped topic has no name.
-    let context = error_context(&stream.engine, stream.consumer, topic, &stream.group, vgroup).await;
-    let precision =
-        stream.engine.cache.catalog().database_of(vgroup).map(|database| database.info.options.precision);
+    let StreamContext { engine, session, consumer, group, .. } = &*stream;
+    let context = error_context(engine, &session.user, *consumer, topic, group, vgroup).await;
     let mut reader = Reader {
         stream: &stream,
         start,
-        precision: precision.map_or(0, precision_to_wire),
+        precision: 0,
         announced: Announced::new(Arc::clone(&stream.schemas)),
         pace: Pace::default(),
         reported: None,
+        retired_end: None,
+        table_vgroup: None,
     };
     let Err(error) = reader.push().await else { return };
     // The vnode only knows that a consumer is fenced. If it was removed or lost a privilege, the mnode knows why.
-    let error = reader.authorize().await.err().unwrap_or(error).about(context);
+    let error = match reader.authorize().await {
+        Ok(()) if error.code() == Code::ConsumerMismatch => {
+            engine.mnode.report_fenced(*consumer, topic, vgroup, Epoch(start.epoch)).await;
+            error
+        }
+        Ok(()) => error,
+        Err(cause) => cause,
+    };
+    let error = wire::for_client(error).about(context);
     let v1::ConsumeStart { topic, vgroup, generation, .. } = start;
     let fault = v1::ConsumeFault { topic, vgroup, generation, error: Some(to_detail(&error)) };
     // Fails only if the client has left.
@@ -73,6 +84,10 @@ struct Reader<'a> {
     pace: Pace,
     /// The last idle state that the client knows, so that it is sent only once.
     reported: Option<(Range, Idle)>,
+    /// Once the vgroup is retired: a version past its last message.
+    retired_end: Option<Version>,
+    /// Where the topic's table was last found, if not here. It is asked first, because each question may cross the network.
+    table_vgroup: Option<VgroupId>,
 }
 
 impl Reader<'_> {
@@ -81,13 +96,24 @@ impl Reader<'_> {
         let mut cache = engine.cache.clone();
         cache.take_change();
         self.authorize().await?;
+        let (topic, vgroup) = self.key();
+        // Without the catalog's entry, neither the precision nor a parent would be known.
+        let database = cache.catalog().database_of(vgroup).map(|database| Arc::clone(&database.info));
+        let database =
+            database.ok_or_else(|| Error::with(Code::InvalidVgroup, format!("vgroup={vgroup}")))?;
+        self.precision = precision_to_wire(database.options.precision);
+        let ancestors = split_order::ancestors(&database, vgroup);
+        // Opened before its turn, so that `latest` means now.
         let mut source = self.open().await?;
+        self.check_retired().await?;
         loop {
+            self.stream.split_order.wait_for_turn((topic, vgroup), Epoch(self.start.epoch), &ancestors).await;
             // Nothing is read ahead of the client's credit.
             let permit = credit.acquire().await.map_err(Error::internal)?;
             // REVOKE applies to running consumers. The mnode is asked only after a change, not for each message.
             if cache.take_change() {
                 self.authorize().await?;
+                self.check_retired().await?;
             }
             match source.read(engine.clock.now_ns().saturating_add(*fetch_max_wait_ns)).await? {
                 Read::Batch(batch) => {
@@ -96,13 +122,18 @@ impl Reader<'_> {
                     if self.stream.session.check_open().is_err() {
                         return Ok(());
                     }
+                    let range = batch.range;
                     self.send(*batch).await?;
+                    if range.position >= range.end {
+                        self.release_children(range);
+                    }
                     // Spent only now: a reader that is aborted earlier returns its credit.
                     permit.forget();
                 }
                 Read::Timeout(range) => self.report(range, Idle::Timeout).await?,
                 read @ (Read::CaughtUp(range) | Read::NoTable(range)) => {
                     drop(permit);
+                    self.release_children(range);
                     let is_dropped = matches!(read, Read::NoTable(_)) && self.is_table_dropped().await;
                     self.report(range, if is_dropped { Idle::TableDropped } else { Idle::CaughtUp }).await?;
                     tokio::select! {
@@ -111,6 +142,29 @@ impl Reader<'_> {
                     }
                 }
             }
+        }
+    }
+
+    const fn key(&self) -> (TopicId, VgroupId) {
+        (TopicId(self.start.topic), VgroupId(self.start.vgroup))
+    }
+
+    /// Asks the leader where a retired vgroup ends. The reader's own view could be that of a deposed leader.
+    async fn check_retired(&mut self) -> Result<()> {
+        let (StreamContext { engine, group, .. }, (topic, vgroup)) = (self.stream, self.key());
+        let is_retired =
+            engine.cache.catalog().database_of(vgroup).is_some_and(|db| db.info.is_retired(vgroup));
+        if is_retired && self.retired_end.is_none() {
+            let offsets = engine.router.route(vgroup)?.offsets(group, &[topic]).await?;
+            self.retired_end = offsets.first().map(|offsets| offsets.log_end);
+        }
+        Ok(())
+    }
+
+    /// Called when everything up to the end of `range` has been queued.
+    fn release_children(&self, range: Range) {
+        if self.retired_end.is_some_and(|end| range.end >= end) {
+            self.stream.split_order.finish(self.key(), self.start.generation);
         }
     }
 
@@ -142,11 +196,15 @@ impl Reader<'_> {
     }
 
     /// A table lives in one vgroup, so it is dropped only if all of them are online and none has it.
-    async fn is_table_dropped(&self) -> bool {
-        let (engine, topic) = (&self.stream.engine, TopicId(self.start.topic));
-        for vgroup in engine.cache.catalog().topic_vgroups(topic) {
+    async fn is_table_dropped(&mut self) -> bool {
+        let (engine, (topic, own)) = (&self.stream.engine, self.key());
+        let Some(database) = engine.cache.catalog().database_of(own).map(Arc::clone) else { return false };
+        let mut vgroups = database.info.vgroups.clone();
+        vgroups.sort_by_key(|vgroup| Some(*vgroup) != self.table_vgroup);
+        for vgroup in vgroups {
             let Ok(vnode) = engine.router.route(vgroup) else { return false };
             if vnode.has_topic_table(topic).await.unwrap_or(true) {
+                self.table_vgroup = Some(vgroup);
                 return false;
             }
         }

@@ -11,7 +11,8 @@ use proto::subscription::SubscriptionService;
 use proto::v1;
 use proto::v1::consume_request::Action;
 
-use super::{membership, offsets, stream, wire};
+use super::wire::{self, for_client};
+use super::{membership, offsets, stream};
 use crate::engine::Engine;
 use crate::routing::WatchMode;
 use crate::session::Session;
@@ -38,7 +39,7 @@ impl Subscriptions {
     }
 
     async fn own_consumer(&self, id: u64) -> Result<ConsumerId> {
-        membership::require_owner(&self.engine, self.user()?, ConsumerId(id)).await?;
+        membership::require_owner(&self.engine, self.user()?, ConsumerId(id)).await.map_err(for_client)?;
         Ok(ConsumerId(id))
     }
 }
@@ -48,11 +49,11 @@ impl SubscriptionService for Subscriptions {
     async fn subscribe(&self, request: v1::SubscribeRequest) -> Result<()> {
         // A consumer may still leave after its session has ended, so that its vgroups move at once.
         let user = if request.topics.is_empty() { &*self.session.user } else { self.user()? };
-        membership::subscribe(&self.engine, user, self.peer, request).await
+        membership::subscribe(&self.engine, user, self.peer, request).await.map_err(for_client)
     }
 
     async fn heartbeat(&self, request: v1::HeartbeatRequest) -> Result<v1::HeartbeatResponse> {
-        membership::heartbeat(&self.engine, self.user()?, request).await
+        membership::heartbeat(&self.engine, self.user()?, request).await.map_err(for_client)
     }
 
     async fn watch_assignment(
@@ -62,8 +63,13 @@ impl SubscriptionService for Subscriptions {
         let consumer = self.own_consumer(request.consumer).await?;
         let cache = self.engine.cache.clone();
         let assignments = self.engine.mnode.watch_assignment(consumer, WatchMode::Member);
-        let session = self.session.clone();
-        let terminated = futures::stream::once(async move { Err(session.terminated().await) });
+        let (engine, session) = (Arc::clone(&self.engine), self.session.clone());
+        let terminated = futures::stream::once(async move {
+            tokio::select! {
+                error = session.terminated() => Err(error),
+                () = engine.shutting_down() => Err(Error::of(Code::ShuttingDown)),
+            }
+        });
         // Either stream ends with an error, and nothing follows that.
         let merged = futures::stream::select(assignments, terminated.boxed());
         let assignments = futures::stream::try_unfold(merged, |mut merged| async move {
@@ -88,15 +94,16 @@ impl SubscriptionService for Subscriptions {
 
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {
         self.own_consumer(request.consumer).await?;
-        offsets::commit(&self.engine, self.user()?, request).await
+        offsets::commit(&self.engine, self.user()?, request).await.map_err(for_client)
     }
 
     async fn release(&self, request: v1::ReleaseRequest) -> Result<()> {
         let consumer = self.own_consumer(request.consumer).await?;
-        self.engine.mnode.release(consumer, TopicId(request.topic), Epoch(request.hand_over)).await
+        let (topic, epoch) = (TopicId(request.topic), Epoch(request.hand_over));
+        self.engine.mnode.release(consumer, topic, epoch).await.map_err(for_client)
     }
 
     async fn offsets(&self, request: v1::OffsetsRequest) -> Result<v1::OffsetsResponse> {
-        offsets::fetch(&self.engine, self.user()?, request).await
+        offsets::fetch(&self.engine, self.user()?, request).await.map_err(for_client)
     }
 }

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use model::{Code, ConsumerId, Error};
+use model::{Code, ConsumerId, Error, TopicId, VgroupId};
 use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use super::reader::{self, StreamContext};
+use super::split_order::SplitOrder;
 use super::{membership, outbox, wire};
 use crate::engine::Engine;
 use crate::routing::WatchMode;
@@ -23,6 +24,8 @@ use crate::stream_registry::Registration;
 const CREDIT_MAX: usize = 1 << 16;
 /// Messages buffered between the readers and the transport.
 const OUTBOX_MESSAGES: usize = 16;
+/// Heartbeats that wait for the mnode. Later ones are dropped while it has no leader.
+const HEARTBEATS_QUEUED: usize = 16;
 
 /// Serves a stream until the client leaves, the consumer loses the stream, or the engine shuts down.
 pub(super) fn spawn(
@@ -43,13 +46,15 @@ pub(super) fn spawn(
         group: open.group,
         credit: Semaphore::new(0),
         schemas: Arc::default(),
+        split_order: SplitOrder::default(),
         outbox,
     });
-    let mut stream =
-        ConsumeStream { context: Arc::clone(&context), readers: HashMap::new(), last_reply: None };
+    let (heartbeats, queued) = mpsc::channel(HEARTBEATS_QUEUED);
+    let mut stream = ConsumeStream { context: Arc::clone(&context), readers: HashMap::new(), heartbeats };
     tokio::spawn(async move {
         tokio::select! {
             () = stream.serve(requests) => {}
+            () = forward_heartbeats(&context, queued) => {}
             error = terminated(&context, registration) => closer.close(error),
             () = context.engine.shutting_down() => {}
             () = context.outbox.closed() => {}
@@ -58,32 +63,54 @@ pub(super) fn spawn(
     responses
 }
 
-/// Waits for a reason to end the stream from the server's side. Readers cannot notice one while a slow client blocks them.
+/// Follows the assignment, and waits for a reason to end the stream from the server's side. Readers cannot notice one
+/// while a slow client blocks them.
 async fn terminated(context: &StreamContext, mut registration: Registration) -> Error {
     let mut assignments = context.engine.mnode.watch_assignment(context.consumer, WatchMode::Observer);
     let removed = async move {
         while let Some(assignment) = assignments.next().await {
-            if let Err(error) = assignment {
-                return error;
+            match assignment {
+                Ok(assignment) => context.split_order.assign(&assignment),
+                Err(error) => return error,
             }
         }
         Error::of(Code::ShuttingDown)
     };
     tokio::select! {
-            () = registration.replaced() => {
-                let message = "consume stream ended: the consumer opened another one";
-                Error::text(Code::Terminated, message).hint("open one stream per consumer")
-            }
-    error = context.session.terminated() => error,
-            error = removed => error,
+        () = registration.replaced() => {
+            let message = "consume stream ended: the consumer opened another one";
+            Error::text(Code::Terminated, message).hint("open one stream per consumer")
         }
+        error = context.session.terminated() => error,
+        error = removed => error,
+    }
+}
+
+/// Runs beside the requests, so that credit keeps flowing while the mnode has no leader. Replies only on request or if
+/// the reply has changed. A removed consumer learns that from [`terminated`].
+async fn forward_heartbeats(context: &StreamContext, mut heartbeats: mpsc::Receiver<v1::HeartbeatRequest>) {
+    let StreamContext { engine, session, outbox, .. } = context;
+    let mut last_reply = None;
+    let mut unreported_poll = false;
+    while let Some(mut heartbeat) = heartbeats.recv().await {
+        let wants_reply = heartbeat.answer;
+        heartbeat.polled |= unreported_poll;
+        unreported_poll = heartbeat.polled;
+        let Ok(reply) = membership::heartbeat(engine, &session.user, heartbeat).await else { continue };
+        unreported_poll = false;
+        if wants_reply || last_reply.as_ref() != Some(&reply) {
+            last_reply = Some(reply.clone());
+            // Fails only if the client has left.
+            let _ = outbox.send(Event::Heartbeat(reply)).await;
+        }
+    }
 }
 
 struct ConsumeStream {
     context: Arc<StreamContext>,
     /// By topic and vgroup.
     readers: HashMap<(u64, u32), JoinHandle<()>>,
-    last_reply: Option<v1::HeartbeatResponse>,
+    heartbeats: mpsc::Sender<v1::HeartbeatRequest>,
 }
 
 impl ConsumeStream {
@@ -93,7 +120,7 @@ impl ConsumeStream {
                 Some(Action::Start(start)) => self.start(start),
                 Some(Action::Stop(stop)) => self.stop(stop.topic, stop.vgroup),
                 Some(Action::Credit(credit)) => self.add_credit(credit.messages),
-                Some(Action::Heartbeat(heartbeat)) => self.heartbeat(heartbeat).await,
+                Some(Action::Heartbeat(heartbeat)) => drop(self.heartbeats.try_send(heartbeat)),
                 Some(Action::Open(_)) | None => {}
             }
         }
@@ -101,6 +128,9 @@ impl ConsumeStream {
 
     fn start(&mut self, start: v1::ConsumeStart) {
         self.stop(start.topic, start.vgroup);
+        self.context
+            .split_order
+            .restart((TopicId(start.topic), VgroupId(start.vgroup)), Some(start.generation));
         self.readers
             .insert((start.topic, start.vgroup), tokio::spawn(reader::run(Arc::clone(&self.context), start)));
     }
@@ -108,24 +138,13 @@ impl ConsumeStream {
     fn stop(&mut self, topic: u64, vgroup: u32) {
         if let Some(reader) = self.readers.remove(&(topic, vgroup)) {
             reader.abort();
+            self.context.split_order.restart((TopicId(topic), VgroupId(vgroup)), None);
         }
     }
 
     fn add_credit(&self, messages: u32) {
         let room = CREDIT_MAX.saturating_sub(self.context.credit.available_permits());
         self.context.credit.add_permits(usize::try_from(messages).unwrap_or(CREDIT_MAX).min(room));
-    }
-
-    /// Replies only on request or if the reply has changed. A removed consumer learns that from [`terminated`].
-    async fn heartbeat(&mut self, heartbeat: v1::HeartbeatRequest) {
-        let StreamContext { engine, session, outbox, .. } = &*self.context;
-        let wants_reply = heartbeat.answer;
-        let Ok(reply) = membership::heartbeat(engine, &session.user, heartbeat).await else { return };
-        if wants_reply || self.last_reply.as_ref() != Some(&reply) {
-            self.last_reply = Some(reply.clone());
-            // Fails only if the client has left.
-            let _ = outbox.send(Event::Heartbeat(reply)).await;
-        }
     }
 }
 

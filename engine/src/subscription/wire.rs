@@ -1,11 +1,29 @@
 //! Conversions between protocol messages and the types of the mnode and vnodes.
 
 use mnode::{Catalog, ConsumerAssignment, ConsumerParameters, ConsumerState, OffsetReset, PlaceReport};
-use model::{Epoch, TopicId, VgroupId};
+use model::{Code, Epoch, Error, TopicId, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
 use proto::v1;
 use vnode::subscribe::{Batch, BatchKind, ReadOptions};
+
+/// Whether an error is about a node or leader that the cluster is replacing, or a split in progress.
+pub(super) const fn is_outage(error: &Error) -> bool {
+    matches!(
+        error.code(),
+        Code::NotLeader | Code::OutcomeUnknown | Code::DnodeOffline | Code::VgroupSplit | Code::Unreachable
+    )
+}
+
+/// Reports an outage as [`Code::Unreachable`], which every released client retries. They take a code that they do not
+/// know for an internal error. All subscription calls are idempotent, so an unknown outcome may be retried too.
+pub(super) fn for_client(error: Error) -> Error {
+    if is_outage(&error) && error.code() != Code::Unreachable {
+        Error::text(Code::Unreachable, error.message()).hint(error.help().to_owned())
+    } else {
+        error
+    }
+}
 
 pub(super) fn parameters(request: &v1::SubscribeRequest) -> ConsumerParameters {
     let Some(given) = &request.parameters else { return ConsumerParameters::default() };
@@ -66,7 +84,7 @@ pub(super) fn assignment(catalog: &Catalog, assignment: &ConsumerAssignment) -> 
         });
         let offline = assigned.offline.iter().map(|offline| v1::OfflineVgroup {
             vgroup: offline.vgroup.0,
-            error: Some(to_detail(&offline.error)),
+            error: Some(to_detail(&for_client(offline.error.clone()))),
         });
         v1::AssignedTopic {
             id: topic.id.0,

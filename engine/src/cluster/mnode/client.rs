@@ -1,0 +1,234 @@
+//! The [`MnodeClient`] of a cluster node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use mnode::{
+    ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, OwnerCommit, PendingDdl,
+    SubscriptionRow,
+};
+use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
+use serde::de::DeserializeOwned;
+use tokio::time::{sleep, timeout};
+
+use super::MnodeService;
+use super::protocol::{Reply, Request, Watch};
+use crate::cluster::mnode_slot::MnodeSlot;
+use crate::cluster::peers::{Peers, Retry};
+use crate::cluster::wire::{Service, decode, encode};
+use crate::local::mnode_client::LocalMnode;
+use crate::routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
+
+/// How long a best-effort report may delay its caller.
+const REPORT_WAIT: Duration = Duration::from_millis(500);
+/// The pause before an assignment watch is opened again.
+const REWATCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// Sends requests to the mnode leader, which may be this node. What the local replica can grant needs no leader: logins,
+/// and a known consumer's right to read and commit.
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterMnode {
+    peers: Arc<Peers>,
+    mnode: MnodeSlot,
+    service: MnodeService,
+}
+
+impl ClusterMnode {
+    pub(crate) fn new(peers: Arc<Peers>, mnode: MnodeSlot) -> Self {
+        Self { service: MnodeService::new(Arc::clone(&peers), mnode.clone()), peers, mnode }
+    }
+
+    async fn call<T: DeserializeOwned>(&self, retry: Retry, request: Request) -> Result<T> {
+        let body = &encode(&request)?;
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                self.service.answer(body).await
+            } else {
+                self.peers.call(leader, Service::Mnode, body.clone()).await
+            }
+        };
+        self.accept(&self.peers.on_leader(MNODE_GROUP, retry, attempt).await?).await
+    }
+
+    async fn accept<T: DeserializeOwned>(&self, reply: &[u8]) -> Result<T> {
+        let Reply { metadata, result } = decode(reply)?;
+        let caught_up = self.peers.await_metadata(metadata).await;
+        // Not the wait's own error, which could read as "not applied".
+        let behind = |error: Error| Error::with(Code::OutcomeUnknown, error.message());
+        result.and_then(|value| caught_up.map(|()| value).map_err(behind))
+    }
+
+    async fn report(&self, request: Request) {
+        if !matches!(timeout(REPORT_WAIT, self.call(Retry::Always, request)).await, Ok(Ok(()))) {
+            tracing::debug!("a consumer report did not reach the mnode leader");
+        }
+    }
+}
+
+#[async_trait]
+impl MnodeClient for ClusterMnode {
+    fn catalog_cache(&self) -> CatalogCache {
+        self.peers.catalog_cache()
+    }
+
+    async fn authenticate(&self, user: &str, password: &str) -> Result<Version> {
+        LocalMnode(self.mnode.get()?).authenticate(user, password).await
+    }
+
+    async fn execute(&self, user: &str, origin: Origin, change: MetadataChange) -> Result<()> {
+        let retry = if change.is_idempotent() { Retry::Always } else { Retry::IfNotApplied };
+        self.call(retry, Request::Execute { user: user.to_owned(), origin, change }).await
+    }
+
+    async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {
+        self.call(Retry::Always, Request::Subscribe { consumer, topics }).await
+    }
+
+    async fn unsubscribe(&self, consumer: ConsumerId) -> Result<()> {
+        self.call(Retry::Always, Request::Unsubscribe(consumer)).await
+    }
+
+    async fn consumer_owner(&self, asking_user: &str, consumer: ConsumerId) -> Result<String> {
+        match self.mnode.get().and_then(|replica| replica.consumer_user(consumer)) {
+            Ok(owner) if owner == asking_user => Ok(owner),
+            _ => {
+                let request = Request::ConsumerOwner { asking_user: asking_user.to_owned(), consumer };
+                self.call(Retry::Always, request).await
+            }
+        }
+    }
+
+    /// A stale grant is harmless: the vnode fences a removed consumer, and REVOKE waits for every reachable node.
+    async fn check_consume(
+        &self,
+        user: &str,
+        consumer: ConsumerId,
+        topics: &[TopicId],
+    ) -> Result<Vec<Result<()>>> {
+        if let Ok(replica) = self.mnode.get()
+            && topics.iter().all(|&topic| replica.check_consume(user, consumer, topic).is_ok())
+        {
+            return Ok(vec![Ok(()); topics.len()]);
+        }
+        let request = Request::CheckConsume { user: user.to_owned(), consumer, topics: topics.to_vec() };
+        self.call(Retry::Always, request).await
+    }
+
+    async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatReply> {
+        self.call(Retry::Always, Request::Heartbeat(heartbeat)).await
+    }
+
+    async fn report_commits(&self, commits: &[OwnerCommit]) {
+        if !commits.is_empty() {
+            self.report(Request::ReportCommits(commits.to_vec())).await;
+        }
+    }
+
+    async fn report_fenced(&self, consumer: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch) {
+        self.report(Request::ReportFenced { consumer, topic, vgroup, epoch }).await;
+    }
+
+    async fn release(&self, consumer: ConsumerId, topic: TopicId, epoch: Epoch) -> Result<()> {
+        self.call(Retry::Always, Request::Release { consumer, topic, epoch }).await
+    }
+
+    async fn assignment(&self, consumer: ConsumerId) -> Result<ConsumerAssignment> {
+        self.call(Retry::Always, Request::Assignment(consumer)).await
+    }
+
+    fn watch_assignment(&self, consumer: ConsumerId, mode: WatchMode) -> AssignmentStream {
+        let watcher =
+            Watcher { client: self.clone(), watch: Watch { consumer, mode }, open: None, last: None };
+        futures::stream::try_unfold(watcher, |mut watcher| async move {
+            watcher.next().await.map(|assignment| Some((assignment, watcher)))
+        })
+        .boxed()
+    }
+
+    async fn consumers(&self, user: &str) -> Result<Vec<ConsumerRow>> {
+        self.call(Retry::Always, Request::Consumers { user: user.to_owned() }).await
+    }
+
+    async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
+        self.call(Retry::Always, Request::Subscriptions { user: user.to_owned() }).await
+    }
+
+    async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
+        self.call(Retry::Always, Request::PendingDdl { user: user.to_owned() }).await
+    }
+}
+
+type Replies = BoxStream<'static, Result<Bytes>>;
+
+/// Follows one consumer's assignment from leader to leader, for as long as its stream is polled.
+struct Watcher {
+    client: ClusterMnode,
+    watch: Watch,
+    open: Option<(DnodeId, Replies)>,
+    last: Option<ConsumerAssignment>,
+}
+
+impl Watcher {
+    async fn next(&mut self) -> Result<ConsumerAssignment> {
+        loop {
+            let received = match self.receive().await {
+                Ok(reply) => self.client.accept(&reply).await,
+                Err(error) => Err(error),
+            };
+            match received {
+                Ok(assignment) if self.last.as_ref() == Some(&assignment) => {}
+                Ok(assignment) => return Ok(self.last.insert(assignment).clone()),
+                Err(error) if error.may_retry() => {
+                    tracing::debug!(consumer = %self.watch.consumer, %error, "assignment watch lost its leader");
+                    self.open = None;
+                    sleep(REWATCH_PAUSE).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Result<Bytes> {
+        if let Some((leader, replies)) = &mut self.open {
+            return tokio::select! {
+                reply = next_reply(replies) => reply,
+                error = replaced(&self.client.mnode, *leader) => Err(error),
+            };
+        }
+        let (client, watch) = (&self.client, self.watch);
+        let attempt = |leader| async move {
+            let mut replies = if leader == client.peers.id() {
+                client.service.watch(watch)?
+            } else {
+                let request = futures::stream::iter([encode(&watch)?]).boxed();
+                client.peers.stream(leader, Service::Mnode, request).await?
+            };
+            Ok((next_reply(&mut replies).await?, leader, replies))
+        };
+        let (first, leader, replies) = client.peers.on_leader(MNODE_GROUP, Retry::Always, attempt).await?;
+        self.open = Some((leader, replies));
+        Ok(first)
+    }
+}
+
+async fn next_reply(replies: &mut Replies) -> Result<Bytes> {
+    replies.next().await.unwrap_or_else(|| Err(Error::not_leader(MNODE_GROUP, None)))
+}
+
+/// Returns when the local replica hears of another leader. The old one may be cut off and not know that it is deposed.
+async fn replaced(mnode: &MnodeSlot, leader: DnodeId) -> Error {
+    if let Ok(mut status) = mnode.get().map(|replica| replica.status()) {
+        while status.changed().await.is_ok() {
+            let current = status.borrow_and_update().leader;
+            if current.is_some_and(|current| current != leader) {
+                return Error::not_leader(MNODE_GROUP, current);
+            }
+        }
+    }
+    // The replica is being replaced by a snapshot. The stream itself still fails if its leader is lost.
+    std::future::pending().await
+}

@@ -1,0 +1,8 @@
+//! Requests to the mnode leader, from any node.
+
+mod client;
+mod protocol;
+mod service;
+
+pub(crate) use client::ClusterMnode;
+pub(crate) use service::MnodeService;

@@ -1,0 +1,40 @@
+//! The messages between [`ClusterMnode`](super::ClusterMnode) and [`MnodeService`](super::MnodeService).
+
+use mnode::{ConsumerSpec, Heartbeat, OwnerCommit};
+use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
+use serde::{Deserialize, Serialize};
+
+use crate::routing::{MetadataChange, WatchMode};
+
+/// A call of the [`MnodeClient`](crate::routing::MnodeClient) method of the same name. It has no `Debug`, because it can
+/// hold a password.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    Execute { user: String, origin: Origin, change: MetadataChange },
+    Subscribe { consumer: ConsumerSpec, topics: Vec<String> },
+    Unsubscribe(ConsumerId),
+    ConsumerOwner { asking_user: String, consumer: ConsumerId },
+    CheckConsume { user: String, consumer: ConsumerId, topics: Vec<TopicId> },
+    Heartbeat(Heartbeat),
+    ReportCommits(Vec<OwnerCommit>),
+    ReportFenced { consumer: ConsumerId, topic: TopicId, vgroup: VgroupId, epoch: Epoch },
+    Release { consumer: ConsumerId, topic: TopicId, epoch: Epoch },
+    Assignment(ConsumerId),
+    Consumers { user: String },
+    Subscriptions { user: String },
+    PendingDdl { user: String },
+}
+
+/// The only request of a stream. Each reply holds an assignment.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Watch {
+    pub consumer: ConsumerId,
+    pub mode: WatchMode,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Reply<T> {
+    /// The leader's metadata version. The caller's catalog must reach it before `result` is used, also after a refusal.
+    pub metadata: Version,
+    pub result: Result<T>,
+}

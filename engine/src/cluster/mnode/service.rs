@@ -1,0 +1,113 @@
+//! Runs forwarded requests on this node's mnode.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use model::{Code, DnodeId, Error, Result};
+use serde::Serialize;
+
+use super::protocol::{Reply, Request, Watch};
+use crate::cluster::mnode_slot::MnodeSlot;
+use crate::cluster::peers::Peers;
+use crate::cluster::server::PeerHandler;
+use crate::cluster::wire::{decode, encode};
+use crate::local::mnode_client::LocalMnode;
+use crate::routing::{MNODE_GROUP, MnodeClient as _};
+
+/// The leader's side of [`ClusterMnode`](super::ClusterMnode). Other replicas answer [`Code::NotLeader`].
+#[derive(Clone, Debug)]
+pub(crate) struct MnodeService {
+    peers: Arc<Peers>,
+    mnode: MnodeSlot,
+}
+
+impl MnodeService {
+    pub(crate) const fn new(peers: Arc<Peers>, mnode: MnodeSlot) -> Self {
+        Self { peers, mnode }
+    }
+
+    fn local(&self) -> Result<LocalMnode> {
+        self.mnode.get().map(LocalMnode).map_err(|_| Error::not_leader(MNODE_GROUP, None))
+    }
+
+    /// Answers an encoded [`Request`] with an encoded [`Reply`].
+    pub(super) async fn answer(&self, request: &[u8]) -> Result<Bytes> {
+        let mnode = self.local()?;
+        match decode(request)? {
+            Request::Execute { user, origin, change } => {
+                mnode.0.read_barrier().await.map_err(redirect_at_shutdown)?;
+                let result = mnode.execute(&user, origin, change).await.map_err(|error| match error.code() {
+                    // The change may be in the log, and then the next leader finishes it.
+                    Code::ShuttingDown => Error::with(Code::OutcomeUnknown, "mnode"),
+                    _ => error,
+                });
+                if result.is_ok() {
+                    self.peers.publish_metadata().await;
+                }
+                self.reply(result)
+            }
+            Request::Subscribe { consumer, topics } => self.reply(mnode.subscribe(consumer, topics).await),
+            Request::Unsubscribe(consumer) => self.reply(mnode.unsubscribe(consumer).await),
+            Request::ConsumerOwner { asking_user, consumer } => {
+                self.reply(mnode.consumer_owner(&asking_user, consumer).await)
+            }
+            Request::CheckConsume { user, consumer, topics } => {
+                self.reply(mnode.check_consume(&user, consumer, &topics).await)
+            }
+            Request::Heartbeat(heartbeat) => self.reply(mnode.heartbeat(heartbeat).await),
+            Request::ReportCommits(commits) => {
+                mnode.report_commits(&commits).await;
+                self.reply(Ok(()))
+            }
+            Request::ReportFenced { consumer, topic, vgroup, epoch } => {
+                mnode.report_fenced(consumer, topic, vgroup, epoch).await;
+                self.reply(Ok(()))
+            }
+            Request::Release { consumer, topic, epoch } => {
+                self.reply(mnode.release(consumer, topic, epoch).await)
+            }
+            Request::Assignment(consumer) => self.reply(mnode.assignment(consumer).await),
+            Request::Consumers { user } => self.reply(mnode.consumers(&user).await),
+            Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
+            Request::PendingDdl { user } => self.reply(mnode.pending_ddl(&user).await),
+        }
+    }
+
+    /// A stream of encoded [`Reply`] messages that ends with an error.
+    pub(super) fn watch(&self, watch: Watch) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let service = self.clone();
+        let assignments = self.local()?.watch_assignment(watch.consumer, watch.mode);
+        Ok(assignments.map(move |assignment| service.reply(assignment)).boxed())
+    }
+
+    /// Errors that call for another leader stay outside the [`Reply`], where [`Peers::on_leader`] sees them.
+    fn reply<T: Serialize>(&self, result: Result<T>) -> Result<Bytes> {
+        match result.map_err(redirect_at_shutdown) {
+            Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => Err(error),
+            result => encode(&Reply { metadata: self.peers.metadata_version(), result }),
+        }
+    }
+}
+
+fn redirect_at_shutdown(error: Error) -> Error {
+    if error.code() == Code::ShuttingDown { Error::not_leader(MNODE_GROUP, None) } else { error }
+}
+
+#[async_trait]
+impl PeerHandler for MnodeService {
+    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
+        self.answer(&body).await
+    }
+
+    async fn stream(
+        &self,
+        _from: DnodeId,
+        mut requests: BoxStream<'static, Result<Bytes>>,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let missing = || Error::with(Code::InvalidMessage, "the assignment stream has no request");
+        self.watch(decode(&requests.next().await.ok_or_else(missing)??)?)
+    }
+}

@@ -1,0 +1,126 @@
+//! Consumers across SPLIT VGROUP.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Consumer, ConsumerConfig};
+
+use super::{Fixture, for_60_tables};
+
+const HANG_DEADLINE: Duration = Duration::from_secs(60);
+const TABLES: usize = 60;
+
+async fn with_topic() -> Fixture {
+    let db = Fixture::new().await;
+    db.sql("CREATE TOPIC t AS SELECT k, v FROM s").await;
+    db
+}
+
+async fn join(db: &Fixture, reset: &str, auto_commit: bool) -> Consumer {
+    let mut config = ConsumerConfig::default();
+    for (key, value) in [
+        ("group.id", "g"),
+        ("auto.offset.reset", reset),
+        ("enable.auto.commit", &auto_commit.to_string()),
+        ("auto.commit.interval.ms", "1"),
+        ("min.poll.rows", "1"),
+    ] {
+        config.set(key, value).unwrap();
+    }
+    let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
+    let consumer = Consumer::with_service(service, config).unwrap();
+    consumer.subscribe(["t"]).await.unwrap();
+    consumer
+}
+
+/// Writes each round's number to every table.
+async fn write(db: &Fixture, rounds: std::ops::Range<i32>) {
+    for round in rounds {
+        let item = format!("a# USING s TAGS (#) VALUES ({}, {round}) ", round + 1);
+        db.sql(&for_60_tables("INSERT INTO", &item)).await;
+    }
+}
+
+/// Asserts that every table delivers exactly `rounds`, in order.
+async fn expect(consumer: &Consumer, rounds: std::ops::Range<i32>) {
+    let mut next = BTreeMap::new();
+    let mut left = TABLES * rounds.len();
+    while left > 0 {
+        let message = consumer.poll(HANG_DEADLINE).await.unwrap().expect("rows are missing");
+        assert!(message.skipped().is_none(), "vgroup {} reports a gap", message.vgroup());
+        for row in message.rows() {
+            let (table, round) = (row.get::<i32>(0).unwrap(), row.get::<i32>(1).unwrap());
+            let expected = next.entry(table).or_insert(rounds.start);
+            assert_eq!(round, *expected, "table {table} in vgroup {}", message.vgroup());
+            *expected += 1;
+            left -= 1;
+        }
+    }
+}
+
+fn vgroups(consumer: &Consumer) -> BTreeSet<u32> {
+    consumer.membership().vgroups.iter().map(|(_, vgroup)| *vgroup).collect()
+}
+
+/// Polls, so that automatic commits are sent, until the consumer has exactly `expected`.
+async fn await_vgroups(consumer: &Consumer, expected: &[u32]) {
+    let poll = async {
+        while !vgroups(consumer).iter().eq(expected) {
+            assert!(consumer.poll(Duration::from_millis(20)).await.unwrap().is_none());
+        }
+    };
+    assert!(tokio::time::timeout(HANG_DEADLINE, poll).await.is_ok(), "{:?}", vgroups(consumer));
+}
+
+#[tokio::test]
+async fn a_backlog_stays_in_order_across_repeated_splits_without_commits() {
+    let db = with_topic().await;
+    write(&db, 0..20).await;
+    db.sql("SPLIT VGROUP 2").await;
+    write(&db, 20..30).await;
+    db.sql("SPLIT VGROUP 5").await;
+    write(&db, 30..32).await;
+
+    // Nothing is committed, so the second member reads the same again.
+    for _ in 0..2 {
+        let consumer = join(&db, "earliest", false).await;
+        expect(&consumer, 0..32).await;
+        assert!(vgroups(&consumer).iter().eq(&[2, 3, 4, 5, 6, 7, 8]));
+        consumer.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_latest_group_that_was_away_misses_nothing_in_the_children() {
+    let db = with_topic().await;
+    write(&db, 0..2).await;
+    let first = join(&db, "earliest", false).await;
+    expect(&first, 0..2).await;
+    first.commit_all_sync().await.unwrap();
+    first.close().await.unwrap();
+
+    write(&db, 2..12).await;
+    db.sql("SPLIT VGROUP 3").await;
+    write(&db, 12..14).await;
+    let second = join(&db, "latest", false).await;
+    expect(&second, 2..14).await;
+    assert!(vgroups(&second).contains(&3), "the backlog is not committed yet");
+    second.commit_all_sync().await.unwrap();
+    await_vgroups(&second, &[2, 4, 5, 6]).await;
+}
+
+#[tokio::test]
+async fn a_running_consumer_follows_a_split() {
+    let db = with_topic().await;
+    let consumer = join(&db, "earliest", true).await;
+    let writes = async {
+        write(&db, 0..10).await;
+        db.sql("SPLIT VGROUP 4").await;
+        write(&db, 10..20).await;
+    };
+    tokio::join!(Box::pin(writes), expect(&consumer, 0..20));
+    await_vgroups(&consumer, &[2, 3, 5, 6]).await;
+    write(&db, 20..21).await;
+    expect(&consumer, 20..21).await;
+}
