@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId, vgroup_slot};
+use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId};
 use query::ast::ObjectName;
 
 use crate::engine::Engine;
 use crate::routing::VnodeClient;
+use crate::routing::layout::vgroup_for;
 use crate::session::{Session, StatementContext};
+
+/// See [`Engine::route_part`].
+pub(crate) type Routed = Result<Arc<dyn VnodeClient>>;
 
 /// A child or normal table.
 pub(crate) struct FoundTable {
@@ -22,14 +26,7 @@ pub(crate) enum Found {
     Table(FoundTable),
 }
 
-/// The vgroup that a table of this name belongs to, whether or not it exists.
-pub(crate) fn vgroup_for(database: &DatabaseInfo, table: &str) -> Result<VgroupId> {
-    vgroup_slot(table, database.vgroups.len())
-        .and_then(|slot| database.vgroups.get(slot).copied())
-        .ok_or_else(|| Error::internal(format!("database {} has no vgroups", database.name)))
-}
-
-/// A vgroup that the catalog listed a moment ago can only be missing because its database is being dropped.
+/// A vgroup that the catalog listed a moment ago is missing because its database is being dropped, unless it was split.
 fn explain_missing_vgroup(error: Error) -> Error {
     if error.code() == Code::InvalidVgroup { Error::of(Code::DatabaseDropping) } else { error }
 }
@@ -40,32 +37,79 @@ impl Engine {
         self.router.route(vgroup).map_err(explain_missing_vgroup)
     }
 
+    /// Routes one part of a statement before any part is sent. The outer error refuses the whole statement. The inner
+    /// one is for [`Self::await_new_layout`]: the vgroup has been split since `layout`.
+    pub(crate) fn route_part(&self, layout: &DatabaseInfo, vgroup: VgroupId) -> Result<Routed> {
+        match self.vnode(vgroup) {
+            Err(_) if self.cache.layout(layout.id).is_ok_and(|now| !now.vgroups.contains(&vgroup)) => {
+                Ok(Err(Error::of(Code::VgroupSplit)))
+            }
+            routed => routed.map(Ok),
+        }
+    }
+
     /// The clients for those of `vgroups` that are not known to be offline.
     pub(crate) fn online(&self, vgroups: &[VgroupId]) -> Vec<Arc<dyn VnodeClient>> {
         vgroups.iter().filter_map(|&vgroup| self.router.route(vgroup).ok()).collect()
     }
 
+    /// The layout with which to retry a request that was routed by `used`, or `error` if no split explains it.
+    pub(crate) async fn await_new_layout(
+        &self,
+        used: &DatabaseInfo,
+        error: Error,
+    ) -> Result<Arc<DatabaseInfo>> {
+        self.cache.await_new_layout(used, error).await.map_err(explain_missing_vgroup)
+    }
+
     /// Looks up child and normal tables with one request for each vgroup.
     pub(crate) async fn lookup_tables(
         &self,
-        names: Vec<(VgroupId, &str)>,
+        names: &[(DatabaseId, &str)],
     ) -> Result<Vec<Option<Arc<TableInfo>>>> {
-        let tables =
-            self.router.scatter(names, |vnode, names| async move { vnode.lookup_tables(&names).await });
-        tables.await.into_iter().collect::<Result<_>>().map_err(explain_missing_vgroup)
+        'routing: loop {
+            let catalog = self.cache.catalog();
+            let layout = |id| {
+                let database = catalog.database_by_id(id).ok_or_else(|| Error::of(Code::DatabaseDropping));
+                database.map(|database| &*database.info)
+            };
+            let routed =
+                names.iter().map(|&(database, name)| Ok((vgroup_for(layout(database)?, name)?, name)));
+            let routed = routed.collect::<Result<Vec<_>>>()?;
+            let replies =
+                self.router.scatter(routed, |vnode, names| async move { vnode.lookup_tables(&names).await });
+            let mut tables = Vec::with_capacity(names.len());
+            for (reply, &(database, _)) in replies.await.into_iter().zip(names) {
+                match reply {
+                    Ok(table) => tables.push(table),
+                    Err(error) => {
+                        self.await_new_layout(layout(database)?, error).await?;
+                        continue 'routing;
+                    }
+                }
+            }
+            return Ok(tables);
+        }
     }
 
     /// Looks up a table or super table. The caller checks privileges first.
     pub(crate) async fn find(&self, database: &str, name: &str) -> Result<Option<Found>> {
         let catalog = self.cache.catalog();
         let entry = catalog.database(database)?;
-        let database = Arc::clone(&entry.info);
+        let mut database = Arc::clone(&entry.info);
         if let Some(stable) = entry.stables.get(name) {
             return Ok(Some(Found::Stable { database, stable: Arc::clone(stable) }));
         }
-        let vgroup = vgroup_for(&database, name)?;
-        let table = self.vnode(vgroup)?.lookup_tables(&[name]).await?.pop().flatten();
-        Ok(table.map(|table| Found::Table(FoundTable { database, vgroup, table })))
+        loop {
+            let vgroup = vgroup_for(&database, name)?;
+            match async { self.vnode(vgroup)?.lookup_tables(&[name]).await }.await {
+                Ok(mut tables) => {
+                    let table = tables.pop().flatten();
+                    return Ok(table.map(|table| Found::Table(FoundTable { database, vgroup, table })));
+                }
+                Err(error) => database = self.await_new_layout(&database, error).await?,
+            }
+        }
     }
 
     /// As [`Self::find`], but a missing table is an error.

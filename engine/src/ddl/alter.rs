@@ -36,7 +36,7 @@ impl Engine {
             Some(Found::Table(found)) => {
                 let change = self.table_change(cx, &found, change)?;
                 let ddl = TableDdl::Alter { name: name.name.clone(), change };
-                self.vnode(found.vgroup)?.define(ddl, session.origin).await
+                self.define_table(session, found.database, &name.name, ddl).await
             }
         }
     }

@@ -1,16 +1,19 @@
 //! CREATE TABLE and DROP TABLE.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::future::join_all;
-use model::{Code, Error, Result, Retry, StableInfo, Value, VgroupId, VgroupOutcomes};
+use model::{
+    Code, DatabaseId, DatabaseInfo, Error, Result, Retry, StableInfo, Value, VgroupId, VgroupOutcomes,
+};
 use query::ast::{self, ColumnSpec, CreateChild, ObjectName, TableOptions};
 use query::literal::{LiteralContext, parse_tag};
 use vnode::{CreateTable, CreateTableKind, DropTable, TableDdl};
 
 use crate::engine::Engine;
 use crate::privileges::writable;
-use crate::resolve::vgroup_for;
+use crate::routing::layout::vgroup_for;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -35,8 +38,25 @@ impl Engine {
             ttl_days: options.ttl_days.unwrap_or(0),
             comment: options.comment,
         };
-        let vnode = self.vnode(vgroup_for(&database.info, &name.name)?)?;
-        vnode.define(TableDdl::Create(vec![table]), session.origin).await
+        self.define_table(session, Arc::clone(&database.info), &name.name, TableDdl::Create(vec![table]))
+            .await
+    }
+
+    /// Sends `ddl` to the vgroup of the table `name`.
+    pub(super) async fn define_table(
+        &self,
+        session: &Session,
+        mut database: Arc<DatabaseInfo>,
+        name: &str,
+        ddl: TableDdl,
+    ) -> Result<()> {
+        loop {
+            let vgroup = vgroup_for(&database, name)?;
+            match async { self.vnode(vgroup)?.define(ddl.clone(), session.origin).await }.await {
+                Ok(()) => return Ok(()),
+                Err(error) => database = self.await_new_layout(&database, error).await?,
+            }
+        }
     }
 
     /// Creates child tables with one WAL record for each vgroup.
@@ -47,7 +67,7 @@ impl Engine {
         children: Vec<CreateChild>,
     ) -> Result<()> {
         let metadata = self.cache.metadata();
-        let mut by_vgroup: BTreeMap<VgroupId, Vec<CreateTable>> = BTreeMap::new();
+        let mut tables = Vec::with_capacity(children.len());
         for child in children {
             let database_name = cx.database_of(&child.name)?;
             let database = writable(&metadata, &session.user, database_name)?;
@@ -62,43 +82,57 @@ impl Engine {
             }
             let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
             let tags = child_tags(stable, child.tag_names.as_deref(), &child.values, &literals)?;
-            by_vgroup.entry(vgroup_for(&database.info, &child.name.name)?).or_default().push(CreateTable {
+            let table = CreateTable {
                 name: child.name.name,
                 if_not_exists: child.if_not_exists,
                 kind: CreateTableKind::Child { stable: stable.uid, tags },
                 ttl_days: child.options.ttl_days.unwrap_or(0),
                 comment: child.options.comment,
-            });
+            };
+            tables.push((database.info.id, table));
         }
         // Checked first, so that a duplicate name does not leave the statement applied in some vgroups only.
-        let mut must_be_new = Vec::new();
-        for (&vgroup, tables) in &by_vgroup {
-            must_be_new.extend(
-                tables.iter().filter(|table| !table.if_not_exists).map(|table| (vgroup, &*table.name)),
-            );
-        }
-        if let Some(existing) = self.lookup_tables(must_be_new).await?.into_iter().flatten().next() {
+        let must_be_new = tables.iter().filter(|(_, table)| !table.if_not_exists);
+        let must_be_new =
+            Vec::from_iter(must_be_new.map(|(database, table)| (*database, table.name.as_str())));
+        if let Some(existing) = self.lookup_tables(&must_be_new).await?.into_iter().flatten().next() {
             return Err(Error::with(Code::TableExists, &existing.name));
         }
-        self.define_parts(session, by_vgroup, TableDdl::Create, Retry::CreateTables).await
+        self.define_parts(session, tables, |table| &table.name, TableDdl::Create, Retry::CreateTables).await
     }
 
-    /// Runs each vgroup's part of a statement to completion, even if another part fails.
-    async fn define_parts<T>(
+    /// Runs each vgroup's part of a statement to completion, even if another part fails. The part of a vgroup that has
+    /// been split is divided again.
+    async fn define_parts<T: Clone>(
         &self,
         session: &Session,
-        parts: BTreeMap<VgroupId, T>,
-        to_ddl: fn(T) -> TableDdl,
+        mut tables: Vec<(DatabaseId, T)>,
+        name_of: fn(&T) -> &str,
+        to_ddl: fn(Vec<T>) -> TableDdl,
         retry: Retry,
     ) -> Result<()> {
-        let mut running = Vec::new();
-        for (vgroup, part) in parts {
-            let (vnode, ddl) = (self.vnode(vgroup)?, to_ddl(part));
-            running.push(async move { (vgroup, vnode.define(ddl, session.origin).await) });
-        }
         let mut outcomes = VgroupOutcomes::default();
-        for (vgroup, outcome) in join_all(running).await {
-            outcomes.record(vgroup, outcome.map(|()| 0));
+        while !tables.is_empty() {
+            let mut parts: BTreeMap<VgroupId, (Arc<DatabaseInfo>, Vec<T>)> = BTreeMap::new();
+            for (database, table) in std::mem::take(&mut tables) {
+                let layout = self.cache.layout(database)?;
+                let vgroup = vgroup_for(&layout, name_of(&table))?;
+                parts.entry(vgroup).or_insert((layout, Vec::new())).1.push(table);
+            }
+            let mut running = Vec::with_capacity(parts.len());
+            for (&vgroup, (layout, part)) in &parts {
+                let (vnode, ddl) = (self.route_part(layout, vgroup)?, to_ddl(part.clone()));
+                running.push(async move { vnode?.define(ddl, session.origin).await });
+            }
+            for (outcome, (vgroup, (layout, part))) in join_all(running).await.into_iter().zip(parts) {
+                match outcome {
+                    Ok(()) => outcomes.record(vgroup, Ok(0)),
+                    Err(error) => match self.await_new_layout(&layout, error).await {
+                        Ok(_) => tables.extend(part.into_iter().map(|table| (layout.id, table))),
+                        Err(error) => outcomes.fail([vgroup], error),
+                    },
+                }
+            }
         }
         outcomes.finish(retry).map(drop)
     }
@@ -116,22 +150,19 @@ impl Engine {
             match database.stables.contains_key(&name.name) {
                 true if tables.len() == 1 => return self.drop_stable(session, cx, name, *if_exists).await,
                 true => return Err(Error::of(Code::DropStableInBatch)),
-                false => names.push((vgroup_for(&database.info, &name.name)?, name.name.as_str())),
+                false => names.push((database.info.id, name.name.as_str())),
             }
         }
-        let found = self.lookup_tables(names.clone()).await?;
-        let mut by_vgroup: BTreeMap<VgroupId, Vec<DropTable>> = BTreeMap::new();
-        for ((table, (vgroup, name)), found) in tables.iter().zip(names).zip(found) {
+        let found = self.lookup_tables(&names).await?;
+        let mut drops = Vec::with_capacity(tables.len());
+        for ((table, (database, name)), found) in tables.iter().zip(names).zip(found) {
             if found.is_some() {
-                by_vgroup
-                    .entry(vgroup)
-                    .or_default()
-                    .push(DropTable { name: name.to_owned(), if_exists: table.if_exists });
+                drops.push((database, DropTable { name: name.to_owned(), if_exists: table.if_exists }));
             } else if !table.if_exists {
                 return Err(self.no_such_table(cx.database_of(&table.name)?, &table.name).await);
             }
         }
-        self.define_parts(session, by_vgroup, TableDdl::Drop, Retry::DropTables).await
+        self.define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables).await
     }
 }
 

@@ -11,7 +11,7 @@ use vnode::subscribe::{Read, SubscribeRequest, Subscription};
 use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, Vnode, WriteRequest};
 
 use crate::routing::{
-    GroupPosition, GroupProgress, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
     VnodeClient, VnodeStatus,
 };
 
@@ -20,8 +20,8 @@ pub(super) struct LocalVnode(pub Arc<Vnode>);
 
 #[async_trait]
 impl VnodeClient for LocalVnode {
-    async fn begin_write(&self, request: WriteRequest) -> Result<PendingWrite> {
-        let written = self.0.begin_write(request).await?.finish();
+    async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite> {
+        let written = self.0.begin_write(WriteRequest::clone(&request)).await?.finish();
         Ok(Box::pin(written.inspect_ok(|outcome| {
             metrics::counter!("tidemark_written_rows_total").increment(outcome.affected_rows)
         })))
@@ -61,6 +61,10 @@ impl VnodeClient for LocalVnode {
 
     fn scan_source(&self) -> Arc<dyn VnodeSource> {
         Arc::<Vnode>::clone(&self.0)
+    }
+
+    async fn locate(&self) -> Result<Location> {
+        Ok(Location::Local(Arc::<Vnode>::clone(&self.0)))
     }
 
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {

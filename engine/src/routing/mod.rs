@@ -4,6 +4,7 @@
 //! so methods take batches, and metadata that every request needs is read from the [`CatalogCache`].
 
 mod catalog_cache;
+pub(crate) mod layout;
 mod mnode_client;
 mod router;
 mod vnode_client;
@@ -12,6 +13,6 @@ pub use catalog_cache::CatalogCache;
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
 pub use router::VnodeRouter;
 pub use vnode_client::{
-    GroupPosition, GroupProgress, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
     VnodeClient, VnodeStatus,
 };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use model::{Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
+use model::{DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, SubscribeRequest};
@@ -18,7 +18,7 @@ use vnode::{
 #[async_trait]
 pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Queues a write, waiting under backpressure. When this returns, no later write can overtake it.
-    async fn begin_write(&self, request: WriteRequest) -> Result<PendingWrite>;
+    async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite>;
 
     /// Creates, alters or drops child and normal tables.
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()>;
@@ -43,6 +43,9 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// The handle through which query plans scan this vgroup.
     fn scan_source(&self) -> Arc<dyn VnodeSource>;
+
+    /// Finds the leader, where queries scan this vgroup.
+    async fn locate(&self) -> Result<Location>;
 
     /// Starts reading a topic for the consumer that owns this vgroup.
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>>;
@@ -91,11 +94,22 @@ pub trait TopicReader: Send {
     async fn ready(&mut self);
 }
 
+/// The result of [`VnodeClient::locate`].
+#[derive(Clone, Debug)]
+pub enum Location {
+    /// This node leads, and has applied every write that was acknowledged before the call.
+    Local(Arc<dyn VnodeSource>),
+    /// Another node was last seen leading. It must pass the read barrier itself.
+    Remote(DnodeId),
+}
+
 /// The result of [`VnodeClient::try_lookup_table`].
 #[derive(Clone, Debug)]
 pub enum TableLookup {
     /// The table, or `None` if it does not exist.
     Known(Option<Arc<TableInfo>>),
+    /// The answer of a replica that believes it leads. It is stale if another leader has been elected.
+    Unconfirmed(Option<Arc<TableInfo>>),
     /// Only [`VnodeClient::lookup_tables`] can tell.
     Unknown,
 }

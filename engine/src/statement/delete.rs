@@ -1,15 +1,18 @@
 //! DELETE.
 
-use model::{Error, Result, Retry, VgroupOutcomes};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use model::{Code, DatabaseInfo, Error, Result, Retry, VgroupId, VgroupOutcomes};
 use query::ast::{Expr, ObjectName};
 use query::plan::plan_delete;
-use query::source::{Relation, RelationKind, TableListRequest};
+use query::source::{Relation, RelationKind, TableFilter, TableListRequest};
 use vnode::{DeleteRequest, DeleteTarget};
 
 use super::select::Purpose;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::resolve::vgroup_for;
+use crate::routing::layout::{successors, vgroup_for};
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -27,40 +30,74 @@ impl Engine {
         if plan.range.is_empty() {
             return Ok(Outcome::Affected(0));
         }
-        let Relation { database, kind, .. } = relation;
-        // Every part is prepared first, so that an offline vgroup refuses the whole statement.
-        let mut parts = Vec::new();
-        match kind {
-            RelationKind::Stable(stable) => {
-                for &vgroup in &database.vgroups {
-                    let vnode = self.vnode(vgroup)?;
-                    let target = match &plan.children {
-                        None => DeleteTarget::Stable(stable.uid),
-                        Some(children) => {
-                            let request =
-                                TableListRequest { stable: stable.uid, filter: Some(children.clone()) };
-                            let tables = vnode.select_children(request).await?;
-                            if tables.is_empty() {
-                                continue;
-                            }
-                            DeleteTarget::Children { stable: stable.uid, tables }
-                        }
-                    };
-                    parts.push((vgroup, vnode, target));
-                }
+        let Relation { mut database, kind, .. } = relation;
+        let mut parts = loop {
+            match self.delete_parts(&database, &kind, plan.children.as_ref()).await {
+                Ok(parts) => break parts,
+                Err(error) => database = self.await_new_layout(&database, error).await?,
             }
-            RelationKind::Child { table, .. } | RelationKind::Normal(table) => {
-                let vgroup = vgroup_for(&database, &table.name)?;
-                parts.push((vgroup, self.vnode(vgroup)?, DeleteTarget::Table(table.name.clone())));
-            }
-            RelationKind::System { .. } => return Err(Error::of(model::Code::SystemTable)),
-        }
+        };
         let mut outcomes = VgroupOutcomes::default();
-        for (vgroup, vnode, target) in parts {
-            let deleted =
-                vnode.delete(DeleteRequest { target, range: plan.range, origin: session.origin }).await;
-            outcomes.record(vgroup, deleted.map(|outcome| outcome.affected_rows));
+        while let Some(Part { layout, vgroup, target }) = parts.pop_front() {
+            let request = DeleteRequest { target: target.clone(), range: plan.range, origin: session.origin };
+            let after = match async { self.vnode(vgroup)?.delete(request).await }.await {
+                Ok(outcome) => {
+                    outcomes.record(vgroup, Ok(outcome.affected_rows));
+                    continue;
+                }
+                Err(error) => self.await_new_layout(&layout, error).await,
+            };
+            let part =
+                |after: &Arc<_>, vgroup| Part { layout: Arc::clone(after), vgroup, target: target.clone() };
+            match (after, &target) {
+                (Err(error), _) => outcomes.fail([vgroup], error),
+                (Ok(after), DeleteTarget::Table(name)) => {
+                    parts.push_back(part(&after, vgroup_for(&after, name)?))
+                }
+                // Tables keep their uids in a split, and a vnode ignores those that it does not have.
+                (Ok(after), _) => parts
+                    .extend(successors(&layout, &after, vgroup).into_iter().map(|child| part(&after, child))),
+            }
         }
         outcomes.finish(Retry::Delete).map(Outcome::Affected)
     }
+
+    /// Prepares every part before any is sent, so that an offline vgroup refuses the whole statement.
+    async fn delete_parts(
+        &self,
+        layout: &Arc<DatabaseInfo>,
+        kind: &RelationKind,
+        filter: Option<&TableFilter>,
+    ) -> Result<VecDeque<Part>> {
+        let part = |vgroup, target| Part { layout: Arc::clone(layout), vgroup, target };
+        let stable = match kind {
+            RelationKind::Stable(stable) => stable.uid,
+            RelationKind::Child { table, .. } | RelationKind::Normal(table) => {
+                let target = DeleteTarget::Table(table.name.clone());
+                return Ok([part(vgroup_for(layout, &table.name)?, target)].into());
+            }
+            RelationKind::System { .. } => return Err(Error::of(Code::SystemTable)),
+        };
+        let mut parts = VecDeque::new();
+        for &vgroup in &layout.vgroups {
+            let vnode = self.vnode(vgroup)?;
+            if filter.is_none() {
+                parts.push_back(part(vgroup, DeleteTarget::Stable(stable)));
+                continue;
+            }
+            let tables = vnode.select_children(TableListRequest { stable, filter: filter.cloned() }).await?;
+            if !tables.is_empty() {
+                parts.push_back(part(vgroup, DeleteTarget::Children { stable, tables }));
+            }
+        }
+        Ok(parts)
+    }
+}
+
+/// One vgroup's share of a DELETE.
+struct Part {
+    /// The layout by which it was routed.
+    layout: Arc<DatabaseInfo>,
+    vgroup: VgroupId,
+    target: DeleteTarget,
 }

@@ -22,14 +22,18 @@ impl Engine {
             // Consumers may lose messages, so this takes the same privilege as shortening WAL_RETENTION_PERIOD.
             Maintenance::TrimWal => self.require_owner(session, name)?,
         }
-        let vgroups = self.cache.catalog().database(name)?.info.vgroups.clone();
+        let info = Arc::clone(&self.cache.catalog().database(name)?.info);
+        // A retired vgroup has no rows to flush, but its WAL expires like any other.
+        let vgroups = if task == Maintenance::Flush { info.vgroups.clone() } else { info.log_vgroups() };
         let mut failed = Vec::new();
         for &vgroup in &vgroups {
             let done = match self.vnode(vgroup) {
                 Ok(vnode) => vnode.maintain(task).await,
                 Err(error) => Err(error),
             };
-            failed.extend(done.err().map(|error| (vgroup, error)));
+            let is_forgotten =
+                || self.cache.layout(info.id).is_ok_and(|now| !now.log_vgroups().contains(&vgroup));
+            failed.extend(done.err().filter(|_| !is_forgotten()).map(|error| (vgroup, error)));
         }
         let names: Vec<String> = failed.iter().map(|(vgroup, _)| vgroup.to_string()).collect();
         let Some((_, error)) = failed.into_iter().next() else { return Ok(Outcome::Done) };

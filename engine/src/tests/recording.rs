@@ -74,7 +74,7 @@ macro_rules! forward {
 }
 
 forward! {
-    begin_write(request: [WriteRequest]) -> PendingWrite;
+    begin_write(request: [Arc<WriteRequest>]) -> PendingWrite;
     define(ddl: [TableDdl], origin: [Origin]) -> ();
     delete(request: [DeleteRequest]) -> DeleteOutcome;
     lookup_tables(names: [&[&str]]) -> Vec<Option<Arc<TableInfo>>>;
@@ -87,6 +87,7 @@ forward! {
     progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
     topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
     has_topic_table(topic: [TopicId]) -> bool;
+    locate() -> Location;
     log_end() -> Version;
     data_files() -> Vec<vnode::store::FileMeta>;
     status() -> VnodeStatus;

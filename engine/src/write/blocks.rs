@@ -4,19 +4,21 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use mnode::Catalog;
 use model::{
     Clock as _, Code, DatabaseInfo, Error, Result, Retry, TableKind, TableSchema, TableUid, VgroupId,
     VgroupOutcomes,
 };
 use proto::write::WriteBlock;
 use query::ast::ObjectName;
-use query::insert::InsertPlan;
+use query::insert::{InsertPlan, VgroupWrite};
 use vnode::WriteRequest;
 
 use crate::engine::Engine;
 use crate::privileges::writable;
-use crate::resolve::{Found, FoundTable};
+use crate::resolve::{Found, FoundTable, Routed};
 use crate::routing::PendingWrite;
+use crate::routing::layout::{divide_block, divide_write, join_writes};
 use crate::session::Session;
 
 /// A write that is queued in its vgroups. [`StartedWrite::finish`] waits for it.
@@ -73,41 +75,67 @@ impl Engine {
         database: &str,
         blocks: Vec<(VgroupId, WriteBlock)>,
     ) -> Result<StartedWrite> {
-        let info = Arc::clone(&writable(&self.cache.metadata(), &session.user, database)?.info);
+        let metadata = self.cache.metadata();
+        let info = &writable(&metadata, &session.user, database)?.info;
         let mut by_vgroup: BTreeMap<VgroupId, Vec<WriteBlock>> = BTreeMap::new();
         for (vgroup, block) in blocks {
-            if !info.vgroups.contains(&vgroup) {
+            if info.vgroups.contains(&vgroup) {
+                by_vgroup.entry(vgroup).or_default().push(block);
+            } else if may_be_split(metadata.catalog(), info, vgroup) {
+                divide_block(info, &block, &mut by_vgroup)?;
+            } else {
                 return Err(Error::with(Code::InvalidVgroup, format!("vgroup={vgroup} database={database}"))
                     .hint("the database may have been recreated: create a new writer"));
             }
-            by_vgroup.entry(vgroup).or_default().push(block);
         }
-        self.begin_parts(session, by_vgroup.into_iter().collect(), self.clock.now_ns()).await
+        let parts = by_vgroup.into_iter();
+        let parts = parts.map(|(vgroup, blocks)| VgroupWrite { database: Arc::clone(info), vgroup, blocks });
+        self.begin_parts(session, parts.collect(), self.clock.now_ns()).await
     }
 
     /// Routes all parts before it queues the first. Every vgroup checks timestamps against the same `as_of_ns`.
     async fn begin_parts(
         &self,
         session: &Session,
-        parts: Vec<(VgroupId, Vec<WriteBlock>)>,
+        parts: Vec<VgroupWrite>,
         as_of_ns: i64,
     ) -> Result<StartedWrite> {
-        let vnodes = parts.iter().map(|(vgroup, _)| self.vnode(*vgroup)).collect::<Result<Vec<_>>>()?;
+        let vnodes = parts.iter().map(|part| self.route_part(&part.database, part.vgroup));
+        let vnodes = vnodes.collect::<Result<Vec<_>>>()?;
         let mut pending = Vec::with_capacity(parts.len());
         let mut outcomes = VgroupOutcomes::default();
         let mut parts = vnodes.into_iter().zip(parts);
-        while let Some((vnode, (vgroup, blocks))) = parts.next() {
+        while let Some((vnode, VgroupWrite { database, vgroup, blocks })) = parts.next() {
             let replicated = session.origin.is_replication();
             let request =
                 WriteRequest { blocks, replicated, as_of_ns: Some(as_of_ns), ..WriteRequest::default() };
-            match vnode.begin_write(request).await {
+            match self.begin_part(&database, vnode, Arc::new(request)).await {
                 Ok(write) => pending.push((vgroup, write)),
                 Err(error) => {
-                    outcomes.fail(parts.by_ref().map(|(_, (unsent, _))| unsent).chain([vgroup]), error)
+                    outcomes.fail(parts.by_ref().map(|(_, unsent)| unsent.vgroup).chain([vgroup]), error)
                 }
             }
         }
         Ok(StartedWrite { pending, outcomes })
+    }
+
+    /// Queues a write that was routed by `layout`. If its vgroup has been split, it is queued in the children before
+    /// this returns, so the caller's next write cannot overtake it.
+    pub(super) async fn begin_part(
+        &self,
+        layout: &DatabaseInfo,
+        vnode: Routed,
+        request: Arc<WriteRequest>,
+    ) -> Result<PendingWrite> {
+        let layout = match async { vnode?.begin_write(Arc::clone(&request)).await }.await {
+            Ok(pending) => return Ok(pending),
+            Err(error) => self.await_new_layout(layout, error).await?,
+        };
+        let mut pending = Vec::new();
+        for (vgroup, part) in divide_write(&layout, &request)? {
+            pending.push(Box::pin(self.begin_part(&layout, self.vnode(vgroup), part)).await?);
+        }
+        Ok(join_writes(pending))
     }
 
     /// Describes `database.table` to a columnar writer.
@@ -140,11 +168,19 @@ impl Engine {
         as_of_ns: i64,
         is_server_timed: impl FnOnce() -> bool,
     ) -> Result<u64> {
-        let parts = plan.writes.into_iter().map(|write| (write.vgroup, write.blocks)).collect();
-        let outcomes = self.begin_parts(session, parts, as_of_ns).await?.outcomes().await;
+        let outcomes = self.begin_parts(session, plan.writes, as_of_ns).await?.outcomes().await;
         let retry =
             if outcomes.has_failed() && is_server_timed() { Retry::ServerTimedRows } else { Retry::Rows };
         outcomes.finish(retry)?;
         Ok(plan.affected)
     }
+}
+
+/// Whether a writer that names `vgroup`, which is not live in `database`, can have been opened before a split. A parent
+/// is forgotten after its WAL has expired, and the writer may outlive it.
+fn may_be_split(catalog: &Catalog, database: &DatabaseInfo, vgroup: VgroupId) -> bool {
+    database.is_retired(vgroup)
+        || (!database.splits.slots.is_empty()
+            && database.vgroups.last().is_some_and(|newest| vgroup < *newest)
+            && catalog.database_of(vgroup).is_none())
 }

@@ -2,12 +2,16 @@
 //!
 //! The parser is synchronous and resolves table names as it reads. If a vgroup cannot answer without I/O, parsing stops,
 //! all tables of the statement are fetched with one request for each vgroup, and the text is parsed again.
+//!
+//! A leader with followers answers at once, but may have been deposed without knowing it. Its answers about child tables
+//! need no confirmation, because the true leader checks them in the write. An error, and the schema of a normal table,
+//! are confirmed with a lookup.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use mnode::{Database, Metadata};
-use model::{Code, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid, VgroupId};
+use model::{Code, DatabaseId, DatabaseInfo, Error, Result, TableInfo, TableKind, TableUid};
 use query::ast::ObjectName;
 use query::insert::{
     InsertCatalog, InsertContext, InsertTarget, PreparedInsert, TargetKind, parse_insert, prepare_insert,
@@ -17,8 +21,8 @@ use query::lexer::{Lexer, TokenKind};
 
 use crate::engine::Engine;
 use crate::privileges::writable;
-use crate::resolve::vgroup_for;
 use crate::routing::TableLookup;
+use crate::routing::layout::vgroup_for;
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -90,11 +94,14 @@ impl Engine {
             fetched: HashMap::new(),
             to_fetch: BTreeSet::new(),
             not_found: None,
+            takes_unconfirmed: true,
+            has_unconfirmed: false,
+            unconfirmed_normal: BTreeMap::new(),
         };
         loop {
             let parsed = parse(&context, &mut names);
             let not_found = names.not_found.take();
-            if names.to_fetch.is_empty() {
+            if names.to_fetch.is_empty() && names.confirm(parsed.is_ok()).await? {
                 return match (parsed, not_found) {
                     (Err(error), Some(name)) => {
                         Err(self.suggest_table(cx.database_of(&name)?, &name, error).await)
@@ -102,7 +109,7 @@ impl Engine {
                     (parsed, _) => parsed,
                 };
             }
-            // Each round fetches at least one more of the statement's names, so the loop ends.
+            // Confirmation fails at most once, and every other round fetches another name, so the loop ends.
             names.fetch(upcoming(&context)).await?;
         }
     }
@@ -124,11 +131,15 @@ struct Names<'a> {
     engine: &'a Engine,
     metadata: &'a Metadata,
     user: &'a str,
-    fetched: HashMap<(VgroupId, String), Option<Arc<TableInfo>>>,
+    fetched: HashMap<(DatabaseId, String), Option<Arc<TableInfo>>>,
     /// While this is not empty, the parser's result rests on guesses and must be discarded.
-    to_fetch: BTreeSet<(VgroupId, String)>,
+    to_fetch: BTreeSet<(DatabaseId, String)>,
     /// The name behind a "table does not exist" error.
     not_found: Option<ObjectName>,
+    /// Cleared once an unconfirmed answer may have been wrong.
+    takes_unconfirmed: bool,
+    has_unconfirmed: bool,
+    unconfirmed_normal: BTreeMap<(DatabaseId, String), Arc<TableInfo>>,
 }
 
 impl<'a> Names<'a> {
@@ -140,15 +151,40 @@ impl<'a> Names<'a> {
     /// A table that has yet to be fetched is noted and reported as missing.
     fn table(&mut self, database: &DatabaseInfo, name: &str) -> Result<Option<Arc<TableInfo>>> {
         let vgroup = vgroup_for(database, name)?;
-        if let TableLookup::Known(table) = self.engine.vnode(vgroup)?.try_lookup_table(name) {
-            return Ok(table);
+        let vnode = self.engine.route_part(database, vgroup)?;
+        match vnode.map_or(TableLookup::Unknown, |vnode| vnode.try_lookup_table(name)) {
+            TableLookup::Known(table) => return Ok(table),
+            TableLookup::Unconfirmed(table) if self.takes_unconfirmed => {
+                self.has_unconfirmed = true;
+                if let Some(table) = &table
+                    && matches!(table.kind, TableKind::Normal { .. })
+                {
+                    self.unconfirmed_normal.insert((database.id, name.to_owned()), Arc::clone(table));
+                }
+                return Ok(table);
+            }
+            TableLookup::Unconfirmed(_) | TableLookup::Unknown => {}
         }
-        let key = (vgroup, name.to_owned());
+        let key = (database.id, name.to_owned());
         if let Some(table) = self.fetched.get(&key) {
             return Ok(table.clone());
         }
         self.to_fetch.insert(key);
         Ok(None)
+    }
+
+    /// Whether the parser's result stands. If not, all tables are fetched from now on.
+    async fn confirm(&mut self, is_parsed: bool) -> Result<bool> {
+        if !std::mem::take(&mut self.has_unconfirmed) {
+            return Ok(true);
+        }
+        self.takes_unconfirmed = false;
+        if !is_parsed || self.unconfirmed_normal.is_empty() {
+            return Ok(is_parsed);
+        }
+        let names = self.unconfirmed_normal.keys().map(|(database, name)| (*database, name.as_str()));
+        let current = self.engine.lookup_tables(&Vec::from_iter(names)).await?;
+        Ok(current.iter().map(Option::as_ref).eq(self.unconfirmed_normal.values().map(Some)))
     }
 
     /// Fetches the noted tables, and those of `upcoming` that the parser would have to stop for.
@@ -162,8 +198,8 @@ impl<'a> Names<'a> {
             }
         }
         let keys = std::mem::take(&mut self.to_fetch);
-        let names = keys.iter().map(|(vgroup, name)| (*vgroup, name.as_str())).collect();
-        let tables = self.engine.lookup_tables(names).await?;
+        let names = Vec::from_iter(keys.iter().map(|(database, name)| (*database, name.as_str())));
+        let tables = self.engine.lookup_tables(&names).await?;
         self.fetched.extend(keys.into_iter().zip(tables));
         Ok(())
     }

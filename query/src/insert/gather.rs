@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, DatabaseInfo, Error, Result, TableSchema, TableUid, Value, vgroup_slot};
+use model::{Code, DatabaseId, DatabaseInfo, Error, Result, TableSchema, TableUid, Value};
 
 use super::{InsertCatalog, InsertTarget, TargetKind};
 use crate::literal::ColumnBuilder;
@@ -156,7 +156,9 @@ impl Relation {
             }
             return Ok(index);
         }
-        let slot = vgroup_slot(name, self.database.vgroups.len())
+        let slot = self
+            .database
+            .vgroup_index(name)
             .ok_or_else(|| Error::internal(format_args!("database {} has no vgroups", self.database.name)))?;
         let index = self.tables.len();
         self.names.insert(name.to_owned(), index);

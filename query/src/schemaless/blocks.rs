@@ -55,8 +55,8 @@ impl Chunk {
             let [earlier @ .., last] = rows else { continue };
             let Table { measurement, target } = &tables[last.owner];
             let values = self.cells.merge(earlier, last);
-            parts[target.vgroup_slot].points.extend(rows.iter().map(|row| row.point));
-            blocks.entry((target.vgroup_slot, *measurement, values.layout)).or_default().push(
+            parts[target.vgroup_index].points.extend(rows.iter().map(|row| row.point));
+            blocks.entry((target.vgroup_index, *measurement, values.layout)).or_default().push(
                 &target.table,
                 last.tick,
                 values,

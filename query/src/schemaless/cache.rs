@@ -1,14 +1,14 @@
 //! Maps the undecoded text of a series to its child table, so that known series need no tag parsing, sorting or MD5.
 //!
-//! DDL does not invalidate entries. An entry is ignored once its super table has changed. It has no tags to create the
-//! table with, so after DROP TABLE the vnode refuses the write, and the retry replaces the entry.
+//! DDL does not invalidate entries. An entry is ignored once its super table has changed or a vgroup was split. It has
+//! no tags to create the table with, so after DROP TABLE the vnode refuses the write, and the retry replaces the entry.
 
 use std::fmt;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
 use hashbrown::DefaultHashBuilder;
-use model::{DatabaseInfo, Error, Result, SchemaVersion, StableInfo, TableUid, vgroup_slot};
+use model::{DatabaseInfo, Error, Result, SchemaVersion, StableInfo, TableUid};
 use proto::write::TableName;
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
@@ -21,7 +21,10 @@ const ENTRY_BYTES: usize = 256;
 pub(super) struct Target {
     pub table: Arc<TableName>,
     pub name_hash: u64,
-    pub vgroup_slot: usize,
+    /// An index into the database's vgroups.
+    pub vgroup_index: usize,
+    /// How many vgroups the database had. Every split adds one, so this identifies the layout.
+    pub vgroup_count: usize,
     pub measurement: Box<str>,
     pub stable: TableUid,
     pub schema_version: SchemaVersion,
@@ -72,7 +75,9 @@ impl SeriesCache {
     ) -> Result<Arc<Target>> {
         Ok(Arc::new(Target {
             name_hash: self.name_hasher.hash_one(&table.name),
-            vgroup_slot: vgroup_slot(&table.name, database.vgroups.len())
+            vgroup_count: database.vgroups.len(),
+            vgroup_index: database
+                .vgroup_index(&table.name)
                 .ok_or_else(|| Error::internal("the database has no vgroups"))?,
             table: Arc::new(table),
             measurement: stable.name.as_str().into(),

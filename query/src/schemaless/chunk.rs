@@ -145,6 +145,9 @@ impl Chunk {
             return None;
         }
         let target = self.context.cache.get(&self.key)?;
+        if target.vgroup_count != self.context.database.vgroups.len() {
+            return None;
+        }
         let measurement = match self.measurement_by_uid.get(&target.stable) {
             Some(&index) => index,
             None => self.measurement(&target.measurement).ok()?,
@@ -327,7 +330,7 @@ impl Chunk {
 
     /// The database.
     #[must_use]
-    pub fn database(&self) -> &DatabaseInfo {
+    pub const fn database(&self) -> &Arc<DatabaseInfo> {
         &self.context.database
     }
 

@@ -34,8 +34,9 @@ impl Engine {
             let (Some(statement), _) = next_step()? else { continue };
             let result = self.define(session, &self.context(None, Zone::UTC), statement.clone()).await;
             let statement = Some(statement);
-            // An error counts only if the change is still needed.
-            if result.is_err() && next_step()?.0 == statement {
+            // An error counts only if the change is still needed. One that a failover interrupted is derived again.
+            let has_failed = result.as_ref().is_err_and(|error| error.code() != Code::OutcomeUnknown);
+            if has_failed && next_step()?.0 == statement {
                 result?;
             }
             repeats += usize::from(last == statement);

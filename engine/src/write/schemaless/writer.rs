@@ -6,13 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Clock as _, Code, Error, ErrorKind, Result, Retry, VgroupOutcomes};
+use model::{Clock as _, Code, DatabaseInfo, Error, ErrorKind, Result, Retry, VgroupOutcomes};
 use query::schemaless::{Chunk, ChunkContext, Cursor, Decoder, Rejections, VgroupPart};
 use vnode::{NewChildren, WriteRequest};
 
 use super::request::{PointOptions, SchemalessOutcome};
 use crate::engine::Engine;
-use crate::resolve::vgroup_for;
 use crate::session::Session;
 
 /// A chunk takes as much memory as the request's body, within these bounds.
@@ -114,9 +113,10 @@ impl<'a> Writer<'a> {
             return Ok(chunk.accepted_points());
         }
         self.look_up_tables(&mut chunk).await?;
+        let layout = Arc::clone(chunk.database());
         let plan = self.compute(move || chunk.into_plan()).await??;
         self.reject(plan.rejections).await?;
-        self.send(plan.parts).await
+        self.send(&layout, plan.parts).await
     }
 
     fn new_chunk(&self, retry: Option<Vec<usize>>) -> Result<Chunk> {
@@ -163,12 +163,12 @@ impl<'a> Writer<'a> {
             let (mut asked, mut names) = (Vec::new(), Vec::new());
             for (series, name) in chunk.lookups() {
                 asked.push(series);
-                names.push((vgroup_for(chunk.database(), name)?, name));
+                names.push((chunk.database().id, name));
             }
             if asked.is_empty() {
                 return Ok(());
             }
-            let tables = self.engine.lookup_tables(names).await?;
+            let tables = self.engine.lookup_tables(&names).await?;
             for (series, table) in asked.into_iter().zip(tables) {
                 chunk.resolve(series, table.as_deref());
             }
@@ -176,8 +176,9 @@ impl<'a> Writer<'a> {
     }
 
     /// Returns the ascending numbers of the points to retry.
-    async fn send(&mut self, parts: Vec<VgroupPart>) -> Result<Vec<usize>> {
-        let vnodes = parts.iter().map(|part| self.engine.vnode(part.vgroup)).collect::<Result<Vec<_>>>()?;
+    async fn send(&mut self, layout: &DatabaseInfo, parts: Vec<VgroupPart>) -> Result<Vec<usize>> {
+        let vnodes = parts.iter().map(|part| self.engine.route_part(layout, part.vgroup));
+        let vnodes = vnodes.collect::<Result<Vec<_>>>()?;
         let mut started = Vec::with_capacity(parts.len());
         for (vnode, VgroupPart { vgroup, blocks, tag_ids, points }) in vnodes.into_iter().zip(parts) {
             let request = WriteRequest {
@@ -186,7 +187,7 @@ impl<'a> Writer<'a> {
                 as_of_ns: Some(self.now_ns),
                 new_children: NewChildren { ttl_days: self.options.ttl_days.unwrap_or(0), tag_ids },
             };
-            started.push((vgroup, points, vnode.begin_write(request).await));
+            started.push((vgroup, points, self.engine.begin_part(layout, vnode, Arc::new(request)).await));
         }
         let mut unwritten = Vec::new();
         for (vgroup, points, write) in started {

@@ -183,7 +183,7 @@ fn check_invariants(plan: &InsertPlan, keys: &BTreeMap<String, ColumnId>) {
                     },
                     "time and key rise in a run"
                 );
-                let slot = model::vgroup_slot(&run.table.name, write.database.vgroups.len()).unwrap();
+                let slot = write.database.vgroup_index(&run.table.name).unwrap();
                 assert_eq!(write.database.vgroups[slot], write.vgroup);
                 start = end;
             }
