@@ -575,6 +575,17 @@ impl Error {
         Self { leader, ..error }
     }
 
+    /// For a request that has already changed something. [`Code::NotLeader`] promises that nothing was applied, and
+    /// clients retry it blindly, so it becomes [`Code::OutcomeUnknown`].
+    #[must_use]
+    pub fn after_partial_write(self) -> Self {
+        if self.code == Code::NotLeader {
+            Self { code: Code::OutcomeUnknown, leader: None, ..self }
+        } else {
+            self
+        }
+    }
+
     /// Where to retry after [`Self::not_leader`], if the node knew.
     #[must_use]
     pub const fn leader(&self) -> Option<DnodeId> {

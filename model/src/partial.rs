@@ -95,7 +95,7 @@ impl VgroupOutcomes {
         };
         let (applied, failed) = (list(&self.applied), list(&self.failed));
         let what = format!("(partial write: applied_vgroups={applied} failed_vgroups={failed})");
-        Err(error.about(what).hint(hint))
+        Err(error.after_partial_write().about(what).hint(hint))
     }
 }
 

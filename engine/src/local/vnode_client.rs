@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::TryFutureExt as _;
-use model::{Origin, Result, TableInfo, TableUid, TopicId, Version};
+use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, SubscribeRequest, Subscription};
@@ -15,45 +15,79 @@ use crate::routing::{
     VnodeClient, VnodeStatus,
 };
 
+/// A follower answers every request with `NotLeader`, except those for maintenance.
 #[derive(Debug)]
-pub(super) struct LocalVnode(pub Arc<Vnode>);
+pub(crate) struct LocalVnode(pub Arc<Vnode>);
+
+impl LocalVnode {
+    /// Queues a write only if this replica leads in `term`.
+    pub(crate) async fn begin_write_in(&self, term: u64, request: &WriteRequest) -> Result<PendingWrite> {
+        self.0.begin_write_in(term, request).await.map(counted)
+    }
+
+    /// The vnode, once it has applied every acknowledged change.
+    async fn current(&self) -> Result<&Arc<Vnode>> {
+        self.0.read_barrier().await.map(|()| &self.0)
+    }
+
+    /// As [`Self::current`], for reads of tables. After the seal, those may have changed in the children.
+    async fn current_tables(&self) -> Result<&Arc<Vnode>> {
+        match self.current().await?.sealed_at() {
+            Some(_) => Err(Error::with(Code::VgroupSplit, format_args!("vgroup={}", self.0.vgroup()))),
+            None => Ok(&self.0),
+        }
+    }
+
+    /// The vnode, unless it follows. A leader that has failed or lost its quorum can still report on itself.
+    fn unless_following(&self) -> Result<&Vnode> {
+        match self.0.serving_term() {
+            Err(error) if error.code() == Code::NotLeader => Err(error),
+            _ => Ok(&self.0),
+        }
+    }
+}
+
+fn counted(write: vnode::PendingWrite) -> PendingWrite {
+    Box::pin(write.finish().inspect_ok(|outcome| {
+        metrics::counter!("tidemark_written_rows_total").increment(outcome.affected_rows)
+    }))
+}
 
 #[async_trait]
 impl VnodeClient for LocalVnode {
     async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite> {
-        let written = self.0.begin_write(WriteRequest::clone(&request)).await?.finish();
-        Ok(Box::pin(written.inspect_ok(|outcome| {
-            metrics::counter!("tidemark_written_rows_total").increment(outcome.affected_rows)
-        })))
+        self.0.begin_write(request).await.map(counted)
     }
 
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
-        self.0.define(ddl, origin).await.map(drop)
+        self.current_tables().await?.define(ddl, origin).await.map(drop)
     }
 
     async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        self.0.delete(request).await
+        self.current_tables().await?.delete(request).await
     }
 
     async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
-        Ok(names.iter().map(|name| self.0.table(name)).collect())
+        let vnode = self.current_tables().await?;
+        Ok(names.iter().map(|name| vnode.table(name)).collect())
     }
 
     fn try_lookup_table(&self, name: &str) -> TableLookup {
-        TableLookup::Known(self.0.table(name))
+        let table = self.0.table(name);
+        if self.0.sealed_at().is_some() { TableLookup::Unknown } else { TableLookup::Known(table) }
     }
 
     async fn similar_table_name(&self, name: &str) -> Result<Option<String>> {
-        Ok(self.0.table_name_but_for_case(name))
+        Ok(self.current().await?.table_name_but_for_case(name))
     }
 
     async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
-        Ok(self.0.tables_from(first, limit))
+        Ok(self.current().await?.tables_from(first, limit))
     }
 
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
         let mut uids = Vec::new();
-        for chunk in self.0.tables(request)? {
+        for chunk in self.current_tables().await?.tables(request)? {
             uids.extend(chunk?.iter().map(|table| table.uid));
         }
         Ok(uids)
@@ -64,61 +98,72 @@ impl VnodeClient for LocalVnode {
     }
 
     async fn locate(&self) -> Result<Location> {
-        Ok(Location::Local(Arc::<Vnode>::clone(&self.0)))
+        Ok(Location::Local(Arc::<Vnode>::clone(self.current().await?)))
     }
 
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
-        Ok(Box::new(self.0.subscribe(request).await?))
+        Ok(Box::new(self.current().await?.subscribe(request).await?))
     }
 
     async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
+        let vnode = self.current().await?;
         let mut results = Vec::with_capacity(commits.len());
         for commit in commits {
-            results.push(self.0.commit(commit).await);
+            match vnode.commit(commit).await {
+                // The next leader gets the whole batch.
+                Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => {
+                    return Err(error);
+                }
+                result => results.push(result),
+            }
         }
         Ok(results)
     }
 
     async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>> {
-        Ok(topics.iter().map(|&topic| self.0.offsets(topic, group)).collect())
+        let vnode = self.current().await?;
+        Ok(topics.iter().map(|&topic| vnode.offsets(topic, group)).collect())
     }
 
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
+        let vnode = self.current().await?;
         let progress = |GroupPosition { topic, group, position }| {
-            let GroupOffsets { committed, start, .. } = self.0.offsets(topic, &group);
-            let behind = self.0.behind(topic, &group, position.or(committed).or(start));
+            let GroupOffsets { committed, start, .. } = vnode.offsets(topic, &group);
+            let behind = vnode.behind(topic, &group, position.or(committed).or(start));
             GroupProgress { committed, lag: behind.lag, skipped: behind.skipped }
         };
         Ok(groups.into_iter().map(progress).collect())
     }
 
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {
+        let vnode = self.current().await?;
         let source = |&topic| TopicSource {
-            has_table: self.0.has_table_of(topic),
-            dropped_columns: self.0.dropped_columns_of(topic),
+            has_table: vnode.has_table_of(topic),
+            dropped_columns: vnode.dropped_columns_of(topic),
         };
         Ok(topics.iter().map(source).collect())
     }
 
     async fn has_topic_table(&self, topic: TopicId) -> Result<bool> {
-        Ok(self.0.has_table_of(topic))
+        Ok(self.current().await?.has_table_of(topic))
     }
 
     async fn log_end(&self) -> Result<Version> {
-        Ok(self.0.positions().end())
+        Ok(self.current().await?.positions().end())
     }
 
     async fn status(&self) -> Result<VnodeStatus> {
+        let vnode = self.unless_following()?;
         Ok(VnodeStatus {
-            positions: self.0.positions(),
-            counts: self.0.counts(),
-            keep_version: self.0.keep_version(),
-            log_damage: self.0.log_damage(),
+            positions: vnode.positions(),
+            counts: vnode.counts(),
+            keep_version: vnode.keep_version(),
+            log_damage: vnode.log_damage(),
         })
     }
 
     async fn data_files(&self) -> Result<Vec<FileMeta>> {
-        Ok(self.0.data_files())
+        Ok(self.unless_following()?.data_files())
     }
 
     async fn maintain(&self, task: Maintenance) -> Result<()> {

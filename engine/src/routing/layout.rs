@@ -135,8 +135,11 @@ pub(crate) fn divide_block(
 pub(crate) fn join_writes(parts: Vec<PendingWrite>) -> PendingWrite {
     Box::pin(async move {
         let mut total = WriteOutcome { version: Version::ZERO, affected_rows: 0 };
-        for part in join_all(parts).await {
-            let WriteOutcome { version, affected_rows } = part?;
+        let outcomes = join_all(parts).await;
+        let has_written = outcomes.iter().any(Result::is_ok);
+        for part in outcomes {
+            let WriteOutcome { version, affected_rows } =
+                part.map_err(|error| if has_written { error.after_partial_write() } else { error })?;
             total = WriteOutcome { version, affected_rows: total.affected_rows + affected_rows };
         }
         Ok(total)

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use model::{DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
+use serde::{Deserialize, Serialize};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, SubscribeRequest};
 use vnode::{
@@ -15,6 +16,9 @@ use vnode::{
 };
 
 /// A client of the vnode that serves one vgroup. A method that takes a batch returns one item for each, in order.
+///
+/// Reads reflect every change that was acknowledged before the call, except `status` and `data_files`. Once the vgroup
+/// is sealed for a split, writes, table changes and lookups fail with [`model::Code::VgroupSplit`].
 #[async_trait]
 pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Queues a write, waiting under backpressure. When this returns, no later write can overtake it.
@@ -115,7 +119,7 @@ pub enum TableLookup {
 }
 
 /// A consumer group whose lag is wanted.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GroupPosition {
     /// The topic.
     pub topic: TopicId,
@@ -126,7 +130,7 @@ pub struct GroupPosition {
 }
 
 /// A consumer group's progress in one vgroup.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct GroupProgress {
     /// The committed offset.
     pub committed: Option<Version>,
@@ -137,7 +141,7 @@ pub struct GroupProgress {
 }
 
 /// The table that a topic reads, as one vgroup has it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TopicSource {
     /// Whether the table is in this vgroup. Always true for a database topic.
     pub has_table: bool,
@@ -146,7 +150,7 @@ pub struct TopicSource {
 }
 
 /// What SHOW VGROUPS reports about a vnode.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct VnodeStatus {
     /// Positions in the WAL.
     pub positions: VnodePositions,
@@ -159,7 +163,7 @@ pub struct VnodeStatus {
 }
 
 /// A task for [`VnodeClient::maintain`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Maintenance {
     /// Write the memtable to data files.
     Flush,

@@ -5,6 +5,7 @@ mod recording;
 mod routing;
 mod schemaless;
 mod sessions;
+mod split;
 mod split_consumers;
 mod tokens;
 

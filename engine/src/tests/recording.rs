@@ -1,9 +1,10 @@
-//! A router whose clients count their requests, can fail them, and know no table without asking.
+//! A router whose clients count their requests, can fail or delay them, and know no table without asking.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
 use query::source::{TableListRequest, TimeRange, VnodeSource};
@@ -13,8 +14,25 @@ use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl,
 
 use crate::routing::*;
 
+/// Runs once, after a request of the named method has been routed and before it arrives.
+type Interruption = (&'static str, BoxFuture<'static, ()>);
+
+#[derive(Default)]
+pub struct Script {
+    pub interruption: Option<Interruption>,
+    /// What a leader that may have been deposed knows of the tables.
+    pub unconfirmed: Option<BTreeMap<String, Arc<TableInfo>>>,
+}
+
+impl std::fmt::Debug for Script {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Script")
+    }
+}
+
 #[derive(Debug)]
 pub struct RecordingRouter {
+    pub script: Arc<Mutex<Script>>,
     inner: Arc<dyn VnodeRouter>,
     requests: Arc<Mutex<BTreeMap<&'static str, usize>>>,
     pub unreachable: Mutex<Option<VgroupId>>,
@@ -22,7 +40,7 @@ pub struct RecordingRouter {
 
 impl RecordingRouter {
     pub fn new(inner: Arc<dyn VnodeRouter>) -> Self {
-        Self { inner, requests: Arc::default(), unreachable: Mutex::default() }
+        Self { inner, script: Arc::default(), requests: Arc::default(), unreachable: Mutex::default() }
     }
 
     /// The number of requests by method since the last call.
@@ -37,6 +55,7 @@ impl VnodeRouter for RecordingRouter {
         Ok(Arc::new(Client {
             inner: self.inner.route(vgroup)?,
             requests: self.requests.clone(),
+            script: self.script.clone(),
             is_unreachable,
         }))
     }
@@ -46,6 +65,7 @@ impl VnodeRouter for RecordingRouter {
 struct Client {
     inner: Arc<dyn VnodeClient>,
     requests: Arc<Mutex<BTreeMap<&'static str, usize>>>,
+    script: Arc<Mutex<Script>>,
     is_unreachable: bool,
 }
 
@@ -53,8 +73,11 @@ macro_rules! forward {
     ($($method:ident($($arg:ident: [$($type:tt)*]),*) -> $output:ty;)*) => {
         #[async_trait]
         impl VnodeClient for Client {
-            fn try_lookup_table(&self, _: &str) -> TableLookup {
-                TableLookup::Unknown
+            fn try_lookup_table(&self, name: &str) -> TableLookup {
+                match &self.script.lock().unconfirmed {
+                    Some(tables) => TableLookup::Unconfirmed(tables.get(name).cloned()),
+                    None => TableLookup::Unknown,
+                }
             }
 
             fn scan_source(&self) -> Arc<dyn VnodeSource> {
@@ -64,6 +87,10 @@ macro_rules! forward {
             $(async fn $method(&self, $($arg: $($type)*),*) -> Result<$output> {
                 *self.requests.lock().entry(stringify!($method)).or_default() += 1;
                 tokio::task::yield_now().await;
+                let due = self.script.lock().interruption.take_if(|(method, _)| *method == stringify!($method));
+                if let Some((_, interruption)) = due {
+                    interruption.await;
+                }
                 if self.is_unreachable {
                     return Err(Error::of(Code::Unreachable));
                 }

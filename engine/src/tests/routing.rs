@@ -70,3 +70,26 @@ async fn the_catalog_cache_shows_a_change_when_its_statement_returns() {
     }
     assert!(db.engine.cache.metadata().users().all(|user| user.hash.is_empty()));
 }
+
+#[tokio::test]
+async fn an_insert_confirms_a_leaders_answers_only_if_the_write_would_not_check_them() {
+    let db = Fixture::new().await;
+    db.sql("CREATE TABLE a USING s TAGS (1)").await;
+    db.sql("CREATE TABLE n (ts TIMESTAMP, v INT)").await;
+    let database = db.engine.cache.catalog().database("d").unwrap().info.id;
+    let known = db.engine.lookup_tables(&[(database, "a"), (database, "n")]).await.unwrap();
+    db.router.script.lock().unconfirmed =
+        Some(known.into_iter().flatten().map(|table| (table.name.clone(), table)).collect());
+
+    db.router.take_requests();
+    db.sql("INSERT INTO a VALUES (1, 1)").await;
+    assert_eq!(db.router.take_requests(), [("begin_write", 1)]);
+
+    // Another leader has made these changes.
+    db.sql("CREATE TABLE b USING s TAGS (2)").await;
+    db.sql("ALTER TABLE n ADD COLUMN w INT").await;
+    db.sql("INSERT INTO b VALUES (1, 1)").await;
+    db.sql("INSERT INTO n VALUES (1, 1, 1)").await;
+    let outdated = db.try_sql(&db.root, "INSERT INTO n VALUES (2, 2)").await;
+    assert_eq!(outdated.unwrap_err().code(), Code::ColumnCount);
+}

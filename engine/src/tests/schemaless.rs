@@ -4,7 +4,7 @@ use model::{Code, Result, TimeUnit};
 use super::Fixture;
 
 impl Fixture {
-    async fn lines(&self, text: &str) -> Result<u64> {
+    pub(super) async fn lines(&self, text: &str) -> Result<u64> {
         self.engine.write_lines(&self.root, "d".into(), text.into(), TimeUnit::Millisecond).await
     }
 }

@@ -133,7 +133,8 @@ impl Engine {
         };
         let mut pending = Vec::new();
         for (vgroup, part) in divide_write(&layout, &request)? {
-            pending.push(Box::pin(self.begin_part(&layout, self.vnode(vgroup), part)).await?);
+            let begun = Box::pin(self.begin_part(&layout, self.vnode(vgroup), part)).await;
+            pending.push(begun.unwrap_or_else(|error| Box::pin(std::future::ready(Err(error)))));
         }
         Ok(join_writes(pending))
     }

@@ -4,6 +4,7 @@ mod chaos;
 mod checker;
 mod damage;
 mod failover;
+mod forwarding;
 mod history;
 mod joining;
 mod membership;

@@ -58,7 +58,7 @@ impl<'a> Writer<'a> {
     pub async fn run(mut self) -> Result<SchemalessOutcome> {
         self.write_chunks().await.map_err(|error| match self.accepted {
             0 => error,
-            points => error.about(format_args!("(points_written={points})")),
+            points => error.after_partial_write().about(format_args!("(points_written={points})")),
         })?;
         let (rejected, errors) = (self.rejections.count(), self.take_errors().await?);
         let written =

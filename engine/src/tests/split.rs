@@ -1,0 +1,103 @@
+//! Requests that are routed before a split and arrive after it.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int32Array, TimestampMillisecondArray};
+use model::{Code, DatabaseInfo, VgroupId, Zone};
+use proto::write::{TableName, TableRun, WriteBlock};
+
+use super::{Fixture, for_60_tables};
+
+impl Fixture {
+    fn layout(&self) -> Arc<DatabaseInfo> {
+        Arc::clone(&self.engine.cache.catalog().database("d").unwrap().info)
+    }
+
+    /// Splits `vgroup` while the next request of `method` is on its way.
+    fn split_during(&self, method: &'static str, vgroup: VgroupId) {
+        let (engine, root) = (self.engine.clone(), self.root.clone());
+        let split = async move {
+            let sql = format!("SPLIT VGROUP {vgroup}");
+            engine.execute(&root, &engine.context(None, Zone::UTC), &sql).await.unwrap();
+        };
+        self.router.script.lock().interruption = Some((method, Box::pin(split)));
+    }
+}
+
+#[tokio::test]
+async fn statements_follow_their_tables_through_a_split() {
+    let db = Fixture::new().await;
+    let steps = [
+        ("define", for_60_tables("CREATE TABLE", "a# USING s TAGS (#) "), "0"),
+        ("begin_write", for_60_tables("INSERT INTO", "a# VALUES (1, #) (2, NULL) "), "120"),
+        ("lookup_tables", for_60_tables("INSERT INTO", "a# VALUES (3, #) (4, #) "), "240"),
+        ("delete", "DELETE FROM s WHERE ts = 2".into(), "180"),
+        ("select_children", "DELETE FROM s WHERE ts = 3 AND k >= 0".into(), "120"),
+        ("delete", "DELETE FROM s WHERE ts = 4 AND k >= 0".into(), "60"),
+    ];
+    for (splits, (method, sql, rows)) in (1..).zip(steps) {
+        db.split_during(method, db.layout().vgroups[0]);
+        db.sql(&sql).await;
+        assert_eq!(db.layout().vgroups.len(), 3 + splits, "{method}");
+        assert_eq!(db.sql("SELECT COUNT(*) FROM s").await, [rows], "{method}");
+    }
+    assert_eq!(db.sql("SELECT COUNT(*) FROM s WHERE v = k").await, ["60"]);
+
+    for (method, sql) in [("define", "ALTER TABLE a1 SET TAG k = -1"), ("delete", "DELETE FROM a1")] {
+        db.split_during(method, db.layout().vgroup_of("a1").unwrap());
+        db.sql(sql).await;
+    }
+    assert_eq!(db.sql("SELECT TAGS k FROM a1").await, ["-1"]);
+    assert_eq!(db.sql("SELECT COUNT(*) FROM s").await, ["59"]);
+}
+
+#[tokio::test]
+async fn cached_series_follow_a_split() {
+    let db = Fixture::new().await;
+    for tick in 1..=4 {
+        if tick == 3 {
+            db.split_during("begin_write", db.layout().vgroups[0]);
+        }
+        let text: String = (0..60).map(|host| format!("m,h={host} v=1 {tick}\n")).collect();
+        db.router.take_requests();
+        assert_eq!(db.lines(&text).await.unwrap(), 60);
+    }
+    assert_eq!(db.router.take_requests()[0], ("begin_write", 4));
+    assert_eq!(db.sql("SELECT COUNT(*) FROM m PARTITION BY tbname").await, ["4"; 60]);
+}
+
+#[tokio::test]
+async fn a_block_that_names_a_split_vgroup_is_validated_and_divided() {
+    let db = Fixture::new().await;
+    let (before, parent) = (db.layout(), db.layout().vgroups[0]);
+    let target = db.engine.write_target(&db.root, "d", "s").await.unwrap();
+    let names = (0..).map(|n| format!("a{n}")).filter(|name| before.vgroup_of(name) == Some(parent));
+    let run = |(k, name): (u32, String)| {
+        let table = Arc::new(TableName::new(name, Some(vec![model::Value::Int(k.into())])));
+        TableRun { table, end: 2 * k + 2 }
+    };
+    let arrays: [ArrayRef; 2] = [
+        Arc::new(
+            TimestampMillisecondArray::from_iter_values((0..20).map(|row| row % 2))
+                .with_data_type(model::DataType::Timestamp.arrow(before.options.precision)),
+        ),
+        Arc::new(Int32Array::from_iter_values((0..20).map(|row| row / 2))),
+    ];
+    let columns = target.schema.columns.iter().map(|column| column.id).zip(arrays).collect();
+    let block = WriteBlock { stable: target.stable, columns, runs: (0..10).zip(names).map(run).collect() };
+    db.sql(&format!("SPLIT VGROUP {parent}")).await;
+
+    let write = async |vgroup, block| {
+        db.engine.start_write(&db.root, "d", vec![(vgroup, block)]).await?.finish().await
+    };
+    for end in [0, 19, u32::MAX] {
+        let mut bad = block.clone();
+        bad.runs[9].end = end;
+        assert_eq!(write(parent, bad).await.unwrap_err().code(), Code::BadRequest);
+    }
+    assert_eq!(write(VgroupId(99), block.clone()).await.unwrap_err().code(), Code::InvalidVgroup);
+    db.router.take_requests();
+    assert_eq!(write(parent, block).await.unwrap(), 20);
+    assert_eq!(db.router.take_requests(), [("begin_write", 2)]);
+    assert_eq!(db.sql("SELECT COUNT(*) FROM s WHERE v = k PARTITION BY tbname").await, ["2"; 10]);
+}
