@@ -98,7 +98,7 @@ impl VnodeClient for LocalVnode {
     }
 
     async fn locate(&self) -> Result<Location> {
-        Ok(Location::Local(Arc::<Vnode>::clone(self.current().await?)))
+        Ok(Location::Local(Arc::<Vnode>::clone(self.current_tables().await?)))
     }
 
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
