@@ -1,0 +1,254 @@
+//! The client of one vgroup, wherever its leader is.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
+use query::source::{TableListRequest, TimeRange};
+use serde::de::DeserializeOwned;
+use vnode::store::{CompactionProgress, FileMeta};
+use vnode::subscribe::SubscribeRequest;
+use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableChange, TableDdl, WriteRequest};
+
+use super::compaction;
+use super::failover::is_leader_lost;
+use super::pipeline::Pipeline;
+use super::reader::ClusterReader;
+use super::request::Call;
+use super::router::no_vgroup;
+use super::service::catch_up;
+use crate::cluster::peers::{Peers, Retry};
+use crate::cluster::wire::{Service, decode, encode};
+use crate::local::vnode_client::LocalVnode;
+use crate::local::vnodes::Vnodes;
+use crate::routing::{
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
+    VnodeClient, VnodeStatus,
+};
+
+/// SHOW statements report a vgroup as offline after this long. It covers an election.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) struct ClusterVnode {
+    pub vgroup: VgroupId,
+    pub peers: Arc<Peers>,
+    pub vnodes: Arc<Vnodes>,
+    pub writes: Arc<Pipeline>,
+    /// False if the vgroup was already split when this client was made. The children may not know its pipeline.
+    pub takes_writes: bool,
+}
+
+impl ClusterVnode {
+    /// Runs `local` if this node leads, and otherwise sends `call` to the leader.
+    async fn on_leader<T, F>(
+        &self,
+        retry: Retry,
+        call: impl Fn() -> Result<Call> + Sync,
+        local: impl Fn(Arc<LocalVnode>) -> F + Sync,
+    ) -> Result<T>
+    where
+        T: DeserializeOwned + Send,
+        F: Future<Output = Result<T>> + Send,
+    {
+        let (call, local) = (&call, &local);
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                local(self.vnodes.client(self.vgroup)?).await
+            } else {
+                self.call(leader, &call()?).await
+            }
+        };
+        self.peers.on_leader(self.vgroup.0, retry, attempt).await
+    }
+
+    async fn call<T: DeserializeOwned>(&self, to: DnodeId, call: &Call) -> Result<T> {
+        decode(&self.peers.call(to, Service::Vnode, encode(&(self.vgroup, call))?).await?)
+    }
+
+    /// Runs `task` on the reachable replicas at once. One that is lost on the way, or still being restored, is skipped.
+    async fn on_replicas<F>(&self, task: impl Fn(DnodeId) -> F) -> Result<()>
+    where
+        F: Future<Output = Result<()>>,
+    {
+        let metadata = self.peers.metadata();
+        let mut dnodes =
+            metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?.replicas.clone();
+        dnodes.retain(|&dnode| self.peers.network().is_reachable(dnode));
+        let mut outcome = Err(Error::with(Code::DnodeOffline, format_args!("vgroup={}", self.vgroup)));
+        for (dnode, result) in dnodes.iter().zip(join_all(dnodes.iter().map(|&dnode| task(dnode))).await) {
+            match result {
+                Err(error) if !is_leader_lost(&error) => {
+                    return Err(error.about(format_args!("dnode={dnode}")));
+                }
+                result => outcome = outcome.or(result),
+            }
+        }
+        outcome
+    }
+}
+
+#[async_trait]
+impl VnodeClient for ClusterVnode {
+    async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite> {
+        if !self.takes_writes {
+            return Err(Error::with(Code::VgroupSplit, format_args!("vgroup={}", self.vgroup)));
+        }
+        self.writes.begin(request).await
+    }
+
+    async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
+        let retry = if is_idempotent(&ddl) { Retry::Always } else { Retry::IfNotApplied };
+        let ddl = &ddl;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.define(ddl.clone(), origin).await };
+        self.on_leader(retry, || Ok(Call::Define(ddl.clone(), origin)), local).await
+    }
+
+    async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
+        let request = &request;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.delete(request.clone()).await };
+        self.on_leader(Retry::Always, || Ok(Call::Delete(request.clone())), local).await
+    }
+
+    async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
+        let call = || Ok(Call::LookupTables(names.iter().map(|&name| name.to_owned()).collect()));
+        self.on_leader(Retry::Always, call, |vnode| async move { vnode.lookup_tables(names).await }).await
+    }
+
+    fn try_lookup_table(&self, name: &str) -> TableLookup {
+        let leader = self.vnodes.client(self.vgroup).ok().filter(|vnode| vnode.0.serving_term().is_ok());
+        match leader.map(|vnode| vnode.try_lookup_table(name)) {
+            Some(TableLookup::Known(table)) => TableLookup::Unconfirmed(table),
+            _ => TableLookup::Unknown,
+        }
+    }
+
+    async fn similar_table_name(&self, name: &str) -> Result<Option<String>> {
+        let call = || Ok(Call::SimilarTableName(name.to_owned()));
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.similar_table_name(name).await };
+        self.on_leader(Retry::Always, call, local).await
+    }
+
+    async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.list_tables(first, limit).await };
+        self.on_leader(Retry::Always, || Ok(Call::ListTables { first, limit }), local).await
+    }
+
+    async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>> {
+        let request = &request;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.select_children(request.clone()).await };
+        self.on_leader(Retry::Always, || Ok(Call::SelectChildren(request.encode()?.into())), local).await
+    }
+
+    async fn locate(&self) -> Result<Location> {
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                return self.vnodes.client(self.vgroup)?.locate().await;
+            }
+            if self.peers.network().leader_of(self.vgroup.0) != Some(leader) {
+                self.call::<Version>(leader, &Call::LogEnd).await?;
+            }
+            Ok(Location::Remote(leader))
+        };
+        self.peers.on_leader(self.vgroup.0, Retry::Always, attempt).await
+    }
+
+    async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
+        let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
+        Ok(Box::new(ClusterReader::open(peers, vnodes, self.vgroup, request).await?))
+    }
+
+    async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
+        let commits = &commits;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.commit(commits.clone()).await };
+        // A repeated commit is recognized by its sequence number.
+        self.on_leader(Retry::Always, || Ok(Call::Commit(commits.clone())), local).await
+    }
+
+    async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>> {
+        let call = || Ok(Call::Offsets { group: group.to_owned(), topics: topics.to_vec() });
+        self.on_leader(Retry::Always, call, |vnode| async move { vnode.offsets(group, topics).await }).await
+    }
+
+    async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
+        let groups = &groups;
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.progress(groups.clone()).await };
+        self.report(self.on_leader(Retry::Always, || Ok(Call::Progress(groups.clone())), local)).await
+    }
+
+    async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.topic_sources(topics).await };
+        self.report(self.on_leader(Retry::Always, || Ok(Call::TopicSources(topics.to_vec())), local)).await
+    }
+
+    async fn has_topic_table(&self, topic: TopicId) -> Result<bool> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.has_topic_table(topic).await };
+        self.on_leader(Retry::Always, || Ok(Call::HasTopicTable(topic)), local).await
+    }
+
+    async fn log_end(&self) -> Result<Version> {
+        self.on_leader(Retry::Always, || Ok(Call::LogEnd), |vnode| async move { vnode.log_end().await }).await
+    }
+
+    async fn status(&self) -> Result<VnodeStatus> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.status().await };
+        self.report(self.on_leader(Retry::Always, || Ok(Call::Status), local)).await
+    }
+
+    async fn data_files(&self) -> Result<Vec<FileMeta>> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.data_files().await };
+        self.on_leader(Retry::Always, || Ok(Call::DataFiles), local).await
+    }
+
+    async fn maintain(&self, task: Maintenance) -> Result<()> {
+        let log_end = self.log_end().await?;
+        self.on_replicas(|dnode| async move {
+            if dnode == self.peers.id() {
+                catch_up(&self.vnodes, self.vgroup, log_end).await?.maintain(task).await
+            } else {
+                self.call(dnode, &Call::Maintain { task, log_end }).await
+            }
+        })
+        .await
+    }
+
+    async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
+        let log_end = self.log_end().await?;
+        self.on_replicas(|dnode| async move {
+            if dnode == self.peers.id() {
+                compaction::run_local(catch_up(&self.vnodes, self.vgroup, log_end).await?, time, progress)
+                    .await
+            } else {
+                compaction::run_remote(&self.peers, dnode, self.vgroup, time, log_end, progress).await
+            }
+        })
+        .await
+    }
+}
+
+impl ClusterVnode {
+    /// Gives up early on a request for a system table, which operators need most while a vgroup has no leader.
+    async fn report<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        let answer = tokio::time::timeout(STATUS_TIMEOUT, request).await;
+        answer.unwrap_or_else(|_| Err(Error::not_leader(self.vgroup.0, None)))
+    }
+}
+
+/// Whether applying `ddl` twice gives the same result and the same answer as applying it once.
+fn is_idempotent(ddl: &TableDdl) -> bool {
+    match ddl {
+        TableDdl::Create(tables) => tables.iter().all(|table| table.if_not_exists),
+        TableDdl::Drop(tables) => tables.iter().all(|table| table.if_exists),
+        TableDdl::Alter { change, .. } => {
+            matches!(change, TableChange::SetTags(_) | TableChange::Options { .. })
+        }
+    }
+}
+
+impl fmt::Debug for ClusterVnode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterVnode").field("vgroup", &self.vgroup).finish_non_exhaustive()
+    }
+}

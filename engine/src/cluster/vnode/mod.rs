@@ -1,0 +1,19 @@
+//! Reaches any vgroup from any node.
+//!
+//! [`ClusterRouter`] hands out one client for each vgroup. The client calls the local vnode if that leads, and otherwise
+//! the leader's [`VnodeService`]. Writes, topic readers and compactions use streams, and the rest are single calls.
+
+mod client;
+mod compaction;
+mod failover;
+mod pipeline;
+mod reader;
+mod request;
+mod router;
+mod service;
+mod topic_stream;
+mod write_queue;
+mod write_stream;
+
+pub(crate) use router::ClusterRouter;
+pub(crate) use service::VnodeService;

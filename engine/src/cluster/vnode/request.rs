@@ -1,0 +1,72 @@
+//! What a node asks of another node's vnode.
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use model::{DnodeId, Origin, Result, TableUid, TopicId, Version, VgroupId};
+use query::source::TimeRange;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use vnode::subscribe::SubscribeRequest;
+use vnode::{CommitRequest, DeleteRequest, TableDdl};
+
+use super::failover::Messages;
+use crate::cluster::peers::Peers;
+use crate::cluster::wire::{Service, encode};
+use crate::routing::{GroupPosition, Maintenance};
+
+/// A call, sent with its vgroup. The reply is what the `VnodeClient` method of the same name returns.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Call {
+    Define(TableDdl, Origin),
+    Delete(DeleteRequest),
+    LookupTables(Vec<String>),
+    SimilarTableName(String),
+    ListTables {
+        first: TableUid,
+        limit: usize,
+    },
+    /// An encoded `TableListRequest`.
+    SelectChildren(Vec<u8>),
+    Commit(Vec<CommitRequest>),
+    Offsets {
+        group: String,
+        topics: Vec<TopicId>,
+    },
+    Progress(Vec<GroupPosition>),
+    TopicSources(Vec<TopicId>),
+    HasTopicTable(TopicId),
+    LogEnd,
+    Status,
+    DataFiles,
+    /// For any replica, once it has applied the versions before `log_end`.
+    Maintain {
+        task: Maintenance,
+        log_end: Version,
+    },
+}
+
+/// The first message of a stream, sent with its vgroup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Open {
+    Writes,
+    Topic(SubscribeRequest),
+    /// For any replica, once it has applied the versions before `log_end`.
+    Compaction {
+        time: TimeRange,
+        log_end: Version,
+    },
+}
+
+/// Opens a stream. It stays open while the sender lives, which queues up to `capacity` further messages.
+pub(super) async fn open_stream(
+    peers: &Peers,
+    to: DnodeId,
+    vgroup: VgroupId,
+    open: &Open,
+    capacity: usize,
+) -> Result<(mpsc::Sender<Bytes>, Messages)> {
+    let (sender, mut receiver) = mpsc::channel(capacity);
+    let requests = futures::stream::iter([encode(&(vgroup, open))?])
+        .chain(futures::stream::poll_fn(move |cx| receiver.poll_recv(cx)));
+    Ok((sender, peers.stream(to, Service::Vnode, requests.boxed()).await?))
+}

@@ -1,0 +1,95 @@
+//! The routing table of a node in a cluster.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use mnode::Metadata;
+use model::{Code, Error, Result, VgroupId};
+use parking_lot::RwLock;
+
+use super::client::ClusterVnode;
+use super::pipeline::Pipeline;
+use crate::cluster::peers::Peers;
+use crate::local::vnodes::Vnodes;
+use crate::routing::{VnodeClient, VnodeRouter};
+
+/// Routes each request to the leader of its vgroup.
+pub(crate) struct ClusterRouter(Arc<Routes>);
+
+pub(super) struct Routes {
+    peers: Arc<Peers>,
+    vnodes: Arc<Vnodes>,
+    /// Created on first use, and shared so that the writes to a vgroup have one order.
+    clients: RwLock<BTreeMap<VgroupId, Arc<ClusterVnode>>>,
+}
+
+impl ClusterRouter {
+    pub(crate) fn new(peers: Arc<Peers>, vnodes: Arc<Vnodes>) -> Self {
+        Self(Arc::new(Routes { peers, vnodes, clients: RwLock::default() }))
+    }
+}
+
+impl VnodeRouter for ClusterRouter {
+    fn route(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
+        self.0.check_online(&self.0.peers.metadata(), vgroup)?;
+        Ok(self.0.client(vgroup)?)
+    }
+}
+
+impl Routes {
+    /// Refuses a vgroup for which waiting cannot produce a leader, because no replica is running.
+    fn check_online(&self, metadata: &Metadata, vgroup: VgroupId) -> Result<()> {
+        let placement = metadata.placement(vgroup).ok_or_else(|| no_vgroup(vgroup))?;
+        let mut hosts = placement.replicas.iter().chain(placement.target.iter().flatten());
+        if placement.replicas == [self.peers.id()] && placement.target.is_none() {
+            return match self.vnodes.client(vgroup) {
+                Err(error) if error.code() != Code::NotLeader => Err(error),
+                _ => Ok(()),
+            };
+        }
+        if hosts.any(|&dnode| self.peers.network().is_reachable(dnode)) {
+            return Ok(());
+        }
+        let dnodes = Vec::from_iter(placement.replicas.iter().map(ToString::to_string)).join(",");
+        Err(Error::with(Code::DnodeOffline, format_args!("vgroup={vgroup} dnodes={dnodes}")))
+    }
+
+    pub(super) fn client(self: &Arc<Self>, vgroup: VgroupId) -> Result<Arc<ClusterVnode>> {
+        if let Some(client) = self.clients.read().get(&vgroup) {
+            return Ok(Arc::clone(client));
+        }
+        let mut clients = self.clients.write();
+        if let Some(client) = clients.get(&vgroup) {
+            return Ok(Arc::clone(client));
+        }
+        // Read under the lock: a parent that is live here is in the table before any of its children.
+        let metadata = self.peers.metadata();
+        let layout = &metadata.catalog().database_of(vgroup).ok_or_else(|| no_vgroup(vgroup))?.info;
+        clients.retain(|&vgroup, client| {
+            metadata.placement(vgroup).is_some() || Arc::strong_count(client) > 1 || !client.writes.is_idle()
+        });
+        let split = clients.range(..vgroup).filter(|(older, client)| {
+            client.writes.database() == layout.id && !layout.vgroups.contains(older)
+        });
+        let predecessors = split.map(|(_, client)| Arc::downgrade(&client.writes)).collect();
+        let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
+        let routes = Arc::downgrade(self);
+        let writes =
+            Pipeline::new(Arc::clone(&peers), Arc::clone(&vnodes), routes, layout.id, vgroup, predecessors);
+        let takes_writes = layout.vgroups.contains(&vgroup);
+        let client = Arc::new(ClusterVnode { vgroup, peers, vnodes, writes: Arc::new(writes), takes_writes });
+        clients.insert(vgroup, Arc::clone(&client));
+        Ok(client)
+    }
+}
+
+pub(super) fn no_vgroup(vgroup: VgroupId) -> Error {
+    Error::with(Code::InvalidVgroup, format_args!("vgroup={vgroup}"))
+}
+
+impl fmt::Debug for ClusterRouter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterRouter").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,90 @@
+//! Answers other nodes' requests to the vnodes of this node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt as _;
+use model::{Code, DnodeId, Error, Result, Version, VgroupId};
+use query::source::TableListRequest;
+
+use super::failover::Messages;
+use super::request::{Call, Open};
+use super::write_stream::Fences;
+use super::{compaction, topic_stream, write_stream};
+use crate::cluster::wire::{PeerHandler, decode, encode};
+use crate::local::vnode_client::LocalVnode;
+use crate::local::vnodes::Vnodes;
+use crate::routing::VnodeClient as _;
+
+/// How long maintenance waits for a lagging follower before it works on what that has.
+const CATCH_UP_MAX: Duration = Duration::from_secs(5);
+
+/// The callee of [`super::ClusterRouter`]. It never forwards: a replica that does not lead answers `NotLeader`.
+pub(crate) struct VnodeService {
+    vnodes: Arc<Vnodes>,
+    fences: Fences,
+}
+
+impl VnodeService {
+    pub(crate) fn new(vnodes: Arc<Vnodes>) -> Self {
+        Self { vnodes, fences: Fences::default() }
+    }
+}
+
+#[async_trait]
+impl PeerHandler for VnodeService {
+    async fn call(&self, _: DnodeId, body: Bytes) -> Result<Bytes> {
+        let (vgroup, call): (VgroupId, Call) = decode(&body)?;
+        let vnode = self.vnodes.client(vgroup)?;
+        match call {
+            Call::Define(ddl, origin) => encode(&vnode.define(ddl, origin).await?),
+            Call::Delete(request) => encode(&vnode.delete(request).await?),
+            Call::LookupTables(names) => {
+                encode(&vnode.lookup_tables(&Vec::from_iter(names.iter().map(String::as_str))).await?)
+            }
+            Call::SimilarTableName(name) => encode(&vnode.similar_table_name(&name).await?),
+            Call::ListTables { first, limit } => encode(&vnode.list_tables(first, limit).await?),
+            Call::SelectChildren(request) => {
+                encode(&vnode.select_children(TableListRequest::decode(&request)?).await?)
+            }
+            Call::Commit(commits) => encode(&vnode.commit(commits).await?),
+            Call::Offsets { group, topics } => encode(&vnode.offsets(&group, &topics).await?),
+            Call::Progress(groups) => encode(&vnode.progress(groups).await?),
+            Call::TopicSources(topics) => encode(&vnode.topic_sources(&topics).await?),
+            Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
+            Call::LogEnd => encode(&vnode.log_end().await?),
+            Call::Status => encode(&vnode.status().await?),
+            Call::DataFiles => encode(&vnode.data_files().await?),
+            Call::Maintain { task, log_end } => {
+                encode(&catch_up(&self.vnodes, vgroup, log_end).await?.maintain(task).await?)
+            }
+        }
+    }
+
+    async fn stream(&self, from: DnodeId, mut requests: Messages) -> Result<Messages> {
+        let first = requests.next().await;
+        let first = first.ok_or_else(|| Error::with(Code::BadRequest, "the vnode stream is empty"))?;
+        let (vgroup, open): (VgroupId, Open) = decode(&first?)?;
+        let vnode = self.vnodes.client(vgroup)?;
+        match open {
+            Open::Writes => write_stream::serve(vnode, self.fences.get(from, vgroup), requests).await,
+            Open::Topic(request) => {
+                topic_stream::serve(&vnode, Arc::clone(self.vnodes.clock()), request, requests).await
+            }
+            Open::Compaction { time, log_end } => {
+                Ok(compaction::serve(catch_up(&self.vnodes, vgroup, log_end).await?, time))
+            }
+        }
+    }
+}
+
+/// This node's replica, once it has applied the versions before `log_end` or has had time to.
+pub(super) async fn catch_up(vnodes: &Vnodes, vgroup: VgroupId, log_end: Version) -> Result<Arc<LocalVnode>> {
+    let vnode = vnodes.client(vgroup)?;
+    if let Some(before_last) = log_end.prev().and_then(Version::prev) {
+        let _ = tokio::time::timeout(CATCH_UP_MAX, vnode.0.applied().passed(before_last)).await;
+    }
+    Ok(vnode)
+}
