@@ -32,6 +32,7 @@ const COUNTERS: &[&str] = &[
     "tidemark_http_refused_connections_total",
     "tidemark_queries_total",
     "tidemark_query_failures_total",
+    "tidemark_query_retries_total",
     "tidemark_rebalances_total",
     "tidemark_subscribe_gaps_total",
     "tidemark_subscribe_skipped_versions_total",

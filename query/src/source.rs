@@ -243,9 +243,9 @@ impl From<&TableInfo> for SelectedTable {
     }
 }
 
-/// The placeholder for a vnode in a plan that is cached or only inspected. It cannot be scanned.
+/// The placeholder for a vnode in a cached plan or a stage. It is replaced before execution.
 #[derive(Debug)]
-pub struct UnboundVnode;
+pub(crate) struct UnboundVnode;
 
 impl VnodeSource for UnboundVnode {
     fn scan(&self, _request: ScanRequest) -> Result<SendableRecordBatchStream> {

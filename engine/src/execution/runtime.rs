@@ -14,6 +14,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{Stream, StreamExt as _};
 use model::{Error, Result};
 use proto::size::batch_bytes;
+use query::distributed::{Dnodes, WorkerService, is_transient};
 use query::engine::{EngineSettings, QueryRequest, QueryStream};
 use query::memory::QueryMemory;
 use query::plan::{OutputColumn, Plan};
@@ -66,6 +67,17 @@ impl QueryRuntime {
         Ok(Self { engine, runtime: Some(runtime) })
     }
 
+    /// Lets queries read the vgroups of other nodes, and serves the tasks of their queries.
+    pub(crate) fn in_cluster(mut self, dnodes: Arc<dyn Dnodes>) -> Self {
+        self.engine = self.engine.clone().in_cluster(dnodes);
+        self
+    }
+
+    /// The service for other nodes. `None` outside a cluster.
+    pub(crate) fn worker_service(&self) -> Option<WorkerService> {
+        self.engine.worker_service(self.runtime.as_ref()?.handle().clone())
+    }
+
     /// Access to the query memory pool.
     pub(crate) fn memory(&self) -> QueryMemory {
         self.engine.memory()
@@ -77,6 +89,7 @@ impl QueryRuntime {
     }
 
     /// Plans and starts a query. Dropping the future or the stream cancels it, also between planning steps.
+    /// A transient failure before the first batch is returned here, so that the caller can retry.
     pub(crate) async fn start(&self, request: QueryRequest) -> Result<ResultStream> {
         self.run(|engine| async move { engine.answer(request).await }).await
     }
@@ -142,6 +155,9 @@ impl QueryRuntime {
             Err(_) => return Err(task.failure().await),
         };
         let Head { columns, schema, memory, shared, batches_between, first, is_over } = head;
+        if let Some(error) = first.as_ref().and_then(transient_failure) {
+            return Err(error.clone());
+        }
         let batches = Batches { first, batches, task: (!is_over).then_some(task) };
         let stream = RecordBatchStreamAdapter::new(schema, batches);
         let query = QueryStream { columns, stream: Box::pin(stream), memory: shared, batches_between };
@@ -190,6 +206,13 @@ impl Drop for QueryRuntime {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
+    }
+}
+
+fn transient_failure(batch: &DfResult<RecordBatch>) -> Option<&Error> {
+    match batch.as_ref().err()?.find_root() {
+        DataFusionError::External(error) => error.downcast_ref().filter(|error| is_transient(error)),
+        _ => None,
     }
 }
 

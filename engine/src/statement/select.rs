@@ -1,25 +1,34 @@
 //! SELECT and EXPLAIN: resolves a query's tables and hands it to the query runtime.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::{Code, Precision, Result, TableKind};
+use futures::future::try_join_all;
+use model::{Code, Precision, Result, TableKind, VgroupId};
 use query::ast::{ObjectName, Query};
+use query::distributed::is_transient;
 use query::engine::QueryRequest;
 use query::plan::{OutputColumn, Relations, no_table, relations_named};
-use query::source::{Relation, RelationKind};
+use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
+use tokio::time::{Instant, sleep};
 
 use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
+use crate::routing::Location;
 use crate::session::{Session, StatementContext};
 use crate::system::{self, Scope};
 
-/// Why a table is resolved, which decides the privilege and the vgroups that are needed.
+/// How long a query is retried after it first loses a leader or a node.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// Why a table is resolved, which decides the privilege that is needed. Only reads locate the vgroups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Read,
     Delete,
-    /// A topic definition needs only the schema, so vgroups may be offline.
     Topic,
 }
 
@@ -30,11 +39,41 @@ impl Engine {
         cx: &StatementContext,
         query: Query,
     ) -> Result<Outcome> {
-        let relations = self.relations(session, cx, &query, Purpose::Read).await?;
-        let lists_tables =
-            relations_named(&query).iter().any(|name| relations.get(name).is_ok_and(system::lists_tables));
-        let note = if lists_tables { self.offline_note(session) } else { String::new() };
-        Ok(Outcome::Rows(ResultStream { note, ..self.select_from(session, cx, query, relations).await? }))
+        let start = |query: Query, relations: Relations| async move {
+            let lists_tables = relations_named(&query)
+                .iter()
+                .any(|name| relations.get(name).is_ok_and(system::lists_tables));
+            let note = if lists_tables { self.offline_note(session) } else { String::new() };
+            Ok(Outcome::Rows(ResultStream { note, ..self.select_from(session, cx, query, relations).await? }))
+        };
+        self.with_retries(session, cx, &query, start).await
+    }
+
+    /// Resolves a query's tables and calls `attempt`, again if a leader changes, a node is lost or a vgroup is split.
+    async fn with_retries<T, F: Future<Output = Result<T>>>(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: &Query,
+        attempt: impl Fn(Query, Relations) -> F,
+    ) -> Result<T> {
+        let (mut deadline, mut pause) = (None, RETRY_PAUSE_MIN);
+        loop {
+            // This waits for leaders by itself, so its errors are final.
+            let relations = self.relations(session, cx, query, Purpose::Read).await?;
+            let error = match attempt(query.clone(), relations).await {
+                Err(error) if is_transient(&error) => error,
+                outcome => return outcome,
+            };
+            let now = Instant::now();
+            if now >= *deadline.get_or_insert(now + RETRY_TIMEOUT) {
+                return Err(error);
+            }
+            metrics::counter!("tidemark_query_retries_total").increment(1);
+            tracing::debug!(%error, "retrying a query");
+            sleep(pause).await;
+            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+        }
     }
 
     /// Runs a query whose tables are already resolved.
@@ -56,11 +95,11 @@ impl Engine {
         analyze: bool,
         query: Query,
     ) -> Result<Outcome> {
-        let relations = self.relations(session, cx, &query, Purpose::Read).await?;
-        let session = self.plan_session(session, cx);
-        let lines =
-            self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session)).await?;
-        Outcome::text([("QUERY_PLAN", lines)])
+        let explain = |query, relations| {
+            let session = self.plan_session(session, cx);
+            self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session))
+        };
+        Outcome::text([("QUERY_PLAN", self.with_retries(session, cx, &query, explain).await?)])
     }
 
     /// The columns of a query's result, without running it.
@@ -135,22 +174,26 @@ impl Engine {
             }
             _ => error.or_at(name.at.0),
         })?;
-        match self.find(database, &name.name).await? {
-            Some(found) => self.relation_of(found, purpose),
-            None => Err(self.suggest_table(database, name, no_table(Code::TableNotExist, name)).await),
+        loop {
+            let Some(found) = self.find(database, &name.name).await? else {
+                return Err(self.suggest_table(database, name, no_table(Code::TableNotExist, name)).await);
+            };
+            let (relation, vgroups) = self.relation_of(found)?;
+            if purpose != Purpose::Read {
+                return Ok(relation);
+            }
+            match try_join_all(vgroups.into_iter().map(|vgroup| self.scan_source(vgroup))).await {
+                Ok(vnodes) => return Ok(Relation { vnodes, ..relation }),
+                Err(error) => self.await_new_layout(&relation.database, error).await?,
+            };
         }
     }
 
-    fn relation_of(&self, found: Found, purpose: Purpose) -> Result<Relation> {
-        let source = |&vgroup| self.vnode(vgroup).map(|vnode| vnode.scan_source());
-        match found {
+    /// The relation without its vnodes, and the vgroups that hold its rows.
+    fn relation_of(&self, found: Found) -> Result<(Relation, Vec<VgroupId>)> {
+        let (kind, vgroups, database) = match found {
             Found::Stable { database, stable } => {
-                let sources = database.vgroups.iter().map(source);
-                let vnodes = match purpose {
-                    Purpose::Read | Purpose::Delete => sources.collect::<Result<_>>()?,
-                    Purpose::Topic => sources.filter_map(Result::ok).collect(),
-                };
-                Ok(Relation { vnodes, database, kind: RelationKind::Stable(stable) })
+                (RelationKind::Stable(stable), database.vgroups.clone(), database)
             }
             Found::Table(found) => {
                 let table = Arc::clone(&found.table);
@@ -160,8 +203,16 @@ impl Engine {
                         RelationKind::Child { table, stable: self.stable_of(&found, stable)? }
                     }
                 };
-                Ok(Relation { vnodes: vec![source(&found.vgroup)?], database: found.database, kind })
+                (kind, vec![found.vgroup], found.database)
             }
-        }
+        };
+        Ok((Relation { database, kind, vnodes: Vec::new() }, vgroups))
+    }
+
+    async fn scan_source(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeSource>> {
+        Ok(match self.vnode(vgroup)?.locate().await? {
+            Location::Local(source) => source,
+            Location::Remote(dnode) => Arc::new(RemoteVnode { vgroup, dnode }),
+        })
     }
 }
