@@ -63,6 +63,21 @@ impl Machine {
         self.shared.blocking(move |shared| state_files::write_commit(&*shared.disk, &shared.dir, &last)).await
     }
 
+    /// Slows down a follower that receives records faster than its state can flush them.
+    async fn wait_for_memory(&self, entries: &[Entry]) {
+        const POLL: std::time::Duration = std::time::Duration::from_millis(20);
+        const POLLS_MAX: usize = 100;
+        if entries.iter().all(|entry| entry.is_of_raft() || matches!(entry.content, Content::Proposed(_))) {
+            return;
+        }
+        for _ in 0..POLLS_MAX {
+            if !self.state.read().is_full() {
+                return;
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
     /// Applies `entries` under one lock, then tells how far that is, then answers.
     fn apply_some(&self, entries: &[Entry]) -> Result<()> {
         // Such an entry has been through the log, which leaves its record with it. To pass over it would lose it.
@@ -120,6 +135,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             if let Some(last) = entries.last().filter(|_| self.sync_before_apply) {
                 self.make_durable(last.log_id).await.map_err(|e| self.shared.ends_core(e))?;
             }
+            self.wait_for_memory(&entries).await;
             self.apply_some(&entries).map_err(|e| self.shared.ends_core(e))?;
             responders.into_iter().flatten().for_each(|responder| responder.send(()));
         }

@@ -51,4 +51,10 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Takes in the next record. Called once for every version from the checkpoint on, in order, the group's own kinds
     /// included (so that a state machine can note how far it is); after a restart again from the checkpoint on.
     fn apply(&mut self, record: &Committed);
+
+    /// Whether the state should free memory before it takes more records. Records from other nodes wait briefly for
+    /// that. The leader's own do not, because their proposer applies backpressure.
+    fn is_full(&self) -> bool {
+        false
+    }
 }

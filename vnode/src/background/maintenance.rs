@@ -22,8 +22,6 @@ const TICK: Duration = Duration::from_secs(2);
 const SLOTS: u32 = 10;
 /// How long a write waits for memory before it is refused.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
-/// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.
-const BUFFERS_MAX: usize = 2;
 
 /// Runs the flushes and retention of one vnode.
 pub(crate) struct Maintenance {
@@ -94,11 +92,7 @@ impl Maintenance {
     /// Stalls a write while memtables are over their limit.
     pub(crate) async fn wait_for_memory(&self) -> Result<()> {
         let memory = &self.replica.memory;
-        let is_full = || {
-            let state = self.replica.state.read();
-            let used = state.store.memtable_bytes().saturating_add(state.store.frozen_bytes());
-            used > state.store.buffer_bytes().saturating_mul(BUFFERS_MAX) || memory.is_full()
-        };
+        let is_full = || self.replica.state.read().store.is_full();
         if !is_full() {
             return Ok(());
         }

@@ -27,6 +27,11 @@ const DRAIN_MAX: Duration = Duration::from_secs(30);
 /// How long a closing vnode waits for what is in flight. A leader without a quorum would wait in vain.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
+/// Read barriers that one answer may take.
+const CONFIRM_ATTEMPTS_MAX: usize = 2;
+/// How long a leader may take to step down after a failed read barrier.
+const STEP_DOWN_MAX: Duration = Duration::from_secs(1);
+
 /// While this many records are queued and not applied, writes wait to be joined: one is applied, the next is written.
 const RECORDS_IN_FLIGHT: u64 = 2;
 /// Writes that wait go to the log when they come to so many bytes, however many records are on their way.
@@ -220,7 +225,7 @@ impl Proposer {
         term: Option<u64>,
         request: &WriteRequest,
     ) -> Result<(Flight, u64)> {
-        let context = self.context(term.map_or_else(|| self.group.serving_term(), Ok)?);
+        let context = self.context(term.map_or_else(|| self.serving_term(), Ok)?);
         let shaped = match write::shape(&self.state, &context, request) {
             Ok(shaped) => shaped,
             Err(error) => return self.confirmed(context.term, Err(error)).await,
@@ -436,8 +441,35 @@ impl Proposer {
     /// Returns an answer that rests on the applied state alone, once a quorum has confirmed that this replica still
     /// leads in `term`. Otherwise another leader may have changed that state.
     async fn confirmed<T>(&self, term: u64, answer: Result<T>) -> Result<T> {
-        self.group.read_barrier().await.map_err(|error| self.told(error))?;
-        if self.is_serving(Some(term)) { answer } else { Err(self.not_leader()) }
+        for _ in 0..CONFIRM_ATTEMPTS_MAX {
+            let confirmed = self.group.read_barrier().await;
+            if self.serving_term()? != term {
+                return Err(self.not_leader());
+            }
+            if confirmed.is_ok() {
+                return answer;
+            }
+            let mut status = self.group.status();
+            let ended = status.wait_for(|status| status.serving_term != Some(term));
+            if tokio::time::timeout(STEP_DOWN_MAX, ended).await.is_ok() {
+                return Err(self.not_leader());
+            }
+        }
+        // Not NotLeader: that promises that the term accepts no later write.
+        Err(Error::with(
+            Code::Conflict,
+            format_args!("no quorum confirmed the leader of vgroup={}", self.vgroup),
+        ))
+    }
+
+    /// As [`Group::serving_term`], but a dropped vnode says so.
+    pub(crate) fn serving_term(&self) -> Result<u64> {
+        self.group.serving_term().map_err(|error| self.told(error))
+    }
+
+    /// As [`Group::read_barrier`], but a dropped vnode says so.
+    pub(crate) async fn read_barrier(&self) -> Result<()> {
+        self.group.read_barrier().await.map_err(|error| self.told(error))
     }
 
     fn is_serving(&self, term: Option<u64>) -> bool {
@@ -445,7 +477,7 @@ impl Proposer {
     }
 
     fn not_leader(&self) -> Error {
-        Error::not_leader(self.vgroup.0, self.group.status().borrow().leader)
+        self.serving_term().err().unwrap_or_else(|| Error::not_leader(self.vgroup.0, None))
     }
 
     /// Queues a record of what was received up to now, and does `then` with the outcome before anybody else has the order.
@@ -529,7 +561,7 @@ impl Proposer {
 
     /// Starts afresh if the term has changed. The leader has then applied everything from earlier terms that survived.
     fn enter_term(&self, order: &mut Order) -> Result<()> {
-        let term = Some(self.group.serving_term().map_err(|error| self.told(error))?);
+        let term = Some(self.serving_term()?);
         if order.term != term {
             order.term = term;
             self.reset(order, &self.not_leader());
@@ -556,7 +588,7 @@ impl Proposer {
         if !self.doubts.are_there() {
             return Ok(order);
         }
-        self.group.serving_term()?;
+        self.serving_term()?;
         Err(Error::of(Code::Conflict))
     }
 

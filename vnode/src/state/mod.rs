@@ -439,6 +439,14 @@ impl raft::StateMachine for VnodeState {
     fn apply(&mut self, record: &raft::Committed) {
         self.apply_record(record.version, record.time_ns, record.kind, &record.body);
     }
+
+    fn is_full(&self) -> bool {
+        let is_full = self.store.is_full();
+        if is_full && self.store.memtable_rows() > 0 {
+            self.flush_trigger.request();
+        }
+        is_full
+    }
 }
 
 impl VnodeState {

@@ -73,6 +73,9 @@ pub use memory::VnodeMemory;
 pub use rows::{SelectedTable, Selection, TableDirectory};
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
+/// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.
+const BUFFERS_MAX: usize = 2;
+
 /// Settings of a store, fixed for the life of the database.
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
@@ -179,9 +182,10 @@ impl Store {
         self.last.set_options(options);
     }
 
-    /// The memtable size at which a flush is due.
-    pub(crate) const fn buffer_bytes(&self) -> usize {
-        self.buffer_bytes
+    /// Whether new rows should wait for a flush.
+    pub(crate) fn is_full(&self) -> bool {
+        let used = self.memtable_bytes().saturating_add(self.frozen_bytes());
+        used > self.buffer_bytes.saturating_mul(BUFFERS_MAX) || self.options.memory.is_full()
     }
 
     /// Whether the memtable exceeds BUFFER, or should be flushed because the server is short of memory.

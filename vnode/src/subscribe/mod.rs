@@ -65,8 +65,8 @@ impl Subscription {
         findings: Arc<Findings>,
         request: SubscribeRequest,
     ) -> Result<Self> {
-        replica.group.read_barrier().await?;
-        findings.enter_term(replica.group.serving_term()?);
+        replica.proposer.read_barrier().await?;
+        findings.enter_term(replica.proposer.serving_term()?);
         let retained = replica.group.positions().first;
         let resolved = resolve(&replica.state.read(), &findings, retained, &request)?;
         let (position, skipped) = match resolved {

@@ -55,3 +55,24 @@ async fn the_vnode_with_the_most_rows_makes_room_for_others() {
     }
     assert_eq!(memory.memtable_bytes(), 0, "all is given back");
 }
+
+/// Raft delays a follower's records while its state is full.
+#[tokio::test]
+async fn a_full_state_requests_the_flush_that_frees_it() {
+    use raft::StateMachine as _;
+
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_meter(&vnode).await;
+    vnode.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();
+    assert!(!vnode.replica.state.read().is_full());
+    let mut flushes = vnode.replica.memory.flushes.subscribe();
+    {
+        let mut state = vnode.replica.state.write();
+        state.store.set_options(&DatabaseOptions { buffer_mib: 0, ..DatabaseOptions::default() });
+        assert!(state.is_full() && state.flush_trigger.is_requested());
+    }
+    flushes.changed().await.unwrap();
+    assert!(!vnode.replica.state.read().is_full());
+    vnode.close().await.unwrap();
+}

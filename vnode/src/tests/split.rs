@@ -321,3 +321,41 @@ async fn a_parent_keeps_its_backlog_until_it_is_read_and_expired() {
     assert!(parent.is_drained() && !parent.has_backlog(T, "never read"));
     node.stop().await;
 }
+
+#[tokio::test]
+async fn writes_that_race_with_an_abandoned_seal_are_inherited_or_refused() {
+    let mut node = Node::start().await;
+    let parent = Arc::clone(&node.vnodes[&PARENT]);
+    let writer = |table: &'static str| {
+        let parent = Arc::clone(&parent);
+        tokio::spawn(async move {
+            let mut written = Vec::new();
+            for tick in 0..10_000 {
+                match parent.write(rows(&[(table, tick, 1)], Some(1))).await {
+                    Ok(outcome) => written.push((outcome.version, row(table, tick, 1))),
+                    Err(error) if error.code() == Code::VgroupSplit => return written,
+                    Err(error) => panic!("{error}"),
+                }
+            }
+            panic!("the seal never took effect");
+        })
+    };
+    let writers = ["a", "b", "c", "d", "e", "f"].map(writer);
+    parent.applied().passed(Version(20)).await;
+    {
+        // The caller leaves as soon as the record is in the log, or is already applied.
+        let mut seal = Box::pin(parent.seal());
+        let is_appended = || {
+            let last = parent.replica.group.log().get(parent.positions().appended).unwrap();
+            last.is_some_and(|record| record.kind == wal::Kind::Offset)
+        };
+        while !is_appended() && futures::poll!(&mut seal).is_pending() {
+            tokio::task::yield_now().await;
+        }
+    }
+    let written: Vec<_> = futures::future::try_join_all(writers).await.unwrap().concat();
+    assert!(written.iter().all(|(version, _)| Some(*version) < parent.sealed_at()));
+    node.split(PARENT, CHILDREN).await;
+    assert_eq!(node.rows().await, written.into_iter().map(|(_, row)| row).collect::<Vec<_>>());
+    node.stop().await;
+}

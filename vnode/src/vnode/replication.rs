@@ -21,7 +21,7 @@ impl Vnode {
     /// # Errors
     /// [`Code::NotLeader`](model::Code::NotLeader).
     pub fn serving_term(&self) -> Result<u64> {
-        self.replica.group.serving_term()
+        self.replica.proposer.serving_term()
     }
 
     /// Waits until lookups and scans of this replica reflect every change that was acknowledged before the call.
@@ -29,7 +29,7 @@ impl Vnode {
     /// # Errors
     /// [`Code::NotLeader`](model::Code::NotLeader).
     pub async fn read_barrier(&self) -> Result<()> {
-        self.replica.group.read_barrier().await
+        self.replica.proposer.read_barrier().await
     }
 
     /// Changes the replicas of the vgroup.

@@ -77,6 +77,7 @@ mod tests {
                 "TableEntry" => check::<TableEntry>(&golden),
                 "TopicDefinition" => check::<TopicDefinition>(&golden),
                 "GroupState" => check::<GroupState>(&golden),
+                "SplitState" => check::<SplitState>(&golden),
                 other => panic!("unknown type {other}"),
             }
         }
