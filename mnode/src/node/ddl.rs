@@ -6,6 +6,7 @@ use futures::future::try_join_all;
 use model::{Code, DatabaseChange, Error, Origin, Result, VgroupId};
 use tokio::time::timeout;
 
+use super::machine::Outcome;
 use super::{Inner, Mnode};
 use crate::spec::{
     DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec, TopicSpec,
@@ -215,7 +216,7 @@ impl Inner {
             loop {
                 changes.mark_unchanged();
                 let term = self.lead()?;
-                match async { self.submit_in(term, &plan()?).await }.await {
+                match self.plan_and_submit(term, &plan).await {
                     Err(e) if e.code() == Code::Conflict => {
                         conflict = e;
                         self.is_stopping()?;
@@ -231,6 +232,15 @@ impl Inner {
             None if outcome.unchanged => Ok(DdlOutcome::Unchanged),
             None => Ok(DdlOutcome::Done),
         }
+    }
+
+    async fn plan_and_submit(&self, term: u64, plan: &impl Fn() -> Result<Command>) -> Result<Outcome> {
+        let command = match plan() {
+            Ok(command) => command,
+            // A deposed leader could refuse because of stale state.
+            Err(_) => self.read_barrier().await.and_then(|()| plan())?,
+        };
+        self.submit_in(term, &command).await
     }
 
     async fn intent_done(&self, term: u64, id: u64) -> Result<()> {
