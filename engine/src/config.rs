@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use query::distributed::Dnodes;
 use query::engine::EngineSettings;
 use vnode::VnodeMemory;
 
 use crate::clock::SystemClock;
-use crate::routing::{MnodeClient, VnodeRouter};
+use crate::routing::{ClusterView, MnodeClient, VnodeRouter};
 
 /// Resource limits of a node.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +32,10 @@ pub struct Components {
     pub mnode: Arc<dyn MnodeClient>,
     /// Reaches the vgroups.
     pub router: Arc<dyn VnodeRouter>,
+    /// Knows which nodes are online and which lead.
+    pub cluster: Arc<dyn ClusterView>,
+    /// Reaches the query workers of other nodes. `None` without a cluster.
+    pub dnodes: Option<Arc<dyn Dnodes>>,
     /// The source of `NOW`, timeouts and replay pacing.
     pub clock: Arc<SystemClock>,
     /// Memory use of this node's vnodes, for SHOW VARIABLES.

@@ -14,7 +14,7 @@ use crate::config::{Components, Limits};
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::runtime::QueryRuntime;
 use crate::request_memory::{RequestBudget, RequestMemory};
-use crate::routing::{CatalogCache, MetadataChange, MnodeClient, VnodeRouter};
+use crate::routing::{CatalogCache, ClusterView, MetadataChange, MnodeClient, VnodeRouter};
 use crate::schemaless_state::SchemalessState;
 use crate::session::{Session, StatementContext};
 use crate::stream_registry::StreamRegistry;
@@ -26,6 +26,7 @@ pub struct Engine {
     pub(crate) started_ns: i64,
     pub(crate) mnode: Arc<dyn MnodeClient>,
     pub(crate) router: Arc<dyn VnodeRouter>,
+    pub(crate) cluster: Arc<dyn ClusterView>,
     pub(crate) cache: CatalogCache,
     pub(crate) clock: Arc<SystemClock>,
     pub(crate) storage_memory: Arc<VnodeMemory>,
@@ -45,8 +46,11 @@ impl Engine {
     /// # Errors
     /// If the threads cannot be started.
     pub fn new(components: Components, limits: &Limits) -> Result<Arc<Self>> {
-        let Components { mnode, router, clock, storage_memory, endpoint } = components;
-        let queries = QueryRuntime::new(&limits.queries, limits.blocking_threads)?;
+        let Components { mnode, router, cluster, dnodes, clock, storage_memory, endpoint } = components;
+        let mut queries = QueryRuntime::new(&limits.queries, limits.blocking_threads)?;
+        if let Some(dnodes) = dnodes {
+            queries = queries.in_cluster(dnodes);
+        }
         Ok(Arc::new(Self {
             endpoint,
             started_ns: clock.now_ns(),
@@ -54,6 +58,7 @@ impl Engine {
             cache: mnode.catalog_cache(),
             mnode,
             router,
+            cluster,
             clock,
             storage_memory,
             limits: *limits,
@@ -125,6 +130,21 @@ impl Engine {
     /// [`model::Code::RequestTooLarge`] if it can never fit, and [`model::Code::Overloaded`] if it does not fit now.
     pub async fn reserve_request(&self, bytes: usize) -> Result<RequestMemory> {
         self.requests.reserve(bytes).await
+    }
+
+    /// Which nodes are online and which lead.
+    pub fn cluster(&self) -> &Arc<dyn ClusterView> {
+        &self.cluster
+    }
+
+    /// This node's current copy of the metadata.
+    pub fn metadata(&self) -> Arc<mnode::Metadata> {
+        self.cache.metadata()
+    }
+
+    /// The gRPC service that runs the query tasks of other nodes. `None` without a cluster.
+    pub fn query_worker(&self) -> Option<query::distributed::WorkerService> {
+        self.queries.worker_service()
     }
 
     /// The engine's clock.

@@ -11,10 +11,12 @@
 //! 4. `engine` and its parts: authentication, sessions, the query runtime, running compactions and streams.
 //! 5. [`routing`]: the traits through which all of these reach vnodes and the mnode.
 //!
-//! [`local`] implements the routing traits over a data directory. No other module imports it.
+//! [`local`] implements the routing traits over a data directory, and [`cluster`] over that and the other nodes. No other
+//! module imports them.
 
 mod auth;
 mod clock;
+pub mod cluster;
 mod compactions;
 mod config;
 mod connections;

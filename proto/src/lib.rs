@@ -19,6 +19,13 @@ pub mod v1 {
     tonic::include_proto!("tidemark.v1");
 }
 
+/// Generated from `proto/tidemark/peer/v1/peer.proto`.
+#[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub)]
+#[allow(clippy::cast_possible_truncation, clippy::disallowed_methods)]
+pub mod peer {
+    tonic::include_proto!("tidemark.peer.v1");
+}
+
 /// Longest gRPC message that server and client accept, in bytes. A statement is at most 64 MiB, a columnar write or a
 /// message of one log record may be larger than a statement.
 pub const MESSAGE_BYTES_MAX: usize = 256 << 20;

@@ -69,6 +69,18 @@ pub struct ServeArgs {
     /// Private key of the certificate (PEM)
     #[arg(long, value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
+    /// Issuer (PEM) of the other nodes' certificates [default: the --tls-cert file]
+    #[arg(long, value_name = "FILE")]
+    pub tls_peer_ca: Option<PathBuf>,
+    /// gRPC addresses of nodes of the cluster to join, separated by commas; needs the cluster secret
+    #[arg(long, value_name = "ADDRS", value_delimiter = ',')]
+    pub join: Option<Vec<String>>,
+    /// HOST:PORT at which other nodes and clients reach this node [default: the gRPC address]
+    #[arg(long, value_name = "ADDR")]
+    pub advertise: Option<String>,
+    /// File with the secret that all nodes of a cluster share; or set TIDEMARK_CLUSTER_SECRET
+    #[arg(long, value_name = "FILE")]
+    pub cluster_secret_file: Option<PathBuf>,
     /// Advance the clock only by the milliseconds read from stdin (for tests)
     #[arg(long, hide = true)]
     pub held_clock: bool,

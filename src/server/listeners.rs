@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
+use engine::cluster::{PeerGuard, PeerService};
 use model::{Code, Error, Result};
 use tokio::net::TcpListener;
 
@@ -69,9 +70,9 @@ impl Listeners {
     }
 
     /// Serves until the engine has shut down or a listener fails.
-    pub async fn serve(self, engine: Arc<Engine>) -> Result<()> {
+    pub async fn serve(self, engine: Arc<Engine>, peers: Option<(PeerService, PeerGuard)>) -> Result<()> {
         let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
-        let grpc = rpc::serve(Arc::clone(&engine), grpc_tls, accept::incoming(self.grpc.socket));
+        let grpc = rpc::serve(Arc::clone(&engine), peers, grpc_tls, accept::incoming(self.grpc.socket));
         let http = async {
             if let Some(listener) = self.http {
                 gateway::serve(engine, self.settings, http_tls, accept::incoming(listener.socket)).await;

@@ -1,11 +1,13 @@
 //! Wires a data directory, an engine and the listeners into a server.
 
 mod accept;
+mod cluster;
 pub mod config;
 pub(crate) mod descriptors;
 pub mod held_clock;
 mod listeners;
 mod machine;
+mod node;
 pub mod rpc;
 pub mod serve;
 mod tls;
@@ -14,15 +16,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::cluster::{ClusterNode, ClusterSecret};
 use engine::local::LocalNode;
 use engine::local::data_dir::DataDir;
 use engine::{Engine, Limits, SystemClock};
+use futures::future::OptionFuture;
 use model::{Code, Error, Result};
 use tokio::task::JoinHandle;
 use wal::disk::DescriptorCache;
 
 use self::config::Config;
 use self::listeners::{Listeners, is_loopback};
+use self::node::Node;
 
 /// How long shutdown waits for calls in progress.
 pub const DRAIN: Duration = Duration::from_secs(2);
@@ -30,7 +35,7 @@ pub const DRAIN: Duration = Duration::from_secs(2);
 /// A running server.
 #[derive(Debug)]
 pub struct Server {
-    node: LocalNode,
+    node: Node,
     engine: Arc<Engine>,
     grpc: SocketAddr,
     http: Option<SocketAddr>,
@@ -38,35 +43,51 @@ pub struct Server {
 }
 
 impl Server {
-    /// Opens the data directory and starts listening.
+    /// Opens the data directory and starts listening. With a `secret`, the server is a node of a cluster.
     ///
     /// # Errors
     /// If either fails, or [`Code::InsecureListen`] for a non-loopback address while root has the default password
     /// and `insecure` is not set.
-    pub async fn start(config: &Config, limits: &Limits, clock: Arc<SystemClock>) -> Result<Self> {
+    pub async fn start(
+        config: &Config,
+        secret: Option<ClusterSecret>,
+        limits: &Limits,
+        clock: Arc<SystemClock>,
+    ) -> Result<Self> {
         // Bound first, so that a busy port leaves no data directory behind.
         let listeners = Listeners::bind(config).await?;
         let mut addresses = [Some(config.grpc.value), config.http.value].into_iter().flatten();
         let exposed = addresses.find(|address| !config.insecure.value && !is_loopback(*address));
         if let Some(address) = exposed
+            && config.join.value.is_empty()
             && DataDir::is_new(&config.data_dir.value)
         {
             // A new directory would have the default password, so it is not even created.
             return Err(Error::with(Code::InsecureListen, address));
         }
+        let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
+        let cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
         let data_dir = DataDir::open(&config.data_dir.value)?;
         let disk =
             Arc::new(DescriptorCache::new(config.wal_read_mode.value.disk(), descriptors::cache_capacity()));
-        let node = LocalNode::open(data_dir, disk, clock, limits).await?;
+        let node = match cluster {
+            Some(options) => {
+                Node::Cluster(Box::new(ClusterNode::open(data_dir, disk, clock, limits, options).await?))
+            }
+            None => Node::Single(LocalNode::open(data_dir, disk, clock, limits).await?),
+        };
         if let Some(address) = exposed
-            && node.mnode().root_has_default_password().await?
+            && node.mnode()?.root_has_default_password().await?
         {
             node.close().await?;
             return Err(Error::with(Code::InsecureListen, address));
         }
-        let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
-        let engine = Engine::new(node.components(grpc.to_string()), limits)?;
-        let serving = tokio::spawn(listeners.serve(Arc::clone(&engine)));
+        let engine = Engine::new(node.components(grpc), limits)?;
+        let peers = node.cluster().map(ClusterNode::peer_service);
+        let serving = tokio::spawn(listeners.serve(Arc::clone(&engine), peers));
+        if let Some(cluster) = node.cluster() {
+            cluster.settle().await;
+        }
         Ok(Self { node, engine, grpc, http, serving })
     }
 
@@ -76,10 +97,12 @@ impl Server {
         &self.engine
     }
 
-    /// The data stored on this node.
-    #[must_use]
-    pub fn node(&self) -> &LocalNode {
-        &self.node
+    /// This node's replica of the mnode.
+    ///
+    /// # Errors
+    /// While it installs a snapshot.
+    pub fn mnode(&self) -> Result<mnode::Mnode> {
+        self.node.mnode()
     }
 
     /// The address of the gRPC listener.
@@ -94,24 +117,31 @@ impl Server {
         self.http
     }
 
-    /// Stops accepting calls, waits up to [`DRAIN`] for those in progress, then flushes and closes the data.
+    /// Transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then flushes and closes
+    /// the data.
     ///
     /// # Errors
     /// The first failure. Everything else is still closed.
     pub async fn stop(mut self) -> Result<()> {
+        if let Some(cluster) = self.node.cluster() {
+            cluster.hand_over().await;
+        }
         self.engine.begin_shutdown();
-        if tokio::time::timeout(DRAIN, &mut self.serving).await.is_err() {
+        if !self.serving.is_finished() && tokio::time::timeout(DRAIN, &mut self.serving).await.is_err() {
             // Streams that clients hold open do not end by themselves.
             self.serving.abort();
         }
         self.node.close().await
     }
 
-    /// Returns if a listener fails.
+    /// Returns if a listener fails, or the cluster has dropped this node.
     ///
     /// # Errors
-    /// The listener's error.
+    /// The reason.
     pub async fn failed(&mut self) -> Result<()> {
-        (&mut self.serving).await.map_err(Error::internal)?
+        tokio::select! {
+            served = &mut self.serving => served.map_err(Error::internal)?,
+            Some(error) = OptionFuture::from(self.node.cluster().map(ClusterNode::dropped)) => Err(error),
+        }
     }
 }

@@ -47,7 +47,13 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
     engine::local::permissions::restrict_new_files();
-    let mut server = Server::start(&config, &limits, clock).await?;
+    let secret = super::cluster::secret(&config, std::env::var_os(super::cluster::SECRET_VARIABLE))?;
+    let mut server = tokio::select! {
+        server = Server::start(&config, secret.clone(), &limits, clock) => server?,
+        // Joining can take half a minute, and may be interrupted at any point.
+        _ = terminate.recv(), if secret.is_some() => return Ok(()),
+        _ = interrupt.recv(), if secret.is_some() => return Ok(()),
+    };
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
     // Scripts wait for this line: from here on statements are answered.
     let ready = writeln!(stdout, "ready grpc={} http={http}", server.grpc()).and_then(|()| stdout.flush());
@@ -62,7 +68,7 @@ pub async fn run(args: ServeArgs) -> Result<()> {
             _ = terminate.recv() => break Ok(()),
             _ = interrupt.recv() => break Ok(()),
             by = asked(&mut held) => if let Some(held) = &mut held
-                && let Err(error) = held.advance(server.engine().clock(), server.node().mnode(), by).await
+                && let Err(error) = held.advance(server.engine().clock(), &server.mnode()?, by).await
             {
                 break Err(error);
             },
@@ -104,6 +110,10 @@ fn load(args: &ServeArgs) -> Result<Config> {
         public_metrics: args.public_metrics.then_some(true),
         tls_cert: args.tls_cert.clone(),
         tls_key: args.tls_key.clone(),
+        tls_peer_ca: args.tls_peer_ca.clone(),
+        join: args.join.clone(),
+        advertise: args.advertise.clone(),
+        cluster_secret_file: args.cluster_secret_file.clone(),
     };
     layers.push((Origin::Flag, flags));
     Config::merge(layers)

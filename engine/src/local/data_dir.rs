@@ -3,24 +3,32 @@
 //! ```text
 //! DIR/LOCK      held (flock) by the one server that uses the directory; holds its pid
 //! DIR/FORMAT    one line: tidemark data format N
+//! DIR/NODE      the cluster and dnode id, if the node has a cluster secret
 //! DIR/mnode/    the metadata group
 //! DIR/vnode/N/  vgroup N
+//! DIR/tmp/      replicas that are being sent, received, split or removed; emptied at startup
 //! ```
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use model::{Code, Error, Result, VgroupId};
+use model::{Code, DnodeId, Error, Result, VgroupId};
 use rustix::fs::{FlockOperation, flock};
 use wal::{Disk, StdDisk};
 
+use super::identity::Identity;
 use super::permissions;
+use super::scratch::Scratch;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 const FORMAT_PREFIX: &str = "tidemark data format ";
+const IDENTITY_FILE: &str = "NODE";
+const SCRATCH_DIR: &str = "tmp";
+const SCRATCH_PREFIX: &str = "replica-";
 
 /// A data directory that this process holds alone.
 #[derive(Debug)]
@@ -29,6 +37,7 @@ pub struct DataDir {
     /// Held for as long as the server lives; the kernel gives it up with the process, so a killed server leaves no
     /// stale lock.
     _lock: Lock,
+    next_scratch: AtomicU64,
 }
 
 impl DataDir {
@@ -45,7 +54,23 @@ impl DataDir {
         for dir in [path, &path.join("mnode"), &path.join("vnode")] {
             permissions::restrict_directory(dir);
         }
-        Ok(Self { path: path.to_owned(), _lock: lock })
+        remove_scratch(&path.join(SCRATCH_DIR))?;
+        Ok(Self { path: path.to_owned(), _lock: lock, next_scratch: AtomicU64::new(0) })
+    }
+
+    /// The file that names the node's cluster.
+    pub(crate) fn identity(&self) -> PathBuf {
+        self.path.join(IDENTITY_FILE)
+    }
+
+    /// An unused path for a temporary directory. Blocks briefly.
+    pub(crate) fn scratch(&self, disk: &Arc<dyn Disk>) -> Result<Scratch> {
+        let parent = self.path.join(SCRATCH_DIR);
+        if !parent.is_dir() {
+            disk.create_dir_all(&parent).map_err(|e| io("cannot create a directory", &parent, e))?;
+        }
+        let number = self.next_scratch.fetch_add(1, Ordering::Relaxed);
+        Ok(Scratch::new(Arc::clone(disk), parent.join(format!("{SCRATCH_PREFIX}{number}"))))
     }
 
     /// Whether `path` has not been initialized as a data directory.
@@ -85,6 +110,11 @@ impl DataDir {
         Err(no_metadata(&self.mnode()))
     }
 
+    /// Whether the mnode's WAL exists. Without it, the mnode would start a new log.
+    pub(crate) fn has_mnode_log(&self) -> bool {
+        std::fs::read_dir(self.mnode().join("wal")).is_ok_and(|mut entries| entries.next().is_some())
+    }
+
     /// Refuses a vgroup whose WAL is missing. It would otherwise start empty.
     ///
     /// # Errors
@@ -92,6 +122,17 @@ impl DataDir {
     pub fn check_vnode(&self, vgroup: VgroupId) -> Result<()> {
         check_log(&self.path, vgroup)
     }
+}
+
+/// Removes what an earlier process left. The operator's own files in a folder of this name stay.
+fn remove_scratch(dir: &Path) -> Result<()> {
+    let entries = StdDisk.list(dir).unwrap_or_default();
+    entries.iter().filter(|entry| entry.is_dir && entry.name.starts_with(SCRATCH_PREFIX)).try_for_each(
+        |entry| {
+            let path = dir.join(&entry.name);
+            StdDisk.remove_dir_all(&path).map_err(|e| io("cannot remove a temporary directory", &path, e))
+        },
+    )
 }
 
 /// The vgroups that have a folder in the data directory `path`, in ascending order.
@@ -142,14 +183,22 @@ fn mismatches(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<Error>> {
     let Some(state) = mnode::stored_state(disk, &mnode)? else {
         return Ok(if folders.is_empty() { Vec::new() } else { vec![no_metadata(&mnode)] });
     };
+    // A node of a cluster holds only some vgroups, and downloads those that it lacks.
+    let metadata = mnode::Metadata::of(&state);
+    let dnode = Identity::read(&**disk, &path.join(IDENTITY_FILE))?;
+    let dnode = dnode.map_or(DnodeId::FIRST, |identity| identity.dnode);
+    let is_only_replica =
+        |vgroup: &VgroupId| metadata.placement(*vgroup).is_some_and(|p| p.replicas == [dnode]);
     let without_log = state.catalog().databases().flat_map(|database| {
-        database.info.vgroups.iter().filter_map(|&vgroup| {
+        database.info.log_vgroups().into_iter().filter(is_only_replica).filter_map(|vgroup| {
             let error = check_log(path, vgroup).err()?;
             let text = format!("{} vgroup={vgroup} database={}", error.message(), database.info.name);
             Some(Error::text(error.code(), text).hint(error.help().to_owned()))
         })
     });
-    let unknown = folders.into_iter().filter(|vgroup| !state.knows_vgroup(*vgroup));
+    // It also deletes dropped vgroups only after the metadata has forgotten them.
+    let is_leftover = |vgroup| metadata.cluster_id().is_some() && metadata.was_dropped(vgroup);
+    let unknown = folders.into_iter().filter(|vgroup| !state.knows_vgroup(*vgroup) && !is_leftover(*vgroup));
     let unknown = unknown.map(|vgroup| unknown_vgroup(&path.join("vnode").join(vgroup.to_string())));
     Ok(without_log.chain(unknown).collect())
 }

@@ -1,11 +1,15 @@
 //! The mnode and vnodes stored on this node, and the [`routing`](crate::routing) clients that call them directly.
 
+mod control;
 mod convert;
 pub mod data_dir;
-mod mnode_client;
+pub(crate) mod identity;
+pub(crate) mod mnode_client;
 mod node;
 pub mod permissions;
-mod vnode_client;
-mod vnodes;
+pub(crate) mod report;
+pub(crate) mod scratch;
+pub(crate) mod vnode_client;
+pub(crate) mod vnodes;
 
 pub use node::LocalNode;

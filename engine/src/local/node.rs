@@ -1,14 +1,15 @@
-//! Opens and closes the contents of a data directory.
+//! Opens and closes the contents of a data directory that belongs to no cluster.
 
 use std::sync::Arc;
 
-use mnode::{Mnode, MnodeOptions};
-use model::{Clock, Result};
-use vnode::VnodeMemory;
+use mnode::{Database, Mnode, MnodeOptions, VnodeControl as _};
+use model::{Clock, Code, Error, Result, VgroupId};
 use wal::Disk;
 
 use super::data_dir::DataDir;
+use super::identity::Identity;
 use super::mnode_client::LocalMnode;
+use super::report::{Reporter, SingleNode};
 use super::vnodes::Vnodes;
 use crate::clock::SystemClock;
 use crate::config::{Components, Limits};
@@ -18,6 +19,7 @@ use crate::config::{Components, Limits};
 pub struct LocalNode {
     mnode: Mnode,
     vnodes: Arc<Vnodes>,
+    view: Arc<SingleNode>,
     clock: Arc<SystemClock>,
 }
 
@@ -32,24 +34,25 @@ impl LocalNode {
         clock: Arc<SystemClock>,
         limits: &Limits,
     ) -> Result<Self> {
+        check_alone(&*disk, &data_dir)?;
         data_dir.check_mnode()?;
         let options = MnodeOptions { ticking: !clock.is_held(), ..MnodeOptions::new(data_dir.mnode()) };
         let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
-        let memory = VnodeMemory::new(limits.memory_bytes.saturating_sub(limits.queries.memory_bytes));
-        let vnodes = Arc::new(Vnodes::new(data_dir, Arc::clone(&disk), Arc::clone(&dyn_clock), memory));
+        let vnodes = Arc::new(Vnodes::new(data_dir, Arc::clone(&disk), Arc::clone(&dyn_clock), limits, None));
+        let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
         let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
         // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.
         vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
         let catalog = mnode.catalog();
         for database in catalog.databases() {
-            vnodes.open_database(&database.info).await;
-        }
-        for database in catalog.databases() {
-            vnodes.catch_up(&mnode, database).await;
+            for vgroup in database.info.log_vgroups() {
+                open_vnode(&vnodes, &mnode, database, vgroup).await;
+            }
         }
         // Resumes DDL that a crash interrupted, and starts the consumers' timeouts.
         mnode.start().await;
-        Ok(Self { mnode, vnodes, clock })
+        let view = Arc::new(SingleNode { reporter, mnode: mnode.clone() });
+        Ok(Self { mnode, vnodes, view, clock })
     }
 
     /// The components of an engine that serves everything from this node.
@@ -58,6 +61,8 @@ impl LocalNode {
         Components {
             mnode: Arc::new(LocalMnode(self.mnode.clone())),
             router: Arc::<Vnodes>::clone(&self.vnodes),
+            cluster: Arc::<SingleNode>::clone(&self.view),
+            dnodes: None,
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(self.vnodes.memory()),
             endpoint,
@@ -78,5 +83,36 @@ impl LocalNode {
         let mnode = self.mnode.close().await;
         let vnodes = self.vnodes.close().await;
         mnode.and(vnodes)
+    }
+}
+
+/// Refuses a directory of a cluster, unless it is the first node and no other is left.
+fn check_alone(disk: &dyn Disk, data_dir: &DataDir) -> Result<()> {
+    match Identity::read(disk, &data_dir.identity())? {
+        Some(identity) if !identity.peers.is_empty() || identity.dnode != model::DnodeId::FIRST => {
+            let text = format!(
+                "the data directory belongs to a cluster, but no secret is set: dnode={}",
+                identity.dnode
+            );
+            Err(Error::text(Code::ClusterMismatch, text)
+                .hint("set TIDEMARK_CLUSTER_SECRET or cluster_secret_file"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A vnode that fails to open is logged and stays offline.
+async fn open_vnode(vnodes: &Vnodes, mnode: &Mnode, database: &Database, vgroup: VgroupId) {
+    let vnode = match vnodes.reopen(&database.info, vgroup).await {
+        Ok(vnode) => vnode,
+        Err(error) => return vnodes.set_lost(vgroup, error),
+    };
+    mnode.compare_definitions(database, &vnode.stables(), &vnode.topic_versions());
+    vnodes.catch_up(mnode, database, &vnode).await;
+    vnodes.publish(vnode);
+    if database.info.is_retired(vgroup)
+        && let Err(error) = vnodes.alter_vnode(&database.info, vgroup).await
+    {
+        tracing::warn!(%vgroup, %error, "cannot free the data files of a split vgroup");
     }
 }

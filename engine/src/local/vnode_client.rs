@@ -93,10 +93,6 @@ impl VnodeClient for LocalVnode {
         Ok(uids)
     }
 
-    fn scan_source(&self) -> Arc<dyn VnodeSource> {
-        Arc::<Vnode>::clone(&self.0)
-    }
-
     async fn locate(&self) -> Result<Location> {
         Ok(Location::Local(Arc::<Vnode>::clone(self.current_tables().await?)))
     }

@@ -4,12 +4,14 @@
 //! so methods take batches, and metadata that every request needs is read from the [`CatalogCache`].
 
 mod catalog_cache;
+mod cluster_view;
 pub(crate) mod layout;
 mod mnode_client;
 mod router;
 mod vnode_client;
 
 pub use catalog_cache::CatalogCache;
+pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
 pub use router::VnodeRouter;
 pub use vnode_client::{

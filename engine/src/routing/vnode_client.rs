@@ -45,9 +45,6 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// The child tables that match a tag filter.
     async fn select_children(&self, request: TableListRequest) -> Result<Vec<TableUid>>;
 
-    /// The handle through which query plans scan this vgroup.
-    fn scan_source(&self) -> Arc<dyn VnodeSource>;
-
     /// Finds the leader, where queries scan this vgroup.
     async fn locate(&self) -> Result<Location>;
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
 use parking_lot::Mutex;
-use query::source::{TableListRequest, TimeRange, VnodeSource};
+use query::source::{TableListRequest, TimeRange};
 use vnode::store::CompactionProgress;
 use vnode::subscribe::SubscribeRequest;
 use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, WriteRequest};
@@ -78,10 +78,6 @@ macro_rules! forward {
                     Some(tables) => TableLookup::Unconfirmed(tables.get(name).cloned()),
                     None => TableLookup::Unknown,
                 }
-            }
-
-            fn scan_source(&self) -> Arc<dyn VnodeSource> {
-                self.inner.scan_source()
             }
 
             $(async fn $method(&self, $($arg: $($type)*),*) -> Result<$output> {

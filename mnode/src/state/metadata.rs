@@ -23,7 +23,9 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    pub(crate) fn of(state: &MnodeState) -> Self {
+    /// The snapshot of `state`.
+    #[must_use]
+    pub fn of(state: &MnodeState) -> Self {
         let mut users = state.users.clone();
         // Only the mnode verifies passwords.
         users.values_mut().for_each(|user| user.hash.clear());

@@ -33,6 +33,10 @@ pub struct Layer {
     pub public_metrics: Option<bool>,
     pub tls_cert: Option<PathBuf>,
     pub tls_key: Option<PathBuf>,
+    pub tls_peer_ca: Option<PathBuf>,
+    pub join: Option<Vec<String>>,
+    pub advertise: Option<String>,
+    pub cluster_secret_file: Option<PathBuf>,
 }
 
 impl Layer {
@@ -90,12 +94,16 @@ impl Layer {
             public_metrics: boolean(&lookup, "TIDEMARK_PUBLIC_METRICS")?,
             tls_cert: lookup("TIDEMARK_TLS_CERT").map(PathBuf::from),
             tls_key: lookup("TIDEMARK_TLS_KEY").map(PathBuf::from),
+            tls_peer_ca: lookup("TIDEMARK_TLS_PEER_CA").map(PathBuf::from),
+            join: lookup("TIDEMARK_JOIN").map(|list| list.split_terminator(',').map(str::to_owned).collect()),
+            advertise: lookup("TIDEMARK_ADVERTISE"),
+            cluster_secret_file: lookup("TIDEMARK_CLUSTER_SECRET_FILE").map(PathBuf::from),
         })
     }
 }
 
 /// The text of a configuration file, with LF line ends.
-fn read_file(path: &Path) -> Result<String> {
+pub(in crate::server) fn read_file(path: &Path) -> Result<String> {
     let name = path.display().to_string();
     let file = std::fs::File::open(path).map_err(|e| {
         Error::text(Code::Io, format!("cannot read the configuration: path={name} cause={e}")).caused_by(e)
@@ -107,7 +115,7 @@ fn read_file(path: &Path) -> Result<String> {
         if text.len() > FILE_BYTES_MAX {
             let detail = format!("path={name} is longer than the limit of {FILE_BYTES_MAX} bytes");
             return Err(
-                Error::with(Code::InvalidConfig, detail).hint("check that --config names the right file")
+                Error::with(Code::InvalidConfig, detail).hint("check that the setting names the right file")
             );
         }
     }

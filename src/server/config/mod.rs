@@ -4,6 +4,7 @@ mod layer;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -12,6 +13,7 @@ use query::engine::EngineSettings;
 use wal::ReadMode;
 
 pub use self::layer::Layer;
+pub(super) use self::layer::read_file;
 use super::machine;
 
 /// Assumed where the machine's memory cannot be read.
@@ -101,6 +103,14 @@ pub struct Config {
     pub tls_cert: Setting<Option<PathBuf>>,
     /// The certificate's private key.
     pub tls_key: Setting<Option<PathBuf>>,
+    /// The issuer of the peers' certificates. Without it, peers must present `tls_cert` or one that it has issued.
+    pub tls_peer_ca: Setting<Option<PathBuf>>,
+    /// Addresses of nodes of the cluster to join.
+    pub join: Setting<Vec<String>>,
+    /// The address at which others reach the gRPC listener, if it is not `grpc`.
+    pub advertise: Setting<Option<String>>,
+    /// The file with the cluster secret.
+    pub cluster_secret_file: Setting<Option<PathBuf>>,
 }
 
 impl Config {
@@ -131,6 +141,10 @@ impl Config {
             public_metrics: Setting::by_default(false),
             tls_cert: Setting::by_default(None),
             tls_key: Setting::by_default(None),
+            tls_peer_ca: Setting::by_default(None),
+            join: Setting::by_default(Vec::new()),
+            advertise: Setting::by_default(None),
+            cluster_secret_file: Setting::by_default(None),
         };
         for (origin, layer) in layers {
             lay(&mut config.data_dir, origin, layer.data_dir);
@@ -154,6 +168,17 @@ impl Config {
             lay(&mut config.public_metrics, origin, layer.public_metrics);
             lay(&mut config.tls_cert, origin, layer.tls_cert.map(non_empty));
             lay(&mut config.tls_key, origin, layer.tls_key.map(non_empty));
+            lay(&mut config.tls_peer_ca, origin, layer.tls_peer_ca.map(non_empty));
+            let join = layer
+                .join
+                .map(|list| list.iter().filter_map(|text| node_address("join", text).transpose()).collect());
+            lay(&mut config.join, origin, join.transpose()?);
+            lay(
+                &mut config.advertise,
+                origin,
+                layer.advertise.map(|text| node_address("advertise", &text)).transpose()?,
+            );
+            lay(&mut config.cluster_secret_file, origin, layer.cluster_secret_file.map(non_empty));
         }
         config.share_memory()?;
         config.check_listeners()?;
@@ -236,6 +261,26 @@ fn optional_address(name: &str, text: Option<String>) -> Result<Option<Option<So
     if text.as_deref() == Some("off") { Ok(Some(None)) } else { Ok(address(name, text)?.map(Some)) }
 }
 
+/// `HOST:PORT` of a node, where the host may be a name. `None` for empty text.
+fn node_address(name: &str, text: &str) -> Result<Option<String>> {
+    let text = text.trim();
+    let is_name = |host: &str| {
+        (1..=253).contains(&host.len())
+            && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+    };
+    let is_valid = match text.parse::<SocketAddr>() {
+        Ok(address) => address.port() != 0 && !address.ip().is_unspecified(),
+        Err(_) => text
+            .split_once(':')
+            .is_some_and(|(host, port)| is_name(host) && port.parse::<NonZeroU16>().is_ok()),
+    };
+    if is_valid || text.is_empty() {
+        return Ok(is_valid.then(|| text.to_ascii_lowercase()));
+    }
+    Err(Error::with(Code::InvalidConfig, format!("{name}={text} is not a valid address"))
+        .hint("write the HOST:PORT of a node's gRPC listener, such as db1.example:6030"))
+}
+
 fn non_empty(path: PathBuf) -> Option<PathBuf> {
     (!path.as_os_str().is_empty()).then_some(path)
 }
@@ -284,7 +329,11 @@ impl fmt::Display for Config {
         })?;
         print(f, "public_metrics", &self.public_metrics, ToString::to_string)?;
         print(f, "tls_cert", &self.tls_cert, path)?;
-        print(f, "tls_key", &self.tls_key, path)
+        print(f, "tls_key", &self.tls_key, path)?;
+        print(f, "tls_peer_ca", &self.tls_peer_ca, path)?;
+        print(f, "join", &self.join, |list| serde_json::json!(list).to_string())?;
+        print(f, "advertise", &self.advertise, |address| quoted(&address.as_deref().unwrap_or_default()))?;
+        print(f, "cluster_secret_file", &self.cluster_secret_file, path)
     }
 }
 
@@ -335,6 +384,26 @@ mod tests {
         assert!(error.message().contains("grcp"), "{error}");
         let bad = Layer { grpc: Some("here".into()), ..Layer::default() };
         assert_eq!(Config::merge(vec![(Origin::Flag, bad)]).unwrap_err().code(), Code::InvalidConfig);
+    }
+
+    #[test]
+    fn node_addresses_need_a_reachable_host_and_a_port() {
+        for good in ["DB1.example:6030", " 10.0.0.1:1 ", "[::1]:6030"] {
+            assert_eq!(node_address("join", good).unwrap(), Some(good.trim().to_lowercase()));
+        }
+        for bad in [
+            "db1",
+            "db1:0",
+            ":1",
+            "0.0.0.0:1",
+            "[::]:1",
+            "http://db1:1",
+            "a b:1",
+            "db1:99999",
+            "a:1\npeer 2 b:1",
+        ] {
+            assert_eq!(node_address("join", bad).unwrap_err().code(), Code::InvalidConfig, "{bad}");
+        }
     }
 
     #[test]

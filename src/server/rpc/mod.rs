@@ -10,9 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
+use engine::cluster::{PeerGuard, PeerService};
 use futures::{Stream, StreamExt as _};
 use model::{Code, Error, Result};
 use proto::MESSAGE_BYTES_MAX;
+use proto::peer::peer_server::PeerServer;
 use proto::v1::session_server::SessionServer;
 use proto::v1::sql_server::SqlServer;
 use proto::v1::subscription_server::SubscriptionServer;
@@ -38,12 +40,19 @@ const KEEPALIVE: Duration = Duration::from_secs(20);
 /// [`Code::Io`] of the listener.
 pub async fn serve(
     engine: Arc<Engine>,
+    peers: Option<(PeerService, PeerGuard)>,
     tls: Option<ServerTlsConfig>,
     connections: impl Stream<Item = TcpStream>,
 ) -> Result<()> {
     // Checked before the body is read, so that unauthenticated clients cannot make the server buffer messages.
     let sessions = Arc::clone(&engine);
     let known = move |request: Request<()>| call::session(&sessions, &request).map(|_| request);
+    let guard = peers.as_ref().map(|(_, guard)| guard.clone());
+    let query_worker =
+        engine.query_worker().zip(guard).map(|(worker, guard)| InterceptedService::new(worker, guard));
+    let peer_service = peers.map(|(service, guard)| {
+        InterceptedService::new(PeerServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX), guard)
+    });
     let mut server = Server::builder();
     if let Some(tls) = tls {
         server = server.tls_config(tls).map_err(Error::internal)?;
@@ -72,6 +81,8 @@ pub async fn serve(
             known,
         ))
         .add_service(gateway::FlightSqlServer::new(Arc::clone(&engine)))
+        .add_optional_service(peer_service)
+        .add_optional_service(query_worker)
         .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), engine.shutting_down())
         .await
         .map_err(|e| Error::text(Code::Io, format!("the gRPC listener failed: {e}")).caused_by(e))

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::protocol::{Reply, Request, Watch};
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
-use crate::cluster::server::PeerHandler;
+use crate::cluster::wire::PeerHandler;
 use crate::cluster::wire::{decode, encode};
 use crate::local::mnode_client::LocalMnode;
 use crate::routing::{MNODE_GROUP, MnodeClient as _};

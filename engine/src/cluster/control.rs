@@ -1,0 +1,192 @@
+//! Takes the mnode's orders to the nodes that lead or hold a vgroup.
+
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::join_all;
+use mnode::{OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, Version, VgroupId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use wal::Watermark;
+
+use super::host::{Host, HostRequest};
+use super::peers::Retry;
+use super::wire::{PeerHandler, Service, decode, encode};
+
+/// What a vgroup's leader is asked. Each is idempotent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Order {
+    Ready,
+    TransferLeader(DnodeId),
+    SetReplicas(Vec<DnodeId>),
+    Seal,
+    IsDrained,
+    HasBacklog(TopicId, String),
+    Stable(StableDdl, Origin),
+    Topic(TopicDdl),
+    DropGroup(TopicId, String),
+    SetOwner(OwnerChange),
+}
+
+/// The leader's side.
+#[derive(Debug)]
+pub(super) struct ControlService(pub Host);
+
+#[async_trait]
+impl PeerHandler for ControlService {
+    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
+        let (vgroup, order) = decode(&body)?;
+        execute(&self.0, vgroup, &order).await
+    }
+}
+
+async fn execute(Host { peers, vnodes, .. }: &Host, vgroup: VgroupId, order: &Order) -> Result<Bytes> {
+    match order {
+        Order::Ready => encode(&vnodes.ready(vgroup).await?),
+        Order::TransferLeader(to) => encode(&vnodes.transfer_leader(vgroup, *to).await?),
+        Order::SetReplicas(target) => {
+            vnodes.get(vgroup)?.serving_term()?;
+            let _changing = vnodes.lock(vgroup).await;
+            // A late order from a deposed mnode leader could move the voters to a node that deletes its replica.
+            if peers
+                .metadata()
+                .placement(vgroup)
+                .is_none_or(|placement| placement.target.as_ref() != Some(target))
+            {
+                return Err(Error::text(Code::Conflict, format!("the move was replaced: vgroup={vgroup}")));
+            }
+            encode(&vnodes.set_replicas(vgroup, target).await?)
+        }
+        Order::Seal => encode(&vnodes.get(vgroup)?.seal().await?),
+        Order::IsDrained => encode(&vnodes.is_drained(vgroup).await?),
+        Order::HasBacklog(topic, group) => encode(&vnodes.has_backlog(vgroup, *topic, group).await?),
+        Order::Stable(ddl, origin) => encode(&vnodes.apply_stable(vgroup, ddl, *origin).await?),
+        Order::Topic(ddl) => encode(&vnodes.apply_topic(vgroup, ddl).await?),
+        Order::DropGroup(topic, group) => encode(&vnodes.drop_group(vgroup, *topic, group).await?),
+        Order::SetOwner(change) => encode(&vnodes.set_owner(vgroup, change).await?),
+    }
+}
+
+/// The mnode's side. The host is set once the mnode is open, because it needs the metadata.
+#[derive(Debug, Default)]
+pub(super) struct ClusterControl(pub OnceLock<Host>);
+
+impl ClusterControl {
+    fn host(&self) -> Result<&Host> {
+        self.0.get().ok_or_else(|| Error::internal("the mnode called a vnode before it was started"))
+    }
+
+    async fn order<T: DeserializeOwned>(&self, vgroup: VgroupId, order: Order) -> Result<T> {
+        let (host, order) = (self.host()?, &order);
+        let peers = &host.peers;
+        peers.await_metadata(peers.metadata_version()).await?;
+        let attempt = |dnode| async move {
+            if dnode == peers.id() {
+                return execute(host, vgroup, order).await;
+            }
+            peers.call(dnode, Service::Control, encode(&(vgroup, order))?).await
+        };
+        decode(&peers.on_leader(vgroup.0, Retry::Always, attempt).await?)
+    }
+
+    /// Succeeds if a majority does. The others download their replicas later.
+    async fn ask_replicas(&self, replicas: &[DnodeId], request: HostRequest) -> Result<()> {
+        let host = self.host()?;
+        let replies = join_all(replicas.iter().map(|dnode| host.ask(*dnode, request.clone()))).await;
+        let errors = Vec::from_iter(replies.into_iter().filter_map(Result::err));
+        let has_majority = errors.len() * 2 < replicas.len();
+        match errors.into_iter().next() {
+            Some(error) if !has_majority && error.code() == Code::Unreachable => {
+                Err(Error::with(Code::DnodeOffline, error.message()))
+            }
+            Some(error) if !has_majority => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[async_trait]
+impl VnodeControl for ClusterControl {
+    async fn ready(&self, vgroup: VgroupId) -> Result<()> {
+        self.order(vgroup, Order::Ready).await
+    }
+
+    fn applied(&self, vgroup: VgroupId) -> Option<Arc<Watermark>> {
+        self.0.get()?.vnodes.applied(vgroup)
+    }
+
+    fn is_online(&self, dnode: DnodeId) -> bool {
+        self.0.get().is_some_and(|host| host.peers.network.is_reachable(dnode))
+    }
+
+    async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {
+        self.0.get()?.peers.network.leader_of(vgroup.0)
+    }
+
+    async fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> Result<()> {
+        self.order(vgroup, Order::TransferLeader(to)).await
+    }
+
+    async fn set_replicas(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<()> {
+        self.order(vgroup, Order::SetReplicas(target.to_vec())).await
+    }
+
+    async fn create_vnode(
+        &self,
+        database: &Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+        replicas: &[DnodeId],
+    ) -> Result<()> {
+        let request =
+            HostRequest::Create { database: Arc::clone(database), vgroup, voters: replicas.to_vec() };
+        self.ask_replicas(replicas, request).await
+    }
+
+    /// Each node takes the options from its own copy of the metadata.
+    async fn alter_vnode(&self, _database: &Arc<DatabaseInfo>, _vgroup: VgroupId) -> Result<()> {
+        Ok(())
+    }
+
+    /// Each node deletes its replica when its copy of the metadata shows the drop, so an offline one does it later.
+    async fn drop_vnode(&self, _vgroup: VgroupId) -> Result<()> {
+        Ok(())
+    }
+
+    async fn split_vnode(
+        &self,
+        database_after: &Arc<DatabaseInfo>,
+        parent: VgroupId,
+        children: [VgroupId; 2],
+        replicas: &[DnodeId],
+    ) -> Result<()> {
+        let sealed_at: Version = self.order(parent, Order::Seal).await?;
+        let (database, voters) = (Arc::clone(database_after), replicas.to_vec());
+        self.ask_replicas(replicas, HostRequest::Fork { database, parent, sealed_at, children, voters }).await
+    }
+
+    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
+        self.order(vgroup, Order::IsDrained).await
+    }
+
+    async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {
+        self.order(vgroup, Order::HasBacklog(topic, group.to_owned())).await
+    }
+
+    async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
+        self.order(vgroup, Order::Stable(ddl.clone(), origin)).await
+    }
+
+    async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
+        self.order(vgroup, Order::Topic(ddl.clone())).await
+    }
+
+    async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
+        self.order(vgroup, Order::DropGroup(topic, group.to_owned())).await
+    }
+
+    async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
+        self.order(vgroup, Order::SetOwner(change.clone())).await
+    }
+}

@@ -1,0 +1,160 @@
+//! How a peer proves that it knows the cluster secret, without sending it.
+
+use std::fmt;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use model::{Code, DnodeId, Error, Result};
+use proto::status::to_status;
+use ring::hmac;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
+use tonic::service::Interceptor;
+use tonic::{Request, Status};
+
+use super::wire::PROTOCOL_VERSION;
+
+pub(super) const HEADER: &str = "x-tidemark-peer";
+const SECRET_BYTES_MIN: usize = 16;
+
+/// The secret that all nodes of a cluster share.
+#[derive(Clone)]
+pub struct ClusterSecret(hmac::Key);
+
+/// Who calls whom. An id is `None` while a node joins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Claim {
+    pub cluster: Option<u64>,
+    pub from: Option<DnodeId>,
+    pub to: Option<DnodeId>,
+}
+
+impl ClusterSecret {
+    /// Surrounding white space is not part of the secret.
+    ///
+    /// # Errors
+    /// [`Code::InvalidConfig`] if it is shorter than 16 bytes.
+    pub fn new(text: &str) -> Result<Self> {
+        let text = text.trim();
+        if text.len() < SECRET_BYTES_MIN {
+            let detail = format!("the cluster secret is shorter than {SECRET_BYTES_MIN} bytes");
+            return Err(
+                Error::with(Code::InvalidConfig, detail).hint("generate one with openssl rand -hex 32")
+            );
+        }
+        Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes())))
+    }
+
+    /// `VERSION.CLUSTER.FROM.TO.SIGNATURE`, with 0 for an unknown id.
+    pub(super) fn sign(&self, claim: Claim) -> Result<AsciiMetadataValue> {
+        let [from, to] = [claim.from, claim.to].map(|id| id.map_or(0, |id| id.0));
+        let text = format!("{PROTOCOL_VERSION}.{}.{from}.{to}", claim.cluster.unwrap_or(0));
+        let signature = BASE64.encode(hmac::sign(&self.0, text.as_bytes()));
+        format!("{text}.{signature}").parse().map_err(Error::internal)
+    }
+
+    fn verify(&self, metadata: &MetadataMap) -> Result<Claim> {
+        let signed = || {
+            let (text, signature) = metadata.get(HEADER)?.to_str().ok()?.rsplit_once('.')?;
+            hmac::verify(&self.0, text.as_bytes(), &BASE64.decode(signature).ok()?).ok().map(|()| text)
+        };
+        let text = signed().ok_or_else(|| {
+            Error::with(Code::ClusterMismatch, "wrong cluster secret")
+                .hint("give every node the same TIDEMARK_CLUSTER_SECRET or cluster_secret_file")
+        })?;
+        let claim = || {
+            let mut fields = text.split('.');
+            fields.next().filter(|version| version.parse() == Ok(PROTOCOL_VERSION))?;
+            let cluster = Some(fields.next()?.parse().ok()?).filter(|cluster| *cluster != 0);
+            let mut dnode = || Some(Some(DnodeId(fields.next()?.parse().ok()?)).filter(|id| id.0 != 0));
+            Some(Claim { cluster, from: dnode()?, to: dnode()? })
+        };
+        claim().ok_or_else(|| {
+            Error::with(
+                Code::ClusterMismatch,
+                format_args!("the peer protocol is not version {PROTOCOL_VERSION}"),
+            )
+            .hint("run the same release on every node")
+        })
+    }
+}
+
+impl fmt::Debug for ClusterSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ClusterSecret")
+    }
+}
+
+/// Admits the calls of this cluster's nodes, before their bodies are read.
+#[derive(Clone, Debug)]
+pub struct PeerGuard {
+    pub(super) secret: ClusterSecret,
+    pub(super) cluster: u64,
+    pub(super) id: DnodeId,
+}
+
+impl PeerGuard {
+    fn admit(&self, metadata: &MetadataMap) -> Result<Claim> {
+        let claim = self.secret.verify(metadata)?;
+        if let Some(cluster) = claim.cluster.filter(|cluster| *cluster != self.cluster) {
+            let detail = format!("its data directory is of cluster {cluster}, not {}", self.cluster);
+            return Err(Error::with(Code::ClusterMismatch, detail)
+                .hint("check --data-dir and --join; a new node needs an empty data directory"));
+        }
+        // Another node has taken over the address.
+        if let Some(to) = claim.to.filter(|to| *to != self.id) {
+            return Err(Error::with(
+                Code::Unreachable,
+                format_args!("dnode {} has the address of dnode {to}", self.id),
+            ));
+        }
+        Ok(claim)
+    }
+}
+
+impl Interceptor for PeerGuard {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        let claim = self.admit(request.metadata()).map_err(|error| {
+            metrics::counter!("tidemark_peer_refused_total").increment(1);
+            to_status(&error)
+        })?;
+        request.extensions_mut().insert(claim);
+        Ok(request)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: &str = "0123456789abcdef";
+
+    fn admit(header: Option<AsciiMetadataValue>) -> Result<Claim, Code> {
+        let guard = PeerGuard { secret: ClusterSecret::new(SECRET).unwrap(), cluster: 7, id: DnodeId(1) };
+        let mut metadata = MetadataMap::new();
+        header.map(|header| metadata.insert(HEADER, header));
+        guard.admit(&metadata).map_err(|error| error.code())
+    }
+
+    fn signed(secret: &str, claim: Claim) -> Option<AsciiMetadataValue> {
+        Some(ClusterSecret::new(secret).unwrap().sign(claim).unwrap())
+    }
+
+    #[test]
+    fn only_calls_of_this_cluster_to_this_node_are_admitted() {
+        let claim = Claim { cluster: Some(7), from: Some(DnodeId(2)), to: Some(DnodeId(1)) };
+        let joining = Claim { cluster: None, from: None, to: None };
+        assert_eq!(admit(signed(&format!("{SECRET}\r\n"), claim)), Ok(claim));
+        assert_eq!(admit(signed(SECRET, joining)), Ok(joining));
+        assert_eq!(admit(None), Err(Code::ClusterMismatch));
+        assert_eq!(admit(signed("another secret of this length", claim)), Err(Code::ClusterMismatch));
+        assert_eq!(admit(signed(SECRET, Claim { cluster: Some(8), ..claim })), Err(Code::ClusterMismatch));
+        assert_eq!(admit(signed(SECRET, Claim { to: Some(DnodeId(3)), ..claim })), Err(Code::Unreachable));
+        let edited = signed(SECRET, claim).unwrap().to_str().unwrap().replacen(".2.", ".3.", 1);
+        assert_eq!(admit(edited.parse().ok()), Err(Code::ClusterMismatch));
+    }
+
+    #[test]
+    fn a_short_secret_is_refused() {
+        assert_eq!(ClusterSecret::new("short           \n").unwrap_err().code(), Code::InvalidConfig);
+    }
+}

@@ -1,0 +1,129 @@
+//! Keeps this node's mnode replica open, and passes its metadata on to the rest of the node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use mnode::{Metadata, Mnode, MnodeOptions};
+use model::{Clock, DnodeId, Result};
+use tokio::time::sleep;
+
+use super::control::ClusterControl;
+use super::links::{Lane, Links};
+use super::peers::{Peers, Retry};
+use super::snapshot::{self, SnapshotRequest};
+use crate::local::scratch::{Scratch, blocking};
+use crate::local::vnodes::Vnodes;
+use crate::routing::MNODE_GROUP;
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Opens and downloads the mnode replica.
+#[derive(Debug)]
+pub(super) struct MnodeOpener {
+    pub options: MnodeOptions,
+    pub vnodes: Arc<Vnodes>,
+    pub clock: Arc<dyn Clock>,
+    pub control: Arc<ClusterControl>,
+}
+
+impl MnodeOpener {
+    pub async fn open(&self) -> Result<Mnode> {
+        let (disk, control) = (Arc::clone(self.vnodes.disk()), Arc::<ClusterControl>::clone(&self.control));
+        Mnode::open(self.options.clone(), disk, Arc::clone(&self.clock), control).await
+    }
+
+    pub async fn download(&self, links: &Links, leader: DnodeId, lost_state: bool) -> Result<Scratch> {
+        let (connection, request) =
+            (links.connection(leader, Lane::Bulk)?, SnapshotRequest { group: MNODE_GROUP, lost_state });
+        snapshot::download(connection, request, Arc::clone(self.vnodes.disk()), self.vnodes.scratch()?).await
+    }
+
+    /// Replaces a replica that is too far behind the leader's log.
+    async fn install_snapshot(&self, peers: &Peers) -> Result<()> {
+        let download = |leader| self.download(&peers.links, leader, false);
+        let staged = peers.on_leader(MNODE_GROUP, Retry::Always, download).await?;
+        if let Some(mnode) = peers.mnode.replace(None) {
+            mnode.close().await?;
+        }
+        let (disk, dir) = (Arc::clone(self.vnodes.disk()), self.options.dir.clone());
+        blocking(move || match raft::adopt_snapshot(&disk, staged.path(), &dir)? {
+            true => staged.install(&dir),
+            false => Ok(()),
+        })
+        .await
+    }
+
+    /// Runs until `stopping` resolves. It is not interrupted while the replica is half open.
+    pub async fn follow(&self, peers: &Peers, stopping: impl Future<Output = ()>) {
+        let mut stopping = std::pin::pin!(stopping);
+        loop {
+            let step = match peers.mnode.get() {
+                Ok(mnode) => tokio::select! {
+                    () = self.publish_until_behind(peers, mnode) => self.install_snapshot(peers).await,
+                    () = &mut stopping => return,
+                },
+                Err(_) => self.reopen(peers).await,
+            };
+            if let Err(error) = step {
+                tracing::warn!(%error, "cannot restore the metadata replica, retrying");
+                tokio::select! {
+                    () = sleep(RETRY_PAUSE) => {}
+                    () = &mut stopping => return,
+                }
+            }
+        }
+    }
+
+    async fn reopen(&self, peers: &Peers) -> Result<()> {
+        let mnode = self.open().await?;
+        peers.mnode.replace(Some(mnode.clone()));
+        mnode.start().await;
+        Ok(())
+    }
+
+    async fn publish_until_behind(&self, peers: &Peers, mnode: Mnode) {
+        let (mut updates, mut status) = (mnode.watch_metadata(), mnode.status());
+        let publishing = async {
+            loop {
+                let metadata = Arc::clone(&updates.borrow_and_update());
+                self.publish(peers, metadata);
+                if updates.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            () = publishing => {}
+            () = async { drop(status.wait_for(|status| status.needs_snapshot).await) } => {}
+        }
+    }
+
+    /// Addresses and database options take effect first, so that a statement's caller sees them.
+    fn publish(&self, peers: &Peers, metadata: Arc<Metadata>) {
+        let before = peers.metadata();
+        if metadata.version() < before.version() {
+            return;
+        }
+        for dnode in metadata.dnodes() {
+            // An address that a node has announced itself may be newer than an unchanged one here.
+            let is_unchanged = before.dnode(dnode.id).is_some_and(|known| known.endpoint == dnode.endpoint);
+            if !is_unchanged || peers.links.endpoint(dnode.id).is_none() {
+                peers.links.set(dnode.id, &dnode.endpoint);
+            }
+        }
+        before
+            .dnodes()
+            .filter(|dnode| metadata.dnode(dnode.id).is_none())
+            .for_each(|gone| peers.links.remove(gone.id));
+        peers.network.set_peers(peers.links.identity().peers.into_keys().collect());
+        self.vnodes.online().iter().for_each(|vnode| apply_options(&metadata, vnode));
+        peers.metadata.send_replace(metadata);
+    }
+}
+
+/// Gives a vnode its database as `metadata` has it.
+pub(super) fn apply_options(metadata: &Metadata, vnode: &vnode::Vnode) {
+    if let Some(placement) = metadata.placement(vnode.vgroup()).filter(|p| p.database != vnode.database()) {
+        vnode.alter(Arc::clone(&placement.database));
+    }
+}

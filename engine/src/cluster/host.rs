@@ -1,0 +1,166 @@
+//! Requests to one particular node: create or fork a replica, report, and send a snapshot.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::future::join_all;
+use futures::stream::BoxStream;
+use mnode::VnodeControl as _;
+use model::{Code, DatabaseInfo, DnodeId, Error, Result, Version, VgroupId};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::peers::{LEADER_TIMEOUT, Peers};
+use super::snapshot::{self, SnapshotRequest};
+use super::wire::{PeerHandler, Service, decode, encode, malformed};
+use crate::local::report::Reporter;
+use crate::local::vnodes::Vnodes;
+use crate::routing::{ClusterView, DnodeReport, MNODE_GROUP};
+
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Each holds a blocking thread, and pins files that compaction has replaced.
+const EXPORTS_MAX: usize = 4;
+
+/// An empty body is also a request: it returns once the callee has the caller's metadata.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum HostRequest {
+    Report,
+    Create {
+        database: Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+        voters: Vec<DnodeId>,
+    },
+    Fork {
+        database: Arc<DatabaseInfo>,
+        parent: VgroupId,
+        sealed_at: Version,
+        children: [VgroupId; 2],
+        voters: Vec<DnodeId>,
+    },
+}
+
+/// The node that hosts replicas.
+#[derive(Clone, Debug)]
+pub(super) struct Host {
+    pub peers: Arc<Peers>,
+    pub vnodes: Arc<Vnodes>,
+    reporter: Arc<Reporter>,
+    exports: Arc<Semaphore>,
+}
+
+impl Host {
+    pub fn new(peers: Arc<Peers>, vnodes: Arc<Vnodes>, reporter: Reporter) -> Self {
+        Self { peers, vnodes, reporter: Arc::new(reporter), exports: Arc::new(Semaphore::new(EXPORTS_MAX)) }
+    }
+
+    /// Sends `request` to `dnode`, which may be this node.
+    pub async fn ask(&self, dnode: DnodeId, request: HostRequest) -> Result<Bytes> {
+        if dnode != self.peers.id() {
+            return self.peers.call(dnode, Service::Host, encode(&request)?).await;
+        }
+        self.peers.await_metadata(self.peers.metadata_version()).await?;
+        self.serve(request).await
+    }
+
+    pub fn report(&self) -> DnodeReport {
+        self.reporter.report(self.peers.mnode.get().ok().as_ref())
+    }
+
+    async fn serve(&self, request: HostRequest) -> Result<Bytes> {
+        let host = self.clone();
+        // Spawned, because a replica must not be left half open when the caller goes away.
+        let serving = tokio::spawn(async move {
+            match request {
+                HostRequest::Report => return encode(&host.report()),
+                HostRequest::Create { database, vgroup, voters } => {
+                    if host.is_creating(vgroup) {
+                        host.vnodes.create_vnode(&database, vgroup, &voters).await?;
+                    }
+                }
+                HostRequest::Fork { database, parent, sealed_at, children, voters } => {
+                    let parent = host.vnodes.get(parent)?;
+                    if timeout(LEADER_TIMEOUT, parent.applied().passed(sealed_at.prev().unwrap_or_default()))
+                        .await
+                        .is_err()
+                    {
+                        let text =
+                            format!("the replica has not reached the split: vgroup={}", parent.vgroup());
+                        return Err(Error::text(Code::DnodeOffline, text));
+                    }
+                    if children.iter().all(|child| host.is_creating(*child)) {
+                        host.vnodes.fork(&parent, &database, children, &voters).await?;
+                    }
+                }
+            }
+            Ok(Bytes::new())
+        });
+        serving.await.map_err(raft::of_join)?
+    }
+
+    /// A delayed request must not start an empty replica of a vgroup that already takes writes.
+    fn is_creating(&self, vgroup: VgroupId) -> bool {
+        self.peers.metadata().placement(vgroup).is_some_and(|placement| placement.creating)
+    }
+}
+
+#[async_trait]
+impl PeerHandler for Host {
+    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
+        if body.is_empty() { Ok(body) } else { self.serve(decode(&body)?).await }
+    }
+
+    async fn stream(
+        &self,
+        from: DnodeId,
+        mut requests: BoxStream<'static, Result<Bytes>>,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let request = requests.next().await.ok_or_else(|| malformed("no snapshot request"))??;
+        let SnapshotRequest { group, lost_state } = decode(&request)?;
+        let permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
+        let (host, export) = (self.clone(), self.vnodes.scratch()?);
+        let exporting = tokio::spawn(async move {
+            match group {
+                MNODE_GROUP => host.peers.mnode.get()?.export(export.path(), lost_state).await?,
+                _ => host.vnodes.get(VgroupId(group))?.export(export.path(), lost_state).await?,
+            }
+            Ok::<_, Error>(export)
+        });
+        let export = exporting.await.map_err(raft::of_join)??;
+        tracing::info!(group, to = %from, "sending a snapshot");
+        let messages = snapshot::send(Arc::clone(self.vnodes.disk()), export);
+        Ok(messages.inspect(move |_| _ = &permit).boxed())
+    }
+}
+
+#[async_trait]
+impl ClusterView for Host {
+    fn id(&self) -> DnodeId {
+        self.peers.id()
+    }
+
+    fn is_online(&self, dnode: DnodeId) -> bool {
+        self.peers.network.is_reachable(dnode)
+    }
+
+    fn leader(&self, group: u32) -> Option<DnodeId> {
+        self.peers.network.leader_of(group)
+    }
+
+    async fn reports(&self) -> Vec<DnodeReport> {
+        let ask = |dnode| async move {
+            let reply = timeout(
+                REPORT_TIMEOUT,
+                self.peers.call(dnode, Service::Host, encode(&HostRequest::Report).ok()?),
+            );
+            decode::<DnodeReport>(&reply.await.ok()?.ok()?).ok()
+        };
+        let others = join_all(self.peers.links.identity().peers.into_keys().map(ask)).await;
+        let mut reports = Vec::from_iter(others.into_iter().flatten().chain([self.report()]));
+        reports.sort_by_key(|report| report.dnode);
+        reports
+    }
+}

@@ -1,0 +1,185 @@
+//! Registration: how a node gets its id, announces its address, and learns how new its metadata must be.
+//!
+//! Any node answers with its address book, so a caller finds the mnode leader by asking everyone that it hears of.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use model::{Code, DnodeId, Error, Result, Version};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::credentials::Claim;
+use super::links::{Connection, Connector};
+use super::peers::Peers;
+use super::wire::{PeerHandler, Service, decode, encode};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Registration {
+    /// `None` for an empty data directory.
+    pub dnode: Option<DnodeId>,
+    pub endpoint: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Reply {
+    cluster: u64,
+    responder: DnodeId,
+    /// The responder's address book, with itself.
+    endpoints: BTreeMap<DnodeId, String>,
+    /// From the mnode leader only: the caller's id, and the newest metadata version.
+    registered: Option<(DnodeId, Version)>,
+}
+
+/// The mnode leader's answer.
+#[derive(Debug)]
+pub(super) struct Registered {
+    pub cluster: u64,
+    pub dnode: DnodeId,
+    pub leader: DnodeId,
+    pub metadata_version: Version,
+    pub endpoints: BTreeMap<DnodeId, String>,
+}
+
+/// The outcome of asking every known address once.
+#[derive(Debug)]
+pub(super) enum Attempt {
+    Registered(Registered),
+    /// No leader answered. The peers that did are listed with the addresses that they advertise.
+    NoLeader {
+        answered: BTreeMap<DnodeId, String>,
+        cause: Error,
+    },
+    /// Trying again does not help.
+    Refused(Error),
+}
+
+/// Asks `endpoints`, and the nodes that they name, until the mnode leader answers.
+pub(super) async fn register(
+    connector: &Connector,
+    cluster: Option<u64>,
+    registration: &Registration,
+    endpoints: impl IntoIterator<Item = String>,
+) -> Attempt {
+    let ask = |endpoint: String| async move {
+        let connection =
+            connector.connect(&endpoint, Claim { cluster, from: registration.dnode, to: None })?;
+        let reply =
+            timeout(CALL_TIMEOUT, connection.call(Service::Join, Version::ZERO, encode(registration)?)).await;
+        let silent = |_| Error::with(Code::Unreachable, format_args!("peer={endpoint} does not answer"));
+        decode::<Reply>(&reply.map_err(silent)??)
+    };
+    let mut asked = BTreeSet::from([registration.endpoint.clone()]);
+    let mut calls: FuturesUnordered<_> =
+        endpoints.into_iter().filter(|e| asked.insert(e.clone())).map(ask).collect();
+    let (mut answered, mut mismatch, mut cause) = (BTreeMap::new(), None, None);
+    while let Some(reply) = calls.next().await {
+        match reply {
+            Ok(Reply { cluster, responder, endpoints, registered: Some((dnode, metadata_version)) }) => {
+                return Attempt::Registered(Registered {
+                    cluster,
+                    dnode,
+                    leader: responder,
+                    metadata_version,
+                    endpoints,
+                });
+            }
+            Ok(Reply { responder, mut endpoints, .. }) => {
+                calls.extend(endpoints.values().filter(|e| asked.insert((*e).clone())).cloned().map(ask));
+                answered.extend(endpoints.remove_entry(&responder));
+            }
+            // One stale address may belong to a stranger by now.
+            Err(error) if error.code() == Code::ClusterMismatch => mismatch = Some(error),
+            Err(error) if !error.may_retry() => return Attempt::Refused(error),
+            Err(error) => cause = Some(error),
+        }
+    }
+    match mismatch {
+        Some(error) if answered.is_empty() => Attempt::Refused(error),
+        _ => {
+            let cause = cause.filter(|_| answered.is_empty()).unwrap_or_else(|| Error::not_leader(1, None));
+            Attempt::NoLeader { answered, cause }
+        }
+    }
+}
+
+/// Answers registrations.
+#[derive(Debug)]
+pub(super) struct JoinService {
+    pub peers: Arc<Peers>,
+    pub endpoint: String,
+}
+
+impl JoinService {
+    /// Refuses a second process with the id or the address of a running node: both would vote as one dnode.
+    async fn check_unique(&self, Registration { dnode, endpoint }: &Registration) -> Result<()> {
+        let mut known = self.peers.links.identity().peers;
+        known.insert(self.peers.id(), self.endpoint.clone());
+        let clashes = known.into_iter().filter(|(id, known)| (Some(*id) == *dnode) != (known == endpoint));
+        for (id, known) in clashes {
+            if id == self.peers.id() || self.is_running(id, &known).await {
+                let text = format!("dnode {id} is already running at {known}");
+                return Err(Error::text(Code::InvalidConfig, text).hint(
+                    "give each node its own data directory, not a copy, and its own --advertise address",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    async fn is_running(&self, dnode: DnodeId, endpoint: &str) -> bool {
+        let links = &self.peers.links;
+        let probe = |connection: Connection| async move {
+            timeout(PROBE_TIMEOUT, connection.call(Service::Host, Version::ZERO, Bytes::new())).await
+        };
+        match links.connector.connect(endpoint, links.claim(Some(dnode))) {
+            Ok(connection) => matches!(probe(connection).await, Ok(Ok(_))),
+            Err(_) => false,
+        }
+    }
+
+    /// Registers on the local mnode. Fails with [`Code::NotLeader`] unless that leads.
+    pub async fn register_here(&self, registration: &Registration) -> Result<(DnodeId, Version)> {
+        let mnode = self.peers.mnode.get()?;
+        mnode.read_barrier().await?;
+        let dnode = mnode.register_dnode(registration.dnode, &registration.endpoint).await?;
+        Ok((dnode, self.peers.metadata_version()))
+    }
+}
+
+#[async_trait]
+impl PeerHandler for JoinService {
+    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
+        let registration: Registration = decode(&body)?;
+        let links = &self.peers.links;
+        // Refuses an address that no peer could dial.
+        (links.connector.dialer)(&registration.endpoint)?;
+        self.check_unique(&registration).await?;
+        // Without this, nodes that have all moved could not elect the leader that records their addresses.
+        if let Some(dnode) = registration.dnode.filter(|dnode| links.endpoint(*dnode).is_some()) {
+            links.set(dnode, &registration.endpoint);
+        }
+        let registered = match self.register_here(&registration).await {
+            Ok(registered) => Some(registered),
+            Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => None,
+            Err(error) if error.code() == Code::DnodeNotExist => {
+                let text =
+                    format!("dnode {} was dropped from the cluster", registration.dnode.unwrap_or_default());
+                return Err(Error::text(Code::DnodeNotExist, text)
+                    .hint("empty its data directory to join as a new node"));
+            }
+            Err(error) => return Err(error),
+        };
+        let mut endpoints = links.identity().peers;
+        endpoints.insert(links.id, self.endpoint.clone());
+        encode(&Reply { cluster: links.cluster, responder: links.id, endpoints, registered })
+    }
+}

@@ -1,0 +1,32 @@
+//! A node of a cluster: joining, calls to peers, and the [`routing`](crate::routing) clients that follow leaders.
+//!
+//! Each layer imports only those below it:
+//!
+//! 1. `node`: starts and stops the rest.
+//! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
+//! 3. `join`, `control`, `host`, `vnode`, `mnode`, `query`: the peer services and their clients.
+//! 4. `peers`, `snapshot`, `server`: calls that find leaders, directory transfer, and the gRPC service.
+//! 5. `links`, `credentials`, `wire`, `mnode_slot`: connections and the types below them.
+
+mod control;
+mod credentials;
+mod follow;
+mod host;
+mod join;
+mod links;
+mod mnode;
+mod mnode_slot;
+mod node;
+mod peers;
+mod query;
+mod reconcile;
+mod registrar;
+mod server;
+mod snapshot;
+mod vnode;
+mod wire;
+
+pub use credentials::{ClusterSecret, PeerGuard};
+pub use links::Dialer;
+pub use node::{ClusterNode, ClusterOptions};
+pub use server::PeerService;

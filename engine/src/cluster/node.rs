@@ -1,0 +1,357 @@
+//! Starts and stops a node of a cluster.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use mnode::{Mnode, MnodeOptions};
+use model::{Clock, Code, DnodeId, Error, Result};
+use parking_lot::Mutex;
+use raft::{Network, Replication};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+use wal::Disk;
+
+use super::control::{ClusterControl, ControlService};
+use super::credentials::{ClusterSecret, PeerGuard};
+use super::follow::MnodeOpener;
+use super::host::Host;
+use super::join::{Attempt, JoinService, Registered, Registration, register};
+use super::links::{Connector, Dialer, Links};
+use super::mnode::{ClusterMnode, MnodeService};
+use super::mnode_slot::MnodeSlot;
+use super::peers::Peers;
+use super::query::QueryPeers;
+use super::reconcile::Reconciler;
+use super::registrar::Registrar;
+use super::server::PeerService;
+use super::vnode::{ClusterRouter, VnodeService};
+use super::wire::{PeerHandler, Service};
+use crate::clock::SystemClock;
+use crate::config::{Components, Limits};
+use crate::local::data_dir::DataDir;
+use crate::local::identity::Identity;
+use crate::local::report::Reporter;
+use crate::local::scratch::blocking;
+use crate::local::vnodes::Vnodes;
+
+/// How long a node without metadata waits for the cluster, whose other nodes may be starting too.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+const JOIN_PAUSE: Duration = Duration::from_millis(200);
+/// How long the ready line waits for a quorum and for the replicas to open.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How a node finds and trusts its peers.
+#[derive(Clone)]
+pub struct ClusterOptions {
+    /// The same on every node.
+    pub secret: ClusterSecret,
+    /// The `HOST:PORT` at which peers and clients reach this node.
+    pub endpoint: String,
+    /// Addresses of other nodes. Without any, an empty data directory starts a new cluster.
+    pub join: Vec<String>,
+    /// Makes the connections.
+    pub dialer: Dialer,
+}
+
+/// A running node of a cluster.
+#[derive(Debug)]
+pub struct ClusterNode {
+    host: Host,
+    service: PeerService,
+    endpoint: String,
+    clock: Arc<SystemClock>,
+    /// Whether a peer answered at startup, or there is none.
+    expects_quorum: bool,
+    opened: watch::Receiver<bool>,
+    dropped: watch::Receiver<Option<Error>>,
+    stopping: watch::Sender<bool>,
+    tasks: Mutex<JoinSet<()>>,
+}
+
+impl ClusterNode {
+    /// Joins the cluster if the directory is new, and opens the metadata. The vnodes open in the background.
+    ///
+    /// # Errors
+    /// [`Code::ClusterMismatch`] for a wrong secret or a directory of another cluster, [`Code::Unreachable`] if a new
+    /// node cannot join, and the errors of opening the metadata.
+    pub async fn open(
+        data_dir: DataDir,
+        disk: Arc<dyn Disk>,
+        clock: Arc<SystemClock>,
+        limits: &Limits,
+        options: ClusterOptions,
+    ) -> Result<Self> {
+        let ClusterOptions { secret, endpoint, mut join, dialer } = options;
+        join.retain(|address| *address != endpoint);
+        let connector = Connector { secret, dialer };
+        let identity = identify(&*disk, &data_dir, &connector, &endpoint, &join).await?;
+        let links = Arc::new(Links::new(&identity, connector));
+        let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
+        // Before this node sends Raft messages: a copy of another node's directory is refused here.
+        let expects_quorum = registrar.announce().await?;
+        let network = Network::start(links.id, Arc::<Links>::clone(&links), rand::random());
+        network.set_peers(links.identity().peers.into_keys().collect());
+
+        let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
+        let replication = Replication { network: Some(Arc::clone(&network)), initial_voters: Vec::new() };
+        let options =
+            MnodeOptions { ticking: !clock.is_held(), replication, ..MnodeOptions::new(data_dir.mnode()) };
+        let member = Some((links.id, Arc::clone(&network)));
+        let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), limits, member));
+        let control = Arc::new(ClusterControl::default());
+        let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
+        let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };
+        let mnode = open_metadata(&opener, &links, &registrar).await?;
+
+        let metadata = watch::Sender::new(Arc::clone(&mnode.watch_metadata().borrow()));
+        let peers = Arc::new(Peers { links, network, mnode: MnodeSlot::default(), metadata });
+        peers.mnode.replace(Some(mnode.clone()));
+        let host = Host::new(peers, vnodes, reporter);
+        opener.control.0.get_or_init(|| host.clone());
+
+        let joins = Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone() });
+        let service = peer_service(&host, &joins);
+        let (stopping, stop) = watch::channel(false);
+        let ((set_opened, opened), (set_dropped, dropped)) = (watch::channel(false), watch::channel(None));
+        let (set_current, mut current) = watch::channel(false);
+        let stopped =
+            |mut stop: watch::Receiver<bool>| async move { drop(stop.wait_for(|stop| *stop).await) };
+        let mut tasks = JoinSet::new();
+        let (peers, until) = (Arc::clone(&host.peers), stopped(stop.clone()));
+        tasks.spawn(async move { opener.follow(&peers, until).await });
+        let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
+        tasks.spawn(async move {
+            tokio::select! {
+                error = registrar.run(&joins, &vnodes, &set_current) => drop(set_dropped.send_replace(Some(error))),
+                () = until => {}
+            }
+        });
+        let reconciler = Reconciler::new(host.clone(), stop);
+        tasks.spawn(async move {
+            if current.wait_for(|current| *current).await.is_ok() {
+                reconciler.run(&set_opened).await;
+            }
+        });
+        mnode.start().await;
+        Ok(Self {
+            host,
+            service,
+            endpoint,
+            clock,
+            expects_quorum,
+            opened,
+            dropped,
+            stopping,
+            tasks: Mutex::new(tasks),
+        })
+    }
+
+    /// The components of an engine that serves the whole cluster from this node.
+    #[must_use]
+    pub fn components(&self) -> Components {
+        let Host { peers, vnodes, .. } = &self.host;
+        Components {
+            mnode: Arc::new(ClusterMnode::new(Arc::clone(peers), peers.mnode.clone())),
+            router: Arc::new(ClusterRouter::new(Arc::clone(peers), Arc::clone(vnodes))),
+            cluster: Arc::new(self.host.clone()),
+            dnodes: Some(Arc::new(QueryPeers::new(Arc::clone(peers), Arc::clone(vnodes)))),
+            clock: Arc::clone(&self.clock),
+            storage_memory: Arc::clone(vnodes.memory()),
+            endpoint: self.endpoint.clone(),
+        }
+    }
+
+    /// The gRPC service for peers, and the guard to mount it behind.
+    #[must_use]
+    pub fn peer_service(&self) -> (PeerService, PeerGuard) {
+        let links = &self.host.peers.links;
+        let guard =
+            PeerGuard { secret: links.connector.secret.clone(), cluster: links.cluster, id: links.id };
+        (self.service.clone(), guard)
+    }
+
+    /// This node's replica of the mnode.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`] while it installs a snapshot.
+    pub fn mnode(&self) -> Result<Mnode> {
+        self.host.peers.mnode.get()
+    }
+
+    /// Waits for a short while until this node has current metadata and has opened its replicas. Peers must be able to
+    /// call it by now. The first node of a stopped cluster does not wait.
+    pub async fn settle(&self) {
+        let mut opened = self.opened.clone();
+        let settled = async { drop(opened.wait_for(|opened| *opened).await) };
+        if !self.expects_quorum || timeout(SETTLE_TIMEOUT, settled).await.is_err() {
+            tracing::warn!("this node serves its vgroups once a majority of the mnodes is running");
+        }
+    }
+
+    /// Returns if the cluster has dropped this node.
+    pub async fn dropped(&self) -> Error {
+        let dropped =
+            self.dropped.clone().wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
+        match dropped {
+            Some(error) => error,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Transfers the leadership of every group that has other voters. Peers must still be able to call this node.
+    pub async fn hand_over(&self) {
+        let id = self.host.peers.id();
+        let may_transfer = |status: &raft::Status| status.leader == Some(id) && status.voters.len() > 1;
+        let vnodes = self.host.vnodes.online();
+        let leading = vnodes.iter().filter(|vnode| may_transfer(&vnode.status().borrow()));
+        let vnodes = join_all(leading.map(|vnode| vnode.transfer_leader(None)));
+        let mnode = async {
+            let mnode = self.mnode()?;
+            let leads = may_transfer(&mnode.status().borrow());
+            if leads { mnode.transfer_leader(None).await } else { Ok(()) }
+        };
+        match timeout(HAND_OVER_TIMEOUT, futures::future::join(vnodes, mnode)).await {
+            Ok((vnodes, mnode)) if mnode.is_ok() && vnodes.iter().all(Result::is_ok) => {}
+            _ => tracing::warn!("could not transfer every leadership before stopping"),
+        }
+    }
+
+    /// Stops the mnode replica, then flushes and syncs every vnode.
+    ///
+    /// # Errors
+    /// The first failure. Everything else is still closed.
+    pub async fn close(&self) -> Result<()> {
+        self.stopping.send_replace(true);
+        let mut tasks = std::mem::take(&mut *self.tasks.lock());
+        while tasks.join_next().await.is_some() {}
+        let mnode = match self.host.peers.mnode.replace(None) {
+            Some(mnode) => mnode.close().await,
+            None => Ok(()),
+        };
+        let vnodes = self.host.vnodes.close().await;
+        self.host.peers.network.stop();
+        mnode.and(vnodes)
+    }
+}
+
+fn peer_service(host: &Host, joins: &Arc<JoinService>) -> PeerService {
+    let Host { peers, vnodes, .. } = host;
+    let handlers: [(Service, Arc<dyn PeerHandler>); _] = [
+        (Service::Raft, Arc::<Network>::clone(&peers.network)),
+        (Service::Join, Arc::<JoinService>::clone(joins)),
+        (Service::Host, Arc::new(host.clone())),
+        (Service::Control, Arc::new(ControlService(host.clone()))),
+        (Service::Vnode, Arc::new(VnodeService::new(Arc::clone(vnodes)))),
+        (Service::Mnode, Arc::new(MnodeService::new(Arc::clone(peers), peers.mnode.clone()))),
+    ];
+    PeerService { peers: Arc::clone(peers), handlers: handlers.into() }
+}
+
+/// The directory's identity. A directory without one joins the cluster, or starts one as its first node.
+async fn identify(
+    disk: &dyn Disk,
+    data_dir: &DataDir,
+    connector: &Connector,
+    endpoint: &str,
+    join: &[String],
+) -> Result<Identity> {
+    if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
+        return Ok(identity);
+    }
+    let has_data = data_dir.mnode().exists() || !data_dir.vnodes()?.is_empty();
+    let identity = if join.is_empty() {
+        data_dir.check_mnode()?;
+        check_never_joined(data_dir)?;
+        Identity {
+            cluster: rand::random_range(1..=i64::MAX).cast_unsigned(),
+            dnode: DnodeId::FIRST,
+            peers: [].into(),
+        }
+    } else if has_data {
+        return Err(Error::with(Code::ClusterMismatch, "its data directory holds a database of its own")
+            .hint("join with an empty --data-dir; to grow this database, start it without --join and let the others join it"));
+    } else {
+        let registration = Registration { dnode: None, endpoint: endpoint.to_owned() };
+        let attempt = || async {
+            match register(connector, None, &registration, join.to_vec()).await {
+                Attempt::Registered(registered) => Ok(registered),
+                Attempt::NoLeader { cause: error, .. } | Attempt::Refused(error) => Err(error),
+            }
+        };
+        let Registered { cluster, dnode, mut endpoints, .. } = retrying(attempt).await?;
+        tracing::info!(%dnode, cluster, "joined the cluster");
+        endpoints.remove(&dnode);
+        Identity { cluster, dnode, peers: endpoints }
+    };
+    identity.write(disk, &data_dir.identity()).map(|()| identity)
+}
+
+/// Refuses the metadata of a cluster without its `NODE` file. The directory might be that of any of its nodes.
+fn check_never_joined(data_dir: &DataDir) -> Result<()> {
+    let state =
+        mnode::stored_state(&(Arc::new(wal::StdDisk) as Arc<dyn Disk>), &data_dir.mnode()).ok().flatten();
+    if state.is_some_and(|state| state.cluster_id().is_some()) {
+        return Err(Error::with(Code::Damaged, format_args!("path={} is missing", data_dir.identity().display()))
+            .hint("restore it; or, if the vgroups have other replicas, empty the data directory and start with --join"));
+    }
+    Ok(())
+}
+
+/// Opens the mnode replica. One that is missing or damaged is downloaded if the cluster has other nodes.
+async fn open_metadata(opener: &MnodeOpener, links: &Links, registrar: &Registrar) -> Result<Mnode> {
+    let (data_dir, identity) = (opener.vnodes.data_dir(), links.identity());
+    if identity.peers.is_empty() {
+        data_dir.check_mnode()?;
+        let mnode = opener.open().await?;
+        let metadata = Arc::clone(&mnode.watch_metadata().borrow());
+        if metadata.cluster_id().is_none() {
+            opener.vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
+            mnode.init_cluster(identity.cluster, registrar.endpoint()).await?;
+        }
+        return Ok(mnode);
+    }
+    let mut damage = None;
+    if data_dir.has_mnode_log() {
+        match opener.open().await {
+            Err(error) if error.code() == Code::Damaged => {
+                tracing::error!(%error, "the metadata replica is damaged, restoring it from the leader");
+                damage = Some(error);
+            }
+            opened => return opened,
+        }
+    }
+    let download = || async { opener.download(links, registrar.find_leader().await?, true).await };
+    let staged = retrying(download).await.map_err(|error| match damage {
+        Some(damage) => damage.hint(format!("no other node could supply the metadata: {}", error.message())),
+        None => error,
+    })?;
+    let dir = data_dir.mnode();
+    blocking(move || staged.install(&dir)).await?;
+    opener.open().await
+}
+
+/// Repeats `attempt` for up to [`JOIN_TIMEOUT`] while its errors are temporary.
+async fn retrying<T, F: Future<Output = Result<T>>>(attempt: impl Fn() -> F) -> Result<T> {
+    let (deadline, mut is_first) = (Instant::now() + JOIN_TIMEOUT, true);
+    loop {
+        match attempt().await {
+            Err(error) if error.may_retry() && Instant::now() < deadline => {
+                if std::mem::take(&mut is_first) {
+                    tracing::warn!(%error, "waiting up to {} s for the cluster", JOIN_TIMEOUT.as_secs());
+                }
+                sleep(JOIN_PAUSE).await;
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+impl fmt::Debug for ClusterOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterOptions").field("endpoint", &self.endpoint).finish_non_exhaustive()
+    }
+}

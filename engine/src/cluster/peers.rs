@@ -1,0 +1,231 @@
+//! Calls to other nodes that carry the metadata version, give up on unreachable nodes, and find leaders.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, stream};
+use mnode::Metadata;
+use model::{Code, DnodeId, Error, Result, Version, VgroupId};
+use raft::Network;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::links::{Lane, Links, PeerChannel};
+use super::mnode_slot::MnodeSlot;
+use super::wire::Service;
+use crate::routing::{CatalogCache, MNODE_GROUP};
+
+/// How long a request waits for its group to have a leader.
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(100);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a waiting call asks the failure detector about its peer.
+const LIVENESS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Which failures [`Peers::on_leader`] retries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Retry {
+    /// Only those after which the request is known not to have been applied.
+    IfNotApplied,
+    /// Also [`Code::OutcomeUnknown`]. For reads and idempotent changes.
+    Always,
+}
+
+/// This node's view of the other nodes.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    pub(super) links: Arc<Links>,
+    pub(super) network: Arc<Network>,
+    pub(super) mnode: MnodeSlot,
+    /// Follows the local mnode replica across reopenings.
+    pub(super) metadata: watch::Sender<Arc<Metadata>>,
+}
+
+impl Peers {
+    pub fn id(&self) -> DnodeId {
+        self.links.id
+    }
+
+    pub fn metadata(&self) -> Arc<Metadata> {
+        Arc::clone(&self.metadata.borrow())
+    }
+
+    pub fn catalog_cache(&self) -> CatalogCache {
+        CatalogCache::new(self.metadata.subscribe())
+    }
+
+    pub const fn network(&self) -> &Arc<Network> {
+        &self.network
+    }
+
+    /// Fails with [`Code::Unreachable`] if the request was not sent, and with [`Code::OutcomeUnknown`] if it may have been.
+    pub async fn call(&self, to: DnodeId, service: Service, body: Bytes) -> Result<Bytes> {
+        self.check_reachable(to)?;
+        let connection = self.links.connection(to, Lane::Requests)?;
+        tokio::select! {
+            biased;
+            reply = connection.call(service, self.metadata_version(), body) => reply,
+            error = lost(Arc::clone(&self.network), to) => Err(error),
+        }
+    }
+
+    /// Like [`Self::call`]. The responses end with an error if the peer becomes unreachable.
+    pub async fn stream(
+        &self,
+        to: DnodeId,
+        service: Service,
+        requests: BoxStream<'static, Bytes>,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.check_reachable(to)?;
+        let connection = self.links.connection(to, Lane::Requests)?;
+        let mut lost = Box::pin(lost(Arc::clone(&self.network), to));
+        let responses = tokio::select! {
+            biased;
+            responses = connection.stream(service, self.metadata_version(), requests) => responses?,
+            error = &mut lost => return Err(error),
+        };
+        let guarded = stream::unfold(Some((responses, lost)), |open| async {
+            let (mut responses, mut lost) = open?;
+            tokio::select! {
+                biased;
+                response = responses.next() => Some((response?, Some((responses, lost)))),
+                error = &mut lost => Some((Err(error), None)),
+            }
+        });
+        Ok(guarded.fuse().boxed())
+    }
+
+    /// The connection for query results.
+    pub fn channel(&self, to: DnodeId) -> Result<PeerChannel> {
+        self.check_reachable(to)?;
+        Ok(self.links.connection(to, Lane::Bulk)?.channel)
+    }
+
+    /// Runs `attempt` with the leader of `group`, which may be this node, and retries for [`LEADER_TIMEOUT`] while there
+    /// is none. It does not interrupt an attempt.
+    pub async fn on_leader<T, F: Future<Output = Result<T>>>(
+        &self,
+        group: u32,
+        retry: Retry,
+        mut attempt: impl FnMut(DnodeId) -> F,
+    ) -> Result<T> {
+        let (mut deadline, mut hint, mut pause) = (None, None, RETRY_PAUSE_MIN);
+        let mut unknown_outcome = None;
+        for round in 0_usize.. {
+            let error = match self.candidate(group, hint.take(), round)? {
+                None => Error::not_leader(group, None),
+                Some(dnode) => match attempt(dnode).await {
+                    Err(error) if is_retried(&error, retry) => error,
+                    outcome => return outcome,
+                },
+            };
+            hint = error.leader();
+            if error.code() == Code::OutcomeUnknown {
+                unknown_outcome = Some(error);
+            }
+            if Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + LEADER_TIMEOUT) {
+                break;
+            }
+            if round > 0 || hint.is_none() {
+                sleep(pause).await;
+                pause = (pause * 2).min(RETRY_PAUSE_MAX);
+            }
+        }
+        Err(unknown_outcome.unwrap_or_else(|| Error::not_leader(group, None)))
+    }
+
+    /// The hinted node, else the leader that the heartbeats name, else each replica in turn.
+    fn candidate(&self, group: u32, hint: Option<DnodeId>, round: usize) -> Result<Option<DnodeId>> {
+        let is_reachable = |dnode: &DnodeId| self.network.is_reachable(*dnode);
+        // The heartbeats can be out of date, so every other retry asks a replica.
+        let known = || self.network.leader_of(group).filter(|_| round.is_multiple_of(2));
+        if let Some(leader) = hint.filter(is_reachable).or_else(known) {
+            return Ok(Some(leader));
+        }
+        let mut replicas = self.replicas(group)?;
+        replicas.retain(is_reachable);
+        Ok((round / 2).checked_rem(replicas.len()).and_then(|turn| replicas.get(turn).copied()))
+    }
+
+    /// The nodes that hold, or are about to hold, a replica of `group`.
+    pub fn replicas(&self, group: u32) -> Result<Vec<DnodeId>> {
+        let metadata = self.metadata();
+        if group == MNODE_GROUP {
+            let others = metadata.dnodes().filter(|dnode| dnode.is_mnode && dnode.id != self.id());
+            return Ok([self.id()].into_iter().chain(others.map(|dnode| dnode.id)).collect());
+        }
+        let vgroup = VgroupId(group);
+        match metadata.placement(vgroup) {
+            Some(placement) => {
+                let added =
+                    placement.target.iter().flatten().filter(|dnode| !placement.replicas.contains(dnode));
+                Ok(placement.replicas.iter().chain(added).copied().collect())
+            }
+            None => Err(Error::with(Code::InvalidVgroup, format_args!("vgroup={vgroup}"))),
+        }
+    }
+
+    /// Waits until every reachable node has this node's metadata. A node that takes too long catches up by itself.
+    pub async fn publish_metadata(&self) {
+        let version = self.metadata_version();
+        let wait = |dnode| async move {
+            let reached = match dnode == self.id() {
+                true => self.await_metadata(version).await,
+                false => self.call(dnode, Service::Host, Bytes::new()).await.map(drop),
+            };
+            if let Err(error) = reached {
+                tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
+            }
+        };
+        let dnodes = self.links.identity().peers.into_keys().chain([self.id()]);
+        join_all(dnodes.map(wait)).await;
+    }
+
+    /// Waits until this node's catalog cache has `version`.
+    pub async fn await_metadata(&self, version: Version) -> Result<()> {
+        if self.metadata.borrow().version() >= version {
+            return Ok(());
+        }
+        let mut updates = self.metadata.subscribe();
+        let reached = async { updates.wait_for(|metadata| metadata.version() >= version).await.is_ok() };
+        match timeout(METADATA_TIMEOUT, reached).await {
+            Ok(true) => Ok(()),
+            _ => Err(Error::text(Code::NotLeader, format!("dnode {} is behind on the metadata", self.id()))),
+        }
+    }
+
+    /// What the local mnode replica has applied. The catalog cache follows a moment later.
+    pub fn metadata_version(&self) -> Version {
+        let cached = self.metadata.borrow().version();
+        self.mnode.get().map_or(cached, |mnode| mnode.watch_metadata().borrow().version().max(cached))
+    }
+
+    fn check_reachable(&self, to: DnodeId) -> Result<()> {
+        if self.network.is_reachable(to) {
+            return Ok(());
+        }
+        Err(Error::with(Code::Unreachable, format_args!("dnode={to}")).hint(Code::DnodeOffline.help()))
+    }
+}
+
+fn is_retried(error: &Error, retry: Retry) -> bool {
+    match error.code() {
+        Code::NotLeader | Code::Unreachable => true,
+        Code::OutcomeUnknown | Code::ShuttingDown => retry == Retry::Always,
+        _ => false,
+    }
+}
+
+/// Returns once the failure detector gives up on `peer`.
+async fn lost(network: Arc<Network>, peer: DnodeId) -> Error {
+    loop {
+        sleep(LIVENESS_INTERVAL).await;
+        if !network.is_reachable(peer) {
+            return Error::text(Code::OutcomeUnknown, format!("dnode {peer} stopped answering"));
+        }
+    }
+}

@@ -1,0 +1,380 @@
+//! Makes the replicas on this node match the placement: opens, downloads, rebuilds and deletes them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use mnode::Metadata;
+use model::{Code, DnodeId, Error, Result, VgroupId};
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, MissedTickBehavior};
+use vnode::Vnode;
+
+use super::follow::apply_options;
+use super::host::Host;
+use super::links::Lane;
+use super::peers::Retry;
+use super::snapshot::{self, SnapshotRequest};
+use crate::local::scratch::{Scratch, blocking};
+use crate::local::vnodes::Slot;
+use crate::routing::{ClusterView as _, DnodeReport};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
+const OPENS_MAX: usize = 4;
+const DOWNLOADS_MAX: usize = 2;
+
+/// What the placement says about one vgroup on this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wanted {
+    /// It was dropped, or has moved away.
+    No,
+    /// A move that excludes this node is under way, or the vgroup is being created: open what is there, get nothing.
+    IfPresent,
+    Yes,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Found {
+    Nothing,
+    Directory,
+    Lost,
+    Restoring,
+    Healthy,
+    Behind,
+    Damaged,
+    /// Split, and still holding its rows.
+    Retired,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    /// Opens the directory, or downloads the replica if that is missing or damaged.
+    Open,
+    InstallSnapshot,
+    Rebuild,
+    ReleaseRows,
+    Remove,
+}
+
+const fn action(wanted: Wanted, found: Found) -> Option<Action> {
+    match (wanted, found) {
+        (Wanted::No | Wanted::IfPresent, Found::Nothing) => None,
+        (Wanted::No, _) => Some(Action::Remove),
+        (_, Found::Lost | Found::Healthy) => None,
+        (_, Found::Nothing | Found::Directory | Found::Restoring) => Some(Action::Open),
+        (_, Found::Behind) => Some(Action::InstallSnapshot),
+        (_, Found::Damaged) => Some(Action::Rebuild),
+        (_, Found::Retired) => Some(Action::ReleaseRows),
+    }
+}
+
+/// `None` for a vgroup that this metadata does not know yet.
+fn wanted(metadata: &Metadata, vgroup: VgroupId, dnode: DnodeId) -> Option<Wanted> {
+    let Some(placement) = metadata.placement(vgroup) else {
+        return metadata.was_dropped(vgroup).then_some(Wanted::No);
+    };
+    Some(match (placement.is_hosted_on(dnode), placement.creating, &placement.target) {
+        (true, false, _) => Wanted::Yes,
+        (false, _, None) => Wanted::No,
+        // An abandoned move may have made this node a voter, perhaps the only one.
+        _ => Wanted::IfPresent,
+    })
+}
+
+/// Whether `dnode` may give up its damaged replica: every other one is open, the leader's is healthy, and no damaged one
+/// with a lower id goes first.
+fn may_rebuild(dnode: DnodeId, vgroup: VgroupId, replicas: &[DnodeId], reports: &[DnodeReport]) -> bool {
+    let mut has_source = false;
+    for other in replicas.iter().filter(|other| **other != dnode) {
+        let report = reports.iter().find(|report| report.dnode == *other);
+        let replica =
+            report.and_then(|report| report.replicas.iter().find(|replica| replica.group == vgroup.0));
+        match replica.and_then(|replica| Some((replica.role?, replica.note.is_empty()))) {
+            None => return false,
+            Some((_, false)) if *other < dnode => return false,
+            Some((role, is_healthy)) => has_source |= role == raft::Role::Leader && is_healthy,
+        }
+    }
+    has_source && replicas.len() > 2
+}
+
+/// Start it only when the metadata is known to be current: old options would delete rows by an old KEEP.
+#[derive(Debug)]
+pub(super) struct Reconciler {
+    host: Host,
+    opens: Semaphore,
+    downloads: Semaphore,
+    stopping: watch::Receiver<bool>,
+}
+
+impl Reconciler {
+    pub fn new(host: Host, stopping: watch::Receiver<bool>) -> Self {
+        Self { host, opens: Semaphore::new(OPENS_MAX), downloads: Semaphore::new(DOWNLOADS_MAX), stopping }
+    }
+
+    /// Sets `opened` once every directory on disk has been tried. Returns when the node stops and no job is running.
+    pub async fn run(&self, opened: &watch::Sender<bool>) {
+        let mut updates = self.host.peers.metadata.subscribe();
+        let mut ticks = tokio::time::interval(INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut jobs, mut running, mut released) =
+            (FuturesUnordered::new(), BTreeSet::new(), BTreeSet::new());
+        let mut failures: BTreeMap<VgroupId, (Duration, Instant)> = BTreeMap::new();
+        loop {
+            tokio::select! {
+                biased;
+                () = self.stopped() => break,
+                Some((vgroup, action, outcome)) = jobs.next() => {
+                    running.remove(&vgroup);
+                    let pause = failures.remove(&vgroup).map_or(INTERVAL, |(pause, _)| (pause * 2).min(RETRY_PAUSE_MAX));
+                    match outcome {
+                        Ok(()) if action == Action::ReleaseRows => drop(released.insert(vgroup)),
+                        Ok(()) => drop(released.remove(&vgroup)),
+                        Err::<_, Error>(error) => {
+                            tracing::warn!(%vgroup, ?action, %error, "cannot update a replica, retrying");
+                            // A missing leader is cheap to wait for.
+                            let pause = if error.code() == Code::NotLeader { INTERVAL } else { pause };
+                            failures.insert(vgroup, (pause, Instant::now() + pause));
+                        }
+                    }
+                    if !jobs.is_empty() {
+                        continue;
+                    }
+                }
+                _ = updates.changed() => {}
+                _ = ticks.tick() => drop(self.host.report()),
+            }
+            let (plan, is_opening) = self.plan(&released);
+            for (vgroup, action) in plan {
+                let is_due = failures.get(&vgroup).is_none_or(|(_, due)| *due <= Instant::now());
+                if (is_due || action == Action::Remove) && running.insert(vgroup) {
+                    jobs.push(async move { (vgroup, action, self.perform(vgroup, action).await) });
+                }
+            }
+            if !is_opening {
+                opened.send_if_modified(|opened| !std::mem::replace(opened, true));
+            }
+        }
+        jobs.count().await;
+    }
+
+    async fn stopped(&self) {
+        let _ = self.stopping.clone().wait_for(|stopping| *stopping).await;
+    }
+
+    /// The actions, and whether a directory is still unopened.
+    fn plan(&self, released: &BTreeSet<VgroupId>) -> (Vec<(VgroupId, Action)>, bool) {
+        let Host { peers, vnodes, .. } = &self.host;
+        // Listed before the metadata is read, which knows a vgroup before its directory exists.
+        let directories = vnodes.data_dir().vnodes().unwrap_or_default();
+        let (slots, metadata) = (vnodes.slots(), peers.metadata());
+        let mut found =
+            BTreeMap::from_iter(metadata.placements().map(|(vgroup, _)| (vgroup, Found::Nothing)));
+        found.extend(directories.into_iter().map(|vgroup| (vgroup, Found::Directory)));
+        for (vgroup, slot) in slots {
+            let placement = metadata.placement(vgroup);
+            let has_peers = placement.as_ref().is_some_and(|placement| placement.replicas.len() > 1);
+            let is_retired = placement.is_some_and(|placement| placement.database.is_retired(vgroup));
+            let state = match slot {
+                Slot::Lost(_) => Found::Lost,
+                Slot::Restoring(_) => Found::Restoring,
+                Slot::Online(client) if client.0.status().borrow().needs_snapshot => Found::Behind,
+                Slot::Online(client) if has_peers && client.0.damage().is_some() => Found::Damaged,
+                Slot::Online(client)
+                    if is_retired && !released.contains(&vgroup) && client.0.sealed_at().is_some() =>
+                {
+                    Found::Retired
+                }
+                Slot::Online(_) => Found::Healthy,
+            };
+            found.insert(vgroup, state);
+        }
+        let (mut plan, mut is_opening) = (Vec::new(), false);
+        for (vgroup, found) in found {
+            if let Some(action) =
+                wanted(&metadata, vgroup, peers.id()).and_then(|wanted| action(wanted, found))
+            {
+                is_opening |= found == Found::Directory && action == Action::Open;
+                plan.push((vgroup, action));
+            }
+        }
+        (plan, is_opening)
+    }
+
+    async fn perform(&self, vgroup: VgroupId, action: Action) -> Result<()> {
+        let _changing = self.host.vnodes.lock(vgroup).await;
+        match action {
+            Action::Open if self.host.vnodes.get(vgroup).is_ok() => Ok(()),
+            Action::Open => self.open_or_restore(vgroup).await,
+            Action::InstallSnapshot => self.install_snapshot(vgroup).await,
+            Action::Rebuild => self.rebuild(vgroup).await,
+            Action::ReleaseRows => self.host.vnodes.get(vgroup)?.release_rows().await,
+            Action::Remove => self.remove(vgroup).await,
+        }
+    }
+
+    async fn open(&self, vgroup: VgroupId) -> Result<()> {
+        let Host { peers, vnodes, .. } = &self.host;
+        let _permit = self.opens.acquire().await.map_err(Error::internal)?;
+        let metadata = peers.metadata();
+        let Some(placement) = metadata.placement(vgroup).filter(|_| !*self.stopping.borrow()) else {
+            return Ok(());
+        };
+        let vnode = vnodes.reopen(&placement.database, vgroup).await?;
+        if placement.replicas == [peers.id()] && !placement.creating && vnode.serving_term().is_ok() {
+            self.catch_up(&vnode).await;
+        }
+        vnodes.publish(Arc::clone(&vnode));
+        apply_options(&peers.metadata(), &vnode);
+        Ok(())
+    }
+
+    async fn catch_up(&self, vnode: &Vnode) {
+        let Ok(mnode) = self.host.peers.mnode.get() else { return };
+        if let Ok(database) = mnode.catalog().database(&vnode.database().name) {
+            self.host.vnodes.catch_up(&mnode, database, vnode).await;
+        }
+    }
+
+    async fn open_or_restore(&self, vgroup: VgroupId) -> Result<()> {
+        let Host { peers, vnodes, .. } = &self.host;
+        let error = match vnodes.slot(vgroup) {
+            // Its directory might open, but it is the one that was given up.
+            Some(Slot::Restoring(reason)) if reason.code() == Code::Damaged => reason,
+            _ if !vnodes.data_dir().vnode(vgroup).exists() => {
+                Error::text(Code::Damaged, "the replica is not on this node")
+            }
+            _ => match self.open(vgroup).await {
+                Ok(()) => return Ok(()),
+                Err(error) => error,
+            },
+        };
+        if peers.replicas(vgroup.0)? == [peers.id()] {
+            vnodes.set_lost(vgroup, vnodes.data_dir().check_vnode(vgroup).err().unwrap_or(error));
+            return Ok(());
+        }
+        vnodes.discard(vgroup, Some(error.clone())).await;
+        if error.code() != Code::Damaged {
+            return Err(error);
+        }
+        tracing::info!(%vgroup, reason = error.message(), "restoring a replica from its leader");
+        let staged = self.download(vgroup, true).await?;
+        let dir = vnodes.data_dir().vnode(vgroup);
+        blocking(move || staged.install(&dir)).await?;
+        self.reopen(vgroup).await
+    }
+
+    /// After a failure the next round tries the directory again before it downloads.
+    async fn reopen(&self, vgroup: VgroupId) -> Result<()> {
+        self.host.vnodes.discard(vgroup, Some(Error::text(Code::NotLeader, "opening a snapshot"))).await;
+        self.open(vgroup).await?;
+        metrics::counter!("tidemark_snapshots_installed_total").increment(1);
+        tracing::info!(%vgroup, "installed a snapshot");
+        Ok(())
+    }
+
+    /// The replica stays open during the download, because the leader may need it for a quorum.
+    async fn install_snapshot(&self, vgroup: VgroupId) -> Result<()> {
+        let vnodes = &self.host.vnodes;
+        let staged = self.download(vgroup, false).await?;
+        vnodes.discard(vgroup, Some(Error::text(Code::NotLeader, "installing a snapshot"))).await;
+        let (disk, dir) = (Arc::clone(vnodes.disk()), vnodes.data_dir().vnode(vgroup));
+        blocking(move || match raft::adopt_snapshot(&disk, staged.path(), &dir)? {
+            true => staged.install(&dir),
+            false => Ok(()),
+        })
+        .await?;
+        self.reopen(vgroup).await
+    }
+
+    /// Gives up an open replica that has found damage, once the others can do without it.
+    async fn rebuild(&self, vgroup: VgroupId) -> Result<()> {
+        let Host { peers, vnodes, .. } = &self.host;
+        let vnode = vnodes.get(vgroup)?;
+        let Some(damage) = vnode.damage() else { return Ok(()) };
+        if vnode.serving_term().is_ok() {
+            vnode.transfer_leader(None).await?;
+        }
+        if !may_rebuild(peers.id(), vgroup, &peers.replicas(vgroup.0)?, &self.host.reports().await) {
+            return Err(
+                damage.hint("the replica is rebuilt when the other two are online and the leader is healthy")
+            );
+        }
+        tracing::error!(%vgroup, error = %damage, "replica is damaged");
+        vnodes.discard(vgroup, Some(Error::relayed(Code::Damaged, damage.message()))).await;
+        self.open_or_restore(vgroup).await
+    }
+
+    /// Downloads the leader's directory, and checks it so that damage does not spread.
+    async fn download(&self, vgroup: VgroupId, lost_state: bool) -> Result<Scratch> {
+        let Host { peers, vnodes, .. } = &self.host;
+        let attempt = |leader| async move {
+            if leader == peers.id() {
+                return Err(Error::not_leader(vgroup.0, None));
+            }
+            let _permit = self.downloads.acquire().await.map_err(Error::internal)?;
+            let (connection, request) = (
+                peers.links.connection(leader, Lane::Bulk)?,
+                SnapshotRequest { group: vgroup.0, lost_state },
+            );
+            snapshot::download(connection, request, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
+        };
+        let staged = tokio::select! {
+            staged = peers.on_leader(vgroup.0, Retry::Always, attempt) => staged?,
+            () = self.stopped() => return Err(Error::of(Code::ShuttingDown)),
+        };
+        let disk = Arc::clone(vnodes.disk());
+        blocking(move || match vnode::verify_files(&disk, staged.path())?.into_iter().find_map(|file| file.fault) {
+            Some(fault) => Err(fault.hint("the leader's copy is damaged; BALANCE VGROUP LEADER or a restart of its node picks another")),
+            None => Ok(staged),
+        })
+        .await
+    }
+
+    async fn remove(&self, vgroup: VgroupId) -> Result<()> {
+        let Host { peers, vnodes, .. } = &self.host;
+        if wanted(&peers.metadata(), vgroup, peers.id()) != Some(Wanted::No) {
+            return Ok(());
+        }
+        vnodes.discard(vgroup, None).await;
+        let (trash, dir) = (vnodes.scratch()?, vnodes.data_dir().vnode(vgroup));
+        blocking(move || trash.take(&dir)).await?;
+        tracing::info!(%vgroup, "removed a replica");
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::Role::{Follower, Leader};
+
+    use super::*;
+    use crate::routing::ReplicaReport;
+
+    #[test]
+    fn a_damaged_replica_is_given_up_only_while_the_others_can_replace_it() {
+        let check = |others: &[(u32, Option<raft::Role>, &str)]| {
+            let report = |&(dnode, role, note): &(u32, _, &str)| DnodeReport {
+                dnode: DnodeId(dnode),
+                started_ns: 0,
+                replicas: vec![ReplicaReport { group: 5, role, note: note.into(), ..Default::default() }],
+            };
+            may_rebuild(
+                DnodeId(2),
+                VgroupId(5),
+                &[1, 2, 3].map(DnodeId),
+                &Vec::from_iter(others.iter().map(report)),
+            )
+        };
+        assert!(check(&[(1, Some(Leader), ""), (3, Some(Follower), "")]));
+        assert!(check(&[(1, Some(Leader), ""), (3, Some(Follower), "damaged")]), "the lower id goes first");
+        assert!(!check(&[(1, Some(Follower), "damaged"), (3, Some(Leader), "")]));
+        assert!(!check(&[(1, Some(Follower), ""), (3, Some(Leader), "damaged")]));
+        assert!(!check(&[(1, Some(Leader), ""), (3, None, "restoring")]));
+        assert!(!check(&[(1, Some(Leader), "")]));
+        assert!(!check(&[(1, Some(Follower), ""), (3, Some(Follower), "")]));
+    }
+}

@@ -1,0 +1,50 @@
+//! What peers send each other.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use model::{Code, DnodeId, Error, Result};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Raise it when a message between peers changes. Nodes with different versions refuse each other.
+pub(super) const PROTOCOL_VERSION: u32 = 1;
+
+/// The receiver of a peer call. The numbers are on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Service {
+    Join = 1,
+    Raft = 2,
+    Host = 3,
+    Control = 4,
+    Vnode = 5,
+    Mnode = 6,
+}
+
+/// The callee's side of a [`Service`]. A call's future is dropped when the caller goes away.
+#[async_trait]
+pub(crate) trait PeerHandler: Send + Sync {
+    async fn call(&self, from: DnodeId, body: Bytes) -> Result<Bytes>;
+
+    async fn stream(
+        &self,
+        _from: DnodeId,
+        _requests: BoxStream<'static, Result<Bytes>>,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
+        Err(malformed("the service has no streams"))
+    }
+}
+
+pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Bytes> {
+    let encoded = postcard::to_stdvec(value);
+    encoded.map(Bytes::from).map_err(|e| Error::internal("cannot encode a peer message").caused_by(e))
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    postcard::from_bytes(bytes).map_err(malformed)
+}
+
+pub(crate) fn malformed(cause: impl std::fmt::Display) -> Error {
+    Error::with(Code::BadRequest, format_args!("peer message: {cause}"))
+        .hint("run the same release on every node")
+}

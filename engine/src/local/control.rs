@@ -1,0 +1,201 @@
+//! Carries out the mnode's orders on the vnodes of this node.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use mnode::{Database, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
+use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, VgroupId};
+use vnode::Vnode;
+use wal::{Disk, Watermark};
+
+use super::convert::{schema_change, topic_definition};
+use super::scratch::blocking;
+use super::vnodes::Vnodes;
+
+impl Vnodes {
+    /// Repeats the catalog's super tables, topics and owners to a vnode that is its vgroup's only replica. It misses them
+    /// if it was offline at the time or its WAL was repaired. One that cannot write now is told at the next start.
+    pub(crate) async fn catch_up(&self, mnode: &Mnode, database: &Database, vnode: &Vnode) {
+        let catch_up = async {
+            for stable in database.stables.values().filter(|_| vnode.sealed_at().is_none()) {
+                vnode.restore_stable(stable).await?;
+            }
+            for topic in mnode.catalog().topics_of(database.info.id) {
+                vnode.apply_topic(vnode::TopicDdl::Create(topic_definition(topic))).await?;
+            }
+            for owner in mnode.owners_of(vnode.vgroup()) {
+                vnode.set_owner(owner_change(&owner)).await?;
+            }
+            Ok::<_, Error>(())
+        };
+        if let Err(error) = catch_up.await {
+            tracing::warn!(vgroup = %vnode.vgroup(), %error, "vgroup could not catch up with the catalog");
+        }
+    }
+
+    /// The vnode, or `None` if the vgroup is [lost](Self::is_lost). That must not make anything undroppable.
+    fn get_unless_lost(&self, vgroup: VgroupId) -> Result<Option<Arc<Vnode>>> {
+        if self.is_lost(vgroup) { Ok(None) } else { self.get(vgroup).map(Some) }
+    }
+}
+
+#[async_trait]
+impl VnodeControl for Vnodes {
+    async fn ready(&self, vgroup: VgroupId) -> Result<()> {
+        self.get(vgroup)?.read_barrier().await
+    }
+
+    fn applied(&self, vgroup: VgroupId) -> Option<Arc<Watermark>> {
+        self.get(vgroup).ok().map(|vnode| vnode.applied())
+    }
+
+    fn is_online(&self, dnode: DnodeId) -> bool {
+        dnode == self.dnode()
+    }
+
+    async fn leader(&self, vgroup: VgroupId) -> Option<DnodeId> {
+        self.get(vgroup).ok()?.status().borrow().leader
+    }
+
+    async fn transfer_leader(&self, vgroup: VgroupId, to: DnodeId) -> Result<()> {
+        let vnode = self.get(vgroup)?;
+        if to == self.dnode() {
+            vnode.serving_term().map(drop)
+        } else {
+            vnode.transfer_leader(Some(to)).await
+        }
+    }
+
+    async fn set_replicas(&self, vgroup: VgroupId, target: &[DnodeId]) -> Result<()> {
+        self.get(vgroup)?.set_members(target, &[]).await
+    }
+
+    async fn create_vnode(
+        &self,
+        database: &Arc<DatabaseInfo>,
+        vgroup: VgroupId,
+        replicas: &[DnodeId],
+    ) -> Result<()> {
+        let _changing = self.lock(vgroup).await;
+        if self.get(vgroup).is_ok() {
+            return Ok(());
+        }
+        let has_log = self.data_dir().check_vnode(vgroup).is_ok();
+        match self.open(database, vgroup, replicas).await {
+            Ok(vnode) => self.publish(vnode),
+            // The mnode may only have lost the record that finished this statement. Its undo would delete the rows.
+            Err(error) if has_log && replicas.len() == 1 => self.set_lost(vgroup, error),
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    async fn alter_vnode(&self, database: &Arc<DatabaseInfo>, vgroup: VgroupId) -> Result<()> {
+        // A lost one gets the catalog's options when it is next opened.
+        let Some(vnode) = self.get_unless_lost(vgroup)? else { return Ok(()) };
+        vnode.alter(Arc::clone(database));
+        if database.is_retired(vgroup) { vnode.release_rows().await } else { Ok(()) }
+    }
+
+    async fn drop_vnode(&self, vgroup: VgroupId) -> Result<()> {
+        let _changing = self.lock(vgroup).await;
+        self.discard(vgroup, None).await;
+        let (disk, path) = (Arc::clone(self.disk()), self.data_dir().vnode(vgroup));
+        blocking(move || remove_folder(&*disk, &path)).await
+    }
+
+    async fn split_vnode(
+        &self,
+        database_after: &Arc<DatabaseInfo>,
+        parent: VgroupId,
+        children: [VgroupId; 2],
+        replicas: &[DnodeId],
+    ) -> Result<()> {
+        let parent = self.get(parent)?;
+        parent.seal().await?;
+        self.fork(&parent, database_after, children, replicas).await
+    }
+
+    async fn is_drained(&self, vgroup: VgroupId) -> Result<bool> {
+        let vnode = self.get(vgroup)?;
+        vnode.read_barrier().await?;
+        Ok(vnode.is_drained())
+    }
+
+    async fn has_backlog(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<bool> {
+        let vnode = self.get(vgroup)?;
+        vnode.read_barrier().await?;
+        Ok(vnode.has_backlog(topic, group))
+    }
+
+    async fn apply_stable(&self, vgroup: VgroupId, ddl: &StableDdl, origin: Origin) -> Result<()> {
+        let ddl = match ddl {
+            StableDdl::Create(stable) => vnode::StableDdl::Create((**stable).clone()),
+            StableDdl::Alter { stable, change } => vnode::StableDdl::Alter {
+                stable: (**stable).clone(),
+                change: schema_change(change, &stable.schema),
+            },
+            StableDdl::Drop { .. } if self.is_lost(vgroup) => return Ok(()),
+            StableDdl::Drop { uid, .. } => vnode::StableDdl::Drop { uid: *uid },
+        };
+        self.get(vgroup)?.apply_stable(ddl, origin).await.map(drop)
+    }
+
+    async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
+        let ddl = match ddl {
+            // `catch_up` creates the topic when the vnode is next opened.
+            TopicDdl::Create(_) | TopicDdl::Drop(_) if self.is_lost(vgroup) => return Ok(()),
+            TopicDdl::Create(topic) => vnode::TopicDdl::Create(topic_definition(topic)),
+            TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(topic_definition(topic)),
+            TopicDdl::Drop(id) => vnode::TopicDdl::Drop(*id),
+        };
+        self.get(vgroup)?.apply_topic(ddl).await.map(drop)
+    }
+
+    async fn drop_group(&self, vgroup: VgroupId, topic: TopicId, group: &str) -> Result<()> {
+        let Some(vnode) = self.get_unless_lost(vgroup)? else { return Ok(()) };
+        vnode.drop_group(topic, group).await.map(drop)
+    }
+
+    async fn set_owner(&self, vgroup: VgroupId, change: &OwnerChange) -> Result<()> {
+        self.get(vgroup)?.set_owner(owner_change(change)).await.map(drop)
+    }
+}
+
+fn owner_change(change: &OwnerChange) -> vnode::OwnerChange {
+    let OwnerChange { topic, group, epoch, owner } = change.clone();
+    vnode::OwnerChange { topic, group, epoch, owner }
+}
+
+/// Removes a vgroup's folder durably. If a power loss brought it back after the mnode has forgotten the vgroup, the next
+/// start would be refused.
+fn remove_folder(disk: &dyn Disk, path: &Path) -> Result<()> {
+    let sync_parent = |()| path.parent().map_or(Ok(()), |parent| disk.sync_dir(parent));
+    match disk.remove_dir_all(path).and_then(sync_parent) {
+        Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
+            let text = format!("cannot remove a vgroup's folder: path={} cause={e}", path.display());
+            Err(Error::text(Code::Io, text).caused_by(e))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wal::sim::{Op, SimDisk, SimFault};
+
+    use super::*;
+
+    #[test]
+    fn a_vgroup_is_not_dropped_until_its_parent_directory_is_synced() {
+        let (disk, path) = (SimDisk::new(), Path::new("/data/vnode/2"));
+        disk.create_dir_all(path).unwrap();
+        // The second round is the mnode's retry, which finds the folder gone.
+        for _ in 0..2 {
+            disk.fail_nth(Op::SyncDir, 0, SimFault::Errno(5));
+            assert_eq!(remove_folder(&disk, path).unwrap_err().code(), Code::Io);
+        }
+        remove_folder(&disk, path).unwrap();
+    }
+}

@@ -1,0 +1,99 @@
+//! Describes the replicas of this node, for SHOW VNODES and SHOW MNODES.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use mnode::Mnode;
+use model::{Clock, DnodeId, VgroupId};
+use parking_lot::Mutex;
+use raft::Role;
+
+use super::vnodes::{Slot, Vnodes};
+use crate::routing::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
+
+#[derive(Debug)]
+pub(crate) struct Reporter {
+    vnodes: Arc<Vnodes>,
+    clock: Arc<dyn Clock>,
+    started_ns: i64,
+    /// The role of each group at the last report, and when it was first seen.
+    roles: Mutex<BTreeMap<u32, (Option<Role>, i64)>>,
+}
+
+impl Reporter {
+    pub fn new(vnodes: Arc<Vnodes>, clock: Arc<dyn Clock>) -> Self {
+        Self { vnodes, started_ns: clock.now_ns(), clock, roles: Mutex::default() }
+    }
+
+    /// Role times are as precise as this is called often.
+    pub fn report(&self, mnode: Option<&Mnode>) -> DnodeReport {
+        let mut replicas = vec![mnode_report(mnode)];
+        replicas.extend(self.vnodes.slots().into_iter().map(|(vgroup, slot)| vnode_report(vgroup, &slot)));
+        let (now_ns, mut roles) = (self.clock.now_ns(), self.roles.lock());
+        for replica in &mut replicas {
+            let seen = roles.get(&replica.group).filter(|(role, _)| *role == replica.role);
+            replica.role_since_ns = seen.map_or(now_ns, |(_, since_ns)| *since_ns);
+        }
+        *roles =
+            replicas.iter().map(|replica| (replica.group, (replica.role, replica.role_since_ns))).collect();
+        DnodeReport { dnode: self.vnodes.dnode(), started_ns: self.started_ns, replicas }
+    }
+}
+
+fn mnode_report(mnode: Option<&Mnode>) -> ReplicaReport {
+    let offline = ReplicaReport { group: MNODE_GROUP, ..ReplicaReport::default() };
+    let Some(mnode) = mnode else { return ReplicaReport { note: "installing a snapshot".into(), ..offline } };
+    let raft::Positions { applied, committed, appended, .. } = mnode.positions();
+    ReplicaReport { role: Some(mnode.status().borrow().role), applied, committed, appended, ..offline }
+}
+
+fn vnode_report(vgroup: VgroupId, slot: &Slot) -> ReplicaReport {
+    let offline = ReplicaReport { group: vgroup.0, ..ReplicaReport::default() };
+    match slot {
+        Slot::Lost(error) => ReplicaReport { note: error.to_string(), ..offline },
+        Slot::Restoring(reason) => {
+            ReplicaReport { note: format!("restoring: {}", reason.message()), ..offline }
+        }
+        Slot::Online(client) => {
+            let (vnode, positions) = (&client.0, client.0.positions());
+            ReplicaReport {
+                role: Some(vnode.status().borrow().role),
+                applied: positions.applied,
+                committed: positions.committed,
+                appended: positions.appended,
+                note: vnode.damage().map(|damage| damage.to_string()).unwrap_or_default(),
+                ..offline
+            }
+        }
+    }
+}
+
+/// The view of a node without a cluster.
+#[derive(Debug)]
+pub(super) struct SingleNode {
+    pub reporter: Reporter,
+    pub mnode: Mnode,
+}
+
+#[async_trait]
+impl ClusterView for SingleNode {
+    fn id(&self) -> DnodeId {
+        DnodeId::FIRST
+    }
+
+    fn is_online(&self, dnode: DnodeId) -> bool {
+        dnode == DnodeId::FIRST
+    }
+
+    fn leader(&self, group: u32) -> Option<DnodeId> {
+        (group == MNODE_GROUP || self.reporter.vnodes.get(VgroupId(group)).is_ok()).then_some(DnodeId::FIRST)
+    }
+
+    async fn reports(&self) -> Vec<DnodeReport> {
+        let mut report = self.reporter.report(Some(&self.mnode));
+        // Roles never change.
+        report.replicas.iter_mut().for_each(|replica| replica.role_since_ns = report.started_ns);
+        vec![report]
+    }
+}

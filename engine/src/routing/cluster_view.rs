@@ -1,0 +1,56 @@
+//! What this node knows about the nodes of its cluster.
+
+use std::fmt;
+
+use async_trait::async_trait;
+use model::{DnodeId, Version};
+use serde::{Deserialize, Serialize};
+
+/// The Raft group of the mnode. Vgroups are 2 and up.
+pub const MNODE_GROUP: u32 = 1;
+
+/// Liveness, leaders and replica positions. A node without a cluster is dnode 1 and leads everything.
+#[async_trait]
+pub trait ClusterView: fmt::Debug + Send + Sync {
+    /// This node.
+    fn id(&self) -> DnodeId;
+
+    /// Whether `dnode` answers this node's heartbeats. Does no I/O.
+    fn is_online(&self, dnode: DnodeId) -> bool;
+
+    /// The leader of a Raft group: 1 for the mnode, else a vgroup's id. Does no I/O.
+    fn leader(&self, group: u32) -> Option<DnodeId>;
+
+    /// The reports of the nodes that answer within two seconds, in id order.
+    async fn reports(&self) -> Vec<DnodeReport>;
+}
+
+/// What a node says about itself.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DnodeReport {
+    /// The node.
+    pub dnode: DnodeId,
+    /// When its process started, in nanoseconds since the epoch.
+    pub started_ns: i64,
+    /// Its replicas, in group order.
+    pub replicas: Vec<ReplicaReport>,
+}
+
+/// The state of one replica.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    /// 1 for the mnode, else a vgroup's id.
+    pub group: u32,
+    /// `None` while the replica is offline or being restored.
+    pub role: Option<raft::Role>,
+    /// When it took this role, in nanoseconds since the epoch.
+    pub role_since_ns: i64,
+    /// The last applied record.
+    pub applied: Version,
+    /// The last record that it knows to be committed.
+    pub committed: Version,
+    /// The last record in its WAL.
+    pub appended: Version,
+    /// Why it is offline, or the damage that it has found. Empty if it is healthy.
+    pub note: String,
+}
