@@ -2,16 +2,19 @@
 
 use mnode::ROOT;
 use model::{Result, VgroupId};
+use tokio::time::timeout;
 
 use crate::engine::Engine;
 use crate::session::Session;
+use crate::system::STATUS_TIMEOUT;
 
-/// Totals over all databases, and the lag of consumer groups.
+/// Totals over the vgroups that this node leads, and the lag of consumer groups in them. The sum over all nodes counts
+/// each vgroup once.
 #[derive(Debug, Default)]
 pub struct Statistics {
     /// Vgroups that serve requests.
     pub vgroups_online: u64,
-    /// Vgroups that do not. The other totals omit them.
+    /// Vgroups with a replica on this node that do not. The other totals omit them.
     pub vgroups_offline: u64,
     /// Child and normal tables.
     pub tables: u64,
@@ -42,33 +45,55 @@ impl Engine {
     /// Collects the statistics. With a session, the lags are limited to the topics that its user may see.
     ///
     /// # Errors
-    /// If the mnode is unavailable.
+    /// If the mnode of a single node is unavailable. In a cluster, the lags are then left out.
     pub async fn statistics(&self, session: Option<&Session>) -> Result<Statistics> {
         let mut totals = Statistics::default();
-        let catalog = self.cache.catalog();
-        let vgroups = Vec::from_iter(catalog.databases().flat_map(|database| database.info.vgroups.clone()));
-        for status in self.statuses(&vgroups).await {
+        let (metadata, this) = (self.cache.metadata(), self.cluster.id());
+        let (mut led, mut retired) = (Vec::new(), Vec::new());
+        for (vgroup, placement) in metadata.placements() {
+            if placement.creating || !placement.is_hosted_on(this) {
+                continue;
+            }
+            if !self.is_available(vgroup) {
+                totals.vgroups_offline += 1;
+            } else if self.cluster.leader(vgroup.0) == Some(this) {
+                led.push(vgroup);
+                retired.push(placement.database.is_retired(vgroup));
+            }
+        }
+        for (status, is_retired) in self.statuses(&led).await.into_iter().zip(retired) {
             let Ok(status) = status else {
                 totals.vgroups_offline += 1;
                 continue;
             };
             totals.vgroups_online += 1;
-            totals.tables += status.counts.tables as u64;
+            totals.tables += if is_retired { 0 } else { status.counts.tables as u64 };
             totals.wal_bytes += status.counts.wal_bytes;
             totals.data_files += status.counts.files as u64;
             totals.data_file_bytes += status.counts.file_bytes;
         }
         let user = session.map_or(ROOT, |session| &session.user);
-        for (row, progress) in self.with_progress(self.mnode.subscriptions(user).await?).await {
-            if let Some(versions) = progress.and_then(|progress| progress.lag) {
-                totals.lags.push(ConsumerLag {
-                    topic: row.topic,
-                    group: row.group,
-                    vgroup: row.vgroup,
-                    versions,
-                });
-            }
+        if !self.is_clustered() {
+            totals.lags = self.lags(user, &led).await?;
+        } else if !led.is_empty() && self.is_mnode_available() {
+            let lags = timeout(STATUS_TIMEOUT, self.lags(user, &led)).await;
+            totals.lags = lags.ok().and_then(Result::ok).unwrap_or_default();
         }
         Ok(totals)
+    }
+
+    /// `vgroups` is sorted.
+    async fn lags(&self, user: &str, vgroups: &[VgroupId]) -> Result<Vec<ConsumerLag>> {
+        let mut rows = self.mnode.subscriptions(user).await?;
+        rows.retain(|row| vgroups.binary_search(&row.vgroup).is_ok());
+        let lags = self.with_progress(rows).await.into_iter().filter_map(|(row, progress)| {
+            Some(ConsumerLag {
+                topic: row.topic,
+                group: row.group,
+                vgroup: row.vgroup,
+                versions: progress?.lag?,
+            })
+        });
+        Ok(lags.collect())
     }
 }

@@ -209,7 +209,7 @@ impl Engine {
     async fn backlogs(&self, database: &DatabaseInfo) -> BTreeMap<Subscription, Backlog> {
         let mut backlogs: BTreeMap<Subscription, Backlog> = BTreeMap::new();
         let mut rows = self.mnode.subscriptions(ROOT).await.unwrap_or_default();
-        rows.retain(|row| database.vgroups.contains(&row.vgroup));
+        rows.retain(|row| database.vgroups.contains(&row.vgroup) || database.is_retired(row.vgroup));
         for (row, progress) in self.with_progress(rows).await {
             let Some(progress) = progress else { continue };
             let backlog = backlogs.entry((row.topic, row.group)).or_default();

@@ -1,5 +1,6 @@
 //! Parses one SQL statement and dispatches it.
 
+mod cluster;
 mod delete;
 mod describe;
 mod impact;
@@ -76,6 +77,7 @@ impl Engine {
             Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,
             Statement::Compact(compact) => self.compact(session, cx, &compact),
             Statement::KillCompact(id) => self.kill_compact(session, id),
+            Statement::Cluster(statement) => self.change_cluster(session, statement).await,
             Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
             // No cache can make a query see stale data, so there is nothing to reset.
             Statement::ResetQueryCache => Ok(Outcome::Done),

@@ -27,10 +27,14 @@ impl Availability {
 }
 
 impl Engine {
-    /// Never `Down`, because the server is answering.
+    /// `Down` without an mnode leader, and `Partial` while a dnode or a vgroup is offline.
     pub(super) fn show_cluster_alive(&self) -> Result<Outcome> {
-        let is_whole =
-            self.cache.catalog().databases().all(|database| self.count_offline(&database.info.vgroups) == 0);
+        if !self.is_mnode_available() {
+            return Availability::Down.into_outcome();
+        }
+        let metadata = self.cache.metadata();
+        let is_whole = metadata.dnodes().all(|dnode| self.cluster.is_online(dnode.id))
+            && metadata.catalog().databases().all(|database| self.count_offline(&database.info.vgroups) == 0);
         if is_whole { Availability::Up } else { Availability::Partial }.into_outcome()
     }
 
@@ -49,14 +53,14 @@ impl Engine {
     }
 
     fn count_offline(&self, vgroups: &[VgroupId]) -> usize {
-        vgroups.iter().filter(|&&vgroup| self.vnode(vgroup).is_err()).count()
+        vgroups.iter().filter(|&&vgroup| !self.is_available(vgroup)).count()
     }
 
     /// The size before compression is not tracked, so there is no ratio.
     pub(super) async fn show_disk_info(&self, session: &Session, database: &str) -> Result<Outcome> {
         self.require_read_or_write(session, database)?;
         let mut bytes = 0;
-        for status in self.statuses(&self.cache.catalog().database(database)?.info.vgroups).await {
+        for status in self.statuses(&self.cache.catalog().database(database)?.info.log_vgroups()).await {
             let counts = status?.counts;
             bytes += counts.wal_bytes + counts.file_bytes;
         }

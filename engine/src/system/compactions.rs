@@ -59,7 +59,7 @@ impl Engine {
                 table.push([
                     (*id).into(),
                     part.vgroup.0.into(),
-                    1_u8.into(),
+                    self.cluster.leader(part.vgroup.0).unwrap_or(self.cluster.id()).0.into(),
                     buckets_total.into(),
                     buckets.into(),
                     Cell::Time(run.start_ns),

@@ -1,13 +1,11 @@
-//! `ins_databases` and `ins_vgroups`.
+//! `ins_databases`.
 
 use futures::future::join_all;
-use mnode::Access;
-use model::{Code, Result, VgroupId, minutes_text};
+use model::{Result, minutes_text};
 
 use super::names::table_names;
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
-use crate::routing::VnodeStatus;
 use crate::session::Session;
 
 impl Engine {
@@ -51,9 +49,10 @@ impl Engine {
                 ("status", "ready".into()),
             ]);
         }
-        for database in self.visible_databases(session, |_| true) {
+        let databases = self.visible_databases(session, |_| true);
+        let statuses = Vec::from_iter(databases.iter().map(|database| self.statuses(&database.info.vgroups)));
+        for (database, statuses) in databases.iter().zip(join_all(statuses).await) {
             let (info, o) = (&database.info, &database.info.options);
-            let statuses = self.statuses(&info.vgroups).await;
             let tables: usize = statuses.iter().flatten().map(|status| status.counts.tables).sum();
             table.push([
                 info.name.as_str().into(),
@@ -88,69 +87,6 @@ impl Engine {
         }
         table
     }
-
-    pub(super) async fn ins_vgroups(&self, session: &Session) -> SystemTable {
-        let mut table = SystemTable::new(&[
-            ("vgroup_id", Kind::Int),
-            ("db_name", Kind::Text),
-            ("tables", Kind::Int),
-            ("v1_dnode", Kind::Small),
-            ("v1_status", Kind::Text),
-            ("v1_applied/committed", Kind::Text),
-            ("cacheload", Kind::Int),
-            ("cacheelements", Kind::Int),
-            ("keep_version", Kind::Big),
-            ("keep_version_time", Kind::Time),
-            ("wal_first", Kind::Big),
-            ("wal_end", Kind::Big),
-            ("note", Kind::Text),
-        ]);
-        for database in self.visible_databases(session, Access::any) {
-            let info = &database.info;
-            for (&vgroup, status) in info.vgroups.iter().zip(self.statuses(&info.vgroups).await) {
-                table.push(vgroup_row(&info.name, vgroup, &status));
-            }
-        }
-        table
-    }
-
-    pub(crate) async fn statuses(&self, vgroups: &[VgroupId]) -> Vec<Result<VnodeStatus>> {
-        let status = |vgroup| async move { self.router.route(vgroup)?.status().await };
-        join_all(Vec::from_iter(vgroups.iter().copied().map(status))).await
-    }
-}
-
-/// The status word of a replica, and what is wrong with it.
-pub(super) fn replica_state(status: &Result<VnodeStatus>) -> (&'static str, Option<&str>) {
-    match status {
-        Ok(VnodeStatus { log_damage: None, .. }) => ("leader", None),
-        Err(error) if error.code() == Code::InvalidVgroup => ("offline", Some("not open")),
-        Err(error) if error.may_retry() => ("offline", Some(error.message())),
-        Ok(VnodeStatus { log_damage: Some(error), .. }) | Err(error) => ("damaged", Some(error.message())),
-    }
-}
-
-fn vgroup_row(database: &str, vgroup: VgroupId, status: &Result<VnodeStatus>) -> [Cell; 13] {
-    let (state, note) = replica_state(status);
-    let status = status.as_ref().ok();
-    let (positions, counts) = status.map(|status| (status.positions, status.counts)).unzip();
-    let keep = status.and_then(|status| status.keep_version);
-    [
-        vgroup.0.into(),
-        database.into(),
-        counts.map(|counts| counts.tables).into(),
-        1_u8.into(),
-        state.into(),
-        positions.map(|at| format!("{}/{}", at.applied, at.committed)).into(),
-        // In KiB, because bytes would overflow an INT at 2 GiB.
-        counts.map(|counts| counts.cache_bytes.div_ceil(1_024)).into(),
-        counts.map(|counts| counts.cached_tables).into(),
-        keep.map(|keep| keep.from.0).into(),
-        keep.map(|keep| Cell::Time(keep.set_ns)).into(),
-        positions.map(|at| at.retained.0).into(),
-        positions.map(|at| at.end().0).into(),
-        note.into(),
-    ]
 }
 
 /// The three tiers of KEEP, given in minutes, as SQL text.

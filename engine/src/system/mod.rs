@@ -7,6 +7,7 @@ mod connections;
 mod databases;
 mod descriptions;
 mod empty;
+mod health;
 mod names;
 mod nodes;
 mod scope;
@@ -15,9 +16,11 @@ mod subscriptions;
 mod table;
 mod tables;
 mod tokens;
+mod topology;
 mod transactions;
 mod users;
 mod variables;
+mod vgroups;
 
 use model::{Code, Result};
 use query::ast::ObjectName;
@@ -26,6 +29,7 @@ use query::source::Relation;
 
 pub(crate) use databases::keep_text;
 pub use descriptions::{TableDescription, TableType};
+pub(crate) use health::STATUS_TIMEOUT;
 pub(crate) use names::{database_of, is_system};
 pub(crate) use scope::Scope;
 pub(crate) use tables::{lists_tables, system_table_names};
@@ -65,8 +69,8 @@ impl Engine {
             "ins_user_privileges" => self.ins_user_privileges(session),
             "ins_compacts" => self.ins_compacts(session),
             "ins_compact_details" => self.ins_compact_details(session),
-            "ins_dnodes" => self.ins_dnodes(session),
-            "ins_mnodes" => self.ins_mnodes(),
+            "ins_dnodes" => self.ins_dnodes(session).await,
+            "ins_mnodes" => self.ins_mnodes().await,
             "ins_cluster" => self.ins_cluster(),
             "ins_variables" => self.ins_variables(),
             "ins_configs" => self.ins_configs(),

@@ -1,14 +1,12 @@
-//! The cluster and its nodes. This server is its only dnode and mnode.
+//! The cluster and its nodes. A node without a cluster lists itself as the only dnode and mnode.
 
-use mnode::{Access, ROOT};
+use mnode::{Access, Dnode, ROOT};
 use model::{Clock as _, DIALECT_VERSION};
 
-use super::databases::replica_state;
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
+use crate::routing::MNODE_GROUP;
 use crate::session::Session;
-
-pub(super) const DNODE_ID: u8 = 1;
 
 impl Engine {
     pub(super) fn ins_cluster(&self) -> SystemTable {
@@ -23,7 +21,13 @@ impl Engine {
         let uptime_s = self.clock.now_ns().saturating_sub(self.started_ns) / 1_000_000_000;
         let created_ns = self.created_ns();
         table.push([
-            created_ns.into(),
+            // A BIGINT has 63 bits for it.
+            self.cache
+                .metadata()
+                .cluster_id()
+                .map(|id| (id & (u64::MAX >> 1)).cast_signed())
+                .or(created_ns)
+                .into(),
             "tidemark".into(),
             uptime_s.into(),
             created_ns.map(Cell::Time).into(),
@@ -32,7 +36,7 @@ impl Engine {
         table
     }
 
-    pub(super) fn ins_dnodes(&self, session: &Session) -> SystemTable {
+    pub(super) async fn ins_dnodes(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("id", Kind::Int),
             ("endpoint", Kind::Text),
@@ -43,22 +47,33 @@ impl Engine {
             ("reboot_time", Kind::Time),
             ("note", Kind::Text),
         ]);
+        let topology = self.topology().await;
         let databases = self.visible_databases(session, Access::any);
-        let vnodes: usize = databases.iter().map(|database| database.info.vgroups.len()).sum();
-        table.push([
-            DNODE_ID.into(),
-            self.endpoint.as_str().into(),
-            vnodes.into(),
-            Cell::Null,
-            "ready".into(),
-            self.created_ns().map(Cell::Time).into(),
-            Cell::Time(self.started_ns),
-            "".into(),
-        ]);
+        let vgroups = databases.iter().flat_map(|database| database.info.log_vgroups());
+        let placements = Vec::from_iter(vgroups.filter_map(|vgroup| topology.metadata.placement(vgroup)));
+        for dnode in self.dnodes() {
+            let report = topology.report(dnode.id);
+            let (status, note) = match (report, dnode.leaving) {
+                (Some(_), false) => ("ready", ""),
+                (Some(_), true) => ("dropping", "its replicas are moving away"),
+                (None, false) => ("offline", "does not answer"),
+                (None, true) => ("offline", "its replicas are being replaced"),
+            };
+            table.push([
+                dnode.id.0.into(),
+                dnode.endpoint.into(),
+                placements.iter().filter(|placement| placement.is_hosted_on(dnode.id)).count().into(),
+                Cell::Null,
+                status.into(),
+                Cell::Time(dnode.create_time_ns),
+                report.map(|report| Cell::Time(report.started_ns)).into(),
+                note.into(),
+            ]);
+        }
         table
     }
 
-    pub(super) fn ins_mnodes(&self) -> SystemTable {
+    pub(super) async fn ins_mnodes(&self) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("id", Kind::Int),
             ("endpoint", Kind::Text),
@@ -66,55 +81,36 @@ impl Engine {
             ("status", Kind::Text),
             ("create_time", Kind::Time),
             ("role_time", Kind::Time),
+            ("lag", Kind::Big),
         ]);
-        table.push([
-            DNODE_ID.into(),
-            self.endpoint.as_str().into(),
-            "leader".into(),
-            "ready".into(),
-            self.created_ns().map(Cell::Time).into(),
-            Cell::Time(self.started_ns),
-        ]);
+        let topology = self.topology().await;
+        for dnode in self.dnodes().into_iter().filter(|dnode| dnode.is_mnode) {
+            let replica = topology.replica(MNODE_GROUP, dnode.id);
+            table.push([
+                dnode.id.0.into(),
+                dnode.endpoint.into(),
+                replica.status.into(),
+                if replica.report.is_some() { "ready" } else { "offline" }.into(),
+                Cell::Time(dnode.create_time_ns),
+                replica.report.map(|report| Cell::Time(report.role_since_ns)).into(),
+                replica.report.map(|report| topology.lag(report)).into(),
+            ]);
+        }
         table
     }
 
-    pub(super) async fn ins_vnodes(&self, session: &Session) -> SystemTable {
-        let mut table = SystemTable::new(&[
-            ("dnode_id", Kind::Int),
-            ("vgroup_id", Kind::Int),
-            ("db_name", Kind::Text),
-            ("status", Kind::Text),
-            ("role_time", Kind::Time),
-            ("start_time", Kind::Time),
-            ("restored", Kind::Bool),
-            ("apply_finish_time", Kind::Text),
-            ("unapplied", Kind::Int),
-            ("buffer_segment_used", Kind::Big),
-            ("buffer_segment_size", Kind::Big),
-        ]);
-        for database in self.visible_databases(session, Access::any) {
-            let info = &database.info;
-            for (vgroup, status) in info.vgroups.iter().zip(self.statuses(&info.vgroups).await) {
-                let online = status.as_ref().ok();
-                let started_ns = online.map(|_| self.started_ns.max(info.create_time_ns));
-                table.push([
-                    DNODE_ID.into(),
-                    vgroup.0.into(),
-                    info.name.as_str().into(),
-                    replica_state(&status).0.into(),
-                    started_ns.map(Cell::Time).into(),
-                    started_ns.map(Cell::Time).into(),
-                    Cell::Bool(online.is_some()),
-                    Cell::Null,
-                    online
-                        .map(|status| status.positions.committed.0.saturating_sub(status.positions.applied.0))
-                        .into(),
-                    online.map(|status| status.counts.memtable_bytes).into(),
-                    (u64::from(info.options.buffer_mib) << 20).into(),
-                ]);
-            }
+    /// All dnodes in id order.
+    pub(super) fn dnodes(&self) -> Vec<Dnode> {
+        if self.is_clustered() {
+            return self.cache.metadata().dnodes().cloned().collect();
         }
-        table
+        vec![Dnode {
+            id: self.cluster.id(),
+            endpoint: self.endpoint.clone(),
+            create_time_ns: self.created_ns().unwrap_or(self.started_ns),
+            is_mnode: true,
+            leaving: false,
+        }]
     }
 
     /// Root is created with the cluster and cannot be dropped.

@@ -27,7 +27,8 @@ impl Engine {
         ]);
         for database in self.visible_databases(session, Access::any) {
             let info = &database.info;
-            for (vgroup, status) in info.vgroups.iter().zip(self.statuses(&info.vgroups).await) {
+            let vgroups = info.log_vgroups();
+            for (vgroup, status) in vgroups.iter().zip(self.statuses(&vgroups).await) {
                 let counts = status.ok().map(|status| status.counts);
                 table.push([
                     info.name.as_str().into(),

@@ -1,6 +1,5 @@
 //! Settings and memory use, in the three shapes that clients ask for.
 
-use super::nodes::DNODE_ID;
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
 
@@ -32,21 +31,29 @@ impl Engine {
             ("category", Kind::Text),
             ("info", Kind::Text),
         ]);
-        for [name, value, scope, category, info] in self.variables() {
-            table.push([DNODE_ID.into(), name, value, scope, category, info]);
+        // Settings are the same on every dnode, but memory is known only for this one.
+        for dnode in self.dnodes() {
+            let rows = if dnode.id == self.cluster.id() { self.variables() } else { self.settings() };
+            for [name, value, scope, category, info] in rows {
+                table.push([dnode.id.0.into(), name, value, scope, category, info]);
+            }
         }
         table
     }
 
     fn variables(&self) -> Vec<[Cell; 5]> {
-        let settings = self.cache.metadata().show_settings().into_iter();
-        let settings = settings.map(|row| {
-            [row.def.name, &row.value.to_string(), "server", "local", row.def.info].map(Cell::from)
-        });
         let memory = self
             .memory()
             .map(|(name, bytes, info)| [name, &bytes.to_string(), "server", "memory", info].map(Cell::from));
-        settings.chain(memory).collect()
+        self.settings().into_iter().chain(memory).collect()
+    }
+
+    fn settings(&self) -> Vec<[Cell; 5]> {
+        let rows = self.cache.metadata().show_settings().into_iter();
+        rows.map(|row| {
+            [row.def.name, &row.value.to_string(), "server", "local", row.def.info].map(Cell::from)
+        })
+        .collect()
     }
 
     fn memory(&self) -> [(&'static str, usize, &'static str); 6] {

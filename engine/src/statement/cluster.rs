@@ -1,0 +1,44 @@
+//! Statements on dnodes, mnodes and the placement of vgroups. The mnode authorizes and runs them.
+
+use mnode::{ClusterChange, DnodeRef};
+use model::Result;
+use query::ast::{ClusterStatement, DnodeName, DropMode};
+
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::routing::MetadataChange;
+use crate::session::Session;
+
+impl Engine {
+    pub(super) async fn change_cluster(
+        &self,
+        session: &Session,
+        statement: ClusterStatement,
+    ) -> Result<Outcome> {
+        self.change_metadata(session, MetadataChange::Cluster(change(statement)))
+            .await
+            .map(|()| Outcome::Done)
+    }
+}
+
+fn change(statement: ClusterStatement) -> ClusterChange {
+    match statement {
+        ClusterStatement::CreateDnode(endpoint) => ClusterChange::CreateDnode { endpoint },
+        ClusterStatement::DropDnode(name, mode) => ClusterChange::DropDnode {
+            dnode: match name {
+                DnodeName::Id(id) => DnodeRef::Id(id),
+                DnodeName::Endpoint(endpoint) => DnodeRef::Endpoint(endpoint),
+            },
+            force: mode != DropMode::Drain,
+            allow_data_loss: mode == DropMode::Unsafe,
+        },
+        ClusterStatement::CreateMnode(dnode) => ClusterChange::CreateMnode(dnode),
+        ClusterStatement::DropMnode(dnode) => ClusterChange::DropMnode(dnode),
+        ClusterStatement::Redistribute(vgroup, dnodes) => ClusterChange::Redistribute { vgroup, dnodes },
+        ClusterStatement::BalanceVgroups => ClusterChange::BalanceVgroups,
+        ClusterStatement::BalanceLeaders { vgroup, database } => {
+            ClusterChange::BalanceLeaders { vgroup, database }
+        }
+        ClusterStatement::SplitVgroup(vgroup) => ClusterChange::SplitVgroup(vgroup),
+    }
+}

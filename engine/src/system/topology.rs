@@ -1,0 +1,78 @@
+//! The placement in the metadata, joined with what the reachable dnodes report.
+
+use std::sync::Arc;
+
+use mnode::Metadata;
+use model::{DnodeId, VgroupId};
+use raft::Role;
+
+use crate::engine::Engine;
+use crate::routing::{DnodeReport, ReplicaReport};
+
+pub(super) struct Topology {
+    pub metadata: Arc<Metadata>,
+    reports: Vec<DnodeReport>,
+}
+
+/// One replica of a group.
+pub(super) struct Replica<'a> {
+    pub dnode: DnodeId,
+    /// Its Raft role, or `offline`, `restoring` or `damaged`.
+    pub status: &'static str,
+    /// What is wrong with it.
+    pub note: Option<&'a str>,
+    /// `None` unless it is running.
+    pub report: Option<&'a ReplicaReport>,
+}
+
+impl Engine {
+    pub(super) async fn topology(&self) -> Topology {
+        let reports = self.cluster.reports().await;
+        Topology { metadata: self.cache.metadata(), reports }
+    }
+}
+
+impl Topology {
+    /// `None` if the dnode did not answer.
+    pub fn report(&self, dnode: DnodeId) -> Option<&DnodeReport> {
+        self.reports.iter().find(|report| report.dnode == dnode)
+    }
+
+    /// A vgroup's replicas in id order, then those that a move is adding.
+    pub fn replicas(&self, vgroup: VgroupId) -> Vec<Replica<'_>> {
+        let Some(placement) = self.metadata.placement(vgroup) else { return Vec::new() };
+        let mut hosts =
+            Vec::from_iter(placement.replicas.iter().chain(placement.target.iter().flatten()).copied());
+        hosts.sort_unstable_by_key(|dnode| (!placement.replicas.contains(dnode), *dnode));
+        hosts.dedup();
+        hosts.into_iter().map(|dnode| self.replica(vgroup.0, dnode)).collect()
+    }
+
+    pub fn replica(&self, group: u32, dnode: DnodeId) -> Replica<'_> {
+        let stopped = |status, note| Replica { dnode, status, note: Some(note), report: None };
+        let Some(node) = self.report(dnode) else { return stopped("offline", "the dnode does not answer") };
+        let Some(report) = find(node, group) else { return stopped("restoring", "not created yet") };
+        let note = Some(report.note.as_str()).filter(|note| !note.is_empty());
+        let status = match (report.role, note) {
+            (None, None) => return stopped("restoring", "not open yet"),
+            (None, Some(note)) if note.starts_with("restoring") => return stopped("restoring", note),
+            (None, Some(note)) => return stopped("damaged", note),
+            (Some(_), Some(_)) => "damaged",
+            (Some(Role::Leader), None) => "leader",
+            (Some(Role::Follower), None) => "follower",
+            (Some(Role::Candidate), None) => "candidate",
+            (Some(Role::Learner), None) => "learner",
+        };
+        Replica { dnode, status, note, report: Some(report) }
+    }
+
+    /// The records that some replica has committed and this one has not applied.
+    pub fn lag(&self, replica: &ReplicaReport) -> u64 {
+        let peers = self.reports.iter().filter_map(|node| find(node, replica.group));
+        peers.map(|peer| peer.committed.0.saturating_sub(replica.applied.0)).max().unwrap_or(0)
+    }
+}
+
+fn find(node: &DnodeReport, group: u32) -> Option<&ReplicaReport> {
+    node.replicas.get(node.replicas.binary_search_by_key(&group, |replica| replica.group).ok()?)
+}
