@@ -60,11 +60,11 @@ impl VnodeClient for LocalVnode {
     }
 
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {
-        self.current_tables().await?.define(ddl, origin).await.map(drop)
+        self.0.define(ddl, origin).await.map(drop)
     }
 
     async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        self.current_tables().await?.delete(request).await
+        self.0.delete(request).await
     }
 
     async fn lookup_tables(&self, names: &[&str]) -> Result<Vec<Option<Arc<TableInfo>>>> {
@@ -98,14 +98,13 @@ impl VnodeClient for LocalVnode {
     }
 
     async fn subscribe(&self, request: SubscribeRequest) -> Result<Box<dyn TopicReader>> {
-        Ok(Box::new(self.current().await?.subscribe(request).await?))
+        Ok(Box::new(self.0.subscribe(request).await?))
     }
 
     async fn commit(&self, commits: Vec<CommitRequest>) -> Result<Vec<Result<()>>> {
-        let vnode = self.current().await?;
         let mut results = Vec::with_capacity(commits.len());
         for commit in commits {
-            match vnode.commit(commit).await {
+            match self.0.commit(commit).await {
                 // The next leader gets the whole batch.
                 Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => {
                     return Err(error);

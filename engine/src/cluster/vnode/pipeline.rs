@@ -232,7 +232,8 @@ impl Pipeline {
             }
             return Ok(false);
         }
-        let link = match self.connect(generation).await {
+        let Ok(connected) = timeout(TIMEOUT, self.connect(generation)).await else { return Ok(false) };
+        let link = match connected {
             Ok(link) => link,
             Err(error) if needs_resend(&error) || is_split(&*cache.layout(self.database)?) => {
                 return Ok(false);
@@ -247,6 +248,7 @@ impl Pipeline {
                 Resend::Done => return Ok(true),
             };
             last_sent = attempt.ticket.sequence;
+            metrics::counter!("tidemark_resent_writes_total").increment(attempt.is_repeat.into());
             let Ok(local) = timeout(TIMEOUT, self.send(&link, attempt)).await else { return Ok(false) };
             if let Some((ticket, outcome)) = local {
                 let pipeline = Arc::clone(self);

@@ -37,6 +37,7 @@ pub(super) struct Attempt {
     pub ticket: Ticket,
     pub request: Arc<WriteRequest>,
     pub permit: Option<Permit>,
+    pub is_repeat: bool,
 }
 
 pub(super) struct Write {
@@ -255,8 +256,9 @@ impl<L: Clone> WriteQueue<L> {
 }
 
 fn attempt(write: &mut Write, ticket: Ticket) -> Attempt {
-    (write.sent_in, write.may_be_applied) = (Some(ticket.generation), true);
-    Attempt { ticket, request: Arc::clone(&write.request), permit: write.permit.clone() }
+    write.sent_in = Some(ticket.generation);
+    let is_repeat = std::mem::replace(&mut write.may_be_applied, true);
+    Attempt { ticket, request: Arc::clone(&write.request), permit: write.permit.clone(), is_repeat }
 }
 
 #[cfg(test)]

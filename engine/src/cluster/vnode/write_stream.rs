@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
-use model::{DnodeId, Error, Result, VgroupId};
+use model::{Code, DnodeId, Error, Result, VgroupId};
 use tokio::sync::{Mutex, mpsc};
 use vnode::{WriteOutcome, WriteRequest};
 
-use super::failover::{Messages, next_reply, term_end};
+use super::failover::{Messages, TIMEOUT, next_reply, term_end};
 use super::request::{Open, open_stream};
 use super::write_queue::{Attempt, Permit, Ticket, WRITES_MAX, needs_resend};
 use crate::cluster::peers::Peers;
@@ -59,6 +59,7 @@ impl WriteSender {
         {
             unanswered.send((attempt.ticket, attempt.permit));
             requests.send(body);
+            metrics::counter!("tidemark_forwarded_writes_total").increment(1);
         }
         Ok(())
     }
@@ -80,7 +81,10 @@ impl WriteReplies {
                 }
             };
             let Some((ticket, _permit)) = next else { return Error::not_leader(self.vgroup.0, None) };
-            let reply = next_reply(peers, self.vgroup, self.leader, &mut replies).await;
+            let reply = next_reply(peers, self.vgroup, self.leader, &mut replies);
+            let Ok(reply) = tokio::time::timeout(TIMEOUT, reply).await else {
+                return Error::of(Code::OutcomeUnknown);
+            };
             match reply.and_then(|reply| decode::<Result<WriteOutcome>>(&reply)) {
                 Ok(Err(error)) if needs_resend(&error) => return error,
                 Ok(outcome) => settle(ticket, outcome),
