@@ -91,5 +91,5 @@ async fn an_insert_confirms_a_leaders_answers_only_if_the_write_would_not_check_
     db.sql("INSERT INTO b VALUES (1, 1)").await;
     db.sql("INSERT INTO n VALUES (1, 1, 1)").await;
     let outdated = db.try_sql(&db.root, "INSERT INTO n VALUES (2, 2)").await;
-    assert_eq!(outdated.unwrap_err().code(), Code::ColumnCount);
+    assert_eq!(outdated.unwrap_err().code(), Code::InsertSyntax);
 }
