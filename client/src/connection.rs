@@ -13,7 +13,7 @@ use crate::failure::{Failure, Repeat};
 use crate::node::{Node, Session};
 use crate::nodes::Nodes;
 use crate::options::ConnectOptions;
-use crate::retry::{is_server_gone, is_transient};
+use crate::retry::{SLOW_FAILURE, cost, is_server_gone, is_transient};
 use crate::sql::{Answer, QueryResult};
 
 /// A session with a server or a cluster. Clones share the login, the current database and the TCP connections.
@@ -152,6 +152,23 @@ impl Connection {
         .await
     }
 
+    /// Which vgroup holds which tables of `database`. `None` from a release that cannot split vgroups.
+    ///
+    /// For `tidemark replicate`. Not part of the SDK's stable interface.
+    #[doc(hidden)]
+    pub async fn layout(&self, database: &str) -> Result<Option<v1::DescribeLayoutResponse>> {
+        self.call(Repeat::Always, |session| {
+            let request = session.request(v1::DescribeLayoutRequest { database: database.to_owned() });
+            async move {
+                match session.sql().describe_layout(request).await {
+                    Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                    layout => Ok(Some(layout?.into_inner())),
+                }
+            }
+        })
+        .await
+    }
+
     /// The current database, empty where there is none. `USE` changes it for every clone of this connection.
     #[must_use]
     pub fn database(&self) -> String {
@@ -192,7 +209,7 @@ impl Connection {
                 Ok(done) => return Ok(done),
                 Err(failure) => failure,
             };
-            failed = failed.saturating_add(retry.cost(&failure.error, started.elapsed()));
+            failed = failed.saturating_add(cost(&failure.error, started.elapsed()));
             match retry.pause_after(failed) {
                 Some(pause) if failure.allows(repeat) => tokio::time::sleep(pause).await,
                 _ => return Err(failure.into_error(repeat)),
@@ -206,7 +223,7 @@ impl Connection {
         F: Fn(Session) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
     {
-        let mut untried = self.nodes().len();
+        let (started, mut untried) = (Instant::now(), self.nodes().len());
         loop {
             let node = self.nodes().current();
             let failure = match self.once_at(&node, repeat, call).await {
@@ -217,7 +234,8 @@ impl Connection {
                 self.nodes().leave(&node);
             }
             untried = untried.saturating_sub(1);
-            if untried == 0 || !is_server_gone(&failure.error) || !failure.allows(repeat) {
+            let is_spent = untried == 0 || started.elapsed() >= SLOW_FAILURE;
+            if is_spent || !is_server_gone(&failure.error) || !failure.allows(repeat) {
                 return Err(failure);
             }
         }

@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use model::{Code, Error};
 
+/// A failure that took this long has waited for a leader.
+pub(crate) const SLOW_FAILURE: Duration = Duration::from_secs(8);
+const SLOW_FAILURE_ATTEMPTS: u32 = 5;
+
 /// A retry policy with exponential backoff.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
@@ -40,14 +44,17 @@ impl RetryPolicy {
         let doubled = self.pause_first.saturating_mul(1_u32 << failed.saturating_sub(1).min(16));
         doubled.min(self.pause_max)
     }
+}
 
-    /// How many attempts a failure uses up. A node looks for a leader for several seconds before it gives up, and that
-    /// time counts like the pauses it replaces. Otherwise a vgroup without a quorum would block a call for minutes.
-    pub(crate) fn cost(&self, error: &Error, took: Duration) -> u32 {
-        let waited = if has_no_leader(error) { took.as_nanos() } else { 0 };
-        let pauses = waited.checked_div(self.pause_max.as_nanos()).unwrap_or(0);
-        u32::try_from(pauses).unwrap_or(u32::MAX).saturating_add(1)
-    }
+/// How many attempts a failure uses up.
+pub(crate) fn cost(error: &Error, took: Duration) -> u32 {
+    if has_no_leader(error) { cost_of_outage(took) } else { 1 }
+}
+
+/// A node looks for a leader for ten seconds before it fails a request. Such a failure counts as several attempts, or a
+/// vgroup without a quorum would block a call for minutes.
+pub(crate) fn cost_of_outage(took: Duration) -> u32 {
+    if took >= SLOW_FAILURE { SLOW_FAILURE_ATTEMPTS } else { 1 }
 }
 
 /// Whether the server is unreachable or shutting down, and so may be back soon.
@@ -71,11 +78,10 @@ mod tests {
 
     #[test]
     fn waiting_for_a_leader_uses_up_attempts() {
-        let cost =
-            |code, seconds| RetryPolicy::default().cost(&Error::of(code), Duration::from_secs(seconds));
+        let cost = |code, seconds| cost(&Error::of(code), Duration::from_secs(seconds));
         assert_eq!(
             [cost(Code::NotLeader, 0), cost(Code::NotLeader, 10), cost(Code::Unreachable, 10)],
-            [1, 6, 1]
+            [1, 5, 1]
         );
     }
 

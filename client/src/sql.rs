@@ -15,7 +15,7 @@ use crate::connection::Connection;
 use crate::decode::{Column, Layout};
 use crate::failure::{Repeat, error_of};
 use crate::node::Session;
-use crate::retry::is_transient;
+use crate::retry::{cost, is_transient};
 use crate::row::Rows;
 
 /// The server's summary of a completed statement.
@@ -111,7 +111,7 @@ impl QueryResult {
     async fn restart(&mut self, error: Error) -> Result<()> {
         let Some(request) = self.request.as_ref().filter(|_| is_transient(&error)) else { return Err(error) };
         let retry = &self.connection.options().retry;
-        self.failed = self.failed.saturating_add(retry.cost(&error, self.answer.opened.elapsed()));
+        self.failed = self.failed.saturating_add(cost(&error, self.answer.opened.elapsed()));
         let Some(pause) = retry.pause_after(self.failed) else { return Err(error) };
         tokio::time::sleep(pause).await;
         let answer = self.connection.execute(request, Repeat::Always).await?;

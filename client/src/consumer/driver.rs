@@ -19,7 +19,7 @@ use super::hand_over::{OfflineVgroup, Release};
 use super::offsets::Commit;
 use super::state::{Outgoing, Request, State};
 use super::wire::{self, Decoder, News};
-use crate::retry::{RetryPolicy, is_transient};
+use crate::retry::{RetryPolicy, cost_of_outage, is_transient};
 
 /// Heartbeats start at multiples of this since 1970: the consumers of all processes beat together, and a server that has a
 /// thousand of them wakes up for a few dozen at a time.
@@ -51,12 +51,8 @@ enum End {
 
 impl End {
     fn of(error: Error) -> Self {
-        let is_broken = matches!(error.code(), Code::Internal | Code::Terminated | Code::InvalidMessage);
-        if is_broken || is_transient(&error) || error.may_retry() {
-            Self::Broken(error)
-        } else {
-            Self::Gone(error)
-        }
+        let is_transient = matches!(error.code(), Code::Internal | Code::Terminated | Code::InvalidMessage);
+        if is_transient || error.may_retry() { Self::Broken(error) } else { Self::Gone(error) }
     }
 
     fn ended(what: &str) -> Self {
@@ -292,23 +288,15 @@ impl Shared {
 
     /// Repeats an idempotent call while no server or no leader is reachable, as far as the retry policy allows.
     pub(super) async fn retrying<T, F: Future<Output = Result<T>>>(&self, call: impl Fn() -> F) -> Result<T> {
-        self.retrying_while(call, |result| result.as_ref().err().filter(|error| is_transient(error)).cloned())
-            .await
-    }
-
-    /// Repeats `call` while `failure` finds an error in its result, as far as the retry policy allows.
-    async fn retrying_while<T, F: Future<Output = T>>(
-        &self,
-        call: impl Fn() -> F,
-        failure: impl Fn(&T) -> Option<Error>,
-    ) -> T {
         let mut failed = 0_u32;
         loop {
             let started = Instant::now();
             let result = call().await;
-            let Some(error) = failure(&result) else { return result };
-            failed = failed.saturating_add(self.retry.cost(&error, started.elapsed()));
-            let Some(pause) = self.retry.pause_after(failed) else { return result };
+            failed = failed.saturating_add(cost_of_outage(started.elapsed()));
+            let pause = match (result, self.retry.pause_after(failed)) {
+                (Err(error), Some(pause)) if is_transient(&error) => pause,
+                (result, _) => return result,
+            };
             tokio::time::sleep(pause).await;
         }
     }
@@ -358,19 +346,9 @@ impl Shared {
         if commits.is_empty() {
             return Vec::new();
         }
+        let message = wire::commits(self.consumer, &self.config, commits);
         // Sequence numbers make repeating safe: an older commit changes nothing.
-        let transient = |results: &Vec<Result<()>>| {
-            results
-                .iter()
-                .filter_map(|result| result.as_ref().err())
-                .find(|error| is_transient(error))
-                .cloned()
-        };
-        self.retrying_while(|| self.store_once(commits), transient).await
-    }
-
-    async fn store_once(&self, commits: &[Commit]) -> Vec<Result<()>> {
-        let answer = self.service.commit(wire::commits(self.consumer, &self.config, commits));
+        let answer = self.retrying(|| self.service.commit(message.clone()));
         let answer = answer.await.and_then(|answer| match answer.results.len() == commits.len() {
             true => Ok(answer.results),
             false => Err(Error::with(Code::InvalidMessage, "the commit response is incomplete")),

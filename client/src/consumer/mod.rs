@@ -9,6 +9,7 @@ mod hand_over;
 mod hand_over_tests;
 mod membership;
 mod message;
+mod mirror;
 mod offsets;
 mod relay;
 #[doc(hidden)]
@@ -81,7 +82,7 @@ const LEAVE_BUDGET: Duration = Duration::from_secs(10);
 /// A member of a consumer group. It reads its assigned vgroups in WAL order, with at-least-once delivery.
 ///
 /// The server pushes messages into a small local queue, and [`poll`](Self::poll) takes them from there. After a lost
-/// connection, the consumer reconnects, resubscribes and resumes from its positions. All methods take `&self`, so one
+/// connection, the consumer reconnects, resubscribes and resumes from its positions, also at another node. All methods take `&self`, so one
 /// task can commit while another polls.
 ///
 /// When a rebalance revokes a vgroup, the consumer stops returning its messages. The next `poll` signals that the
@@ -639,14 +640,18 @@ fn offsets_request(group: &str, keys: &[state::Key]) -> v1::OffsetsRequest {
 }
 
 impl Shared {
-    /// Asks the shards about `keys` and takes their answers in.
-    async fn ask_offsets(&self, keys: Vec<state::Key>) -> Result<()> {
-        let request = offsets_request(&self.config.group, &keys);
-        let answer = self.retrying(|| self.service.offsets(request.clone()));
-        let offsets = answer.await?.offsets;
+    async fn fetch_offsets(&self, keys: &[state::Key]) -> Result<Vec<v1::Offsets>> {
+        let request = offsets_request(&self.config.group, keys);
+        let offsets = self.retrying(|| self.service.offsets(request.clone())).await?.offsets;
         if offsets.len() != keys.len() {
             return Err(Error::with(Code::InvalidMessage, "the response has the wrong number of offsets"));
         }
+        Ok(offsets)
+    }
+
+    /// Asks the shards about `keys` and takes their answers in.
+    async fn ask_offsets(&self, keys: Vec<state::Key>) -> Result<()> {
+        let offsets = self.fetch_offsets(&keys).await?;
         let mut state = self.state.lock();
         for (key, offsets) in keys.into_iter().zip(&offsets) {
             state.learn(key, offsets);

@@ -54,7 +54,7 @@ impl State {
         self.closed().map_or(Ok(()), Err)
     }
 
-    fn topic_id(&self, topic: &str) -> Result<u64> {
+    pub(super) fn topic_id(&self, topic: &str) -> Result<u64> {
         self.usable()?;
         let found = self.topics.values().find(|info| info.name == topic);
         Ok(found.ok_or_else(|| Error::with(Code::TopicNotAssigned, format!("topic={topic}")))?.id)

@@ -195,7 +195,7 @@ pub(super) struct Part {
     /// The application wants nothing of it for now.
     paused: bool,
     /// The reader waits for the log to grow: it has nothing that could still come.
-    at_end: bool,
+    pub(super) at_end: bool,
 }
 
 impl Part {

@@ -24,7 +24,6 @@ use super::window::{Next, Request, Window};
 use crate::connection::Connection;
 use crate::failure::{Repeat, error_of};
 use crate::node::Session;
-use crate::retry::is_transient;
 
 /// How long writes are forwarded before a leader that failed is tried again.
 const LEADER_PAUSE: Duration = Duration::from_secs(3);
@@ -76,7 +75,7 @@ async fn forward(shared: &Arc<Shared>) -> Infallible {
             continue;
         }
         failed = if reached { 1 } else { failed + 1 };
-        let again = error.may_retry() || is_transient(&error) || error.code() == Code::Internal;
+        let again = error.may_retry() || error.code() == Code::Internal;
         match shared.connection.options().retry.pause_after(failed) {
             Some(pause) if again => {
                 // Without unanswered writes nothing is at stake, and nobody may be there to write any more.

@@ -17,7 +17,7 @@ use proto::size::rows_bytes;
 use proto::write::WriteBlock;
 
 use super::routes::{Route, Routes, StreamId};
-use crate::retry::{RetryPolicy, is_transient};
+use crate::retry::{RetryPolicy, cost};
 
 /// While so many requests for a vgroup are unanswered, small writes for it wait and share the next.
 const REQUESTS_IN_FLIGHT: usize = 2;
@@ -270,9 +270,9 @@ impl Window {
         match answer {
             Ok(rows) => self.outcomes.record(VgroupId(vgroup), Ok(entry.done(rows))),
             Err(error) => {
-                let cost = self.retry.cost(&error, now.saturating_sub(sent_at));
+                let cost = cost(&error, now.saturating_sub(sent_at));
                 entry.refusals = entry.refusals.saturating_add(cost);
-                let may_retry = error.may_retry() || is_transient(&error);
+                let may_retry = error.may_retry();
                 let pause = self.retry.pause_after(entry.refusals).filter(|_| may_retry);
                 let is_shared = entry.writes.len() > 1 && entry.one_by_one.is_none();
                 if let Some(pause) = pause {

@@ -1,6 +1,8 @@
 //! The gRPC adapter: turns messages into engine calls, and errors into statuses.
 
 mod call;
+mod failover;
+mod pause;
 mod session;
 mod sql;
 mod subscription;

@@ -8,6 +8,7 @@ use proto::v1;
 use tonic::{Request, Response};
 
 use super::call::{Reply, reply, session};
+use super::failover::node_status;
 
 #[derive(Debug)]
 pub(super) struct SessionService(pub Arc<Engine>);
@@ -33,6 +34,12 @@ impl v1::session_server::Session for SessionService {
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Reply<v1::PingResponse> {
+        if request.get_ref().probe {
+            return Ok(Response::new(v1::PingResponse {
+                node: Some(node_status(&self.0)),
+                ..Default::default()
+            }));
+        }
         session(&self.0, &request)?;
         Ok(Response::new(v1::PingResponse { payload: request.into_inner().payload, node: None }))
     }

@@ -21,6 +21,7 @@ use query::plan::OutputColumn;
 use tonic::{Request, Response, Status};
 
 use super::call::{Reply, session, with_statuses};
+use super::failover::refuse_if_stopping;
 
 /// How long a statement may run after shutdown begins. Shorter than [`crate::server::DRAIN`], so that the error
 /// reaches the client.
@@ -37,6 +38,7 @@ impl v1::sql_server::Sql for SqlService {
 
     async fn execute(&self, request: Request<v1::ExecuteRequest>) -> Reply<Self::ExecuteStream> {
         let session = session(&self.0, &request)?;
+        refuse_if_stopping(&self.0)?;
         let request = request.into_inner();
         let cx = context(&self.0, &request.database, &request.zone).map_err(|e| to_status(&e))?;
         let (answers, stream) = self.0.result_queue();
@@ -75,6 +77,26 @@ impl v1::sql_server::Sql for SqlService {
         let session = session(&self.0, &request)?;
         let names = self.0.completions(&session, &request.into_inner().database).await;
         Ok(Response::new(v1::CompleteResponse { names }))
+    }
+
+    async fn describe_layout(
+        &self,
+        request: Request<v1::DescribeLayoutRequest>,
+    ) -> Reply<v1::DescribeLayoutResponse> {
+        let session = session(&self.0, &request)?;
+        let metadata = self.0.metadata();
+        let database = metadata.privileges(&session.user).database(&request.get_ref().database);
+        let info = &database.map_err(|e| to_status(&e))?.info;
+        let retired = info.splits.retired.iter().map(|retired| v1::RetiredVgroup {
+            vgroup: retired.vgroup.0,
+            children: retired.children.iter().map(|child| child.0).collect(),
+        });
+        Ok(Response::new(v1::DescribeLayoutResponse {
+            cluster: metadata.cluster_id().unwrap_or(0),
+            slots: info.slots().iter().map(|vgroup| vgroup.0).collect(),
+            was_split: !info.splits.slots.is_empty(),
+            retired: retired.collect(),
+        }))
     }
 }
 

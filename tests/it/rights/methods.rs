@@ -31,6 +31,7 @@ const NOBODYS: u16 = 0x03E6;
 
 const ALL: [u16; 7] = [0; 7];
 const WRITES: [u16; 7] = [DENIED, DENIED, 0, DENIED, DENIED, DENIED, 0];
+const SEES: [u16; 7] = [DENIED, 0, 0, DENIED, 0, 0, 0];
 const SUBSCRIBES: [u16; 7] = [PRIVILEGE, PRIVILEGE, PRIVILEGE, 0, 0, 0, 0];
 const ROOTS_OWN: [u16; 7] = [NOBODYS, NOBODYS, NOBODYS, NOBODYS, NOBODYS, NOBODYS, 0];
 
@@ -43,6 +44,7 @@ const METHODS: &[Row] = &[
     ("Sql.Prepare", WRITES),
     // What it names is tested with the lists.
     ("Sql.Complete", ALL),
+    ("Sql.DescribeLayout", SEES),
     ("Writer.DescribeTarget", WRITES),
     ("Writer.Write", WRITES),
     ("Writer.WriteLines", WRITES),
@@ -174,6 +176,10 @@ impl Caller {
             "Sql.Complete" => {
                 let request = v1::CompleteRequest { database: "plant".into() };
                 code(SqlClient::new(channel).complete(self.request(request)).await)
+            }
+            "Sql.DescribeLayout" => {
+                let request = v1::DescribeLayoutRequest { database: "plant".into() };
+                code(SqlClient::new(channel).describe_layout(self.request(request)).await)
             }
             "Writer.DescribeTarget" => {
                 let request = v1::DescribeTargetRequest { database: "plant".into(), table: "t".into() };

@@ -3,6 +3,8 @@
 #![allow(missing_docs)]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "helpers of tests stand outside of them")]
 
+mod failover;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,6 +23,7 @@ use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 use proto::v1::session_server::{Session, SessionServer};
+use proto::v1::sql_server::SqlServer;
 use proto::v1::subscription_server::{Subscription, SubscriptionServer};
 use proto::v1::writer_server::{Writer, WriterServer};
 use tokio::task::JoinHandle;
@@ -30,6 +33,7 @@ type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
 const VGROUP: u32 = 2;
 const TOPIC: u64 = 7;
+const CLUSTER: u64 = 4711;
 
 /// What a server's disk would hold: survives a restart.
 #[derive(Default)]
@@ -45,6 +49,14 @@ struct Disk {
     lose: usize,
     /// Writes to refuse with a code that says "again".
     refuse: usize,
+    /// The dnode and the last value of each applied write.
+    applied: Vec<(u32, i32)>,
+    leaders: Vec<v1::Leader>,
+    isolated: Option<u32>,
+    /// The dnode of each statement that arrived.
+    statements: Vec<u32>,
+    /// What happens to the next statements.
+    faults: std::collections::VecDeque<failover::Fault>,
 }
 
 #[derive(Clone)]
@@ -52,6 +64,7 @@ struct Fake {
     disk: Arc<Mutex<Disk>>,
     /// Of this run of the server: an older one is unknown.
     token: String,
+    dnode: u32,
 }
 
 fn refusal(code: Code) -> Status {
@@ -86,6 +99,11 @@ impl Session for Fake {
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
+        if request.get_ref().probe {
+            let is_isolated = self.disk.lock().isolated == Some(self.dnode);
+            let node = Some(v1::NodeStatus { cluster: CLUSTER, dnode: self.dnode, is_isolated });
+            return Ok(Response::new(v1::PingResponse { node, ..Default::default() }));
+        }
         self.check(&request)?;
         Ok(Response::new(v1::PingResponse::default()))
     }
@@ -275,12 +293,12 @@ impl Writer for Fake {
             first_time: i64::MIN,
             last_time: i64::MAX,
             precision: 0,
-            vgroups: vec![2, 3],
+            vgroups: vec![2, 3, 2, 4],
             stable: 9,
             schema_version: 1,
             columns: vec![column(1, "ts", 9), column(2, "v", 4)],
             tags: vec![],
-            leaders: vec![],
+            leaders: self.disk.lock().leaders.clone(),
         }))
     }
 
@@ -291,7 +309,7 @@ impl Writer for Fake {
         r: Request<Streaming<v1::WriteRequest>>,
     ) -> Result<Response<Self::WriteStream>, Status> {
         self.check(&r)?;
-        let disk = Arc::clone(&self.disk);
+        let (disk, dnode) = (Arc::clone(&self.disk), self.dnode);
         let mut tables = NumberedTables::default();
         let answers = r.into_inner().map(move |request| {
             let request = request?;
@@ -304,6 +322,8 @@ impl Writer for Fake {
                 return Ok(v1::WriteResponse { id, affected_rows: 0, error, leader: None });
             }
             let mut affected_rows = 0;
+            let is_remote = |leader: &&v1::Leader| leader.vgroup == blocks[0].0.0 && leader.dnode != dnode;
+            let leader = disk.leaders.iter().find(is_remote).cloned();
             for (vgroup, block) in blocks {
                 let values = arrow_array::cast::AsArray::as_primitive::<arrow_array::types::Int32Type>(
                     &block.columns[1].1,
@@ -311,6 +331,7 @@ impl Writer for Fake {
                 for run in &block.runs {
                     let last = run.end as usize - 1;
                     disk.rows.insert((run.table.name.clone(), vgroup.0), values.value(last));
+                    disk.applied.push((dnode, values.value(last)));
                 }
                 affected_rows += block.rows() as u64;
             }
@@ -318,7 +339,7 @@ impl Writer for Fake {
                 disk.lose -= 1;
                 return Err(Status::unavailable("broken"));
             }
-            Ok(v1::WriteResponse { id, affected_rows, error: None, leader: None })
+            Ok(v1::WriteResponse { id, affected_rows, error: None, leader })
         });
         Ok(Response::new(answers.boxed()))
     }
@@ -334,9 +355,13 @@ struct Run {
 impl Run {
     /// In a runtime of its own, so that killing it closes its sockets as killing a process does.
     async fn start(disk: &Arc<Mutex<Disk>>, address: SocketAddr, token: &str) -> Self {
+        Self::start_dnode(disk, address, token, 1).await
+    }
+
+    async fn start_dnode(disk: &Arc<Mutex<Disk>>, address: SocketAddr, token: &str, dnode: u32) -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let fake = Fake { disk: Arc::clone(disk), token: token.to_owned() };
+        let fake = Fake { disk: Arc::clone(disk), token: token.to_owned(), dnode };
         // The killed one may take a moment to let go of the address.
         let listener = loop {
             match std::net::TcpListener::bind(address) {
@@ -355,6 +380,7 @@ impl Run {
             tonic::transport::Server::builder()
                 .add_service(SessionServer::new(fake.clone()))
                 .add_service(SubscriptionServer::new(fake.clone()))
+                .add_service(SqlServer::new(fake.clone()))
                 .add_service(WriterServer::new(fake))
                 .serve_with_incoming(incoming)
                 .await
