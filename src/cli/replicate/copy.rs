@@ -7,9 +7,10 @@ use arrow::array::{ArrayRef, AsArray as _, BooleanArray};
 use arrow::compute::{cast, filter};
 use arrow::datatypes::{DataType as Arrow, Int64Type};
 use client::{Batch, Block, Connection, Message, Row, Writer};
-use model::{Code, Error, Result, vgroup_slot};
+use model::{Code, Error, Result};
 
 use super::event::{Change, Child, Column, Definition, Delete, Event, On};
+use super::layout::Tables;
 use super::origin::Origin;
 use super::statement;
 use crate::cli::common::text_literal;
@@ -20,19 +21,6 @@ const WRITERS_MAX: usize = 1_024;
 const NAMES_MAX: usize = 500;
 /// How often a statement is tried again while the server is busy or away.
 const ATTEMPTS: u32 = 5;
-
-/// Which of the source's vgroups something is from: its place among them, which says what tables it has.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Slot {
-    pub(super) at: usize,
-    pub(super) of: usize,
-}
-
-impl Slot {
-    fn has(self, table: &str) -> bool {
-        vgroup_slot(table, self.of) == Some(self.at)
-    }
-}
 
 /// The database that is made equal.
 #[derive(Debug)]
@@ -221,8 +209,8 @@ impl Copy {
         Ok(())
     }
 
-    /// Does what an event tells. Everything given before must be flushed.
-    pub(super) async fn apply(&mut self, event: Event, slot: Slot) -> Result<()> {
+    /// Does what an event tells. `tables` are those of the vgroup that it came from. Everything given before must be flushed.
+    pub(super) async fn apply(&mut self, event: Event, tables: Tables<'_>) -> Result<()> {
         match event {
             Event::CreateStable(stable) => {
                 self.create(&statement::create_stable(&self.database, &stable), &stable).await
@@ -247,8 +235,8 @@ impl Copy {
                 let name = statement::full_name(&self.database, &stable);
                 self.run(&format!("DROP STABLE IF EXISTS {name}")).await
             }
-            Event::DropTables(tables) => self.drop_tables(&tables).await,
-            Event::Delete(delete) => self.delete(&delete, slot).await,
+            Event::DropTables(names) => self.drop_tables(&names).await,
+            Event::Delete(delete) => self.delete(&delete, tables).await,
         }
     }
 
@@ -315,7 +303,7 @@ impl Copy {
 
     /// A delete from a super table is told by each vgroup for itself: it means the children that this one has, and rows of
     /// the others may have come since.
-    async fn delete(&mut self, delete: &Delete, slot: Slot) -> Result<()> {
+    async fn delete(&mut self, delete: &Delete, tables: Tables<'_>) -> Result<()> {
         match self.owner(&delete.table).await {
             Ok(_) => return self.run(&statement::delete(&self.database, delete, None)).await,
             Err(error) if error.code() == Code::TableNotExist => {}
@@ -328,7 +316,7 @@ impl Copy {
         );
         let rows = self.connection.sql(&sql).await?.rows().await?;
         let names = rows.iter().map(|row: Row<'_>| row.get::<String>(0)).collect::<Result<Vec<_>>>()?;
-        let names: Vec<_> = names.into_iter().filter(|name| slot.has(name)).collect();
+        let names: Vec<_> = names.into_iter().filter(|name| tables.contains(name)).collect();
         for some in names.chunks(NAMES_MAX) {
             self.run(&statement::delete(&self.database, delete, Some(some))).await?;
         }

@@ -1,11 +1,13 @@
 //! `tidemark replicate`: a database built again on another server from a topic of it, and kept equal.
 //!
 //! `event` reads what the topic tells of tables, `statement` writes it as SQL, `copy` applies it, `origin` knows tables that
-//! the topic no longer tells of, `barrier` lines the vgroups up at changes of super tables, `run` goes through the topic.
+//! the topic no longer tells of, `barrier` lines the vgroups up at changes of super tables, `layout` knows which
+//! vgroup has which tables, and `run` goes through the topic.
 
 mod barrier;
 mod copy;
 mod event;
+mod layout;
 mod origin;
 mod run;
 mod statement;
@@ -45,10 +47,10 @@ pub enum Start {
                   tidemark replicate --from a:6030 --to b:6030 --topic t --until-end"
 )]
 pub struct ReplicateArgs {
-    /// Source server
+    /// Source server, or several nodes of a cluster separated by commas
     #[arg(long, value_name = "HOST:PORT")]
     pub from: String,
-    /// Target server
+    /// Target server, or several nodes of a cluster
     #[arg(long, value_name = "HOST:PORT")]
     pub to: String,
     /// Topic on the source, created WITH META AS DATABASE
@@ -154,18 +156,18 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
     })?;
     let database = database_of(&from, &args.topic).await?;
     let into = args.into.as_ref().unwrap_or(&database);
-    if args.from == args.to && *into == database {
+    if *into == database && is_same_server(&args, &from, &to, &database).await? {
         return Err(Error::text(Code::InvalidParameters, format!("cannot replicate {database} into itself"))
             .hint("name another server with --to, or another database with --into"));
     }
     make_database(&from, &database, &to, into).await?;
-    let vgroups = vgroups_of(&from, &database).await?;
     let origin = args.accept_loss.then(|| Origin { connection: from.clone(), database: database.clone() });
     let copy = Copy::open(to, into, origin).await?;
     let consumer = from.consumer(args.consumer())?;
     let source = Source {
+        connection: from,
+        database,
         topic: args.topic,
-        vgroups,
         until_end: args.until_end,
         is_from_latest: args.start == Start::Latest,
         accept_loss: args.accept_loss,
@@ -175,6 +177,25 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
     note(&replication.summary());
     let closed = replication.close().await;
     done.and(closed)
+}
+
+/// Whether source and target share an address, or are nodes of one cluster.
+async fn is_same_server(
+    args: &ReplicateArgs,
+    from: &Connection,
+    to: &Connection,
+    database: &str,
+) -> Result<bool> {
+    if args.from.split(',').any(|from| args.to.split(',').any(|to| from.trim() == to.trim())) {
+        return Ok(true);
+    }
+    let source = from.layout(database).await?.map(|layout| layout.cluster).filter(|cluster| *cluster != 0);
+    match to.layout(database).await {
+        Ok(target) => Ok(target.is_some_and(|target| Some(target.cluster) == source)),
+        Err(error) if error.may_retry() => Err(error),
+        // The target does not have the database yet.
+        Err(_) => Ok(false),
+    }
 }
 
 /// The database of a topic that tells all of it.
@@ -208,7 +229,14 @@ async fn make_database(from: &Connection, database: &str, to: &Connection, into:
     let wanted = create_text(from, database).await?;
     let prefix = format!("CREATE DATABASE {}", quoted(database));
     let options = wanted.strip_prefix(&prefix).unwrap_or_default();
-    to.sql(&format!("CREATE DATABASE IF NOT EXISTS {}{options}", quoted(into))).await?.rows().await?;
+    let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quoted(into));
+    match to.sql(&create).await {
+        Err(error) if error.code() == Code::NotEnoughDnodes => {
+            to.sql(&create.replace(" REPLICA 3", " REPLICA 1")).await?;
+            note(&format!("the target has too few dnodes for REPLICA 3, so {into} has REPLICA 1"));
+        }
+        created => drop(created?),
+    }
     let found = create_text(to, into).await?;
     let precision = |text: &str| {
         let mut words = text.split_whitespace().skip_while(|word| *word != "PRECISION");
@@ -223,14 +251,4 @@ async fn make_database(from: &Connection, database: &str, to: &Connection, into:
         format!("database {into} has precision {}, and {database} has {}", tell(&found), tell(&wanted)),
     )
     .hint("choose another --into, or drop the database there"))
-}
-
-/// The database's vgroups in the order that places tables.
-async fn vgroups_of(from: &Connection, database: &str) -> Result<Vec<u32>> {
-    let sql = format!(
-        "SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = {} ORDER BY vgroup_id",
-        text_literal(database)
-    );
-    let rows = from.sql(&sql).await?.rows().await?;
-    rows.iter().map(|row| row.get(0)).collect()
 }

@@ -3,19 +3,24 @@
 //! Rows are written in batches and their offsets committed now and then: written again they are the same rows. Around an
 //! event both happen at once: everything before it is written and committed, the event applied, and its own offset
 //! committed. So a crash repeats rows back to the last event, or that event alone, and never rows across an event.
+//!
+//! After SPLIT VGROUP, the group is assigned the retired parent and its children until it has committed all of the parent.
+//! The children stay paused until then, so the vgroups that are being read always hold each table once. When that set
+//! changes, the replication resumes from its committed offsets, as it does after a crash.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal as _, stderr};
 use std::time::Duration;
 
-use client::{Consumer, Message, MessageKind};
+use client::{Connection, Consumer, Message, MessageKind};
 use indicatif::ProgressBar;
 use model::{Code, Error, Result};
 use tokio::time::Instant;
 
 use super::barrier::{Around, Arrival, Barrier, unfinished};
-use super::copy::{Copy, Slot};
+use super::copy::Copy;
 use super::event::{self, Event};
+use super::layout::Layout;
 use crate::cli::common::{Signals, note};
 
 /// How long one look for a message lasts.
@@ -25,16 +30,20 @@ const ROWS_MAX: u64 = 50_000;
 const UNCOMMITTED_MAX: Duration = Duration::from_secs(1);
 /// Longer than it takes a group to notice that a member has gone.
 const MEMBERS_MAX: Duration = Duration::from_secs(30);
+/// How long vgroups wait at a change of a super table while the others have nothing left to read.
+const BARRIER_MAX: Duration = Duration::from_secs(60);
+/// Rebalances in a row that may interrupt the replication before it has applied a message.
+const INTERRUPTIONS_MAX: u32 = 10;
 
-/// Where the log of a vgroup begins.
+/// Where the log of a vgroup begins, unless a split created it.
 const FIRST_OFFSET: i64 = 1;
 
 /// What is read.
 #[derive(Debug)]
 pub(super) struct Source {
+    pub(super) connection: Connection,
+    pub(super) database: String,
     pub(super) topic: String,
-    /// In the order that places tables.
-    pub(super) vgroups: Vec<u32>,
     pub(super) until_end: bool,
     /// A group without offsets begins with what comes.
     pub(super) is_from_latest: bool,
@@ -47,7 +56,20 @@ pub(super) struct Replication {
     consumer: Consumer,
     source: Source,
     copy: Copy,
+    layout: Layout,
+    /// The assignment that `reading` was derived from.
+    assigned: BTreeSet<u32>,
+    /// The assigned vgroups that have no assigned parent.
+    reading: BTreeSet<u32>,
+    /// Vgroups to commit once they are read to their end, even if they deliver nothing. That releases a retired vgroup's
+    /// children, and shows to a later run that a child's parent was read.
+    commit_at_end: BTreeSet<u32>,
+    /// Where the first message of each vgroup began. A vgroup without a committed offset resumes there.
+    first_read: BTreeMap<u32, i64>,
+    interruptions: u32,
     barrier: Barrier,
+    /// When a vgroup last had something to read, or none was waiting at the barrier.
+    progressed: Instant,
     /// Where each vgroup's messages end that were given to the copy and are not committed.
     uncommitted: BTreeMap<u32, i64>,
     uncommitted_rows: u64,
@@ -61,7 +83,14 @@ impl Replication {
         let progress =
             if stderr().is_terminal() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
         Self {
-            barrier: Barrier::new(source.vgroups.len()),
+            layout: Layout::default(),
+            assigned: BTreeSet::new(),
+            reading: BTreeSet::new(),
+            commit_at_end: BTreeSet::new(),
+            first_read: BTreeMap::new(),
+            interruptions: 0,
+            barrier: Barrier::new(0),
+            progressed: Instant::now(),
             consumer,
             source,
             copy,
@@ -86,32 +115,122 @@ impl Replication {
     pub(super) async fn run(&mut self) -> Result<()> {
         let mut signals = Signals::new()?;
         tokio::select! {
+            subscribed = self.consumer.subscribe([self.source.topic.as_str()]) => subscribed?,
+            () = signals.next() => return Ok(()),
+        }
+        loop {
+            match self.follow(&mut signals).await {
+                Err(error) if self.is_interruption(&error).await? => self.interruptions += 1,
+                done => return done,
+            }
+            self.copy.flush().await?;
+            self.uncommitted.clear();
+        }
+    }
+
+    /// Whether `error` comes from the rebalance after a split or a move, rather than from another member of the group.
+    async fn is_interruption(&self, error: &Error) -> Result<bool> {
+        let may_be_split = match error.code() {
+            _ if self.interruptions >= INTERRUPTIONS_MAX => false,
+            Code::TopicRebalancing | Code::NeedAssignment => return Ok(true),
+            code => matches!(code, Code::VgroupNotAssigned | Code::ConsumerMismatch),
+        };
+        Ok(may_be_split && self.fetch_layout().await?.was_split())
+    }
+
+    async fn fetch_layout(&self) -> Result<Layout> {
+        Layout::fetch(&self.source.connection, &self.source.database).await
+    }
+
+    /// Replicates from the committed offsets on. Fails with [`Code::TopicRebalancing`] when other vgroups have to be read.
+    async fn follow(&mut self, signals: &mut Signals) -> Result<()> {
+        tokio::select! {
             ready = self.prepare() => ready?,
             () = signals.next() => return Ok(()),
         }
         let ends = self.ends().await?;
         loop {
             let message = tokio::select! {
-                message = self.consumer.poll(LOOK) => message?,
+                message = self.poll() => message?,
                 () = signals.next() => return self.settle().await,
             };
+            self.check_assignment(message.as_ref())?;
             match message {
-                Some(message) => self.take(message).await?,
+                Some(message) => {
+                    self.take(message).await?;
+                    self.interruptions = 0;
+                }
                 None => {
                     self.settle().await?;
+                    self.commit_ends().await?;
                     if self.source.until_end && !self.barrier.is_waiting() && self.has_reached(&ends) {
                         return Ok(());
                     }
+                    self.check_online()?;
                 }
             }
+            self.check_barrier()?;
             let is_due = self.uncommitted_rows >= ROWS_MAX || self.committed.elapsed() >= UNCOMMITTED_MAX;
             if is_due {
                 self.settle().await?;
+                self.commit_ends().await?;
                 self.copy.forget_schemas().await?;
             }
             self.progress.set_message(self.summary());
             self.progress.tick();
         }
+    }
+
+    async fn poll(&mut self) -> Result<Option<Message>> {
+        let message = self.consumer.poll(LOOK).await?;
+        if let Some(message) = &message {
+            self.first_read.entry(message.vgroup()).or_insert_with(|| message.begin());
+        }
+        Ok(message)
+    }
+
+    fn assignment(&self) -> BTreeSet<u32> {
+        self.consumer.membership().vgroups.into_iter().map(|(_, vgroup)| vgroup).collect()
+    }
+
+    /// Fails if a split has added vgroups, or a retired one has been read completely.
+    fn check_assignment(&mut self, message: Option<&Message>) -> Result<()> {
+        let now = self.assignment();
+        let is_drained = |vgroup: &u32| self.layout.is_retired(*vgroup) && !now.contains(vgroup);
+        if !now.is_subset(&self.assigned) || self.reading.iter().any(is_drained) {
+            self.interruptions = 0;
+            return Err(Error::of(Code::TopicRebalancing));
+        }
+        match message {
+            Some(message) if !self.reading.contains(&message.vgroup()) => {
+                Err(Error::of(Code::TopicRebalancing))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A crash during a change of a super table leaves some vgroups past it. If those are split and drained before the next
+    /// run, [`Self::recover`] cannot see that, and the others would wait for them forever.
+    fn check_barrier(&mut self) -> Result<()> {
+        let is_stuck = self.layout.was_split()
+            && self.barrier.is_waiting()
+            && !self.consumer.is_reading()
+            && self.consumer.membership().lost.is_none()
+            && self.consumer.offline().is_empty();
+        if !is_stuck {
+            self.progressed = Instant::now();
+        } else if self.progressed.elapsed() >= BARRIER_MAX {
+            return Err(Error::text(Code::Internal, "only some vgroups deliver a change of a super table")
+                .hint("rebuild the target database from the beginning with a new --group"));
+        }
+        Ok(())
+    }
+
+    /// With --until-end, a vgroup that cannot be read would be waited for forever.
+    fn check_online(&self) -> Result<()> {
+        let is_blocked =
+            self.source.until_end && !self.consumer.is_reading() && !self.consumer.offline().is_empty();
+        if is_blocked { Err(self.not_all("")) } else { Ok(()) }
     }
 
     /// Leaves the group.
@@ -122,24 +241,37 @@ impl Replication {
 
     // ---------------------------------------------------------------------------------------------------- beginning
 
-    /// Joins the group, waits until it has every vgroup, and completes what a crash left half done.
+    /// Waits until the consumer has every vgroup, and completes what a crash left half done.
     async fn prepare(&mut self) -> Result<()> {
-        self.consumer.subscribe([self.source.topic.as_str()]).await?;
+        let is_first = self.assigned.is_empty();
+        self.await_vgroups().await?;
+        self.reading = self.layout.oldest(&self.assigned);
+        self.barrier = Barrier::new(self.reading.len());
+        self.check_retention(is_first).await?;
+        self.recover().await?;
+        self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
+    }
+
+    /// Leaves all vgroups paused.
+    async fn await_vgroups(&mut self) -> Result<()> {
         let deadline = Instant::now() + MEMBERS_MAX;
-        let mut is_told = false;
+        let mut is_told = !self.assigned.is_empty();
         loop {
-            let assigned = self.consumer.assignment(&self.source.topic).await?.len();
+            self.assigned = self.assignment();
             // Nothing may come of one before all are here.
-            for vgroup in &self.source.vgroups {
+            for vgroup in &self.assigned {
                 match self.consumer.pause(&self.source.topic, *vgroup) {
                     Err(e) if e.code() == Code::VgroupNotAssigned => {}
                     paused => paused?,
                 }
             }
-            if assigned == self.source.vgroups.len() {
-                break;
+            self.layout = self.fetch_layout().await?;
+            let live = self.layout.live();
+            if live.is_subset(&self.assigned) && self.assigned.iter().all(|vgroup| self.layout.knows(*vgroup))
+            {
+                return Ok(());
             }
-            let text = format!("{assigned} of {} vgroups", self.source.vgroups.len());
+            let text = format!("{} of {} vgroups", live.intersection(&self.assigned).count(), live.len());
             if Instant::now() >= deadline {
                 return Err(self.not_all(&text));
             }
@@ -147,14 +279,38 @@ impl Replication {
                 note(&format!("waiting for the group's other member to leave: assigned {text}"));
                 is_told = true;
             }
-            if let Some(message) = self.consumer.poll(LOOK).await? {
-                // Not applied and not committed: it comes again.
-                self.consumer.seek(&self.source.topic, message.vgroup(), message.begin())?;
-            }
+            // A message is neither applied nor committed here, so it comes again.
+            self.poll().await?;
         }
-        self.recover().await?;
-        for vgroup in &self.source.vgroups {
-            self.consumer.resume(&self.source.topic, *vgroup)?;
+    }
+
+    /// Reports records that retention has deleted before the group read them. Where nothing more comes, no message would.
+    async fn check_retention(&mut self, is_first: bool) -> Result<()> {
+        let vgroups = self.layout.all();
+        let offsets = self.consumer.group_offsets(&self.source.topic, &vgroups).await?;
+        let offsets: BTreeMap<_, _> = vgroups.into_iter().zip(offsets).collect();
+        // Such a group must have passed the parent of each vgroup, even if it once started at the end.
+        let is_established = self.layout.was_split() && offsets.values().any(|at| at.committed.is_some());
+        self.commit_at_end.clear();
+        for (&vgroup, at) in &offsets {
+            let parent = self.layout.parent(vgroup).and_then(|parent| offsets.get(&parent));
+            let expected = match (at.committed, parent) {
+                (Some(committed), _) => self.assigned.contains(&vgroup).then_some(committed.cast_signed()),
+                // The child's WAL began at the split, and the parent's has only grown since.
+                (None, Some(parent)) => Some(parent.log_end.cast_signed()),
+                (None, None) => {
+                    (is_first && (is_established || !self.source.is_from_latest)).then_some(FIRST_OFFSET)
+                }
+            };
+            let to = at.log_first.cast_signed();
+            if let Some(from) = expected.filter(|from| *from < to) {
+                self.lost(vgroup, client::Skipped { from, to })?;
+            }
+            let needs_commit =
+                self.layout.is_retired(vgroup) || (self.layout.was_split() && at.committed.is_none());
+            if needs_commit && self.reading.contains(&vgroup) {
+                self.commit_at_end.insert(vgroup);
+            }
         }
         Ok(())
     }
@@ -186,10 +342,18 @@ impl Replication {
                 Err(error) if error.code() == Code::NoCommitted => None,
                 Err(error) => return Err(error),
             };
-            // Where nothing more comes no message will tell that something is missing.
-            let expected = committed.or((!self.source.is_from_latest).then_some(FIRST_OFFSET));
-            if let Some(from) = expected.filter(|from| *from < at.begin) {
-                self.lost(at.vgroup, client::Skipped { from, to: at.begin })?;
+            if let Some(&first) = self.first_read.get(&at.vgroup) {
+                if committed.is_none() && first < at.begin {
+                    self.lost(at.vgroup, client::Skipped { from: first, to: at.begin })?;
+                }
+                self.consumer.seek(
+                    &topic,
+                    at.vgroup,
+                    committed.unwrap_or(first).max(at.begin).min(at.end),
+                )?;
+            }
+            if !self.reading.contains(&at.vgroup) {
+                continue;
             }
             let found = match committed {
                 Some(committed) => self.look_around(at.vgroup, committed, at.begin, at.end).await?,
@@ -213,13 +377,16 @@ impl Replication {
         self.consumer.seek(&topic, vgroup, (committed - 1).max(begin))?;
         self.consumer.resume(&topic, vgroup)?;
         loop {
-            let Some(message) = self.consumer.poll(LOOK).await? else {
+            let Some(message) = self.poll().await? else {
                 let position = self.consumer.position(&topic, vgroup)?;
                 if position >= end || !self.consumer.is_reading() {
                     break;
                 }
                 continue;
             };
+            if message.vgroup() != vgroup {
+                return Err(Error::of(Code::TopicRebalancing));
+            }
             let version = message.last_version();
             let arrival = is_aligned(&message)?.map(|json| Arrival { version, json });
             match arrival {
@@ -243,8 +410,12 @@ impl Replication {
 
     fn has_reached(&self, ends: &BTreeMap<u32, i64>) -> bool {
         let position = |vgroup| self.consumer.position(&self.source.topic, vgroup);
-        !self.consumer.is_reading()
-            || ends.iter().all(|(vgroup, end)| position(*vgroup).is_ok_and(|at| at >= *end))
+        let is_at_end = |vgroup: &u32| self.consumer.read_end(&self.source.topic, *vgroup).is_some();
+        let has_children = self.reading.iter().any(|vgroup| self.layout.is_retired(*vgroup));
+        !has_children
+            && ends
+                .iter()
+                .all(|(vgroup, end)| is_at_end(vgroup) || position(*vgroup).is_ok_and(|at| at >= *end))
     }
 
     // ----------------------------------------------------------------------------------------------------- messages
@@ -314,10 +485,8 @@ impl Replication {
             }
             return Ok(());
         }
-        let at = self.source.vgroups.iter().position(|known| *known == vgroup).unwrap_or_default();
-        let slot = Slot { at, of: self.source.vgroups.len() };
         for event in message.json().map_or_else(|| Ok(Vec::new()), event::parse)? {
-            self.copy.apply(event, slot).await?;
+            self.copy.apply(event, self.layout.tables(vgroup)).await?;
             self.events += 1;
         }
         self.commit(vgroup, message.next()).await
@@ -325,14 +494,16 @@ impl Replication {
 
     /// Makes a change of a super table; the vgroups that stand in front of it, paused, are committed and set behind it.
     async fn change(&mut self, ahead: &BTreeMap<u32, Arrival>) -> Result<()> {
-        let slot = Slot { at: 0, of: self.source.vgroups.len() };
-        if let Some(arrival) = ahead.values().next() {
+        if let Some((&vgroup, arrival)) = ahead.first_key_value() {
             for event in event::parse(&arrival.json)? {
-                self.copy.apply(event, slot).await?;
+                self.copy.apply(event, self.layout.tables(vgroup)).await?;
                 self.events += 1;
             }
         }
-        for (vgroup, arrival) in ahead {
+        // Retired vgroups last: one that is committed to its end leaves the assignment, and `recover` no longer sees it.
+        let (retired, live): (Vec<_>, Vec<_>) =
+            ahead.iter().partition(|(vgroup, _)| self.layout.is_retired(**vgroup));
+        for (vgroup, arrival) in live.into_iter().chain(retired) {
             self.commit(*vgroup, arrival.version + 1).await?;
         }
         // Not before all of them are committed: nothing may come of one.
@@ -350,6 +521,17 @@ impl Replication {
         }
         self.uncommitted_rows = 0;
         self.committed = Instant::now();
+        Ok(())
+    }
+
+    /// Everything that was polled must be settled.
+    async fn commit_ends(&mut self) -> Result<()> {
+        for vgroup in self.commit_at_end.clone() {
+            if let Some(end) = self.consumer.read_end(&self.source.topic, vgroup) {
+                self.commit(vgroup, end).await?;
+                self.commit_at_end.remove(&vgroup);
+            }
+        }
         Ok(())
     }
 
