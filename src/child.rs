@@ -89,11 +89,22 @@ pub(crate) struct ServerProcess {
 impl ServerProcess {
     /// Starts one on `data_dir`; `address` with port 0 lets the system choose the port. Answers once it is ready.
     pub(crate) fn start(data_dir: &Path, address: &str, log: &Path) -> Result<Self> {
+        Self::start_with(data_dir, address, log, |_| {})
+    }
+
+    /// Like [`Self::start`], with further arguments or variables.
+    pub(crate) fn start_with(
+        data_dir: &Path,
+        address: &str,
+        log: &Path,
+        configure: impl FnOnce(&mut Command),
+    ) -> Result<Self> {
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log);
         let log = log.map_err(|e| io_error("cannot open the server's log", e))?;
         let mut command = tidemark()?;
         command.args(["serve", "--grpc", address, "--http", "off", "--data-dir"]).arg(data_dir);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
+        configure(&mut command);
         let mut process = Process::spawn(&mut command)?;
         let (ready, wait) = sync_channel(1);
         process.each_line(move |line| {

@@ -74,14 +74,14 @@ pub(super) fn log_to_stderr(default: &str) {
 
 /// Ctrl-C and SIGTERM.
 #[derive(Debug)]
-pub(super) struct Signals {
+pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Signals {
     /// From now on neither ends the process by itself.
-    pub(super) fn new() -> Result<Self> {
+    pub(crate) fn new() -> Result<Self> {
         let open = |kind| {
             signal(kind).map_err(|e| Error::internal("cannot install the signal handlers").caused_by(e))
         };
@@ -89,7 +89,7 @@ impl Signals {
     }
 
     /// The next of either.
-    pub(super) async fn next(&mut self) {
+    pub(crate) async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}

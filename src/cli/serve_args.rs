@@ -114,6 +114,9 @@ pub struct DemoArgs {
     /// Keep the data directory and print its path
     #[arg(long)]
     pub keep: bool,
+    /// Start three nodes instead, and kill a leader under load
+    #[arg(long)]
+    pub cluster: bool,
 }
 
 /// `tidemark bench`.

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use client::{Connection, Value, Writer};
-use model::{Precision, Result, Zone, format_timestamp};
+use engine::SystemClock;
+use model::{Clock as _, Precision, Result, Zone, format_timestamp};
 
 use super::tally::Tally;
 use super::{DATABASE, METERS, VOLTAGE_LIMIT};
@@ -15,14 +16,29 @@ pub(super) struct Meters {
     writer: Writer,
     tally: Arc<Tally>,
     first_ms: i64,
-    /// Instants written.
+    /// Instants given to the writer.
+    sent: AtomicU64,
+    /// Instants acknowledged.
     written: AtomicU64,
 }
 
 impl Meters {
-    pub(super) async fn new(connection: &Connection, tally: Arc<Tally>, first_ms: i64) -> Result<Self> {
+    /// Creates the super table.
+    pub(super) async fn create(connection: &Connection, tally: Arc<Tally>) -> Result<Self> {
+        let sql = "CREATE STABLE demo.meters (ts TIMESTAMP, current FLOAT, voltage INT, phase FLOAT) \
+                   TAGS (location VARCHAR(24), groupid INT)";
+        connection.sql(sql).await?;
+        // Whole minutes, in the past by more than the demo lasts.
+        let minute_ms = 60_000;
+        let now_ms = SystemClock::default().now_ns() / 1_000_000;
+        let first_ms = (now_ms / minute_ms - 60) * minute_ms;
         let writer = connection.writer(DATABASE, "meters").await?;
-        Ok(Self { writer, tally, first_ms, written: AtomicU64::new(0) })
+        Ok(Self { writer, tally, first_ms, sent: AtomicU64::new(0), written: AtomicU64::new(0) })
+    }
+
+    /// Rows given to the writer so far.
+    pub(super) fn rows_sent(&self) -> u64 {
+        self.sent.load(Ordering::Relaxed) * u64::from(METERS)
     }
 
     /// Rows acknowledged so far.
@@ -50,6 +66,7 @@ impl Meters {
                 }
             }
         }
+        self.sent.store(start + u64::from(instants), Ordering::Relaxed);
         self.writer.write(batch).await?;
         self.writer.flush().await?;
         self.tally.acknowledge(selected);

@@ -4,6 +4,7 @@
 //! Server and consumers are processes of their own, started from this very binary, so that a kill is a kill. Every count
 //! is taken from what the consumers printed, and the exit status is 1 if one of them is not what it must be.
 
+mod cluster;
 mod meters;
 mod process;
 mod screen;
@@ -16,8 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{ConnectOptions, Connection, ConsumerConfig};
-use engine::SystemClock;
-use model::{Clock as _, Code, Error, Result};
+use model::{Code, Error, Result};
 
 use self::meters::Meters;
 use self::process::ConsumerProcess;
@@ -25,11 +25,14 @@ use self::screen::Screen;
 use self::tally::{Tally, Totals};
 use crate::child::ServerProcess;
 use crate::cli::DemoArgs;
+use crate::cli::common::Signals;
 
 const DATABASE: &str = "demo";
 const METERS: u32 = 100;
 /// The topic selects what is above.
 const VOLTAGE_LIMIT: i64 = 220;
+const CREATE_TOPIC: &str =
+    "CREATE TOPIC high_voltage AS SELECT ts, tbname, voltage FROM demo.meters WHERE voltage > 220";
 /// Instants of each meter written before anybody consumes.
 const HISTORY: u32 = 300;
 /// Pause between two instants while consumers come and go.
@@ -52,10 +55,17 @@ pub async fn run(args: DemoArgs) -> Result<()> {
     let dir = dir.map_err(|e| {
         Error::text(Code::Io, format!("cannot create a temporary directory: {e}")).caused_by(e)
     })?;
-    let story = Story::begin(dir.path()).await;
-    let told = match story {
-        Ok(story) => story.tell().await,
-        Err(error) => Err(error),
+    let mut signals = Signals::new()?;
+    let story = async {
+        match args.cluster {
+            true => cluster::run(dir.path()).await,
+            false => Story::begin(dir.path()).await?.tell().await,
+        }
+    };
+    let told = tokio::select! {
+        told = story => told,
+        // Dropping the story kills its processes.
+        () = signals.next() => return Err(Error::text(Code::Terminated, "the demo was interrupted").hint("")),
     };
     if args.keep || told.is_err() {
         let path = dir.keep();
@@ -92,10 +102,7 @@ impl<'a> Story<'a> {
     async fn tell(mut self) -> Result<()> {
         let meters = Arc::new(self.write_history().await?);
         self.query().await?;
-        self.sql(
-            "CREATE TOPIC high_voltage AS SELECT ts, tbname, voltage FROM demo.meters WHERE voltage > 220",
-        )
-        .await?;
+        self.sql(CREATE_TOPIC).await?;
         self.screen.step("Subscribe to rows above 220 V while the meters keep writing");
         self.screen
             .say("CREATE TOPIC high_voltage AS SELECT ts, tbname, voltage FROM meters WHERE voltage > 220");
@@ -126,16 +133,7 @@ impl<'a> Story<'a> {
     async fn write_history(&mut self) -> Result<Meters> {
         self.screen.step("Create a database with 4 vgroups and write 5 minutes of data for 100 meters");
         self.sql("CREATE DATABASE demo VGROUPS 4").await?;
-        self.sql(
-            "CREATE STABLE demo.meters (ts TIMESTAMP, current FLOAT, voltage INT, phase FLOAT) \
-             TAGS (location VARCHAR(24), groupid INT)",
-        )
-        .await?;
-        // Whole minutes, in the past by more than the demo lasts.
-        let minute_ms = 60_000;
-        let now_ms = SystemClock::default().now_ns() / 1_000_000;
-        let first_ms = (now_ms / minute_ms - 60) * minute_ms;
-        let meters = Meters::new(&self.connection, Arc::clone(&self.tally), first_ms).await?;
+        let meters = Meters::create(&self.connection, Arc::clone(&self.tally)).await?;
         let started = self.screen.seconds();
         meters.write(HISTORY).await?;
         let seconds = self.screen.seconds() - started;

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 
 /// A row of the demo: a table and an instant, as consumers print it.
-type Key = (String, String);
+pub(super) type Key = (String, String);
 
 /// Counts of the demo, shared by its writer and its consumers.
 #[derive(Debug, Default)]
@@ -88,6 +88,17 @@ impl Tally {
             duplicates,
             wrong: counts.strange + counts.unwanted,
         }
+    }
+
+    /// The acknowledged rows that have not arrived yet.
+    pub(super) fn undelivered(&self) -> Vec<Key> {
+        let counts = self.0.lock();
+        counts.expected.iter().filter(|key| !counts.delivered.contains_key(*key)).cloned().collect()
+    }
+
+    pub(super) fn has_delivered(&self, rows: &[Key]) -> bool {
+        let counts = self.0.lock();
+        rows.iter().all(|key| counts.delivered.contains_key(key))
     }
 
     /// Deliveries of each consumer.
