@@ -2,11 +2,12 @@
 //!
 //! Results go to stdout, everything else to stderr. Exit status 0 is success, 1 a failed job, 2 wrong use.
 
-mod common;
+pub(crate) mod common;
 pub(crate) mod connect;
 mod formula;
 mod import;
 mod output;
+mod replicas;
 mod replicate;
 mod serve_args;
 mod sql;

@@ -14,11 +14,13 @@ use wal::{Disk, DumpFilter, Dumped, Kind, Record, SegmentReport, SegmentState, S
 
 use super::common::{note, output_failed};
 use super::output::json_string;
+use super::replicas;
 
 /// `tidemark wal`.
 #[derive(Debug, Args)]
 #[command(after_help = "PATH is a segment file, a WAL directory, a data directory, or a copy of one.\n\
                   verify and dump are safe while the server is running; repair requires it to be stopped.\n\
+                  repair does not change a WAL that has replicas on other nodes: the node rebuilds it from those.\n\
                   See docs/recovery.md.\n\n\
                   Exit status: 0 intact or repaired, 1 damage found.")]
 pub struct WalArgs {
@@ -133,7 +135,8 @@ pub(super) fn verify_segments(
     path: &Path,
     out: &mut impl Write,
 ) -> Result<Option<bool>> {
-    let reports = wal::verify(disk, path).map_err(failed)?;
+    let mut reports = wal::verify(disk, path).map_err(failed)?;
+    reports.retain(|report| !data_dir::is_scratch(path, &report.file));
     for report in &reports {
         writeln!(out, "{}", line(report)).map_err(output_failed)?;
     }
@@ -212,8 +215,9 @@ fn repair(disk: &Arc<dyn Disk>, path: &Path, dry_run: bool, out: &mut impl Write
     {
         return Err(error);
     }
-    let mut damaged = false;
-    let dirs = wal::log_dirs(disk, path).map_err(failed)?;
+    let (mut damaged, mut refused) = (false, false);
+    let mut dirs = wal::log_dirs(disk, path).map_err(failed)?;
+    dirs.retain(|dir| !data_dir::is_scratch(path, dir));
     if dirs.is_empty() {
         return Err(Error::text(Code::Io, format!("no WAL segments found: path={}", path.display())));
     }
@@ -225,6 +229,13 @@ fn repair(disk: &Arc<dyn Disk>, path: &Path, dry_run: bool, out: &mut impl Write
         };
         let plan = wal::repair::plan(disk, &dir, held_below).map_err(failed)?;
         damaged |= plan.is_needed();
+        if plan.is_needed()
+            && let Some(refusal) = replicas::refusal(disk, &dir)?
+        {
+            writeln!(out, "{} {refusal}", dir.display()).map_err(output_failed)?;
+            refused = true;
+            continue;
+        }
         // What is lost is told before it is done.
         tell(&plan, held_below, dry_run, out).map_err(output_failed)?;
         if plan.is_needed() && dir.parent().is_some_and(|group| group.ends_with("mnode")) {
@@ -243,7 +254,7 @@ fn repair(disk: &Arc<dyn Disk>, path: &Path, dry_run: bool, out: &mut impl Write
             writeln!(out, "{} repaired", dir.display()).map_err(output_failed)?;
         }
     }
-    if damaged && dry_run {
+    if refused || (damaged && dry_run) {
         return Ok(false);
     }
     let faults = startup_faults(disk, path)?;
@@ -314,7 +325,7 @@ fn contents(record: &Record) -> (String, String) {
 }
 
 /// The vgroup, where the path is that of a data directory.
-fn vgroup_of(file: &Path) -> Option<u32> {
+pub(super) fn vgroup_of(file: &Path) -> Option<u32> {
     let parts: Vec<_> = file.iter().filter_map(|part| part.to_str()).collect();
     if let Some(at) = parts.iter().rposition(|part| *part == "vnode") {
         return parts.get(at + 1)?.parse().ok();

@@ -135,6 +135,21 @@ fn remove_scratch(dir: &Path) -> Result<()> {
     )
 }
 
+/// The data directory that contains `path`, if it belongs to a cluster with other nodes.
+///
+/// # Errors
+/// If its `NODE` file is unreadable.
+pub fn cluster_root<'a>(disk: &Arc<dyn Disk>, path: &'a Path) -> Result<Option<&'a Path>> {
+    let Some(root) = path.ancestors().find(|dir| is_data_dir(dir)) else { return Ok(None) };
+    let identity = Identity::read(&**disk, &root.join(IDENTITY_FILE))?;
+    Ok(identity.filter(|own| own.peers.keys().any(|peer| *peer != own.dnode)).map(|_| root))
+}
+
+/// Whether `file` is among the temporary copies of the data directory `path`, which may be incomplete.
+pub fn is_scratch(path: &Path, file: &Path) -> bool {
+    file.starts_with(path.join(SCRATCH_DIR)) && is_data_dir(path)
+}
+
 /// The vgroups that have a folder in the data directory `path`, in ascending order.
 pub fn vnode_folders(path: &Path) -> Result<Vec<VgroupId>> {
     let parent = path.join("vnode");
