@@ -69,7 +69,7 @@ impl Cost {
 
 /// Measures from here on.
 pub struct Meter<'a> {
-    server: &'a Process,
+    servers: Vec<&'a Process>,
     cpu_s: f64,
     client_cpu_s: f64,
     started: Instant,
@@ -78,16 +78,26 @@ pub struct Meter<'a> {
 impl<'a> Meter<'a> {
     /// Starts.
     pub fn start(server: &'a Process) -> Result<Self> {
+        Self::start_all([server])
+    }
+
+    /// Starts, for the CPU of several servers together.
+    pub fn start_all(servers: impl IntoIterator<Item = &'a Process>) -> Result<Self> {
+        let servers = Vec::from_iter(servers);
         let client_cpu_s = cpu_seconds(std::process::id())?;
-        Ok(Self { server, cpu_s: server.cpu_seconds()?, client_cpu_s, started: now() })
+        Ok(Self { cpu_s: total_cpu_seconds(&servers)?, servers, client_cpu_s, started: now() })
     }
 
     /// What it took until now.
     pub fn stop(&self) -> Result<Cost> {
         let seconds = self.started.elapsed().as_secs_f64();
         let client_cpu_s = cpu_seconds(std::process::id())? - self.client_cpu_s;
-        Ok(Cost { seconds, cpu_s: self.server.cpu_seconds()? - self.cpu_s, client_cpu_s })
+        Ok(Cost { seconds, cpu_s: total_cpu_seconds(&self.servers)? - self.cpu_s, client_cpu_s })
     }
+}
+
+fn total_cpu_seconds(servers: &[&Process]) -> Result<f64> {
+    servers.iter().map(|server| server.cpu_seconds()).sum()
 }
 
 /// The one in the middle, or the mean of the two; NaN of none.

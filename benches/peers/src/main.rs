@@ -22,7 +22,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
-use crate::workload::{Bench, acked, filter, idle, join, latency, publish, rebalance, storage, stream};
+use crate::workload::{
+    Bench, acked, cluster, filter, idle, join, latency, publish, rebalance, storage, stream,
+};
 
 /// That of `tidemark` itself. The clients of all peers are in this process, and allocate from it.
 #[global_allocator]
@@ -85,6 +87,8 @@ enum Row {
     Children,
     /// All of those four.
     Storage,
+    /// Three nodes: replicated writes against NATS, the cost of replicas, failover, and idle CPU.
+    Cluster,
     /// Every row.
     All,
     /// The bare gRPC server, as a process of its own.
@@ -118,7 +122,7 @@ async fn run(args: Args) -> Result<()> {
     let bench = Bench { tidemark, rounds, percent, vgroups, databases };
     let rows = match row {
         Row::ServeReference => return peer::reference::serve().await,
-        Row::All => [&QUEUE[..], &STORAGE].concat(),
+        Row::All => [&QUEUE[..], &STORAGE, &[Row::Cluster]].concat(),
         Row::Storage => STORAGE.to_vec(),
         row => vec![row],
     };
@@ -144,6 +148,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Hosts => storage::run(bench, Kind::Cpu).await?,
         Row::TimeOrder => storage::by_time(bench).await?,
         Row::Children => vec![storage::create_children(bench).await?],
+        Row::Cluster => cluster::run(bench).await?,
         Row::All | Row::Storage | Row::ServeReference => Vec::new(),
     };
     lines.iter().try_for_each(print_line)

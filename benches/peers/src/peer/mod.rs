@@ -1,6 +1,7 @@
 //! Who is measured: each peer is started on 127.0.0.1 with a folder of its own, and ended when dropped. Another one is
 //! another file here.
 
+pub mod cluster;
 pub mod database;
 mod debian;
 pub mod driver;

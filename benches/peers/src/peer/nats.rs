@@ -35,12 +35,36 @@ pub struct Nats {
 impl Nats {
     /// Starts it in an empty folder, on a port that it chooses; fetches the package at the first time.
     pub async fn start() -> Result<Self> {
+        Self::start_with(&[]).await
+    }
+
+    /// Starts a cluster. Each node is named by its index.
+    pub async fn start_cluster(nodes: usize) -> Result<Vec<Self>> {
+        // Routes must be known in advance, so the ports are found by binding them once.
+        let free = |_| {
+            std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| Ok((socket.local_addr()?, socket)))
+        };
+        let sockets: std::io::Result<Vec<_>> = (0..nodes).map(free).collect();
+        let sockets = sockets.map_err(Error::io("cannot find a free port"))?;
+        let urls: Vec<_> = sockets.iter().map(|(address, _)| format!("nats://{address}")).collect();
+        let (routes, mut cluster) = (urls.join(","), Vec::new());
+        drop(sockets);
+        for (index, url) in urls.iter().enumerate() {
+            let name = index.to_string();
+            let args =
+                ["--server_name", &name, "--cluster_name", STREAM, "--cluster", url, "--routes", &routes];
+            cluster.push(Self::start_with(&args).await?);
+        }
+        Ok(cluster)
+    }
+
+    async fn start_with(args: &[&str]) -> Result<Self> {
         let folder = folder("nats")?;
         let mut command = Command::new(program("nats-server", "usr/sbin/nats-server")?);
         command.args(["--addr", "127.0.0.1", "--port", "-1", "--jetstream", "--store_dir"]);
         command.arg(folder.path().join("data")).arg("--ports_file_dir").arg(folder.path());
         command.arg("--log").arg(folder.path().join("log")).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = Process::spawn(&mut command)?;
+        let process = Process::spawn(command.args(args))?;
         let ports = folder.path().join(format!("nats-server_{}.ports", process.id()));
         let url = url_of(&ports).await?;
         Ok(Self { process, url, _folder: folder })
@@ -54,10 +78,38 @@ impl Nats {
 
     /// Makes the stream anew.
     pub async fn create(&self, context: &Context) -> Result<Stream> {
+        Self::create_replicated(context, 1).await
+    }
+
+    /// Makes the stream anew on all nodes of `cluster`, and returns the node that leads it.
+    pub async fn create_on(cluster: &[Self]) -> Result<&Self> {
+        let first = cluster.first().ok_or_else(|| Error::Odd("a cluster without nodes".into()))?;
+        let (context, started) = (first.connect(1).await?, now());
+        loop {
+            // Refused until the nodes have found each other and elected a leader.
+            let error = match Self::create_replicated(&context, cluster.len()).await {
+                Ok(stream) => {
+                    let leader = stream.cached_info().cluster.as_ref().and_then(|info| info.leader.as_ref());
+                    match leader.and_then(|name| cluster.get(name.parse::<usize>().ok()?)) {
+                        Some(leader) => return Ok(leader),
+                        None => Error::Odd("the NATS stream has no leader".into()),
+                    }
+                }
+                Err(error) => error,
+            };
+            if started.elapsed() > 3 * START {
+                return Err(error);
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    async fn create_replicated(context: &Context, num_replicas: usize) -> Result<Stream> {
         let config = stream::Config {
             name: STREAM.to_owned(),
             subjects: vec![STREAM.to_owned()],
             storage: StorageType::File,
+            num_replicas,
             ..stream::Config::default()
         };
         // There is none before the first.

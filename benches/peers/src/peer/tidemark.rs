@@ -21,7 +21,7 @@ pub const STABLE: &str = "meters";
 pub struct Tidemark {
     /// Its process.
     pub process: Process,
-    address: String,
+    pub(super) address: String,
     // Behind the process: removed when that is gone.
     folder: TempDir,
 }
@@ -29,12 +29,18 @@ pub struct Tidemark {
 impl Tidemark {
     /// Starts it in an empty folder, on a port that the system chooses.
     pub fn start(binary: &Path) -> Result<Self> {
+        Self::start_with(binary, |_| {})
+    }
+
+    /// Like [`Self::start`], with further arguments or variables.
+    pub(super) fn start_with(binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
         let folder = folder("tidemark")?;
         let log = std::fs::File::create(folder.path().join("log"));
         let log = log.map_err(Error::io("cannot make the server's log"))?;
         let mut command = Command::new(binary);
         command.args(["serve", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
         command.arg("--data-dir").arg(folder.path().join("data"));
+        configure(&mut command);
         let (process, line) = Process::spawn_until_line(command.stderr(log))?;
         let address = line.strip_prefix("ready grpc=").and_then(|rest| rest.split(' ').next());
         let address = address.ok_or_else(|| Error::Odd(format!("no ready line of tidemark: {line}")))?;

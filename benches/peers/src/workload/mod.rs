@@ -3,6 +3,7 @@
 
 pub mod acked;
 pub mod backlog;
+pub mod cluster;
 pub mod filter;
 pub mod idle;
 pub mod join;
