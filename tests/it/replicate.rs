@@ -51,7 +51,7 @@ fn lines(rows: &Rows) -> Vec<String> {
 }
 
 /// Everything that a database answers: which tables there are, what they are like, their tags and rows.
-async fn everything(connection: &Connection, database: &str) -> Vec<String> {
+pub async fn everything(connection: &Connection, database: &str) -> Vec<String> {
     let mut all = Vec::new();
     let stables =
         format!("SELECT stable_name FROM information_schema.ins_stables WHERE db_name = '{database}'");

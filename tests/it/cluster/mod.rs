@@ -2,13 +2,16 @@
 
 mod chaos;
 mod checker;
+mod commands;
 mod damage;
+mod demo;
 mod failover;
 mod forwarding;
 mod history;
 mod joining;
 mod membership;
 mod placement;
+mod sdk;
 mod workload;
 
 use std::io::{Read as _, Write as _};

@@ -328,10 +328,10 @@ impl Drop for Cluster {
 }
 
 /// The right to run one of [`CLUSTERS_MAX`] clusters. A test must not hold two.
-struct Turn;
+pub struct Turn;
 
 impl Turn {
-    fn wait() -> Self {
+    pub fn wait() -> Self {
         let mut running = RUNNING.0.lock();
         RUNNING.1.wait_while(&mut running, |running| *running >= CLUSTERS_MAX);
         *running += 1;

@@ -15,7 +15,7 @@ mod server;
 pub use by_hand::{ByHand, Held, patient, send};
 pub use clients::{fetch, pytest, pytest_with};
 #[cfg(target_os = "linux")]
-pub use cluster::{Cluster, ClusterOptions, SECRET};
+pub use cluster::{Cluster, ClusterOptions, SECRET, Turn};
 pub use data::{Csv, Dataset};
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
 #[cfg(target_os = "linux")]
