@@ -20,21 +20,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use model::{Code, DnodeId, Result, VgroupId};
-use tokio::time::{sleep, timeout};
+use model::{DnodeId, Error, Result, VgroupId};
+use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
 pub(super) use vnode_steps::{create_vgroup, replace_vgroup, split_vgroup};
 
 use super::Inner;
+use super::jobs::bounded;
 use crate::state::{ClusterCommand, Command};
 
 /// How often the leader looks for dnodes that came online, and retries a step that failed.
 const POLL: Duration = Duration::from_millis(250);
 /// How often the leader asks whether retired vgroups are drained.
 const RETIRED_POLL: Duration = Duration::from_secs(2);
-/// A request that has no answer by then counts as failed.
-const CALL_MAX: Duration = Duration::from_secs(30);
 /// Vgroups that are asked at once.
 const CALLS_AT_ONCE: usize = 16;
 
@@ -48,12 +47,15 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 async fn manage_dnodes(inner: &Inner) {
+    let mut is_confirmed = false;
     let mut changes = inner.notices.changes();
     loop {
         changes.mark_unchanged();
         let is_cluster = inner.read(|state| state.cluster_id().is_some());
-        if is_cluster && let Err(error) = inner.update_members().await {
-            report("cannot update the members of the mnode group", &error);
+        if is_cluster {
+            let updated = inner.update_members(is_confirmed).await;
+            is_confirmed =
+                updated.inspect_err(|error| report("cannot update the mnode group", error)).is_ok();
         }
         tokio::select! {
             _ = changes.changed() => {}
@@ -95,7 +97,10 @@ impl Inner {
     }
 
     /// Promotes the first mnodes, makes the Raft membership follow the state, and removes drained dnodes.
-    async fn update_members(&self) -> Result<()> {
+    ///
+    /// A half-finished change can look complete in the Raft status, so the status is trusted only if it `is_confirmed` by
+    /// an earlier success in this term.
+    async fn update_members(&self, is_confirmed: bool) -> Result<()> {
         let dnodes = self.view(|view| view.first_mnodes());
         if !dnodes.is_empty() {
             info!(?dnodes, "promoting dnodes to mnodes");
@@ -114,7 +119,7 @@ impl Inner {
             let learners: Vec<DnodeId> = others.collect();
             (voters, learners)
         });
-        if set(&voters) == set(&status.voters) && set(&learners) == set(&status.learners) {
+        if is_confirmed && set(&voters) == set(&status.voters) && set(&learners) == set(&status.learners) {
             return Ok(());
         }
         self.group.set_members(&voters, &learners).await
@@ -136,13 +141,8 @@ fn set(ids: &[DnodeId]) -> BTreeSet<DnodeId> {
     ids.iter().copied().collect()
 }
 
-async fn bounded<T>(call: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = || model::Error::text(Code::InvalidVgroup, "vnode request timed out");
-    timeout(CALL_MAX, call).await.unwrap_or_else(|_| Err(late()))
-}
-
 /// Logs a step that will be retried. Retryable errors are normal while a replica catches up or a leader changes.
-fn report(what: &str, error: &model::Error) {
+fn report(what: &str, error: &Error) {
     if error.code().may_retry() {
         debug!(%error, "{what}; will retry");
     } else {

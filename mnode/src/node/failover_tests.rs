@@ -19,13 +19,13 @@ const DNODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
 const HANG_DEADLINE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
-struct Wires {
-    networks: Mutex<BTreeMap<DnodeId, Arc<Network>>>,
-    isolated: Mutex<BTreeSet<DnodeId>>,
+pub(super) struct Wires {
+    pub(super) networks: Mutex<BTreeMap<DnodeId, Arc<Network>>>,
+    pub(super) isolated: Mutex<BTreeSet<DnodeId>>,
 }
 
 #[derive(Debug)]
-struct Wire(DnodeId, Arc<Wires>);
+pub(super) struct Wire(pub(super) DnodeId, pub(super) Arc<Wires>);
 
 #[async_trait]
 impl Transport for Wire {

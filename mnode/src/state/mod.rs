@@ -275,8 +275,7 @@ impl MnodeState {
 }
 
 impl MnodeState {
-    /// A vgroup more, as a split would make. No statement does that yet; rebalancing has to bear it all the same, and
-    /// simulations see to it.
+    /// Adds a vgroup without a split, for simulations of rebalancing.
     ///
     /// # Errors
     /// 0x0388

@@ -36,6 +36,8 @@ impl Planner {
     pub(super) fn place(&mut self, count: usize) -> Option<Vec<DnodeId>> {
         let mut by_load: Vec<_> = self.loads.iter().collect();
         by_load.sort_by_key(|(_, load)| (load.replicas, load.first));
+        // Among equals, followers go to the dnodes that lead most, which keeps the others free to lead next.
+        by_load.get_mut(1..)?.sort_by_key(|(_, load)| (load.replicas, Reverse(load.first)));
         let chosen = by_load.get_mut(..count)?;
         chosen.sort_by_key(|(_, load)| load.first);
         let replicas: Vec<DnodeId> = chosen.iter().map(|(id, _)| **id).collect();

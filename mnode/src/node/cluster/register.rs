@@ -29,7 +29,7 @@ impl Mnode {
     /// [`Code::NotLeader`], [`Code::DnodeNotExist`] if `known` was dropped, and [`Code::ClusterMismatch`] if another dnode
     /// has the address.
     pub async fn register_dnode(&self, known: Option<DnodeId>, endpoint: &str) -> Result<DnodeId> {
-        self.inner.group.read_barrier().await?;
+        self.inner.read_barrier().await?;
         self.inner.register(known, endpoint).await
     }
 }

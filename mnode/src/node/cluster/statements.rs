@@ -11,7 +11,7 @@ use super::wait::Progress;
 use super::{CALLS_AT_ONCE, bounded};
 use crate::node::{GROUP, Inner, Mnode};
 use crate::spec::ClusterChange;
-use crate::state::{ClusterCommand, Command};
+use crate::state::{ClusterCommand, Command, IntentKind, MnodeState};
 
 impl Mnode {
     /// Runs a cluster statement for the superuser `by`, and returns when it is done. Once a change is in the log, it
@@ -22,7 +22,7 @@ impl Mnode {
     /// takes too long, the error says that it continues.
     pub async fn change_cluster(&self, by: &str, change: ClusterChange) -> Result<()> {
         let inner = &self.inner;
-        inner.group.read_barrier().await?;
+        inner.read_barrier().await?;
         inner.read(|state| state.require_super(by))?;
         match change {
             ClusterChange::CreateDnode { endpoint } => inner.register(None, &endpoint).await.map(drop),
@@ -182,7 +182,27 @@ impl Inner {
             view.require_online(view.state.replicas(vgroup))?;
             Ok(name)
         })?;
-        self.statement_on(&database, command).await?;
+        let is_splitting = |state: &MnodeState| {
+            state
+                .intents()
+                .any(|i| matches!(i.kind, IntentKind::SplitVgroup { parent, .. } if parent == vgroup))
+        };
+        match self.statement_on(&database, command).await {
+            // The leader retries the split, so a slow copy or an election is no reason to give up.
+            Err(error) if error.code().may_retry() && self.read(is_splitting) => {
+                let progress = |view: &View<'_>| {
+                    let replicas = view.state.replicas(vgroup);
+                    match replicas.iter().find(|id| !view.is_online(**id)) {
+                        _ if !is_splitting(view.state) => Progress::Done,
+                        Some(dnode) => Progress::offline(*dnode),
+                        None => Progress::Running,
+                    }
+                };
+                let cause = format!("last_error=\"{}\"", error.message());
+                self.wait_until(progress).await.map_err(|late| late.about(cause))?;
+            }
+            outcome => drop(outcome?),
+        }
         // DROP DATABASE cancels a split.
         let id = self.read(|state| state.catalog().database(&database).map(|database| database.info.id))?;
         self.wait_until(|view| if view.state.is_altering(id) { Progress::Running } else { Progress::Done })

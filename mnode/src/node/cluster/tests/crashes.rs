@@ -19,7 +19,7 @@ impl Fixture {
                 assert!(voters.all(|id| placement.is_hosted_on(*id)), "a voter would delete vgroup {vgroup}");
             }
         }
-        self.mnode = open(self.dir.path(), &self.vnodes).await;
+        self.mnode = open(self.dir.path(), &self.vnodes, raft::Replication::default()).await;
     }
 
     fn is_idle(&self) -> bool {

@@ -2,6 +2,7 @@
 
 mod crashes;
 mod fake;
+mod mnodes;
 mod statements;
 
 use std::collections::BTreeMap;
@@ -27,10 +28,11 @@ struct Fixture {
     dir: TempDir,
 }
 
-async fn open(dir: &Path, vnodes: &Arc<FakeVnodes>) -> Mnode {
+async fn open(dir: &Path, vnodes: &Arc<FakeVnodes>, replication: raft::Replication) -> Mnode {
     let options = MnodeOptions {
         password_cost: PasswordCost { memory_kib: 8, passes: 1 },
         fsync: raft::Fsync::Never,
+        replication,
         ..MnodeOptions::new(dir)
     };
     let clock = Arc::new(ManualClock::at(1_700_000_000_000_000_000));
@@ -61,7 +63,7 @@ impl Fixture {
     /// Database `d` with a super table and a topic. With 0 `dnodes`, a node without a cluster.
     async fn new(dnodes: u32, vgroups: u32, replica: u8) -> Self {
         let (dir, vnodes) = (tempfile::tempdir().unwrap(), Arc::default());
-        let mnode = open(dir.path(), &vnodes).await;
+        let mnode = open(dir.path(), &vnodes, raft::Replication::default()).await;
         let fixture = Self { mnode, vnodes, dir };
         for id in 1..=dnodes {
             fixture.join(id).await;
