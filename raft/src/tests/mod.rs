@@ -1,12 +1,17 @@
 //! Tests of the group as its owners see it, and openraft's own suite for what it stands on.
 
+mod cluster;
 mod crash;
 mod disk;
+mod elections;
 mod faults;
 mod group;
 mod histories;
 mod ledger;
 mod matrix;
+mod members;
+mod messages;
+mod replication;
 mod suite;
 mod support;
 mod upkeep;

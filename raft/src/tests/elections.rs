@@ -1,0 +1,123 @@
+//! Who leads when nodes fail or the network splits. All times are simulated.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Code, DnodeId, ManualClock, Result};
+use tokio::time::Instant;
+
+use super::cluster::{Cluster, GROUP, ids, pass, until};
+use super::support::{State, data};
+use crate::{Group, GroupOptions, Replication, Role};
+
+#[tokio::test(start_paused = true)]
+async fn followers_refuse_requests_and_name_the_leader() {
+    let cluster = Cluster::of_three().await;
+    pass(1).await;
+    let follower = cluster.group(2);
+    for error in [follower.propose(data("x")).await.unwrap_err(), follower.read_barrier().await.unwrap_err()]
+    {
+        assert_eq!((error.code(), error.leader()), (Code::NotLeader, Some(DnodeId(1))));
+    }
+    assert!(cluster.nodes.values().all(|node| node.network.leader_of(GROUP) == Some(DnodeId(1))));
+    assert_eq!(cluster.group(1).enqueue_in(7, data("x")).await.unwrap_err().code(), Code::NotLeader);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_isolated_leader_is_replaced_serves_no_read_and_releases_its_proposals() -> Result<()> {
+    let cluster = Cluster::of_three().await;
+    cluster.write(1).await;
+    cluster.isolate(1);
+    let cut_at = Instant::now();
+    let pending = cluster.group(1).enqueue(data("lost")).await?;
+    let new =
+        until("another serves", || [2, 3].into_iter().find(|id| cluster.group(*id).serving_term().is_ok()))
+            .await;
+    assert!(cut_at.elapsed() < Duration::from_secs(2), "{:?}", cut_at.elapsed());
+    cluster.group(new).propose(data("new")).await?;
+
+    assert!(cluster.group(1).serving_term().is_ok(), "the old leader has not noticed yet");
+    assert_eq!(cluster.group(1).read_barrier().await.unwrap_err().code(), Code::NotLeader);
+    assert_eq!(pending.await.unwrap_err().code(), Code::OutcomeUnknown);
+    cluster.group(1).settled().await;
+    assert!(!cluster.nodes[&new].network.is_reachable(DnodeId(1)));
+
+    let term = cluster.status(new).term;
+    pass(10).await;
+    cluster.heal();
+    assert_eq!(cluster.converge().await.bodies().len(), 2);
+    assert_eq!(cluster.status(new).serving_term, Some(term), "its return causes no election");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_cannot_hear_the_leader_does_not_depose_it() {
+    let cluster = Cluster::of_three().await;
+    cluster.links.lock().cut.insert((1, 3));
+    pass(20).await;
+    assert_eq!((cluster.status(3).term, cluster.status(3).leader), (1, None));
+    assert_eq!(cluster.status(1).serving_term, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_can_send_but_not_receive_is_replaced() {
+    let cluster = Cluster::of_three().await;
+    cluster.links.lock().cut.extend([(2, 1), (3, 1)]);
+    until("node 1 steps down", || cluster.group(1).serving_term().err()).await;
+    assert_ne!(cluster.leader().await, 1);
+    cluster.write(1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_loses_no_proposal() -> Result<()> {
+    let cluster = Cluster::of_three().await;
+    let pending = cluster.group(1).enqueue(data("in flight")).await?;
+    cluster.group(1).transfer_leader(Some(DnodeId(3))).await?;
+    pending.await?;
+    assert_eq!(cluster.leader().await, 3);
+    assert_eq!(cluster.status(1).role, Role::Follower);
+    cluster.group(3).transfer_leader(None).await?;
+    assert_ne!(cluster.leader().await, 3);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_to_an_absent_node_fails_and_the_leader_keeps_serving() {
+    let cluster = Cluster::of_three().await;
+    let code = async |to| cluster.group(1).transfer_leader(Some(DnodeId(to))).await.unwrap_err().code();
+    assert_eq!(code(4).await, Code::InvalidPlacement);
+    cluster.isolate(3);
+    cluster.write(1).await;
+    assert_eq!(code(3).await, Code::DnodeOffline);
+    cluster.write(1).await;
+    assert_eq!(cluster.status(1).serving_term, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_that_fails_halfway_ends_in_an_election() {
+    let cluster = Cluster::of_three().await;
+    pass(1).await;
+    cluster.isolate(3);
+    let error = cluster.group(1).transfer_leader(Some(DnodeId(3))).await.unwrap_err();
+    assert_eq!(error.code(), Code::DnodeOffline);
+    cluster.write(1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_groups_send_no_messages_of_their_own() -> Result<()> {
+    let cluster = Cluster::new(3);
+    let mut groups = Vec::new();
+    for (group, id) in (10..40).flat_map(|group| (1..=3).map(move |id| (group, id))) {
+        let network = Some(Arc::clone(&cluster.nodes[&id].network));
+        let replication = Replication { network, initial_voters: ids(&[1, 2, 3]) };
+        let options = GroupOptions { replication, ..GroupOptions::new(group, format!("/{group}")) };
+        let clock = Arc::new(ManualClock::at(1));
+        groups.push(Group::open(options, cluster.disk(id), clock, State::default(), None).await?.0);
+    }
+    pass(3).await;
+    let before = cluster.links.lock().messages;
+    pass(10).await;
+    assert!(cluster.links.lock().messages - before <= 6 * 51, "five heartbeats a second in each direction");
+    assert!(groups.iter().all(|group| group.status().borrow().leader == Some(DnodeId(1))));
+    Ok(())
+}
