@@ -54,6 +54,8 @@ impl Core {
             shared.blocking(pad).await.inspect_err(|e| shared.fail(e.clone()))?;
         }
         *shared.purged.lock() = purged(shared);
+        // As after reading the file, so that a former leader starts as a follower.
+        shared.vote.lock().iter_mut().for_each(|vote| vote.committed = false);
         let log = LogStore::new(Arc::clone(shared));
         let recent = Arc::downgrade(&log.reader.recent);
         let (machine, machine_ended) =

@@ -44,11 +44,11 @@ impl Replica {
     pub(crate) fn observe(&self, old: &Status) -> Status {
         let shared = &self.shared;
         let stored_term = shared.vote.lock().map_or(0, |vote| vote.leader_id.term);
-        let (term, leads) = match self.current().map(|core| core.vote()) {
-            Some((vote, leads)) => (vote.leader_id.term, leads),
-            None => (stored_term, false),
-        };
-        let is_lone = shared.is_lone_voter();
+        let running = self.current().map(|core| core.vote());
+        let (term, leads) =
+            running.map_or((stored_term, false), |(vote, leads)| (vote.leader_id.term, leads));
+        // A lone voter leads even without a core, unless a learner with a higher term has deposed it.
+        let is_lone = shared.is_lone_voter() && (leads || running.is_none());
         let leads = (leads || is_lone) && !self.is_detached();
         let has_applied =
             shared.progress.lock().applied.is_some_and(|applied| applied.leader_id.term == term);

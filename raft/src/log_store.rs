@@ -134,13 +134,14 @@ impl LogStore {
     async fn store_vote(&self, vote: Vote) -> Result<()> {
         let stored = *self.shared.vote.lock();
         if stored.is_some_and(|stored| stored.leader_id == vote.leader_id) {
+            *self.shared.vote.lock() = Some(vote);
             return Ok(());
         }
         let store = move |shared: &Shared| {
             shared.wal.sync().map_err(of_wal)?;
             shared.syncer.serve(shared);
             state_files::write_vote(&*shared.disk, &shared.dir, &vote)?;
-            *shared.vote.lock() = Some(Vote { committed: false, ..vote });
+            *shared.vote.lock() = Some(vote);
             Ok(())
         };
         self.shared.blocking(store).await

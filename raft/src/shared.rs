@@ -29,7 +29,7 @@ pub(crate) struct Shared {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) wal: Wal,
     pub(crate) syncer: Syncer,
-    /// As stored in the `vote` file.
+    /// As stored in the `vote` file, which omits whether it is committed.
     pub(crate) vote: Mutex<Option<Vote>>,
     /// The last record that a stored checkpoint holds. Retention deletes nothing above it.
     pub(crate) floor: Mutex<Option<LogId>>,

@@ -6,9 +6,10 @@ use model::{Code, Result};
 use wal::Version;
 use wal::sim::Op;
 
-use super::cluster::{Cluster, DIR, ids, pass};
+use super::cluster::{Cluster, DIR, ids, pass, until};
 use super::support::{Bench, Seen, data};
-use crate::{Fsync, LogPosition, Role, fork};
+use crate::types::Vote;
+use crate::{Fsync, LogPosition, Role, fork, state_files};
 
 #[tokio::test(start_paused = true)]
 async fn a_lone_voter_grows_to_three() -> Result<()> {
@@ -114,6 +115,19 @@ async fn a_learner_follows_and_never_campaigns() {
     assert_eq!((cluster.status(1).role, cluster.status(1).leader), (Role::Learner, None));
     cluster.group(2).read_barrier().await.unwrap();
     cluster.write(1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_voter_leads_again_after_a_learner_with_a_higher_term_has_deposed_it() -> Result<()> {
+    let mut cluster = Cluster::new(2).with_voters(&[1]).await;
+    cluster.download(1, 2, DIR).await;
+    state_files::write_vote(&*cluster.disk(2), Path::new(DIR), &Vote::new(9, 2))?;
+    cluster.open(2).await?;
+    cluster.set_members(&[1], &[2]).await;
+    until("node 1 leads in a new term", || cluster.status(1).serving_term.filter(|term| *term > 9)).await;
+    cluster.write(1).await;
+    cluster.converge().await;
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
