@@ -11,6 +11,7 @@ mod history;
 mod joining;
 mod membership;
 mod placement;
+mod queries;
 mod sdk;
 mod workload;
 
