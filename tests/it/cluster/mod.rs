@@ -3,6 +3,7 @@
 mod chaos;
 mod checker;
 mod commands;
+mod consumers;
 mod damage;
 mod demo;
 mod failover;

@@ -1,5 +1,6 @@
 //! The [`MnodeClient`] of a cluster node.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,10 @@ use crate::routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange
 const REPORT_WAIT: Duration = Duration::from_millis(500);
 /// The pause before an assignment watch is opened again.
 const REWATCH_PAUSE: Duration = Duration::from_millis(50);
+/// A member's watch fails after this many checks in a row have found this node cut off. That is well within a
+/// session timeout, so the client can reach another node before the group removes it.
+const ISOLATION_CHECKS: u32 = 4;
+const ISOLATION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Sends requests to the mnode leader, which may be this node. What the local replica can grant needs no leader: logins,
 /// and a known consumer's right to read and commit.
@@ -164,7 +169,7 @@ impl MnodeClient for ClusterMnode {
 
 type Replies = BoxStream<'static, Result<Bytes>>;
 
-/// Follows one consumer's assignment from leader to leader, for as long as its stream is polled.
+/// Follows one consumer's assignment from leader to leader, unless this node is cut off from the mnodes.
 struct Watcher {
     client: ClusterMnode,
     watch: Watch,
@@ -174,8 +179,14 @@ struct Watcher {
 
 impl Watcher {
     async fn next(&mut self) -> Result<ConsumerAssignment> {
+        let mut isolation = pin!(isolated(Arc::clone(&self.client.peers)));
         loop {
-            let received = match self.receive().await {
+            let may_give_up = self.open.is_none() && self.watch.mode == WatchMode::Member;
+            let reply = tokio::select! {
+                reply = self.receive() => reply,
+                error = &mut isolation, if may_give_up => return Err(error),
+            };
+            let received = match reply {
                 Ok(reply) => self.client.accept(&reply).await,
                 Err(error) => Err(error),
             };
@@ -217,6 +228,20 @@ impl Watcher {
 
 async fn next_reply(replies: &mut Replies) -> Result<Bytes> {
     replies.next().await.unwrap_or_else(|| Err(Error::not_leader(MNODE_GROUP, None)))
+}
+
+/// Returns when this node has been unable to reach a majority of the mnodes for a while.
+async fn isolated(peers: Arc<Peers>) -> Error {
+    let mut failed = 0;
+    while failed < ISOLATION_CHECKS {
+        sleep(ISOLATION_CHECK_INTERVAL).await;
+        let metadata = peers.metadata();
+        let mnodes = || metadata.dnodes().filter(|dnode| dnode.is_mnode);
+        let reachable = mnodes().filter(|dnode| peers.network().is_reachable(dnode.id)).count();
+        failed = if reachable * 2 > mnodes().count() { 0 } else { failed + 1 };
+    }
+    Error::text(Code::Unreachable, format!("dnode {} cannot reach a majority of the mnodes", peers.id()))
+        .hint("connect to another node; SHOW DNODES shows which are offline")
 }
 
 /// Returns when the local replica hears of another leader. The old one may be cut off and not know that it is deposed.
