@@ -12,6 +12,7 @@ use crate::error::{of_fatal, outcome_unknown};
 use crate::log_reader::Recent;
 use crate::log_store::LogStore;
 use crate::machine::Machine;
+use crate::opaque::Opaque;
 use crate::options::GroupOptions;
 use crate::peer::Peers;
 use crate::proposal::StateMachine;
@@ -28,7 +29,7 @@ const HEARTBEAT_TIMEOUT_MS: u64 = 2_000;
 const VOTE_TIMEOUT_MS: u64 = 3_000;
 
 pub(crate) struct Core {
-    pub(crate) raft: Raft,
+    pub(crate) raft: Opaque<Raft>,
     /// Weak, so that the proposals in it are dropped, and thereby answered, when openraft ends.
     recent: Weak<Mutex<Recent>>,
     /// Resolves when nothing is applied through this core any more.
@@ -63,7 +64,11 @@ impl Core {
         let peers = Peers { shared: Arc::clone(shared), network: options.replication.network.clone() };
         let raft = Raft::new(shared.node, Arc::new(config(options)?), peers, log, machine).await;
         let raft = raft.map_err(|e| shared.failure_of_life().unwrap_or_else(|| of_fatal(e)))?;
-        let core = Self { raft, recent, machine_ended: tokio::sync::Mutex::new(Some(machine_ended)) };
+        let core = Self {
+            raft: Box::new(Box::new(raft)),
+            recent,
+            machine_ended: tokio::sync::Mutex::new(Some(machine_ended)),
+        };
         let started = if shared.is_lone_voter() {
             core.lead(shared).await
         } else {

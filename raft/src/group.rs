@@ -14,6 +14,7 @@ use wal::{Disk, Kind, OpenReport, Version, WalReader, Watermark};
 use crate::checkpoint::Checkpoint;
 use crate::error::outcome_unknown;
 use crate::format::{self, position_of};
+use crate::opaque::{Opaque, boxed};
 use crate::options::GroupOptions;
 use crate::proposal::{Proposal, StateMachine};
 use crate::replica::Replica;
@@ -26,7 +27,7 @@ use crate::status::Status;
 /// [`close`](Self::close) stops it in order. Dropped without that it stops in its own time, and the directory must not
 /// be opened again by this process before.
 pub struct Group<S> {
-    replica: Arc<Replica>,
+    replica: Opaque<Replica>,
     pub(crate) shared: Arc<Shared>,
     state: Arc<RwLock<S>>,
     /// Segments with records from here on survive retention.
@@ -104,9 +105,9 @@ impl<S: StateMachine> Group<S> {
         checkpoint: Option<Checkpoint>,
     ) -> Result<(Self, OpenReport)> {
         let (replica, report) =
-            Replica::open(options, disk, clock, Arc::clone(&state) as _, checkpoint).await?;
+            boxed(Replica::open(options, disk, clock, Arc::clone(&state) as _, checkpoint)).await?;
         let shared = Arc::clone(&replica.shared);
-        Ok((Self { replica, shared, state, keep: Mutex::new(None) }, report))
+        Ok((Self { replica: Box::new(replica), shared, state, keep: Mutex::new(None) }, report))
     }
 
     /// Queues a proposal and returns once its place in the order is fixed: what is enqueued after this has returned
@@ -128,13 +129,13 @@ impl<S: StateMachine> Group<S> {
     /// Those of [`enqueue`](Self::enqueue).
     pub async fn enqueue_in(&self, term: u64, proposal: Proposal) -> Result<Pending> {
         check(&proposal)?;
-        let answer = self.replica.enqueue(term, proposal).await?;
+        let answer = boxed(self.replica.enqueue(term, proposal)).await?;
         Ok(Pending { answer, shared: Arc::clone(&self.shared) })
     }
 
     /// Returns once everything queued before has been applied or has failed, whoever waits for it.
     pub async fn settled(&self) {
-        drop(self.replica.drain().await);
+        drop(boxed(self.replica.drain()).await);
     }
 
     /// This replica's role and the group's members, updated when they change.
@@ -157,7 +158,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// [`Code::NotLeader`], also if no quorum confirms the leadership within a few seconds.
     pub async fn read_barrier(&self) -> Result<()> {
-        self.replica.read_barrier().await
+        boxed(self.replica.read_barrier()).await
     }
 
     /// Changes the members. New voters join as learners and are promoted once they have caught up. Idempotent.
@@ -166,7 +167,7 @@ impl<S: StateMachine> Group<S> {
     /// A retryable error if the change is not complete after a few seconds. [`Code::NotLeader`] on a follower, and after
     /// a leader that is not in `voters` has handed over.
     pub async fn set_members(&self, voters: &[DnodeId], learners: &[DnodeId]) -> Result<()> {
-        self.replica.set_members(voters, learners).await
+        boxed(self.replica.set_members(voters, learners)).await
     }
 
     /// Hands leadership to the voter `to`, or to the most up-to-date reachable voter, and returns when it leads.
@@ -175,7 +176,7 @@ impl<S: StateMachine> Group<S> {
     /// [`Code::NotLeader`]; [`Code::InvalidPlacement`] if there is no such voter; [`Code::DnodeOffline`] if it does not
     /// catch up or take over within a few seconds.
     pub async fn transfer_leader(&self, to: Option<DnodeId>) -> Result<()> {
-        self.replica.transfer_leader(to).await
+        boxed(self.replica.transfer_leader(to)).await
     }
 
     /// Returns once a quorum has confirmed this leader and everything appended so far is applied. An export after this
@@ -184,7 +185,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// As [`read_barrier`](Self::read_barrier).
     pub async fn export_barrier(&self) -> Result<()> {
-        self.replica.export_barrier().await
+        boxed(self.replica.export_barrier()).await
     }
 
     /// Writes the retained log up to the applied record, and the Raft state, into the replica directory `into`. Call it
@@ -293,7 +294,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// [`Code::Io`] if the log could not be made durable. The group is closed all the same.
     pub async fn close(&self) -> Result<()> {
-        self.replica.close().await
+        boxed(self.replica.close()).await
     }
 }
 

@@ -29,6 +29,7 @@ mod log_store;
 mod machine;
 mod membership;
 mod network;
+mod opaque;
 mod options;
 mod peer;
 mod proposal;

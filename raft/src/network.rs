@@ -20,6 +20,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 
 use crate::liveness::TICK;
+use crate::opaque::{Opaque, boxed};
 use crate::replica::Replica;
 use crate::types::dnode;
 use crate::wire::{self, Answer, Claim, Request};
@@ -43,7 +44,7 @@ pub trait Transport: Send + Sync + fmt::Debug {
 pub struct Network {
     node: DnodeId,
     transport: Arc<dyn Transport>,
-    groups: RwLock<BTreeMap<u32, Weak<Replica>>>,
+    groups: Opaque<RwLock<BTreeMap<u32, Weak<Replica>>>>,
     state: Mutex<State>,
     /// Asks for heartbeats before the next interval.
     announce: Arc<Notify>,
@@ -79,8 +80,8 @@ impl Network {
             sending: BTreeSet::new(),
             random: ChaCha8Rng::seed_from_u64(seed ^ u64::from(node.0)),
         };
-        let (groups, state, announce, ticker) =
-            (RwLock::default(), Mutex::new(state), Arc::default(), Mutex::default());
+        let groups = Box::new(Box::new(RwLock::new(BTreeMap::new())));
+        let (state, announce, ticker) = (Mutex::new(state), Arc::default(), Mutex::default());
         let network = Arc::new(Self { node, transport, groups, state, announce, ticker });
         let ticker = tokio::spawn(run(Arc::downgrade(&network), Arc::clone(&network.announce)));
         *network.ticker.lock() = Some(ticker.abort_handle());
@@ -109,7 +110,8 @@ impl Network {
             (Request::Group(group, request), payload) => {
                 let closed =
                     || Error::with(Code::Unreachable, format_args!("replica is not open group={group}"));
-                self.replica(group).ok_or_else(closed)?.handle(from.0.into(), request, payload).await
+                let replica = self.replica(group).ok_or_else(closed)?;
+                boxed(async move { replica.handle(from.0.into(), request, payload).await }).await
             }
         }
     }

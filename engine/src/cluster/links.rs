@@ -83,7 +83,9 @@ pub(super) struct Connection {
 impl Connection {
     pub async fn call(&self, service: Service, metadata: Version, body: Bytes) -> Result<Bytes> {
         let request = Request { service: service as u32, metadata_version: metadata.0, body };
-        body_of(self.client().call(request).await.map_err(|status| self.error_of(&status))?.into_inner())
+        let mut client = self.client();
+        let calling: BoxFuture<'_, _> = Box::pin(client.call(request));
+        body_of(calling.await.map_err(|status| self.error_of(&status))?.into_inner())
     }
 
     pub async fn stream(
