@@ -50,7 +50,10 @@ impl Inner {
 
     /// See [`Mnode::export`](super::Mnode::export).
     pub(super) async fn export(&self, into: &Path, lost_state: bool) -> Result<()> {
-        self.lead()?;
+        // A new leader may be unable to commit, and so to serve, until a follower has this snapshot.
+        if self.group.status().borrow().role != raft::Role::Leader {
+            self.lead()?;
+        }
         if lost_state {
             self.group.export_barrier().await?;
         }

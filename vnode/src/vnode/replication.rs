@@ -55,7 +55,10 @@ impl Vnode {
     /// [`Code::NotLeader`](model::Code::NotLeader); I/O errors; this replica's [`damage`](Self::damage), which must not
     /// spread.
     pub async fn export(&self, into: &Path, lost_state: bool) -> Result<()> {
-        self.serving_term()?;
+        // A new leader may be unable to commit, and so to serve, until a follower has this snapshot.
+        if self.status().borrow().role != raft::Role::Leader {
+            self.serving_term()?;
+        }
         if let Some(damage) = self.damage() {
             return Err(damage);
         }
