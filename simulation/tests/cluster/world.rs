@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::DnodeId;
 use parking_lot::Mutex;
-use raft::{Network, Replication};
+use raft::{Network, Replication, Role};
 use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -280,7 +280,12 @@ impl World {
     }
 
     async fn download(&mut self, kind: Kind, node: DnodeId) {
-        let Some((from, leader)) = self.shared.leaders(kind).into_iter().choose(&mut self.random) else {
+        let leaders = self
+            .shared
+            .replicas(kind)
+            .into_iter()
+            .filter(|(_, replica)| replica.status().role == Role::Leader);
+        let Some((from, leader)) = leaders.choose(&mut self.random) else {
             return;
         };
         let old = self.volumes.get(&(kind, node)).cloned();
@@ -311,13 +316,10 @@ impl World {
             while !self.has_converged(kind).await {
                 self.host().await?;
                 if Instant::now() > deadline {
-                    let replicas = self.shared.replicas(kind);
+                    let open = self.shared.open.lock();
                     let statuses: Vec<_> =
-                        replicas.iter().map(|(node, replica)| (node, replica.status())).collect();
-                    return Err(Violation::NoRecovery(format!(
-                        "{kind:?}, target {:?}: {statuses:?}",
-                        self.target
-                    )));
+                        open.iter().map(|(key, replica)| (key, replica.status())).collect();
+                    return Err(Violation::NoRecovery(format!("target {:?}: {statuses:?}", self.target)));
                 }
                 sleep(Duration::from_millis(500)).await;
             }
