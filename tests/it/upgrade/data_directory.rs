@@ -25,6 +25,11 @@ fn format_3_opens_with_all_its_data() {
 }
 
 #[test]
+fn format_4_opens_with_all_its_data() {
+    check(&Fixture::named("format-4"));
+}
+
+#[test]
 fn new_and_upgraded_directories_are_private_and_of_format_4() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
