@@ -133,7 +133,7 @@ impl Config {
             result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
             session_idle_timeout_ms: Setting::by_default(SESSION_IDLE_TIMEOUT_MS),
             wal_read_mode: Setting::by_default(ReadMode::default()),
-            log: Setting::by_default("info,openraft=warn".to_owned()),
+            log: Setting::by_default("info,openraft=error".to_owned()),
             http_body_bytes_max: Setting::by_default(64 << 20),
             http_connections_max: Setting::by_default(10_000),
             http_timeout_ms: Setting::by_default(60_000),
