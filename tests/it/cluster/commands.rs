@@ -1,6 +1,6 @@
 //! The commands on a cluster, and after SPLIT VGROUP.
 
-use std::process::{Output, Stdio};
+use std::process::{Child, Output, Stdio};
 
 use client::Connection;
 
@@ -9,6 +9,17 @@ use crate::replicate::everything;
 use crate::support::{Cluster, Server, connect, number, query, tidemark, wait_for};
 
 const START_MS: i64 = 1_700_000_000_000;
+const TABLES: i64 = 12;
+
+/// A command that is killed when the test ends, also by a panic.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
 
 fn run(args: &[&str]) -> (bool, String) {
     let Output { status, stdout, stderr } = tidemark().args(args).output().unwrap();
@@ -20,7 +31,7 @@ async fn change(connection: &Connection, step: i64) {
     let insert = |ts: i64| {
         let row =
             |n| format!("d.c{n} USING d.s TAGS ({n}) (ts, v) VALUES ({START_MS}, {step}) ({ts}, {step}) ");
-        format!("INSERT INTO {}", (0..24).map(row).collect::<String>())
+        format!("INSERT INTO {}", (0..TABLES).map(row).collect::<String>())
     };
     let ts = START_MS + 10 * step;
     for sql in [
@@ -61,11 +72,11 @@ async fn replicate_follows_splits_and_a_failover() {
     assert_eq!(everything(&to, "d").await, everything(&from, "d").await);
 
     // A running one sees a split, and loses its node.
-    let mut running = tidemark().args(args).stdout(Stdio::null()).spawn().unwrap();
+    let mut running = Running(tidemark().args(args).stdout(Stdio::null()).spawn().unwrap());
     let has_step = async |step: i64| {
         let sql = format!("SELECT COUNT(*) FROM d.s WHERE v = {step} AND ts = {START_MS}");
         let columns = "SELECT `columns` FROM information_schema.ins_stables WHERE db_name = 'd'";
-        number(&to, &sql).await == 24 && number(&to, columns).await == step + 3
+        number(&to, &sql).await == TABLES && number(&to, columns).await == step + 3
     };
     change(&from, 3).await;
     wait_for("the copy follows", || has_step(3)).await;
@@ -77,9 +88,8 @@ async fn replicate_follows_splits_and_a_failover() {
     change(&from, 5).await;
     let wanted = everything(&from, "d").await;
     wait_for("the copy is equal", || async { everything(&to, "d").await == wanted }).await;
-    assert!(running.try_wait().unwrap().is_none());
-    running.kill().unwrap();
-    running.wait().unwrap();
+    assert!(running.0.try_wait().unwrap().is_none());
+    drop(running);
 
     let (is_ok, text) =
         run(&["replicate", "--from", &cluster.endpoint(1), "--to", &cluster.endpoint(2), "--topic", "t"]);
@@ -95,9 +105,10 @@ async fn import_and_subscribe_work_across_a_split_with_a_dead_address() {
     query(&connection, "CREATE TOPIC t AS SELECT ts, tbname, v FROM d.s").await;
     let file = cluster.node(2).scratch().join("rows.csv");
     let import = |v: i64| {
-        let rows: String = (0..20).map(|n| format!("c{n},{},{v},{n}\n", START_MS + v)).collect();
-        std::fs::write(&file, format!("tbname,ts,v,g\n{rows}")).unwrap();
-        let (is_ok, text) = run(&["import", file.to_str().unwrap(), "--into", "d.s", "-h", &hosts]);
+        let rows: String = (0..20).map(|n| format!("{},{v},{n}\n", START_MS + v)).collect();
+        std::fs::write(&file, format!("ts,v,g\n{rows}")).unwrap();
+        let (is_ok, text) =
+            run(&["import", file.to_str().unwrap(), "--into", "d.s", "--tags", "g", "-h", &hosts]);
         assert!(is_ok, "{text}");
     };
     import(1);
