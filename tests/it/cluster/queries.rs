@@ -51,7 +51,7 @@ async fn captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
     by_setup.retain(|_, cases| cases.len() > 2);
 
     let (single, cluster) = (Server::start(), Cluster::start().await);
-    let (mut compared, mut distributed, mut differences) = (0, 0, Vec::new());
+    let (mut compared, mut scanning, mut distributed, mut differences) = (0, 0, 0, Vec::new());
     for cases in by_setup.values() {
         let zone = cases[0]["zone"].as_str().unwrap_or("UTC");
         let connect = async |host: String| {
@@ -76,11 +76,16 @@ async fn captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
                 differences.push(format!("{sql}\n  one node: {expected:?}\n  three: {found:?}"));
             }
         }
-        let explain = format!("EXPLAIN {}", cases[0]["sql"].as_str().unwrap());
-        distributed += usize::from(format!("{:?}", answer(&other, &explain).await).contains("[Stage 1]"));
+        for case in cases.iter().step_by(20) {
+            let plan = answer(&other, &format!("EXPLAIN {}", case["sql"].as_str().unwrap())).await;
+            let plan = format!("{plan:?}");
+            scanning += usize::from(plan.contains("VnodeScan"));
+            distributed += usize::from(plan.contains("[Stage 1]"));
+        }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
-    assert!(compared > 1000 && distributed > by_setup.len() / 2, "{compared} answers, {distributed} setups");
+    assert!(compared > 1000, "{compared} answers");
+    assert!(distributed > scanning / 2, "{distributed} of {scanning} sampled plans have a stage");
 }
 
 const TABLES: i64 = 12;
