@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::join_all;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId};
 use query::ast::ObjectName;
 
@@ -143,12 +144,9 @@ impl Engine {
         if let Some(stable) = database.stables.keys().find(|known| known.eq_ignore_ascii_case(name)) {
             return Some(stable.clone());
         }
-        for vnode in self.online(&database.info.vgroups) {
-            if let Ok(Some(similar)) = vnode.similar_table_name(name).await {
-                return Some(similar);
-            }
-        }
-        None
+        let vnodes = self.online(&database.info.vgroups);
+        let answers = join_all(vnodes.iter().map(|vnode| vnode.similar_table_name(name))).await;
+        answers.into_iter().find_map(|answer| answer.ok().flatten())
     }
 
     /// Names for tab completion that the user may see: all databases, and the tables and columns of `database`.
@@ -164,8 +162,12 @@ impl Engine {
                 names.extend(stable.schema.columns.iter().chain(&stable.schema.tags).map(|c| c.name.clone()));
             }
             for vnode in self.online(&current.info.vgroups) {
-                let tables = vnode.list_tables(TableUid::default(), NAMES_MAX).await.unwrap_or_default();
-                names.extend(tables.iter().map(|table| table.name.clone()));
+                match vnode.list_tables(TableUid::default(), NAMES_MAX).await {
+                    Ok(tables) => names.extend(tables.iter().map(|table| table.name.clone())),
+                    // Other vgroups may have no leader either, and each would take seconds to say so.
+                    Err(error) if error.code() == Code::NotLeader => break,
+                    Err(_) => {}
+                }
             }
         }
         names.sort_unstable();

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use arrow::array::{Int32Array, StringArray};
-use model::{Clock as _, Code, DataType, DatabaseInfo, Error, Result};
+use futures::future::join_all;
+use model::{Clock as _, Code, DataType, DatabaseInfo, Error, Result, VgroupId};
 use query::ast::{self, TimeText};
 use query::literal::{LiteralContext, Raw};
 use query::source::TimeRange;
@@ -11,7 +12,7 @@ use query::source::TimeRange;
 use crate::compactions::Run;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::routing::Maintenance;
+use crate::routing::{Maintenance, VnodeClient};
 use crate::session::{Session, StatementContext};
 
 impl Engine {
@@ -25,9 +26,11 @@ impl Engine {
         let info = Arc::clone(&self.cache.catalog().database(name)?.info);
         // A retired vgroup has no rows to flush, but its WAL expires like any other.
         let vgroups = if task == Maintenance::Flush { info.vgroups.clone() } else { info.log_vgroups() };
+        // The tasks run one at a time, but the waits for missing leaders must not add up.
+        let vnodes = join_all(vgroups.iter().map(|&vgroup| self.vnode_with_leader(vgroup))).await;
         let mut failed = Vec::new();
-        for &vgroup in &vgroups {
-            let done = match self.vnode(vgroup) {
+        for (&vgroup, vnode) in vgroups.iter().zip(vnodes) {
+            let done = match vnode {
                 Ok(vnode) => vnode.maintain(task).await,
                 Err(error) => Err(error),
             };
@@ -41,6 +44,14 @@ impl Engine {
         let text = format!("skipped vgroups={names} (completed: {done}): {}", error.message());
         let hint = error.help().to_owned();
         Err(Error::text(error.code(), text).hint(hint).caused_by(error))
+    }
+
+    async fn vnode_with_leader(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeClient>> {
+        let vnode = self.vnode(vgroup)?;
+        match vnode.log_end().await {
+            Err(error) if matches!(error.code(), Code::NotLeader | Code::OutcomeUnknown) => Err(error),
+            _ => Ok(vnode),
+        }
     }
 
     /// Starts a compaction in the background and returns its id.

@@ -47,7 +47,7 @@ async fn statements_follow_their_tables_through_a_split() {
         db.split_during(method, db.layout().vgroup_of("a1").unwrap());
         db.sql(sql).await;
     }
-    assert_eq!(db.sql("SELECT TAGS k FROM a1").await, ["-1"]);
+    assert_eq!(db.sql("SELECT TAGS tbname FROM s WHERE k = -1").await, ["a1"]);
     assert_eq!(db.sql("SELECT COUNT(*) FROM s").await, ["59"]);
 }
 

@@ -30,7 +30,7 @@ use crate::routing::{
 };
 
 /// SHOW statements report a vgroup as offline after this long. It covers an election.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct ClusterVnode {
     pub vgroup: VgroupId,
@@ -66,6 +66,12 @@ impl ClusterVnode {
 
     async fn call<T: DeserializeOwned>(&self, to: DnodeId, call: &Call) -> Result<T> {
         decode(&self.peers.call(to, Service::Vnode, encode(&(self.vgroup, call))?).await?)
+    }
+
+    /// Gives up early on a request for an error hint or a system table, which must work while a vgroup has no leader.
+    async fn report<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        let answer = tokio::time::timeout(REPORT_TIMEOUT, request).await;
+        answer.unwrap_or_else(|_| Err(Error::not_leader(self.vgroup.0, None)))
     }
 
     /// Runs `task` on the reachable replicas at once. One that is lost on the way, or still being restored, is skipped.
@@ -128,7 +134,7 @@ impl VnodeClient for ClusterVnode {
     async fn similar_table_name(&self, name: &str) -> Result<Option<String>> {
         let call = || Ok(Call::SimilarTableName(name.to_owned()));
         let local = |vnode: Arc<LocalVnode>| async move { vnode.similar_table_name(name).await };
-        self.on_leader(Retry::Always, call, local).await
+        self.report(self.on_leader(Retry::Always, call, local)).await
     }
 
     async fn list_tables(&self, first: TableUid, limit: usize) -> Result<Vec<Arc<TableInfo>>> {
@@ -225,14 +231,6 @@ impl VnodeClient for ClusterVnode {
             }
         })
         .await
-    }
-}
-
-impl ClusterVnode {
-    /// Gives up early on a request for a system table, which operators need most while a vgroup has no leader.
-    async fn report<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
-        let answer = tokio::time::timeout(STATUS_TIMEOUT, request).await;
-        answer.unwrap_or_else(|_| Err(Error::not_leader(self.vgroup.0, None)))
     }
 }
 
