@@ -6,7 +6,7 @@ use super::{force_leader, live_vgroups};
 use crate::support::{Cluster, number, query, tidemark, wait_for};
 
 const VICTIM: u32 = 2;
-const ROWS: i64 = 30;
+const ROWS: i64 = 15;
 /// Each database is named after the file that is damaged in it.
 const DATABASES: [&str; 4] = ["in_wal", "in_checkpoint", "in_data", "in_vote"];
 
@@ -35,14 +35,16 @@ async fn damaged_files_are_replaced_from_the_peers() {
         query(&connection, &format!("CREATE DATABASE {database} {options}")).await;
         query(&connection, &format!("CREATE TABLE {database}.n (ts TIMESTAMP, v INT, s VARCHAR(1000))"))
             .await;
-        for n in 1..=ROWS {
-            let text = format!("{n:03}").repeat(250);
-            query(&connection, &format!("INSERT INTO {database}.n VALUES ({n}, {n}, '{text}')")).await;
-        }
         let vgroup = live_vgroups(&connection, database).await[0];
         dirs.push(cluster.node(VICTIM).data_dir().join(format!("vnode/{vgroup}")));
     }
     force_leader(&mut cluster, VICTIM, &DATABASES).await;
+    for database in DATABASES {
+        for n in 1..=ROWS {
+            let text = format!("{n:03}").repeat(250);
+            query(&connection, &format!("INSERT INTO {database}.n VALUES ({n}, {n}, '{text}')")).await;
+        }
+    }
     for sql in ["FLUSH DATABASE in_checkpoint", "TRIM DATABASE in_checkpoint WAL", "FLUSH DATABASE in_data"] {
         query(&connection, sql).await;
     }

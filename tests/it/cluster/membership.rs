@@ -75,8 +75,8 @@ async fn drop_dnode_force_replaces_a_dead_node() {
     let connection = cluster.connect_to(2).await;
     let offline = "SELECT id FROM information_schema.ins_dnodes WHERE status = 'offline'";
     wait_for("dnode 1 is offline", || async { column::<u32>(&connection, offline).await == [1] }).await;
-    cluster.leader(1).await;
-    assert_eq!(number(&connection, "SHOW CLUSTER ALIVE").await, 2);
+    wait_for("the cluster is partly up", || async { number(&connection, "SHOW CLUSTER ALIVE").await == 2 })
+        .await;
     cluster.add_node();
     assert_eq!(sql_refusal(&connection, "DROP DNODE 1").await, Some(Code::DnodeOffline));
     query(&connection, "DROP DNODE 1 FORCE").await;

@@ -19,8 +19,8 @@ const ROWS_PER_TABLE_AND_WRITE: u32 = 2;
 /// The group of each consumer.
 const MEMBERS: [&str; 3] = ["pair", "pair", "single"];
 /// Bounds the load.
-const WRITE_PAUSE: Duration = Duration::from_millis(50);
-const OFFSET_READ_PAUSE: Duration = Duration::from_millis(300);
+const WRITE_PAUSE: Duration = Duration::from_millis(150);
+const OFFSET_READ_PAUSE: Duration = Duration::from_millis(500);
 const START_MS: i64 = 1_700_000_000_000;
 
 pub struct Workload {

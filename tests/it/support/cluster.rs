@@ -300,7 +300,11 @@ async fn health(connection: &Connection) -> Result<(), String> {
             return Err(format!("group {group}: {roles:?}"));
         }
     }
-    Ok(())
+    // This comes from the heartbeats, which can be behind the reports.
+    match super::number(connection, "SHOW CLUSTER ALIVE").await {
+        1 => Ok(()),
+        alive => Err(format!("alive: {alive}")),
+    }
 }
 
 impl Node {
