@@ -31,6 +31,8 @@ use self::node::Node;
 
 /// How long shutdown waits for calls in progress.
 pub const DRAIN: Duration = Duration::from_secs(2);
+/// The same on a node of a cluster.
+pub const CLUSTER_DRAIN: Duration = Duration::from_millis(6_500);
 
 /// A running server.
 #[derive(Debug)]
@@ -127,7 +129,8 @@ impl Server {
             cluster.hand_over().await;
         }
         self.engine.begin_shutdown();
-        if !self.serving.is_finished() && tokio::time::timeout(DRAIN, &mut self.serving).await.is_err() {
+        let drain = if self.node.cluster().is_some() { CLUSTER_DRAIN } else { DRAIN };
+        if !self.serving.is_finished() && tokio::time::timeout(drain, &mut self.serving).await.is_err() {
             // Streams that clients hold open do not end by themselves.
             self.serving.abort();
         }

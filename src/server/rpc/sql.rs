@@ -26,6 +26,8 @@ use super::failover::refuse_if_stopping;
 /// How long a statement may run after shutdown begins. Shorter than [`crate::server::DRAIN`], so that the error
 /// reaches the client.
 const GRACE_NS: i64 = 1_500_000_000;
+/// In a cluster, a statement may have to wait for an election. Shorter than [`crate::server::CLUSTER_DRAIN`].
+const CLUSTER_GRACE_NS: i64 = 6_000_000_000;
 /// The most rows in one message.
 const ROWS_PER_BATCH: usize = 65_536;
 
@@ -104,7 +106,8 @@ impl v1::sql_server::Sql for SqlService {
 async fn grace_period(engine: &Engine) {
     engine.shutting_down().await;
     let clock = engine.clock();
-    clock.sleep_until(clock.now_ns().saturating_add(GRACE_NS)).await;
+    let grace_ns = if super::failover::is_cluster(engine) { CLUSTER_GRACE_NS } else { GRACE_NS };
+    clock.sleep_until(clock.now_ns().saturating_add(grace_ns)).await;
 }
 
 fn stopping() -> Error {
