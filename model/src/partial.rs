@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Error, Result, VgroupId};
+use crate::{Code, Error, Result, VgroupId};
 
 /// The kind of write, which decides what retrying it does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +62,8 @@ impl VgroupOutcomes {
     /// Records one error for all of `vgroups`.
     pub fn fail(&mut self, vgroups: impl IntoIterator<Item = VgroupId>, error: Error) {
         self.failed.extend(vgroups);
+        // Clients repeat a statement after `NotLeader`, so it must not hide a part that may have been applied.
+        self.first_error.take_if(|first| first.code() == Code::NotLeader && error.code() != Code::NotLeader);
         self.first_error.get_or_insert(error);
     }
 
@@ -102,7 +104,6 @@ impl VgroupOutcomes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Code;
 
     fn finish(parts: &[Option<u64>]) -> Result<u64> {
         let mut outcomes = VgroupOutcomes::default();
@@ -110,6 +111,19 @@ mod tests {
             outcomes.record(VgroupId(vgroup), rows.ok_or_else(|| Error::of(Code::NoDiskSpace)));
         }
         outcomes.finish(Retry::Rows)
+    }
+
+    #[test]
+    fn not_leader_is_reported_only_if_every_part_was_refused_with_it() {
+        let code = |codes: [Code; 2]| {
+            let mut outcomes = VgroupOutcomes::default();
+            (2..).zip(codes).for_each(|(vgroup, code)| outcomes.fail([VgroupId(vgroup)], Error::of(code)));
+            outcomes.finish(Retry::Rows).unwrap_err().code()
+        };
+        assert_eq!(code([Code::NotLeader, Code::NotLeader]), Code::NotLeader);
+        assert_eq!(code([Code::NotLeader, Code::OutcomeUnknown]), Code::OutcomeUnknown);
+        assert_eq!(code([Code::OutcomeUnknown, Code::NotLeader]), Code::OutcomeUnknown);
+        assert_eq!(code([Code::NotLeader, Code::Io]), Code::Io);
     }
 
     #[test]
