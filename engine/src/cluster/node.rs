@@ -9,6 +9,8 @@ use mnode::{Mnode, MnodeOptions};
 use model::{Clock, Code, DnodeId, Error, Result};
 use parking_lot::Mutex;
 use raft::{Network, Replication};
+use rand::rngs::OsRng;
+use rand::{Rng as _, TryRngCore as _};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -93,7 +95,7 @@ impl ClusterNode {
         let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
         // Before this node sends Raft messages: a copy of another node's directory is refused here.
         let expects_quorum = registrar.announce().await?;
-        let network = Network::start(links.id, Arc::<Links>::clone(&links), rand::random());
+        let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
         network.set_peers(links.identity().peers.into_keys().collect());
 
         let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
@@ -266,11 +268,7 @@ async fn identify(
     let identity = if join.is_empty() {
         data_dir.check_mnode()?;
         check_never_joined(data_dir)?;
-        Identity {
-            cluster: rand::random_range(1..=i64::MAX).cast_unsigned(),
-            dnode: DnodeId::FIRST,
-            peers: [].into(),
-        }
+        Identity { cluster: random_id(), dnode: DnodeId::FIRST, peers: [].into() }
     } else if has_data {
         return Err(Error::with(Code::ClusterMismatch, "its data directory holds a database of its own")
             .hint("join with an empty --data-dir; to grow this database, start it without --join and let the others join it"));
@@ -332,6 +330,11 @@ async fn open_metadata(opener: &MnodeOpener, links: &Links, registrar: &Registra
     let dir = data_dir.mnode();
     blocking(move || staged.install(&dir)).await?;
     opener.open().await
+}
+
+/// Positive also as the BIGINT of SHOW CLUSTER.
+fn random_id() -> u64 {
+    OsRng.unwrap_err().random_range(1..=i64::MAX).cast_unsigned()
 }
 
 /// Repeats `attempt` for up to [`JOIN_TIMEOUT`] while its errors are temporary.

@@ -33,9 +33,11 @@ pub(super) struct Fragment {
     operators: Vec<Arc<dyn ExecutionPlan>>,
 }
 
+type Sources = [Arc<dyn VnodeSource>];
+
 impl Fragment {
     /// `plan` as a fragment, with the vnodes of its scan. `None` if part of it must run on the coordinator.
-    pub(super) fn of(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Option<(Self, &[Arc<dyn VnodeSource>])>> {
+    pub(super) fn of(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Option<(Self, &Sources)>> {
         let mut operators = Vec::new();
         let mut node = YieldExec::below(plan);
         loop {
