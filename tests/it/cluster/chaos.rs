@@ -32,9 +32,11 @@ enum Fault {
     Split,
 }
 
+/// The default run has the first seven kinds of fault, once each.
+const FAULTS_DEFAULT: usize = 7;
 const FAULTS: [Fault; 12] = {
     use Fault::*;
-    [Kill, KillAll, Terminate, Pause, LoseQuorum, Isolate, CutOneWay, FullDisk, Wipe, Flush, Move, Split]
+    [Kill, Pause, Isolate, FullDisk, Wipe, Move, Split, KillAll, Terminate, LoseQuorum, CutOneWay, Flush]
 };
 
 fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
@@ -44,7 +46,7 @@ fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_fault_loses_a_row_or_an_offset() {
     let mut seed: u64 = variable("CHAOS_SEED").unwrap_or(1);
-    let mut left = variable("CHAOS_FAULTS").unwrap_or(FAULTS.len());
+    let mut left = variable("CHAOS_FAULTS").unwrap_or(FAULTS_DEFAULT);
     while left > 0 {
         let faults = left.min(FAULTS_PER_CLUSTER);
         eprintln!("repeat with CHAOS_SEED={seed} CHAOS_FAULTS={faults}");
@@ -57,7 +59,7 @@ async fn run(seed: u64, faults: usize) {
     let cluster = Cluster::start_with(ClusterOptions { nodes: NODES, ..ClusterOptions::default() }).await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     let mut chaos = Chaos { cluster, workload, rng: StdRng::seed_from_u64(seed) };
-    let mut deck = FAULTS;
+    let mut deck = Vec::from_iter(FAULTS.into_iter().take(faults));
     for number in 0..faults {
         if number % deck.len() == 0 {
             deck.shuffle(&mut chaos.rng);

@@ -31,7 +31,10 @@ async fn damaged_files_are_replaced_from_the_peers() {
     let connection = cluster.connect_to(VICTIM).await;
     let mut dirs = Vec::new();
     for database in DATABASES {
-        let options = "VGROUPS 1 REPLICA 3 KEEP 36500 WAL_SEGMENT_SIZE 4 WAL_RETENTION_PERIOD 0";
+        // With its whole WAL, a replica could remake the checkpoint by itself.
+        let retention = if database == "in_checkpoint" { 0 } else { -1 };
+        let options =
+            format!("VGROUPS 1 REPLICA 3 KEEP 36500 WAL_SEGMENT_SIZE 4 WAL_RETENTION_PERIOD {retention}");
         query(&connection, &format!("CREATE DATABASE {database} {options}")).await;
         query(&connection, &format!("CREATE TABLE {database}.n (ts TIMESTAMP, v INT, s VARCHAR(1000))"))
             .await;
