@@ -16,7 +16,7 @@ use crate::state::GroupKey;
 /// Bytes of WAL that one call reads. The next call continues where it stopped.
 const SCAN_BYTES_MAX: u64 = 8 << 20;
 
-/// Whether a reader that resumes at the group's stored position may still deliver a message.
+/// Whether a reader that resumes at the group's stored position may still deliver a message or report a gap.
 pub(crate) fn has_backlog(
     replica: &Replica,
     topics: &TopicCache,
@@ -37,9 +37,15 @@ pub(crate) fn has_backlog(
         }
         let held = state.groups.get(key.0, &key.1);
         let position = held.and_then(|held| held.committed.as_ref().map(|c| c.offset).or(held.start));
-        (topic, position.unwrap_or_default().max(wal.first_version()), state.shown_end())
+        (topic, position, state.shown_end())
     };
-    let mut at = findings.probed_to(key, position);
+    let first = wal.first_version();
+    let position = position.unwrap_or(first);
+    let mut at = findings.unread_from(key, findings.probed_to(key, position));
+    if at < first.min(end) {
+        // Retention has deleted unread records. Only a reader of this vnode can report that gap.
+        return true;
+    }
     let scanned = skip_hidden(replica, &wal, findings, key, &topic, &mut at, end);
     findings.probed(key, position..at);
     // Readers report WAL errors too, and the group can seek past them.

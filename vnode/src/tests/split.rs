@@ -323,6 +323,23 @@ async fn a_parent_keeps_its_backlog_until_it_is_read_and_expired() {
 }
 
 #[tokio::test]
+async fn an_expired_parent_stays_until_a_lagging_group_has_passed_the_gap() {
+    let mut node = Node::start().await;
+    let parent = Arc::clone(&node.vnodes[&PARENT]);
+    let unread = parent.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap().version;
+    commit(&parent, unread, 1, false).await;
+    node.split(PARENT, CHILDREN).await;
+    node.database.options.wal.retention_period_s = 0;
+    let parent = node.open(PARENT).await;
+    parent.flush().await.unwrap();
+    assert!(parent.positions().retained >= parent.shown_end());
+    assert!(parent.has_backlog(T, "g") && !parent.is_drained());
+    commit(&parent, parent.positions().retained, 2, false).await;
+    assert!(!parent.has_backlog(T, "g") && parent.is_drained());
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn writes_that_race_with_an_abandoned_seal_are_inherited_or_refused() {
     let mut node = Node::start().await;
     let parent = Arc::clone(&node.vnodes[&PARENT]);

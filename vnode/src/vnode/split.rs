@@ -61,10 +61,19 @@ impl Vnode {
         self.replica.state.read().shown_end()
     }
 
-    /// Whether the vnode is sealed and retention has deleted every record that a consumer could receive.
+    /// Whether the vnode is sealed, retention has deleted every record that a consumer could receive, and no group has
+    /// yet to learn that it missed some.
     #[must_use]
     pub fn is_drained(&self) -> bool {
-        self.sealed_at().is_some() && self.replica.group.positions().first >= self.shown_end()
+        if self.sealed_at().is_none() || self.replica.group.positions().first < self.shown_end() {
+            return false;
+        }
+        let groups: Vec<(TopicId, String)> = {
+            let state = self.replica.state.read();
+            let groups_of = |topic| state.groups.of_topic(topic).map(move |(name, _)| (topic, name.clone()));
+            state.topics.iter().flat_map(|topic| groups_of(topic.id)).collect()
+        };
+        !groups.iter().any(|(topic, group)| self.has_backlog(*topic, group))
     }
 
     /// Whether a group may still receive a message from this vnode, starting at its committed offset, or else its start
