@@ -17,7 +17,7 @@ static OPENED: Mutex<Vec<Connection>> = Mutex::new(Vec::new());
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct ConnectArgs {
-    /// Server address, or several nodes of a cluster separated by commas
+    /// Server, or several separated by commas
     #[arg(short = 'h', long = "host", env = "TIDEMARK_HOST", value_name = "HOST:PORT", global = true)]
     #[arg(default_value = "127.0.0.1:6030", hide_env_values = true)]
     pub host: String,

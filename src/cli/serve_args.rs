@@ -72,7 +72,7 @@ pub struct ServeArgs {
     /// Issuer (PEM) of the other nodes' certificates [default: the --tls-cert file]
     #[arg(long, value_name = "FILE")]
     pub tls_peer_ca: Option<PathBuf>,
-    /// gRPC addresses of nodes of the cluster to join, separated by commas; needs the cluster secret
+    /// gRPC addresses of cluster nodes, separated by commas
     #[arg(long, value_name = "ADDRS", value_delimiter = ',')]
     pub join: Option<Vec<String>>,
     /// HOST:PORT at which other nodes and clients reach this node [default: the gRPC address]

@@ -47,10 +47,10 @@ pub enum Start {
                   tidemark replicate --from a:6030 --to b:6030 --topic t --until-end"
 )]
 pub struct ReplicateArgs {
-    /// Source server, or several nodes of a cluster separated by commas
+    /// Source server, or several separated by commas
     #[arg(long, value_name = "HOST:PORT")]
     pub from: String,
-    /// Target server, or several nodes of a cluster
+    /// Target server, or several separated by commas
     #[arg(long, value_name = "HOST:PORT")]
     pub to: String,
     /// Topic on the source, created WITH META AS DATABASE
