@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mnode::{Metadata, Mnode, MnodeOptions};
-use model::{Clock, DnodeId, Result};
+use model::{Clock, Code, DnodeId, Result};
 use tokio::time::sleep;
 
 use super::control::ClusterControl;
+use super::host::Host;
 use super::links::{Lane, Links};
 use super::peers::{Peers, Retry};
+use super::rebuild::may_rebuild;
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
 use crate::local::vnodes::Vnodes;
-use crate::routing::MNODE_GROUP;
+use crate::routing::{ClusterView as _, MNODE_GROUP};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -54,15 +56,17 @@ impl MnodeOpener {
     }
 
     /// Runs until `stopping` resolves. It is not interrupted while the replica is half open.
-    pub async fn follow(&self, peers: &Peers, stopping: impl Future<Output = ()>) {
+    pub async fn follow(&self, host: &Host, stopping: impl Future<Output = ()>) {
+        let peers = &*host.peers;
         let mut stopping = std::pin::pin!(stopping);
         loop {
             let step = match peers.mnode.get() {
                 Ok(mnode) => tokio::select! {
-                    () = self.publish_until_behind(peers, mnode) => self.install_snapshot(peers).await,
+                    () = self.publish_until_behind(peers, mnode.clone()) => self.install_snapshot(peers).await,
+                    () = replaceable_damage(host, mnode) => self.rebuild(host).await,
                     () = &mut stopping => return,
                 },
-                Err(_) => self.reopen(peers).await,
+                Err(_) => self.reopen(host).await,
             };
             if let Err(error) = step {
                 tracing::warn!(%error, "cannot restore the metadata replica, retrying");
@@ -74,9 +78,29 @@ impl MnodeOpener {
         }
     }
 
-    async fn reopen(&self, peers: &Peers) -> Result<()> {
-        let mnode = self.open().await?;
-        peers.mnode.replace(Some(mnode.clone()));
+    /// Replaces a damaged replica. It does not vote meanwhile.
+    async fn rebuild(&self, host: &Host) -> Result<()> {
+        let peers = &*host.peers;
+        tracing::error!("the metadata replica is damaged, restoring it from the leader");
+        if let Some(mnode) = peers.mnode.replace(None)
+            && let Err(error) = mnode.close().await
+        {
+            tracing::debug!(%error, "the damaged metadata replica did not close cleanly");
+        }
+        let download = |leader| self.download(&peers.links, leader, true);
+        let staged = peers.on_leader(MNODE_GROUP, Retry::Always, download).await?;
+        let dir = self.options.dir.clone();
+        blocking(move || staged.install(&dir)).await?;
+        host.reporter.set_damage(MNODE_GROUP, None);
+        Ok(())
+    }
+
+    async fn reopen(&self, host: &Host) -> Result<()> {
+        let mnode = match self.open().await {
+            Err(error) if error.code() == Code::Damaged => return self.rebuild(host).await,
+            opened => opened?,
+        };
+        host.peers.mnode.replace(Some(mnode.clone()));
         mnode.start().await;
         Ok(())
     }
@@ -118,6 +142,25 @@ impl MnodeOpener {
         peers.network.set_peers(peers.links.identity().peers.into_keys().collect());
         self.vnodes.online().iter().for_each(|vnode| apply_options(&metadata, vnode));
         peers.metadata.send_replace(metadata);
+    }
+}
+
+/// Returns once the replica is damaged and the others can do without it. A damaged leader hands over first.
+async fn replaceable_damage(host: &Host, mnode: Mnode) {
+    loop {
+        sleep(RETRY_PAUSE).await;
+        if host.reporter.mnode_damage(&mnode).is_none() {
+            continue;
+        }
+        let status = mnode.status().borrow().clone();
+        if status.serving_term.is_some()
+            && let Err(error) = mnode.transfer_leader(None).await
+        {
+            tracing::debug!(%error, "the damaged metadata replica cannot hand over");
+        }
+        if may_rebuild(host.peers.id(), MNODE_GROUP, &status.voters, &host.reports().await) {
+            return;
+        }
     }
 }
 

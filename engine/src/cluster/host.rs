@@ -18,6 +18,7 @@ use super::peers::{LEADER_TIMEOUT, Peers};
 use super::snapshot::{self, SnapshotRequest};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::report::Reporter;
+use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
 use crate::routing::{ClusterView, DnodeReport, MNODE_GROUP};
 
@@ -48,7 +49,7 @@ pub(super) enum HostRequest {
 pub(super) struct Host {
     pub peers: Arc<Peers>,
     pub vnodes: Arc<Vnodes>,
-    reporter: Arc<Reporter>,
+    pub reporter: Arc<Reporter>,
     exports: Arc<Semaphore>,
 }
 
@@ -101,6 +102,20 @@ impl Host {
         serving.await.map_err(raft::of_join)?
     }
 
+    /// Keeps damage from spreading. The replica then hands over and is rebuilt, so the caller should retry.
+    fn note_export(&self, group: u32, checked: Result<()>) -> Result<()> {
+        let damage = match checked {
+            Err(error) if error.code() != Code::Damaged => return Err(error),
+            checked => checked.err(),
+        };
+        self.reporter.set_damage(group, damage.clone());
+        let Some(damage) = damage else { return Ok(()) };
+        tracing::error!(group, error = damage.message(), "refusing to send a damaged snapshot");
+        let text = format!("the replica on dnode {} is damaged: group={group}", self.peers.id());
+        Err(Error::text(Code::DnodeOffline, text)
+            .hint("another replica takes over if there is one; otherwise run tidemark verify on that node"))
+    }
+
     /// A delayed request must not start an empty replica of a vgroup that already takes writes.
     fn is_creating(&self, vgroup: VgroupId) -> bool {
         self.peers.metadata().placement(vgroup).is_some_and(|placement| placement.creating)
@@ -123,11 +138,16 @@ impl PeerHandler for Host {
         let permit = Arc::clone(&self.exports).acquire_owned().await.map_err(Error::internal)?;
         let (host, export) = (self.clone(), self.vnodes.scratch()?);
         let exporting = tokio::spawn(async move {
-            match group {
-                MNODE_GROUP => host.peers.mnode.get()?.export(export.path(), lost_state).await?,
-                _ => host.vnodes.get(VgroupId(group))?.export(export.path(), lost_state).await?,
-            }
-            Ok::<_, Error>(export)
+            let exported = match group {
+                MNODE_GROUP => host.peers.mnode.get()?.export(export.path(), lost_state).await,
+                _ => host.vnodes.get(VgroupId(group))?.export(export.path(), lost_state).await,
+            };
+            blocking(move || {
+                let checked =
+                    exported.and_then(|()| snapshot::verify(host.vnodes.disk(), group, export.path()));
+                host.note_export(group, checked).map(|()| export)
+            })
+            .await
         });
         let export = exporting.await.map_err(raft::of_join)??;
         tracing::info!(group, to = %from, "sending a snapshot");

@@ -6,7 +6,7 @@
 //! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
 //! 3. `join`, `control`, `host`, `vnode`, `mnode`, `query`: the peer services and their clients.
 //! 4. `peers`, `snapshot`, `server`: calls that find leaders, directory transfer, and the gRPC service.
-//! 5. `links`, `credentials`, `wire`, `mnode_slot`: connections and the types below them.
+//! 5. `links`, `credentials`, `wire`, `rebuild`, `mnode_slot`: connections and the types below them.
 
 mod control;
 mod credentials;
@@ -19,6 +19,7 @@ mod mnode_slot;
 mod node;
 mod peers;
 mod query;
+mod rebuild;
 mod reconcile;
 mod registrar;
 mod server;

@@ -123,8 +123,8 @@ impl ClusterNode {
         let stopped =
             |mut stop: watch::Receiver<bool>| async move { drop(stop.wait_for(|stop| *stop).await) };
         let mut tasks = JoinSet::new();
-        let (peers, until) = (Arc::clone(&host.peers), stopped(stop.clone()));
-        tasks.spawn(async move { opener.follow(&peers, until).await });
+        let (following, until) = (host.clone(), stopped(stop.clone()));
+        tasks.spawn(async move { opener.follow(&following, until).await });
         let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
         tasks.spawn(async move {
             tokio::select! {

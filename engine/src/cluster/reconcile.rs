@@ -16,10 +16,11 @@ use super::follow::apply_options;
 use super::host::Host;
 use super::links::Lane;
 use super::peers::Retry;
+use super::rebuild::may_rebuild;
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
 use crate::local::vnodes::Slot;
-use crate::routing::{ClusterView as _, DnodeReport};
+use crate::routing::ClusterView as _;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -82,23 +83,6 @@ fn wanted(metadata: &Metadata, vgroup: VgroupId, dnode: DnodeId) -> Option<Wante
         // An abandoned move may have made this node a voter, perhaps the only one.
         _ => Wanted::IfPresent,
     })
-}
-
-/// Whether `dnode` may give up its damaged replica: every other one is open, the leader's is healthy, and no damaged one
-/// with a lower id goes first.
-fn may_rebuild(dnode: DnodeId, vgroup: VgroupId, replicas: &[DnodeId], reports: &[DnodeReport]) -> bool {
-    let mut has_source = false;
-    for other in replicas.iter().filter(|other| **other != dnode) {
-        let report = reports.iter().find(|report| report.dnode == *other);
-        let replica =
-            report.and_then(|report| report.replicas.iter().find(|replica| replica.group == vgroup.0));
-        match replica.and_then(|replica| Some((replica.role?, replica.note.is_empty()))) {
-            None => return false,
-            Some((_, false)) if *other < dnode => return false,
-            Some((role, is_healthy)) => has_source |= role == raft::Role::Leader && is_healthy,
-        }
-    }
-    has_source && replicas.len() > 2
 }
 
 /// Start it only when the metadata is known to be current: old options would delete rows by an old KEEP.
@@ -182,7 +166,9 @@ impl Reconciler {
                 Slot::Lost(_) => Found::Lost,
                 Slot::Restoring(_) => Found::Restoring,
                 Slot::Online(client) if client.0.status().borrow().needs_snapshot => Found::Behind,
-                Slot::Online(client) if has_peers && client.0.damage().is_some() => Found::Damaged,
+                Slot::Online(client) if has_peers && self.host.reporter.vnode_damage(&client.0).is_some() => {
+                    Found::Damaged
+                }
                 Slot::Online(client)
                     if is_retired && !released.contains(&vgroup) && client.0.sealed_at().is_some() =>
                 {
@@ -270,6 +256,7 @@ impl Reconciler {
     /// After a failure the next round tries the directory again before it downloads.
     async fn reopen(&self, vgroup: VgroupId) -> Result<()> {
         self.host.vnodes.discard(vgroup, Some(Error::text(Code::NotLeader, "opening a snapshot"))).await;
+        self.host.reporter.set_damage(vgroup.0, None);
         self.open(vgroup).await?;
         metrics::counter!("tidemark_snapshots_installed_total").increment(1);
         tracing::info!(%vgroup, "installed a snapshot");
@@ -294,11 +281,11 @@ impl Reconciler {
     async fn rebuild(&self, vgroup: VgroupId) -> Result<()> {
         let Host { peers, vnodes, .. } = &self.host;
         let vnode = vnodes.get(vgroup)?;
-        let Some(damage) = vnode.damage() else { return Ok(()) };
+        let Some(damage) = self.host.reporter.vnode_damage(&vnode) else { return Ok(()) };
         if vnode.serving_term().is_ok() {
             vnode.transfer_leader(None).await?;
         }
-        if !may_rebuild(peers.id(), vgroup, &peers.replicas(vgroup.0)?, &self.host.reports().await) {
+        if !may_rebuild(peers.id(), vgroup.0, &peers.replicas(vgroup.0)?, &self.host.reports().await) {
             return Err(
                 damage.hint("the replica is rebuilt when the other two are online and the leader is healthy")
             );
@@ -308,7 +295,7 @@ impl Reconciler {
         self.open_or_restore(vgroup).await
     }
 
-    /// Downloads the leader's directory, and checks it so that damage does not spread.
+    /// Downloads the leader's directory.
     async fn download(&self, vgroup: VgroupId, lost_state: bool) -> Result<Scratch> {
         let Host { peers, vnodes, .. } = &self.host;
         let attempt = |leader| async move {
@@ -322,16 +309,10 @@ impl Reconciler {
             );
             snapshot::download(connection, request, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
         };
-        let staged = tokio::select! {
-            staged = peers.on_leader(vgroup.0, Retry::Always, attempt) => staged?,
-            () = self.stopped() => return Err(Error::of(Code::ShuttingDown)),
-        };
-        let disk = Arc::clone(vnodes.disk());
-        blocking(move || match vnode::verify_files(&disk, staged.path())?.into_iter().find_map(|file| file.fault) {
-            Some(fault) => Err(fault.hint("the leader's copy is damaged; BALANCE VGROUP LEADER or a restart of its node picks another")),
-            None => Ok(staged),
-        })
-        .await
+        tokio::select! {
+            staged = peers.on_leader(vgroup.0, Retry::Always, attempt) => staged,
+            () = self.stopped() => Err(Error::of(Code::ShuttingDown)),
+        }
     }
 
     async fn remove(&self, vgroup: VgroupId) -> Result<()> {
@@ -340,41 +321,10 @@ impl Reconciler {
             return Ok(());
         }
         vnodes.discard(vgroup, None).await;
+        self.host.reporter.set_damage(vgroup.0, None);
         let (trash, dir) = (vnodes.scratch()?, vnodes.data_dir().vnode(vgroup));
         blocking(move || trash.take(&dir)).await?;
         tracing::info!(%vgroup, "removed a replica");
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use raft::Role::{Follower, Leader};
-
-    use super::*;
-    use crate::routing::ReplicaReport;
-
-    #[test]
-    fn a_damaged_replica_is_given_up_only_while_the_others_can_replace_it() {
-        let check = |others: &[(u32, Option<raft::Role>, &str)]| {
-            let report = |&(dnode, role, note): &(u32, _, &str)| DnodeReport {
-                dnode: DnodeId(dnode),
-                started_ns: 0,
-                replicas: vec![ReplicaReport { group: 5, role, note: note.into(), ..Default::default() }],
-            };
-            may_rebuild(
-                DnodeId(2),
-                VgroupId(5),
-                &[1, 2, 3].map(DnodeId),
-                &Vec::from_iter(others.iter().map(report)),
-            )
-        };
-        assert!(check(&[(1, Some(Leader), ""), (3, Some(Follower), "")]));
-        assert!(check(&[(1, Some(Leader), ""), (3, Some(Follower), "damaged")]), "the lower id goes first");
-        assert!(!check(&[(1, Some(Follower), "damaged"), (3, Some(Leader), "")]));
-        assert!(!check(&[(1, Some(Follower), ""), (3, Some(Leader), "damaged")]));
-        assert!(!check(&[(1, Some(Leader), ""), (3, None, "restoring")]));
-        assert!(!check(&[(1, Some(Leader), "")]));
-        assert!(!check(&[(1, Some(Follower), ""), (3, Some(Follower), "")]));
     }
 }

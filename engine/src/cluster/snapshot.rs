@@ -11,12 +11,13 @@ use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use wal::Disk;
 use wal::disk::{Access, DiskFile};
+use wal::{Disk, SegmentState};
 
 use super::links::Connection;
 use super::wire::{Service, decode, encode, malformed};
 use crate::local::scratch::{Scratch, io_error};
+use crate::routing::MNODE_GROUP;
 
 const CHUNK_BYTES: u64 = 512 << 10;
 const CHUNKS_QUEUED: usize = 4;
@@ -39,6 +40,20 @@ enum Header {
         len: u64,
     },
     End,
+}
+
+/// Compares an exported directory's WAL and data files with their checksums. Blocks.
+pub(super) fn verify(disk: &Arc<dyn Disk>, group: u32, export: &Path) -> Result<()> {
+    let of_wal = |e: wal::WalError| Error::with(if e.is_damage() { Code::Damaged } else { Code::Io }, e);
+    for segment in wal::verify(disk, &export.join("wal")).map_err(of_wal)? {
+        if let SegmentState::Bad(e) = segment.state {
+            return Err(of_wal(e));
+        }
+    }
+    if group == MNODE_GROUP {
+        return Ok(());
+    }
+    vnode::verify_files(disk, export)?.into_iter().find_map(|file| file.fault).map_or(Ok(()), Err)
 }
 
 /// The messages of `export`, which is removed afterwards.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use mnode::Mnode;
-use model::{Clock, DnodeId, VgroupId};
+use model::{Clock, DnodeId, Error, VgroupId};
 use parking_lot::Mutex;
 use raft::Role;
+use vnode::Vnode;
 
 use super::vnodes::{Slot, Vnodes};
 use crate::routing::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
@@ -19,17 +20,34 @@ pub(crate) struct Reporter {
     started_ns: i64,
     /// The role of each group at the last report, and when it was first seen.
     roles: Mutex<BTreeMap<u32, (Option<Role>, i64)>>,
+    /// Damage that the check of a snapshot found, by group. The replica itself may never read those bytes.
+    damage: Mutex<BTreeMap<u32, Error>>,
 }
 
 impl Reporter {
     pub fn new(vnodes: Arc<Vnodes>, clock: Arc<dyn Clock>) -> Self {
-        Self { vnodes, started_ns: clock.now_ns(), clock, roles: Mutex::default() }
+        Self { vnodes, started_ns: clock.now_ns(), clock, roles: Mutex::default(), damage: Mutex::default() }
+    }
+
+    pub fn set_damage(&self, group: u32, damage: Option<Error>) {
+        let mut known = self.damage.lock();
+        known.remove(&group);
+        known.extend(damage.map(|damage| (group, damage)));
+    }
+
+    pub fn vnode_damage(&self, vnode: &Vnode) -> Option<Error> {
+        vnode.damage().or_else(|| self.damage.lock().get(&vnode.vgroup().0).cloned())
+    }
+
+    pub fn mnode_damage(&self, mnode: &Mnode) -> Option<Error> {
+        mnode.damage().or_else(|| self.damage.lock().get(&MNODE_GROUP).cloned())
     }
 
     /// Role times are as precise as this is called often.
     pub fn report(&self, mnode: Option<&Mnode>) -> DnodeReport {
-        let mut replicas = vec![mnode_report(mnode)];
-        replicas.extend(self.vnodes.slots().into_iter().map(|(vgroup, slot)| vnode_report(vgroup, &slot)));
+        let mut replicas = vec![mnode_report(self, mnode)];
+        replicas
+            .extend(self.vnodes.slots().into_iter().map(|(vgroup, slot)| vnode_report(self, vgroup, &slot)));
         let (now_ns, mut roles) = (self.clock.now_ns(), self.roles.lock());
         for replica in &mut replicas {
             let seen = roles.get(&replica.group).filter(|(role, _)| *role == replica.role);
@@ -41,14 +59,15 @@ impl Reporter {
     }
 }
 
-fn mnode_report(mnode: Option<&Mnode>) -> ReplicaReport {
+fn mnode_report(reporter: &Reporter, mnode: Option<&Mnode>) -> ReplicaReport {
     let offline = ReplicaReport { group: MNODE_GROUP, ..ReplicaReport::default() };
     let Some(mnode) = mnode else { return ReplicaReport { note: "installing a snapshot".into(), ..offline } };
     let raft::Positions { applied, committed, appended, .. } = mnode.positions();
-    ReplicaReport { role: Some(mnode.status().borrow().role), applied, committed, appended, ..offline }
+    let note = reporter.mnode_damage(mnode).map(|damage| damage.to_string()).unwrap_or_default();
+    ReplicaReport { role: Some(mnode.status().borrow().role), applied, committed, appended, note, ..offline }
 }
 
-fn vnode_report(vgroup: VgroupId, slot: &Slot) -> ReplicaReport {
+fn vnode_report(reporter: &Reporter, vgroup: VgroupId, slot: &Slot) -> ReplicaReport {
     let offline = ReplicaReport { group: vgroup.0, ..ReplicaReport::default() };
     match slot {
         Slot::Lost(error) => ReplicaReport { note: error.to_string(), ..offline },
@@ -62,7 +81,7 @@ fn vnode_report(vgroup: VgroupId, slot: &Slot) -> ReplicaReport {
                 applied: positions.applied,
                 committed: positions.committed,
                 appended: positions.appended,
-                note: vnode.damage().map(|damage| damage.to_string()).unwrap_or_default(),
+                note: reporter.vnode_damage(vnode).map(|damage| damage.to_string()).unwrap_or_default(),
                 ..offline
             }
         }

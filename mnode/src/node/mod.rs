@@ -220,6 +220,12 @@ impl Mnode {
         self.inner.group.status()
     }
 
+    /// Damage in the WAL that has stopped this replica.
+    #[must_use]
+    pub fn damage(&self) -> Option<Error> {
+        self.inner.group.failure().filter(|error| error.code() == Code::Damaged)
+    }
+
     /// Where this replica stands in the log.
     #[must_use]
     pub fn positions(&self) -> raft::Positions {

@@ -1,8 +1,9 @@
 //! A damaged replica is rebuilt from its peers.
 
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use super::{force_leader, live_vgroups};
+use super::{column, force_leader, live_vgroups};
 use crate::support::{Cluster, number, query, tidemark, wait_for};
 
 const VICTIM: u32 = 2;
@@ -76,4 +77,30 @@ async fn damaged_files_are_replaced_from_the_peers() {
     cluster.terminate(VICTIM);
     let verified = tidemark().arg("verify").arg(cluster.node(VICTIM).data_dir()).output().unwrap();
     assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stdout));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_mnode_leader_is_rebuilt_instead_of_passing_its_wal_to_a_new_node() {
+    let mut cluster = Cluster::start().await;
+    let connection = cluster.connect().await;
+    for n in 0..5 {
+        query(&connection, &format!("CREATE USER u{n} PASS 'Secret_123'")).await;
+    }
+    cluster.await_healthy().await;
+    let leader = "SELECT id FROM information_schema.ins_mnodes WHERE `role` = 'leader'";
+    let leader = column::<u32>(&connection, leader).await[0];
+    let wal = cluster.node(leader).data_dir().join("mnode/wal");
+    let segment = files(&wal, "log").remove(0);
+    let hash = std::fs::read(&segment).unwrap().windows(4).position(|bytes| bytes == b"$arg").unwrap();
+    // In place, because the node is running.
+    let file = std::fs::OpenOptions::new().write(true).open(&segment).unwrap();
+    file.write_all_at(b"X", hash as u64).unwrap();
+
+    let added = cluster.add_node();
+    cluster.await_healthy().await;
+    assert_eq!(query(&cluster.connect_to(added).await, "SHOW USERS").await.len(), 6);
+    wait_for("the damaged replica is replaced", || async {
+        tidemark().args(["wal", "verify"]).arg(&wal).output().unwrap().status.success()
+    })
+    .await;
 }
