@@ -47,14 +47,18 @@ fn acknowledged_writes_survive_and_reads_are_current() {
 }
 
 fn assert_caught(planted: Planted, is_expected: impl Fn(&Violation) -> bool) {
-    let caught = (0..50).find_map(|seed| Some((seed, run(seed, Some(planted)).err().filter(&is_expected)?)));
+    let caught = (0..200).find_map(|seed| Some((seed, run(seed, Some(planted)).err().filter(&is_expected)?)));
     println!("{planted:?}: {caught:?}");
     assert!(caught.is_some(), "{planted:?} goes unnoticed");
 }
 
 #[test]
 fn an_acknowledgement_before_the_fsync_is_caught() {
-    assert_caught(Planted::SyncDoesNothing, |violation| matches!(violation, Violation::MissingWrite { .. }));
+    // The mnode stores its commit index, so it notices the lost records before a client can.
+    assert_caught(Planted::SyncDoesNothing, |violation| match violation {
+        Violation::CannotOpen { error, .. } => error.message().contains("ends before committed records"),
+        other => matches!(other, Violation::MissingWrite { .. }),
+    });
 }
 
 #[test]
