@@ -44,10 +44,10 @@ impl ClusterSecret {
         Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes())))
     }
 
-    /// `VERSION.CLUSTER.FROM.TO.SIGNATURE`, with 0 for an unknown id.
-    pub(super) fn sign(&self, claim: Claim) -> Result<AsciiMetadataValue> {
+    /// `VERSION.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.
+    pub(super) fn sign(&self, claim: Claim, origin: &str) -> Result<AsciiMetadataValue> {
         let [from, to] = [claim.from, claim.to].map(|id| id.map_or(0, |id| id.0));
-        let text = format!("{PROTOCOL_VERSION}.{}.{from}.{to}", claim.cluster.unwrap_or(0));
+        let text = format!("{PROTOCOL_VERSION}.{}.{from}.{to}.{origin}", claim.cluster.unwrap_or(0));
         let signature = BASE64.encode(hmac::sign(&self.0, text.as_bytes()));
         format!("{text}.{signature}").parse().map_err(Error::internal)
     }
@@ -136,7 +136,7 @@ mod tests {
     }
 
     fn signed(secret: &str, claim: Claim) -> Option<AsciiMetadataValue> {
-        Some(ClusterSecret::new(secret).unwrap().sign(claim).unwrap())
+        Some(ClusterSecret::new(secret).unwrap().sign(claim, "db1.example:6030").unwrap())
     }
 
     #[test]

@@ -55,6 +55,8 @@ impl Interceptor for Signer {
 pub(super) struct Connector {
     pub secret: ClusterSecret,
     pub dialer: Dialer,
+    /// This node's advertised address.
+    pub origin: String,
 }
 
 impl Connector {
@@ -68,7 +70,7 @@ impl Connector {
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .connect_lazy();
-        let channel = InterceptedService::new(channel, Signer(self.secret.sign(claim)?));
+        let channel = InterceptedService::new(channel, Signer(self.secret.sign(claim, &self.origin)?));
         Ok(Connection { endpoint: endpoint.into(), channel })
     }
 }

@@ -89,7 +89,7 @@ impl ClusterNode {
     ) -> Result<Self> {
         let ClusterOptions { secret, endpoint, mut join, dialer } = options;
         join.retain(|address| *address != endpoint);
-        let connector = Connector { secret, dialer };
+        let connector = Connector { secret, dialer, origin: endpoint.clone() };
         let identity = identify(&*disk, &data_dir, &connector, &endpoint, &join).await?;
         let links = Arc::new(Links::new(&identity, connector));
         let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
