@@ -1,5 +1,6 @@
 //! Accepts connections, backing off while that fails.
 
+use std::borrow::Borrow;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
@@ -10,9 +11,9 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The connections of `listener`. It yields no errors, which tonic would retry without a pause.
-pub(super) fn incoming(listener: TcpListener) -> impl Stream<Item = TcpStream> {
+pub(super) fn incoming(listener: impl Borrow<TcpListener>) -> impl Stream<Item = TcpStream> {
     futures::stream::unfold(listener, |listener| async {
-        let (socket, _) = with_backoff(|| listener.accept(), tokio::time::sleep).await;
+        let (socket, _) = with_backoff(|| listener.borrow().accept(), tokio::time::sleep).await;
         // Without this, small answers wait for acknowledgements.
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
-use engine::cluster::{PeerGuard, PeerService};
+use engine::cluster::{ClusterSecret, Discovery, PeerGuard, PeerService};
 use model::{Code, Error, Result};
 use tokio::net::TcpListener;
 
@@ -67,6 +67,12 @@ impl Listeners {
             public_metrics: config.public_metrics.value,
         };
         Ok(Self { grpc, http, tls, settings })
+    }
+
+    /// Listens briefly for a cluster that expects one of its nodes here, and returns the address of the peer that called.
+    pub async fn discover(&self, secret: ClusterSecret) -> Result<Option<String>> {
+        let tls = self.tls.as_ref().map(|tls| tls.grpc.clone());
+        rpc::discover(Discovery::new(secret), tls, accept::incoming(&self.grpc.socket)).await
     }
 
     /// Serves until the engine has shut down or a listener fails.

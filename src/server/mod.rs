@@ -58,17 +58,28 @@ impl Server {
     ) -> Result<Self> {
         // Bound first, so that a busy port leaves no data directory behind.
         let listeners = Listeners::bind(config).await?;
+        let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
+        let mut cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
+        if let Some(options) = &mut cluster
+            && !options.has_node_to_join()
+            && DataDir::is_empty(&config.data_dir.value)
+            && let Some(peer) = listeners.discover(options.secret.clone()).await?
+        {
+            tracing::warn!(
+                peer,
+                "the data directory is empty, but a cluster expects a node here; rejoining it"
+            );
+            options.join.push(peer);
+        }
         let mut addresses = [Some(config.grpc.value), config.http.value].into_iter().flatten();
         let exposed = addresses.find(|address| !config.insecure.value && !is_loopback(*address));
         if let Some(address) = exposed
-            && config.join.value.is_empty()
+            && cluster.as_ref().is_none_or(|options| options.join.is_empty())
             && DataDir::is_new(&config.data_dir.value)
         {
             // A new directory would have the default password, so it is not even created.
             return Err(Error::with(Code::InsecureListen, address));
         }
-        let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
-        let cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
         let data_dir = DataDir::open(&config.data_dir.value)?;
         let disk =
             Arc::new(DescriptorCache::new(config.wal_read_mode.value.disk(), descriptors::cache_capacity()));

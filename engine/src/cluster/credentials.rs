@@ -1,12 +1,16 @@
 //! How a peer proves that it knows the cluster secret, without sending it.
 
 use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use model::{Code, DnodeId, Error, Result};
+use parking_lot::Mutex;
 use proto::status::to_status;
 use ring::hmac;
+use tokio::time::Instant;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
@@ -15,6 +19,8 @@ use super::wire::PROTOCOL_VERSION;
 
 pub(super) const HEADER: &str = "x-tidemark-peer";
 const SECRET_BYTES_MIN: usize = 16;
+/// The least time between two log entries about calls from another cluster.
+const FOREIGN_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The secret that all nodes of a cluster share.
 #[derive(Clone)]
@@ -52,7 +58,8 @@ impl ClusterSecret {
         format!("{text}.{signature}").parse().map_err(Error::internal)
     }
 
-    fn verify(&self, metadata: &MetadataMap) -> Result<Claim> {
+    /// The claim and the caller's advertised address.
+    pub(super) fn verify<'a>(&self, metadata: &'a MetadataMap) -> Result<(Claim, &'a str)> {
         let signed = || {
             let (text, signature) = metadata.get(HEADER)?.to_str().ok()?.rsplit_once('.')?;
             hmac::verify(&self.0, text.as_bytes(), &BASE64.decode(signature).ok()?).ok().map(|()| text)
@@ -62,11 +69,12 @@ impl ClusterSecret {
                 .hint("give every node the same TIDEMARK_CLUSTER_SECRET or cluster_secret_file")
         })?;
         let claim = || {
-            let mut fields = text.split('.');
+            let mut fields = text.splitn(5, '.');
             fields.next().filter(|version| version.parse() == Ok(PROTOCOL_VERSION))?;
             let cluster = Some(fields.next()?.parse().ok()?).filter(|cluster| *cluster != 0);
             let mut dnode = || Some(Some(DnodeId(fields.next()?.parse().ok()?)).filter(|id| id.0 != 0));
-            Some(Claim { cluster, from: dnode()?, to: dnode()? })
+            let claim = Claim { cluster, from: dnode()?, to: dnode()? };
+            Some((claim, fields.next().unwrap_or_default()))
         };
         claim().ok_or_else(|| {
             Error::with(
@@ -87,15 +95,23 @@ impl fmt::Debug for ClusterSecret {
 /// Admits the calls of this cluster's nodes, before their bodies are read.
 #[derive(Clone, Debug)]
 pub struct PeerGuard {
-    pub(super) secret: ClusterSecret,
-    pub(super) cluster: u64,
-    pub(super) id: DnodeId,
+    secret: ClusterSecret,
+    cluster: u64,
+    id: DnodeId,
+    foreign_logged_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl PeerGuard {
+    pub(super) fn new(secret: ClusterSecret, cluster: u64, id: DnodeId) -> Self {
+        Self { secret, cluster, id, foreign_logged_at: Arc::default() }
+    }
+
     fn admit(&self, metadata: &MetadataMap) -> Result<Claim> {
-        let claim = self.secret.verify(metadata)?;
+        let (claim, origin) = self.secret.verify(metadata)?;
         if let Some(cluster) = claim.cluster.filter(|cluster| *cluster != self.cluster) {
+            if let Some(dnode) = claim.to {
+                self.log_foreign_call(cluster, dnode, origin);
+            }
             let detail = format!("its data directory is of cluster {cluster}, not {}", self.cluster);
             return Err(Error::with(Code::ClusterMismatch, detail)
                 .hint("check --data-dir and --join; a new node needs an empty data directory"));
@@ -108,6 +124,25 @@ impl PeerGuard {
             ));
         }
         Ok(claim)
+    }
+
+    fn log_foreign_call(&self, cluster: u64, dnode: DnodeId, origin: &str) {
+        let mut logged_at = self.foreign_logged_at.lock();
+        if logged_at.is_some_and(|at| at.elapsed() < FOREIGN_LOG_INTERVAL) {
+            return;
+        }
+        *logged_at = Some(Instant::now());
+        drop(logged_at);
+        let detail = format!(
+            "another cluster expects its dnode {dnode} at this address, so its clients may write to the wrong \
+             cluster: peer={origin} peer_cluster={cluster} own_cluster={}",
+            self.cluster
+        );
+        let hint = format!(
+            "to rejoin it, stop this node, move its data directory away and start it with --join {origin}; \
+             otherwise run DROP DNODE {dnode} FORCE in that cluster"
+        );
+        tracing::error!(error = %Error::text(Code::ClusterMismatch, detail), hint, "refusing a peer");
     }
 }
 
@@ -129,7 +164,7 @@ mod tests {
     const SECRET: &str = "0123456789abcdef";
 
     fn admit(header: Option<AsciiMetadataValue>) -> Result<Claim, Code> {
-        let guard = PeerGuard { secret: ClusterSecret::new(SECRET).unwrap(), cluster: 7, id: DnodeId(1) };
+        let guard = PeerGuard::new(ClusterSecret::new(SECRET).unwrap(), 7, DnodeId(1));
         let mut metadata = MetadataMap::new();
         header.map(|header| metadata.insert(HEADER, header));
         guard.admit(&metadata).map_err(|error| error.code())

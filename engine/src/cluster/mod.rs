@@ -5,11 +5,12 @@
 //! 1. `node`: starts and stops the rest.
 //! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
 //! 3. `join`, `control`, `host`, `vnode`, `mnode`, `query`: the peer services and their clients.
-//! 4. `peers`, `snapshot`, `server`: calls that find leaders, directory transfer, and the gRPC service.
+//! 4. `peers`, `snapshot`, `server`, `discovery`: calls that find leaders, directory transfer, and the gRPC services.
 //! 5. `links`, `credentials`, `wire`, `rebuild`, `mnode_slot`: connections and the types below them.
 
 mod control;
 mod credentials;
+mod discovery;
 mod follow;
 mod host;
 mod join;
@@ -28,6 +29,7 @@ mod vnode;
 mod wire;
 
 pub use credentials::{ClusterSecret, PeerGuard};
+pub use discovery::Discovery;
 pub use links::Dialer;
 pub use node::{ClusterNode, ClusterOptions};
 pub use server::PeerService;

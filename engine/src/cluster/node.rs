@@ -171,9 +171,7 @@ impl ClusterNode {
     #[must_use]
     pub fn peer_service(&self) -> (PeerService, PeerGuard) {
         let links = &self.host.peers.links;
-        let guard =
-            PeerGuard { secret: links.connector.secret.clone(), cluster: links.cluster, id: links.id };
-        (self.service.clone(), guard)
+        (self.service.clone(), PeerGuard::new(links.connector.secret.clone(), links.cluster, links.id))
     }
 
     /// This node's replica of the mnode.
@@ -350,6 +348,14 @@ async fn retrying<T, F: Future<Output = Result<T>>>(attempt: impl Fn() -> F) -> 
             }
             outcome => return outcome,
         }
+    }
+}
+
+impl ClusterOptions {
+    /// Whether `join` names a node other than this one.
+    #[must_use]
+    pub fn has_node_to_join(&self) -> bool {
+        self.join.iter().any(|address| *address != self.endpoint)
     }
 }
 

@@ -79,6 +79,14 @@ impl DataDir {
         !is_data_dir(path) && !path.join("mnode").exists()
     }
 
+    /// Whether `path` holds neither data nor the identity of a node. A failed join leaves such a directory.
+    #[must_use]
+    pub fn is_empty(path: &Path) -> bool {
+        !path.join(IDENTITY_FILE).exists()
+            && !path.join("mnode").exists()
+            && vnode_folders(path).is_ok_and(|folders| folders.is_empty())
+    }
+
     /// Folder of the metadata group.
     #[must_use]
     pub fn mnode(&self) -> PathBuf {

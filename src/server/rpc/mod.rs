@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
-use engine::cluster::{PeerGuard, PeerService};
-use futures::{Stream, StreamExt as _};
+use engine::cluster::{Discovery, PeerGuard, PeerService};
+use futures::{FutureExt as _, Stream, StreamExt as _};
 use model::{Code, Error, Result};
 use proto::MESSAGE_BYTES_MAX;
 use proto::peer::peer_server::PeerServer;
@@ -22,8 +22,8 @@ use proto::v1::sql_server::SqlServer;
 use proto::v1::subscription_server::SubscriptionServer;
 use proto::v1::writer_server::WriterServer;
 use tokio::net::TcpStream;
-use tonic::service::InterceptorLayer;
 use tonic::service::interceptor::InterceptedService;
+use tonic::service::{InterceptorLayer, Routes};
 use tonic::transport::{Server, ServerTlsConfig};
 use tonic::{Request, Status};
 
@@ -35,6 +35,8 @@ const CONNECTION_WINDOW_BYTES: u32 = 128 * STREAM_WINDOW_BYTES;
 const SQL_REQUEST_BYTES_MAX: usize = model::limits::STATEMENT_BYTES_MAX + 4_096;
 /// A peer that answers no ping for this long is gone.
 const KEEPALIVE: Duration = Duration::from_secs(20);
+/// How long startup waits for the connections of [`discover`] to close. The rest close in the background.
+const DISCOVERY_DRAIN: Duration = Duration::from_millis(100);
 
 /// Serves until the engine's shutdown has begun and the calls in progress have ended.
 ///
@@ -55,11 +57,7 @@ pub async fn serve(
     let peer_service = peers.map(|(service, guard)| {
         InterceptedService::new(PeerServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX), guard)
     });
-    let mut server = Server::builder();
-    if let Some(tls) = tls {
-        server = server.tls_config(tls).map_err(Error::internal)?;
-    }
-    server
+    builder(tls)?
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -87,7 +85,39 @@ pub async fn serve(
         .add_optional_service(query_worker)
         .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), engine.shutting_down())
         .await
-        .map_err(|e| Error::text(Code::Io, format!("the gRPC listener failed: {e}")).caused_by(e))
+        .map_err(listener_failed)
+}
+
+/// Passes all calls to `discovery` until it has its result, then closes the connections.
+///
+/// # Errors
+/// [`Code::Io`] of the listener.
+pub async fn discover(
+    discovery: Discovery,
+    tls: Option<ServerTlsConfig>,
+    connections: impl Stream<Item = TcpStream>,
+) -> Result<Option<String>> {
+    let peer = discovery.peer().shared();
+    let serving = builder(tls)?
+        .layer(InterceptorLayer::new(discovery.clone()))
+        .add_routes(Routes::default())
+        .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), peer.clone().map(drop));
+    tokio::select! {
+        served = serving => served.map_err(listener_failed)?,
+        () = peer.clone().then(|_| tokio::time::sleep(DISCOVERY_DRAIN)) => {}
+    }
+    Ok(peer.await)
+}
+
+fn builder(tls: Option<ServerTlsConfig>) -> Result<Server> {
+    match tls {
+        Some(tls) => Server::builder().tls_config(tls).map_err(Error::internal),
+        None => Ok(Server::builder()),
+    }
+}
+
+fn listener_failed(e: tonic::transport::Error) -> Error {
+    Error::text(Code::Io, format!("the gRPC listener failed: {e}")).caused_by(e)
 }
 
 fn count_request(request: Request<()>) -> Result<Request<()>, Status> {

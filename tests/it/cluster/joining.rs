@@ -5,7 +5,7 @@ use rcgen::{CertificateParams, KeyPair};
 
 use super::workload::Workload;
 use super::{column, hosts, live_vgroups};
-use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, query, sql_refusal};
+use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, query, sql_refusal, wait_for};
 
 const DNODES: &str = "SELECT id FROM information_schema.ins_dnodes";
 
@@ -46,6 +46,35 @@ async fn three_nodes_form_a_cluster_that_survives_a_restart() {
             assert_eq!(roles, ["follower", "follower", "leader"]);
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wiped_first_node_rejoins_with_its_original_command_line() {
+    let mut cluster = Cluster::start().await;
+    let connection = cluster.connect_to(2).await;
+    query(&connection, "CREATE DATABASE d VGROUPS 1 REPLICA 3").await;
+    let cluster_id = number(&connection, "SHOW CLUSTER").await;
+    for seeds in [String::new(), cluster.endpoint(1)] {
+        cluster.terminate(1);
+        cluster.wipe(1);
+        cluster.try_restart_joining(1, &seeds, Some(SECRET)).unwrap();
+        assert_eq!(number(&cluster.connect_to(1).await, "SHOW CLUSTER").await, cluster_id, "--join {seeds}");
+        cluster.await_healthy().await;
+    }
+
+    // With its peers silent, it starts a new cluster, and reports them once they call.
+    cluster.kill(1);
+    cluster.wipe(1);
+    [2, 3].into_iter().for_each(|id| cluster.pause(id));
+    cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
+    [2, 3].into_iter().for_each(|id| cluster.resume(id));
+    let reports = || cluster.node(1).log().matches("another cluster expects its dnode 1").count();
+    wait_for("the old cluster is reported", || async { reports() > 0 }).await;
+    wait_for("more calls are refused", || async {
+        super::metric(cluster.node(1), "peer_refused_total") > Some(3.0)
+    })
+    .await;
+    assert_eq!(reports(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -96,3 +96,13 @@ fn rest(node: &Server, sql: &str) -> Result<String, String> {
     let response = post(node, "/rest/sql", sql);
     if response.contains(r#"{"code":0,"#) { Ok(response) } else { Err(response) }
 }
+
+/// The value of one series of a node's `/metrics`.
+fn metric(node: &Server, series: &str) -> Option<f64> {
+    let mut stream = std::net::TcpStream::connect(node.http_address()).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    write!(stream, "GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response.lines().find_map(|line| line.strip_prefix(&format!("tidemark_{series} "))?.parse().ok())
+}

@@ -167,10 +167,15 @@ impl Cluster {
     pub fn try_restart(&mut self, id: u32, secret: Option<&str>) -> Result<(), String> {
         let others = (1..=self.nodes.len() as u32).filter(|&other| other != id);
         let seeds = Vec::from_iter(others.map(|other| self.endpoint(other))).join(",");
+        self.try_restart_joining(id, &seeds, secret)
+    }
+
+    /// Like [`Self::try_restart`], with `--join SEEDS` unless `seeds` is empty.
+    pub fn try_restart_joining(&mut self, id: u32, seeds: &str, secret: Option<&str>) -> Result<(), String> {
         let node = self.node_mut(id);
         let mut args = Vec::from_iter(node.own_args.iter().map(String::as_str));
         if !seeds.is_empty() && secret.is_some() {
-            args.extend(["--join", &seeds]);
+            args.extend(["--join", seeds]);
         }
         node.server.reconfigure(&args, secret);
         node.proxy.iter_mut().for_each(Proxy::open);
