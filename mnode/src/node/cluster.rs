@@ -5,6 +5,7 @@
 
 mod databases;
 mod drop_dnode;
+mod leaders;
 mod moves;
 mod plan;
 mod register;
@@ -42,7 +43,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
     let mut stop = inner.stop.subscribe();
     tokio::select! {
         _ = stop.wait_for(|stop| *stop) => {}
-        _ = async { tokio::join!(manage_dnodes(&inner), moves::run(&inner), drop_retired(&inner)) } => {}
+        _ = async { tokio::join!(manage_dnodes(&inner), moves::run(&inner), leaders::run(&inner), drop_retired(&inner)) } => {}
     }
 }
 

@@ -1,4 +1,4 @@
-//! Lists the DDL that some vgroup has yet to apply, and the unfinished moves.
+//! Lists the DDL that some vgroup has yet to apply, and the unfinished moves and leader balance.
 
 use model::DatabaseId;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use crate::state::{Intent, IntentKind, Move};
 /// A row of SHOW TRANSACTIONS.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PendingDdl {
-    /// The id of its intent or move.
+    /// The id of its intent, move or leader balance.
     pub id: u64,
     /// When it was logged.
     pub create_time_ns: i64,
@@ -65,6 +65,14 @@ impl Mnode {
         };
         let mut rows: Vec<_> = machine.state.intents().filter_map(of_intent).collect();
         rows.extend(machine.state.moves().filter_map(of_move));
+        let balance = machine.state.leader_balance().filter(|_| privileges.is_super());
+        rows.extend(balance.map(|balance| PendingDdl {
+            id: balance.id,
+            create_time_ns: balance.create_time_ns,
+            is_undo: false,
+            operation: "balance-leaders".into(),
+            database: balance.database.clone().unwrap_or_default(),
+        }));
         rows.sort_by_key(|row| row.id);
         rows
     }

@@ -29,6 +29,7 @@ use std::sync::Arc;
 use model::{ConsumerId, Error, Result, Version};
 
 pub use catalog::{Catalog, Database};
+pub(crate) use cluster::LeaderBalance;
 #[cfg(test)]
 pub(crate) use cluster::tests as cluster_tests;
 pub(crate) use cluster::{Cluster, MNODES_DEFAULT, unknown_dnode};

@@ -1,21 +1,16 @@
 //! The statements that change mnodes, placement and leaders.
 
-use std::collections::BTreeMap;
-
-use futures::{StreamExt, stream};
 use model::{Code, DnodeId, Error, Result, VgroupId};
 
-use super::plan::{Layout, balance_leaders};
 use super::view::View;
 use super::wait::Progress;
-use super::{CALLS_AT_ONCE, bounded};
 use crate::node::{GROUP, Inner, Mnode};
 use crate::spec::ClusterChange;
 use crate::state::{ClusterCommand, Command, IntentKind, MnodeState};
 
 impl Mnode {
     /// Runs a cluster statement for the superuser `by`, and returns when it is done. Once a change is in the log, it
-    /// survives the caller and a crash. BALANCE VGROUP LEADER is not logged.
+    /// survives the caller and a crash.
     ///
     /// # Errors
     /// [`Code::NotLeader`], [`Code::NoPrivilege`], or the reason for the refusal. If an offline dnode blocks the work or it
@@ -34,7 +29,7 @@ impl Mnode {
             ClusterChange::Redistribute { vgroup, dnodes } => inner.redistribute(vgroup, dnodes).await,
             ClusterChange::BalanceVgroups => inner.balance_vgroups().await,
             ClusterChange::BalanceLeaders { vgroup, database } => {
-                inner.balance_leaders(vgroup, database.as_deref()).await
+                inner.balance_leaders(vgroup, database).await
             }
             ClusterChange::SplitVgroup(vgroup) => inner.split(vgroup).await,
         }
@@ -126,52 +121,6 @@ impl Inner {
         // The plan counts earlier moves as done, so the cluster is balanced only after those too.
         self.read(|state| vgroups.extend(state.moves().map(|(vgroup, _)| vgroup)));
         self.wait_until(|view| Progress::of_vgroups(view, vgroups.iter().copied())).await
-    }
-
-    async fn balance_leaders(&self, only: Option<VgroupId>, database: Option<&str>) -> Result<()> {
-        let (vgroups, candidates) = self.view(|view| -> Result<(Vec<VgroupId>, Layout)> {
-            let catalog = view.state.catalog();
-            only.map(|vgroup| catalog.vgroup_database(vgroup)).transpose()?;
-            let vgroups = match database {
-                Some(name) => catalog.database(name)?.info.vgroups.clone(),
-                None => catalog.databases().flat_map(|d| d.info.vgroups.iter().copied()).collect(),
-            };
-            let available: Vec<DnodeId> = view.available().collect();
-            let may_change =
-                |v: &&VgroupId| only.is_none_or(|only| only == **v) && view.state.move_of(**v).is_none();
-            let candidates = vgroups.iter().filter(may_change).map(|&vgroup| {
-                let replicas = view.state.replicas(vgroup).iter().copied();
-                (vgroup, replicas.filter(|id| available.contains(id)).collect())
-            });
-            let candidates = candidates.collect();
-            Ok((vgroups, candidates))
-        })?;
-        let transfers = balance_leaders(&self.leaders(vgroups).await, &candidates);
-        let transfer = async |(vgroup, to): (VgroupId, DnodeId)| {
-            let transferred = bounded(self.vnodes.transfer_leader(vgroup, to)).await;
-            transferred.map_err(|error| {
-                // Not the vnode's own code: NotLeader would be taken for a change of the mnode's leader.
-                let text = format!(
-                    "cannot transfer the leader: vgroup={vgroup} dnode={to} cause={}",
-                    error.message()
-                );
-                Error::text(Code::InvalidVgroup, text).hint("check SHOW VNODES, then run the statement again")
-            })
-        };
-        let results: Vec<_> =
-            stream::iter(transfers).map(transfer).buffer_unordered(CALLS_AT_ONCE).collect().await;
-        results.into_iter().collect()
-    }
-
-    /// The leaders of those `vgroups` that have one.
-    pub(super) async fn leaders(&self, vgroups: Vec<VgroupId>) -> BTreeMap<VgroupId, DnodeId> {
-        let leader = async |vgroup: VgroupId| {
-            let leader = bounded(async { Ok(self.vnodes.leader(vgroup).await) }).await;
-            Some((vgroup, leader.ok()??))
-        };
-        let leaders: Vec<_> =
-            stream::iter(vgroups).map(leader).buffer_unordered(CALLS_AT_ONCE).collect().await;
-        leaders.into_iter().flatten().collect()
     }
 
     async fn split(&self, vgroup: VgroupId) -> Result<()> {

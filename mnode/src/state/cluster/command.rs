@@ -32,4 +32,8 @@ pub enum ClusterCommand {
     Split { vgroup: VgroupId },
     /// Drops a retired vgroup that is `drained`, or whose database has no topic.
     ForgetRetired { vgroup: VgroupId, drained: bool },
+    /// BALANCE VGROUP LEADER, for one vgroup, one database or all.
+    BalanceLeaders { vgroup: Option<VgroupId>, database: Option<String> },
+    /// The leader balance `id` has succeeded or was given up.
+    FinishLeaderBalance { id: u64 },
 }

@@ -3,6 +3,7 @@
 mod command;
 mod dnodes;
 mod layout;
+mod leader_balance;
 mod moves;
 mod placement;
 #[cfg(test)]
@@ -15,6 +16,7 @@ use model::{DnodeId, Result, VgroupId};
 pub use command::ClusterCommand;
 pub use dnodes::Dnode;
 pub(crate) use dnodes::{MNODES_DEFAULT, unknown_dnode};
+pub(crate) use leader_balance::LeaderBalance;
 pub use moves::Move;
 pub use placement::Placement;
 
@@ -32,12 +34,15 @@ pub(crate) struct Cluster {
     /// A vgroup without an entry is on dnode 1.
     pub(super) replicas: BTreeMap<VgroupId, Vec<DnodeId>>,
     pub(super) moves: BTreeMap<VgroupId, Move>,
+    pub(super) leader_balance: Option<LeaderBalance>,
 }
 
 impl MnodeState {
     pub(super) fn check_cluster(&self, command: &ClusterCommand) -> Result<()> {
         match command {
-            ClusterCommand::Init { .. } | ClusterCommand::StartMoves { .. } => Ok(()),
+            ClusterCommand::Init { .. }
+            | ClusterCommand::StartMoves { .. }
+            | ClusterCommand::FinishLeaderBalance { .. } => Ok(()),
             ClusterCommand::Register { known, endpoint } => self.check_register(*known, endpoint),
             ClusterCommand::AddMnodes { dnodes } => {
                 dnodes.iter().try_for_each(|id| self.check_add_mnode(*id))
@@ -54,6 +59,9 @@ impl MnodeState {
             ClusterCommand::FinishMove { vgroup, id } => self.check_finish_move(*vgroup, *id),
             ClusterCommand::Split { vgroup } => self.check_split(*vgroup),
             ClusterCommand::ForgetRetired { vgroup, drained } => self.check_forget_retired(*vgroup, *drained),
+            ClusterCommand::BalanceLeaders { vgroup, database } => {
+                self.check_leader_balance(*vgroup, database.as_deref())
+            }
         }
     }
 
@@ -81,6 +89,12 @@ impl MnodeState {
             ClusterCommand::Split { vgroup } => events.extend(self.apply_split(*vgroup, time_ns)),
             ClusterCommand::ForgetRetired { vgroup, .. } => {
                 events.extend(self.forget_retired(*vgroup, time_ns))
+            }
+            ClusterCommand::BalanceLeaders { vgroup, database } => {
+                self.begin_leader_balance(*vgroup, database.clone(), time_ns)
+            }
+            ClusterCommand::FinishLeaderBalance { id } => {
+                self.cluster.leader_balance.take_if(|balance| balance.id == *id);
             }
         }
         events

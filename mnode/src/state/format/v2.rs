@@ -67,8 +67,13 @@ oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     FinishMove { vgroup, id },
     Split { vgroup },
     ForgetRetired { vgroup, drained },
+    BalanceLeaders { vgroup, database },
+    FinishLeaderBalance { id },
 });
-message!(state::Cluster = pb::Cluster { id, dnodes, last_dnode, mnodes_formed, replicas, moves } or default);
+message!(
+    state::Cluster = pb::Cluster { id, dnodes, last_dnode, mnodes_formed, replicas, moves, leader_balance } or default
+);
+message!(state::LeaderBalance = pb::LeaderBalance { id, vgroup, database, create_time_ns });
 message!(state::Dnode = pb::Dnode { id, endpoint, create_time_ns, is_mnode, leaving });
 message!(state::Move = pb::Move { id, target, abandoned, started, create_time_ns });
 message!(state::Rebalance = pb::Rebalance { key, from_epoch, members, next });

@@ -71,3 +71,21 @@ async fn a_split_resumes() {
 async fn the_replacement_of_a_lost_vgroup_resumes() {
     crash_at_each_step(drop_dnode(2, true, true), Some(2), &[(2, 1), (4, 1)]).await;
 }
+
+#[tokio::test]
+async fn a_leader_balance_resumes() {
+    // Two transfers, with a step before and after each.
+    for step in 0..4 {
+        let mut f = Fixture::new(3, 3, 3).await;
+        f.vnodes.0.lock().vgroups.values_mut().for_each(|vgroup| vgroup.voters.sort());
+        f.vnodes.0.lock().steps_left = Some(step);
+        let _statement = f.spawn(ClusterChange::BalanceLeaders { vgroup: None, database: Some("d".into()) });
+        until("it hangs", || f.vnodes.0.lock().is_hanging).await;
+        assert_eq!(f.mnode.pending_ddl(ROOT)[0].operation, "balance-leaders");
+        f.crash_and_restart().await;
+        until("the work is finished", || f.is_idle()).await;
+        let leaders = Vec::from_iter(f.vnodes.0.lock().vgroups.values().map(|vgroup| vgroup.voters[0]));
+        assert_eq!(set(&leaders).len(), 3, "step {step}");
+        f.mnode.close().await.unwrap();
+    }
+}
