@@ -26,8 +26,8 @@ pub use coordinator::{
     PlaceReport, Progress, TopicAssignment, Work,
 };
 pub use node::{
-    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, Listening, Mnode, MnodeOptions, PasswordCost, PendingDdl,
-    SettingRow, SubscriptionRow, TopicRow, stored_state,
+    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, Listening, MissedDrops, Mnode, MnodeOptions, PasswordCost,
+    PendingDdl, SettingRow, SubscriptionRow, TopicRow, stored_state,
 };
 pub use rebalance::{Assignment, rebalance};
 pub use spec::{

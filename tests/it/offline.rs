@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use client::{Code, Connection};
 
-use crate::support::{PATIENCE, Server, connect, consumer, query, tidemark};
+use crate::support::{PATIENCE, Server, connect, consumer, query, tidemark, wait_for};
 
 const CHILDREN: i64 = 20;
 /// 1990: older than KEEP lets in at first.
@@ -112,4 +112,52 @@ fn table_listings_name_the_offline_vgroups_that_they_omit() {
             "{sql}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_vgroup_removes_the_children_of_a_dropped_super_table() {
+    let (mut server, folder, aside) = without_a_vgroup();
+    assert!(std::process::Command::new("cp").arg("-a").args([&aside, &folder]).status().unwrap().success());
+    server.start_again();
+    server.sql("DROP STABLE d.s");
+    assert!(server.terminate().success());
+    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::rename(&aside, &folder).unwrap();
+
+    server.start_again();
+    let root = connect(&server).await;
+    for n in 0..CHILDREN {
+        query(&root, &format!("CREATE TABLE d.c{n} (ts TIMESTAMP, v INT)")).await;
+    }
+    assert_eq!(query(&root, "SHOW d.TABLES").await.len() as i64, CHILDREN);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_dropped_while_a_retired_vgroup_is_offline_does_not_keep_it() {
+    let mut server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, v INT); CREATE TOPIC t AS DATABASE d; \
+         CREATE TOPIC other AS DATABASE d; INSERT INTO d.n VALUES (now, 1)",
+    );
+    assert!(
+        server.run("subscribe", &["t", "-g", "g", "--from", "earliest", "--limit", "1"]).status.success()
+    );
+    server.sql("INSERT INTO d.n VALUES (now + 1s, 2); SPLIT VGROUP 2");
+    assert!(server.terminate().success());
+    let (folder, aside) = (server.data_dir().join("vnode/2"), server.scratch().join("aside"));
+    std::fs::rename(&folder, &aside).unwrap();
+    server.start_again();
+    server.sql("DROP TOPIC FORCE t; ALTER DATABASE d WAL_RETENTION_PERIOD 1");
+    assert!(server.terminate().success());
+    std::fs::rename(&aside, &folder).unwrap();
+
+    // The group's unread row would keep the vgroup until the group had been told of the gap.
+    server.start_again();
+    let root = connect(&server).await;
+    wait_for("the retired vgroup is dropped", || async {
+        // Fails if the vgroup is dropped meanwhile.
+        let _ = root.sql("TRIM DATABASE d WAL").await;
+        !folder.exists()
+    })
+    .await;
 }

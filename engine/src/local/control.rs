@@ -14,10 +14,19 @@ use super::scratch::blocking;
 use super::vnodes::Vnodes;
 
 impl Vnodes {
-    /// Repeats the catalog's super tables, topics and owners to a vnode that is its vgroup's only replica. It misses them
-    /// if it was offline at the time or its WAL was repaired. One that cannot write now is told at the next start.
+    /// Gives a vnode that is its vgroup's only replica the catalog's super tables, topics and owners, and removes the super
+    /// tables and topics that were dropped. It misses such changes if it was offline at the time, restored from a backup or
+    /// repaired. One that cannot write now is told at the next start.
     pub(crate) async fn catch_up(&self, mnode: &Mnode, database: &Database, vnode: &Vnode) {
         let catch_up = async {
+            let missed = mnode.missed_drops(database.info.id, &vnode.stables(), &vnode.topic_versions());
+            for topic in missed.topics {
+                vnode.apply_topic(vnode::TopicDdl::Drop(topic)).await?;
+            }
+            for uid in missed.stables.into_iter().filter(|_| vnode.sealed_at().is_none()) {
+                tracing::info!(vgroup = %vnode.vgroup(), ?uid, "removing a super table that was dropped");
+                vnode.apply_stable(vnode::StableDdl::Drop { uid }, Origin::Client).await?;
+            }
             for stable in database.stables.values().filter(|_| vnode.sealed_at().is_none()) {
                 vnode.restore_stable(stable).await?;
             }
@@ -144,7 +153,7 @@ impl VnodeControl for Vnodes {
 
     async fn apply_topic(&self, vgroup: VgroupId, ddl: &TopicDdl) -> Result<()> {
         let ddl = match ddl {
-            // `catch_up` creates the topic when the vnode is next opened.
+            // `catch_up` creates or drops the topic when the vnode is next opened.
             TopicDdl::Create(_) | TopicDdl::Drop(_) if self.is_lost(vgroup) => return Ok(()),
             TopicDdl::Create(topic) => vnode::TopicDdl::Create(topic_definition(topic)),
             TopicDdl::Reload(topic) => vnode::TopicDdl::Reload(topic_definition(topic)),

@@ -11,6 +11,7 @@ mod failover_tests;
 mod jobs;
 mod leadership;
 mod machine;
+mod missed_drops;
 mod notify;
 mod password;
 mod pending_ddl;
@@ -45,6 +46,7 @@ use crate::vnode_control::{OwnerChange, VnodeControl};
 
 pub use consumers::Listening;
 pub use ddl::DdlOutcome;
+pub use missed_drops::MissedDrops;
 pub use password::{DEFAULT_PASSWORD, PasswordCost};
 pub use pending_ddl::PendingDdl;
 pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};

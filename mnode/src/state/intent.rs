@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, DatabaseInfo, Error, Origin, Result, VgroupId};
+use model::{Code, DatabaseId, DatabaseInfo, Error, Origin, Result, TableUid, TopicId, VgroupId};
 
 use super::{Event, GroupKey, MnodeState};
 use crate::vnode_control::{StableDdl, TopicDdl};
@@ -85,6 +85,24 @@ impl IntentKind {
             Self::SplitVgroup { children, .. } => children,
             Self::ReplaceVgroup { vgroup, .. } => std::slice::from_ref(vgroup),
             _ => &[],
+        }
+    }
+
+    /// The super table that it changes.
+    pub(crate) fn stable_uid(&self) -> Option<TableUid> {
+        let (Self::Stable(ddl) | Self::ReplicatedStable(ddl)) = self else { return None };
+        Some(match ddl {
+            StableDdl::Create(stable) | StableDdl::Alter { stable, .. } => stable.uid,
+            StableDdl::Drop { uid, .. } => *uid,
+        })
+    }
+
+    /// The topic that it changes.
+    pub(crate) fn topic_id(&self) -> Option<TopicId> {
+        match self {
+            Self::Topic(TopicDdl::Create(topic) | TopicDdl::Reload(topic)) => Some(topic.id),
+            Self::Topic(TopicDdl::Drop(id)) => Some(*id),
+            _ => None,
         }
     }
 
