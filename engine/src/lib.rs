@@ -54,6 +54,7 @@ pub use request_memory::RequestMemory;
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::Subscriptions;
+pub use system::ClusterStatistics;
 pub use system::{TableDescription, TableType};
 pub use write::{
     LoadProgress, PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, StartedWrite,

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::system::STATUS_TIMEOUT;
+use crate::system::{ClusterStatistics, STATUS_TIMEOUT};
 
 /// Totals over the vgroups that this node leads, and the lag of consumer groups in them. The sum over all nodes counts
 /// each vgroup once.
@@ -26,6 +26,8 @@ pub struct Statistics {
     pub data_file_bytes: u64,
     /// One entry for each vgroup in which a group has a position.
     pub lags: Vec<ConsumerLag>,
+    /// `None` without a cluster.
+    pub cluster: Option<ClusterStatistics>,
 }
 
 /// How far a consumer group is behind in one vgroup.
@@ -47,6 +49,14 @@ impl Engine {
     /// # Errors
     /// If the mnode of a single node is unavailable. In a cluster, the lags are then left out.
     pub async fn statistics(&self, session: Option<&Session>) -> Result<Statistics> {
+        if !self.is_clustered() {
+            return self.totals(session).await;
+        }
+        let (totals, cluster) = tokio::join!(self.totals(session), self.cluster_statistics());
+        Ok(Statistics { cluster: Some(cluster), ..totals? })
+    }
+
+    async fn totals(&self, session: Option<&Session>) -> Result<Statistics> {
         let mut totals = Statistics::default();
         let (metadata, this) = (self.cache.metadata(), self.cluster.id());
         let (mut led, mut retired) = (Vec::new(), Vec::new());

@@ -10,7 +10,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use engine::Statistics;
+use engine::{ClusterStatistics, Statistics};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use model::{Error, Result};
@@ -128,6 +128,19 @@ fn render(statistics: Statistics) -> String {
             ];
             gauge!("tidemark_consumer_lag_versions", &labels).set(lag.versions as f64);
         }
+        statistics.cluster.into_iter().for_each(record_cluster);
     });
     recorder.handle().render()
+}
+
+fn record_cluster(cluster: ClusterStatistics) {
+    gauge!("tidemark_dnodes", "state" => "online").set(cluster.dnodes_online as f64);
+    gauge!("tidemark_dnodes", "state" => "offline").set(cluster.dnodes_offline as f64);
+    gauge!("tidemark_mnode_leader").set(u8::from(cluster.leads_mnode));
+    for (role, count) in cluster.replicas {
+        gauge!("tidemark_replicas", "role" => role).set(count as f64);
+    }
+    for (vgroup, versions) in cluster.replication_lags {
+        gauge!("tidemark_replication_lag_versions", "vgroup" => vgroup.to_string()).set(versions as f64);
+    }
 }

@@ -1,6 +1,7 @@
 //! The tables of `information_schema` and `performance_schema`, built when a query names them. They hold only what the
 //! user may see.
 
+mod cluster_statistics;
 mod columns;
 mod compactions;
 mod connections;
@@ -27,6 +28,7 @@ use query::ast::ObjectName;
 use query::plan::no_table;
 use query::source::Relation;
 
+pub use cluster_statistics::ClusterStatistics;
 pub(crate) use databases::keep_text;
 pub use descriptions::{TableDescription, TableType};
 pub(crate) use health::STATUS_TIMEOUT;

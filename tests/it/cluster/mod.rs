@@ -11,6 +11,7 @@ mod forwarding;
 mod history;
 mod joining;
 mod membership;
+mod metrics;
 mod placement;
 mod queries;
 mod sdk;
