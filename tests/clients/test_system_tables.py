@@ -60,7 +60,8 @@ def test_nodes(sql, db, grpc):
     assert sql("SHOW CLUSTER ALIVE") == sql(f"SHOW {db}.ALIVE") == [[1]]
     assert [row[:2] for row in sql("SHOW DNODES") + sql("SHOW MNODES")] == [[1, grpc]] * 2
     assert [row[3] for row in sql("SHOW VNODES ON DNODE 1") if row[2] == db] == ["leader"] * 2
-    assert sql("SHOW VNODES ON DNODE 2") == []
+    with pytest.raises(AssertionError, match="Dnode does not exist"):
+        sql("SHOW VNODES ON DNODE 2")
     [[version]] = sql("SELECT server_version()")
     assert sql("SELECT version, (expire_time < now) FROM information_schema.ins_cluster") == [[version, False]]
     assert sql("SHOW CLUSTER")[0][3] > "2024"

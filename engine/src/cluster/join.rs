@@ -12,6 +12,8 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use model::{Code, DnodeId, Error, Result, Version};
 use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::credentials::Claim;
@@ -75,7 +77,11 @@ pub(super) async fn register(
         let reply =
             timeout(CALL_TIMEOUT, connection.call(Service::Join, Version::ZERO, encode(registration)?)).await;
         let silent = |_| Error::with(Code::Unreachable, format_args!("peer={endpoint} does not answer"));
-        decode::<Reply>(&reply.map_err(silent)??)
+        match reply.map_err(silent)? {
+            Ok(reply) => decode::<Reply>(&reply),
+            Err(error) if cluster.is_none() => Err(explain_failed_join(connector, &endpoint, error).await),
+            Err(error) => Err(error),
+        }
     };
     let mut asked = BTreeSet::from([registration.endpoint.clone()]);
     let mut calls: FuturesUnordered<_> =
@@ -108,6 +114,32 @@ pub(super) async fn register(
             let cause = cause.filter(|_| answered.is_empty()).unwrap_or_else(|| Error::not_leader(1, None));
             Attempt::NoLeader { answered, cause }
         }
+    }
+}
+
+/// Replaces the error if `endpoint` is an HTTP port. The gRPC client reports that as a lost connection.
+async fn explain_failed_join(connector: &Connector, endpoint: &str, error: Error) -> Error {
+    let speaks_http_1 = async {
+        let target = (connector.dialer)(endpoint).ok()?;
+        let mut socket = TcpStream::connect(target.uri().authority()?.as_str()).await.ok()?;
+        socket.write_all(b"HEAD / HTTP/1.0\r\n\r\n").await.ok()?;
+        let mut start = [0; 7];
+        socket.read_exact(&mut start).await.ok()?;
+        Some(start == *b"HTTP/1.")
+    };
+    if error.code() == Code::OutcomeUnknown && timeout(PROBE_TIMEOUT, speaks_http_1).await == Ok(Some(true)) {
+        return Error::text(
+            Code::ClusterMismatch,
+            format!("the address does not speak gRPC: peer={endpoint}"),
+        )
+        .hint("give --join the --grpc address of a node, not its --http address");
+    }
+    match error.code() {
+        // With TLS, an HTTP port fails the handshake.
+        Code::Unreachable => error.hint(
+            "check that the node runs, that this is its --grpc address, and that all nodes agree on TLS",
+        ),
+        _ => error,
     }
 }
 

@@ -241,12 +241,13 @@ fn is_data_dir(path: &Path) -> bool {
 
 fn no_metadata(mnode: &Path) -> Error {
     Error::text(Code::Damaged, format!("the metadata is missing but vgroups exist: path={}", mnode.display()))
-        .hint("restore the `mnode` directory from a backup, or move `vnode` elsewhere to start empty")
+        .hint("a replicated mnode repairs itself at startup; otherwise restore the `mnode` directory from a backup, \
+               or move `vnode` elsewhere to start empty")
 }
 
 fn gone(wal: &Path) -> Error {
     Error::text(Code::Damaged, format!("the vgroup's WAL is missing: path={}", wal.display()))
-        .hint("restore the vgroup's directory from a backup and restart, or DROP DATABASE")
+        .hint("a replicated vgroup repairs itself; otherwise restore its directory from a backup and restart, or DROP DATABASE")
 }
 
 fn io(what: &str, path: &Path, source: std::io::Error) -> Error {

@@ -46,7 +46,12 @@ impl Engine {
             Show::Vgroups { database } => {
                 in_database("ins_vgroups", database, "VGROUPS")?.order_by(&["vgroup_id"])
             }
-            Show::Vnodes { dnode } => Listing::of("ins_vnodes").where_id("dnode_id", dnode),
+            Show::Vnodes { dnode } => {
+                if !self.dnodes().iter().any(|known| u64::from(known.id.0) == dnode) {
+                    return Err(Error::with(Code::DnodeNotExist, format_args!("dnode={dnode}")));
+                }
+                Listing::of("ins_vnodes").where_id("dnode_id", dnode)
+            }
             Show::Functions => Listing::of("ins_functions").names("name"),
             Show::Streams => Listing::of("ins_streams").columns(&["stream_name", "status", "message"]),
             Show::Topics => Listing::of("ins_topics").names("topic_name"),

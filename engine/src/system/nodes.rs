@@ -100,7 +100,7 @@ impl Engine {
     }
 
     /// All dnodes in id order.
-    pub(super) fn dnodes(&self) -> Vec<Dnode> {
+    pub(crate) fn dnodes(&self) -> Vec<Dnode> {
         if self.is_clustered() {
             return self.cache.metadata().dnodes().cloned().collect();
         }

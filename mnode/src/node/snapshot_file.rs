@@ -16,15 +16,16 @@ pub(super) fn read(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Option<Snapshot>>
     let path = dir.join(FILE);
     let bytes = wal::read_file(&**disk, &path).map_err(|e| io_error(&path, e))?;
     let snapshot = bytes.map(|bytes| Snapshot::decode(&bytes)).transpose().map_err(|error| {
-        let hint = "remove the file to have it rebuilt from the log; if the log has been trimmed, restore the whole \
-                    data directory from a backup";
+        let hint = "a replicated mnode repairs itself at startup; otherwise remove the file to have it rebuilt \
+                    from the log, or if the log has been trimmed, restore the whole data directory from a backup";
         with_path(&error, error.message(), &path, hint)
     })?;
     let checkpoint = snapshot.as_ref().map(|snapshot| &snapshot.checkpoint);
     match raft::check_log_covers(disk, dir, checkpoint) {
         Err(error) if error.code() == Code::Damaged => {
             let text = format!("metadata snapshot is missing or stale: {}", error.message());
-            let hint = "restore the whole data directory from a backup; `tidemark wal verify` checks the log";
+            let hint = "a replicated mnode repairs itself at startup; otherwise restore the whole data directory \
+                        from a backup; `tidemark wal verify` checks the log";
             Err(with_path(&error, &text, &path, hint))
         }
         checked => checked.map(|()| snapshot),

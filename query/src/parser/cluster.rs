@@ -38,6 +38,9 @@ impl Parser<'_> {
     }
 
     fn drop_dnode(&mut self) -> Result<ClusterStatement> {
+        if self.at(TokenKind::Minus) {
+            return Err(self.unexpected().hint("name the dnode by its id in SHOW DNODES, or as 'host:port'"));
+        }
         let dnode = if self.at(TokenKind::Integer) {
             DnodeName::Id(DnodeId(self.id()?))
         } else {

@@ -95,6 +95,14 @@ async fn joining_needs_the_same_secret_on_both_sides() {
     assert!(!cluster.node(1).log().contains(SECRET));
 }
 
+#[test]
+fn joining_an_http_port_names_the_right_flag() {
+    let seed = Server::start();
+    let error =
+        Server::try_start(&["--join", seed.http_address()], Some(SECRET)).err().expect("it is refused");
+    assert!(error.contains("does not speak gRPC") && error.contains("--grpc"), "{error}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_of_another_cluster_is_refused_and_kept() {
     let cluster = one_node().await;

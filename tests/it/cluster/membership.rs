@@ -42,6 +42,7 @@ async fn a_created_dnode_is_offline_until_it_joins() {
     assert_eq!(column::<String>(&connection, statuses).await, ["ready", "ready", "ready", "offline"]);
     query(&connection, "CREATE DATABASE d VGROUPS 4").await;
     assert!(query(&connection, "SHOW VNODES ON DNODE 4").await.is_empty());
+    assert_eq!(sql_refusal(&connection, "SHOW VNODES ON DNODE 99").await, Some(Code::DnodeNotExist));
     query(&connection, &format!("DROP DNODE '{}' FORCE", port.address)).await;
     assert_eq!(column::<u32>(&connection, "SHOW DNODES").await, [1, 2, 3]);
 }

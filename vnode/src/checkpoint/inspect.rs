@@ -49,7 +49,9 @@ pub(crate) fn inspect(
             let damage =
                 damage.unwrap_or_else(|| file.named(&Error::text(Code::Damaged, "missing or empty")));
             let text = format!("{}; it cannot be rebuilt: {}", damage.message(), error.message());
-            Err(Error::text(Code::Damaged, text).hint("restore the data directory from a backup"))
+            Err(Error::text(Code::Damaged, text).hint(
+                "a replicated vgroup repairs itself; otherwise restore the data directory from a backup",
+            ))
         }
         checked => checked.map(|()| damage.map_or(Recovery::FromLog, Recovery::Rebuild)),
     }

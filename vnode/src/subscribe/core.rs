@@ -302,7 +302,8 @@ impl Core {
         let mut error = of_wal(e);
         if is_damage {
             error = error.hint(format!(
-                "skip the damaged record with `tidemark subscribe --seek {}:{}` or the consumer's seek; or stop the \
+                "a replicated vgroup repairs itself; otherwise skip the damaged record with \
+                 `tidemark subscribe --seek {}:{}` or the consumer's seek; or stop the \
                  server, then restore the file from a backup or run `tidemark wal repair`",
                 self.log.findings.vgroup(),
                 self.position.next(),

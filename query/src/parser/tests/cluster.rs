@@ -70,6 +70,7 @@ fn malformed_statements_are_refused() {
     for (sql, code) in [
         ("CREATE DNODE", Code::IncompleteSql),
         ("DROP DNODE 2 FORCE UNSAFE", Code::Syntax),
+        ("DROP DNODE -1", Code::Syntax),
         ("CREATE MNODE 2", Code::Syntax),
         ("REDISTRIBUTE VGROUP 5", Code::IncompleteSql),
         ("REDISTRIBUTE VGROUP 5 DNODE 1 DNODE 2 DNODE 3 DNODE 4", Code::RedistributeDnodes),

@@ -108,7 +108,7 @@ impl DataFile {
             let error = self.damage.get_or_init(|| {
                 tracing::error!(path = %self.path.display(), first, last, %error, "data file is damaged, its time range cannot be read");
                 Error::text(Code::Damaged, format!("{}; rows with timestamps from {first} to {last} cannot be read", error.message()))
-                    .hint("restore the file from a backup and restart the server; other time ranges are not affected")
+                    .hint("a replicated vgroup repairs itself; otherwise restore the file from a backup and restart; other time ranges work")
             });
             error.clone()
         })

@@ -15,5 +15,5 @@ pub(crate) fn io_error(action: &str, path: &Path, error: io::Error) -> Error {
 /// The file is corrupt.
 pub(crate) fn damaged(path: &Path, what: impl Display) -> Error {
     Error::with(Code::Damaged, format!("data file {}: {what}", path.display()))
-        .hint("restore the file from a backup and restart the server; writes and queries of other time ranges still work")
+        .hint("a replicated vgroup repairs itself; otherwise restore the file from a backup and restart; other time ranges work")
 }
