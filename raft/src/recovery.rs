@@ -112,7 +112,9 @@ pub(crate) fn replay(shared: &Shared, state: &RwLock<dyn StateMachine>) -> Resul
             Code::Damaged,
             format_args!("log begins after the checkpoint next={from} first={first}"),
         )
-        .hint("the checkpoint is older than the log: restore both from one backup"));
+        .hint(
+            "a replicated group repairs itself; otherwise restore the checkpoint and the log from one backup",
+        ));
     }
     let stored_next = next_of(state_files::read_commit(&*shared.disk, &shared.dir)?);
     // No other node can have led since a committed membership in which only this one votes.
