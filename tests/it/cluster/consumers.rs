@@ -2,7 +2,7 @@
 
 use client::{Connection, Consumer};
 
-use crate::support::{Cluster, PATIENCE, consumer, query};
+use crate::support::{Cluster, PATIENCE, Server, consumer, pytest, query};
 
 const MNODE: u32 = 1;
 
@@ -62,4 +62,10 @@ async fn a_consumer_leaves_a_node_that_is_cut_off() {
     query(&connection, "CREATE TOPIC IF NOT EXISTS other AS DATABASE d").await;
     deliver(&connection, &consumer, 2).await;
     assert!(consumer.membership().connections > 1);
+}
+
+/// A split needs no cluster.
+#[test]
+fn a_websocket_consumer_follows_a_split() {
+    pytest(&Server::start(), "test_ws_split.py");
 }

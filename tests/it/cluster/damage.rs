@@ -104,3 +104,40 @@ async fn a_damaged_mnode_leader_is_rebuilt_instead_of_passing_its_wal_to_a_new_n
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_mnode_that_reads_a_damaged_record_is_rebuilt_while_it_runs() {
+    let mut cluster = Cluster::start().await;
+    let leader = cluster.leader(1).await;
+    let behind = leader % 3 + 1;
+    let victim = behind % 3 + 1;
+    cluster.terminate(behind);
+    // Damage in the last record would pass for a torn tail.
+    for user in ["missed_user", "later_user"] {
+        query(&cluster.connect_to(leader).await, &format!("CREATE USER {user} PASS 'Secret_123'")).await;
+    }
+    let wal = cluster.node(victim).data_dir().join("mnode/wal");
+    let is_intact = || tidemark().args(["wal", "verify"]).arg(&wal).output().unwrap().status.success();
+    let segment = files(&wal, "log").pop().unwrap();
+    let name =
+        std::fs::read(&segment).unwrap().windows(11).position(|bytes| bytes == b"missed_user").unwrap();
+    std::fs::OpenOptions::new().write(true).open(&segment).unwrap().write_all_at(b"X", name as u64).unwrap();
+    assert!(!is_intact());
+
+    // Only the victim can win the election. It then reads the record from its WAL for the node that has missed it.
+    cluster.kill(leader);
+    // A node that no peer answers starts without waiting for a leader.
+    cluster.pause(victim);
+    cluster.restart(behind);
+    cluster.resume(victim);
+    let has_logged = |cluster: &Cluster, text| cluster.node(victim).log().contains(text);
+    wait_for("the damage is found", || async { has_logged(&cluster, "damaged") }).await;
+    cluster.restart(leader);
+    wait_for("the damaged replica is replaced", || async { is_intact() }).await;
+    cluster.await_healthy().await;
+    assert!(has_logged(&cluster, "the metadata replica is damaged"));
+
+    // The rebuilt replica is needed for the majority.
+    cluster.terminate(leader);
+    query(&cluster.connect_to(victim).await, "DROP USER missed_user").await;
+}

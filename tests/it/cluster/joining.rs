@@ -1,7 +1,6 @@
 //! Forming a cluster, and the nodes that it refuses.
 
 use client::Code;
-use rcgen::{CertificateParams, KeyPair};
 
 use super::workload::Workload;
 use super::{column, hosts, live_vgroups};
@@ -136,17 +135,7 @@ async fn three_replicas_need_three_dnodes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_replicate_over_tls() {
     let dir = tempfile::tempdir().unwrap();
-    let key = KeyPair::generate().unwrap();
-    let certificate = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
-    let [cert_file, key_file] =
-        [("cert.pem", certificate.pem()), ("key.pem", key.serialize_pem())].map(|(name, pem)| {
-            std::fs::write(dir.path().join(name), pem).unwrap();
-            dir.path().join(name).display().to_string()
-        });
-    let args = ["--tls-cert", &cert_file, "--tls-key", &key_file].map(str::to_owned).into();
-    let mut cluster =
-        Cluster::start_with(ClusterOptions { args, ca_file: Some(cert_file), ..ClusterOptions::default() })
-            .await;
+    let mut cluster = Cluster::start_with(ClusterOptions::with_tls(dir.path())).await;
     let workload = Workload::start(&cluster, "VGROUPS 3 REPLICA 3").await;
     cluster.kill(1);
     workload.verify(&cluster).await;

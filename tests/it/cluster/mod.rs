@@ -8,6 +8,7 @@ mod damage;
 mod demo;
 mod failover;
 mod forwarding;
+mod full_disk;
 mod history;
 mod joining;
 mod membership;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use client::{AutoOffsetReset, Connection, ConsumerConfig, Value, Writer};
 use tokio::task::JoinHandle;
 
-use crate::support::{Cluster, ClusterOptions, number, query, wait_for};
+use crate::support::{Cluster, ClusterOptions, SECRET, number, query, wait_for};
 
 const START_MS: i64 = 1_700_000_000_000;
 const TABLES: i64 = 8;
@@ -160,4 +160,23 @@ async fn writers_from_before_and_after_a_split_reach_the_same_tables() {
     let turns = before.stop().await;
     write_turn(Arc::new(connection.writer("d", "s").await.unwrap()), turns).await.unwrap();
     assert_stored(&connection, turns + 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_fails_over_with_tls() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start_with(ClusterOptions::with_tls(dir.path())).await;
+    // A connection with several addresses uses the first.
+    let connection = database(&cluster).await;
+    let writes = writes(&connection).await;
+    writes.progresses().await;
+    cluster.kill(1);
+    writes.progresses().await;
+    let turns = writes.stop().await;
+    assert_stored(&connection, turns).await;
+
+    // The peers' calls also reach a wiped node over TLS.
+    cluster.wipe(1);
+    cluster.try_restart_joining(1, "", Some(SECRET)).unwrap();
+    assert_stored(&cluster.connect_to(1).await, turns).await;
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use client::{ConnectOptions, Connection, Rows};
 use parking_lot::{Condvar, Mutex};
+use rcgen::{CertificateParams, KeyPair};
 use rustix::process::Signal;
 
 use super::proxy::{Proxy, ReservedPort};
@@ -34,6 +35,22 @@ pub struct ClusterOptions {
 impl Default for ClusterOptions {
     fn default() -> Self {
         Self { nodes: 3, args: Vec::new(), proxies: true, ca_file: None }
+    }
+}
+
+impl ClusterOptions {
+    /// All nodes share a self-signed certificate, which is written to `dir`.
+    pub fn with_tls(dir: &Path) -> Self {
+        let key = KeyPair::generate().unwrap();
+        let certificate =
+            CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
+        let [cert_file, key_file] =
+            [("cert.pem", certificate.pem()), ("key.pem", key.serialize_pem())].map(|(name, pem)| {
+                std::fs::write(dir.join(name), pem).unwrap();
+                dir.join(name).display().to_string()
+            });
+        let args = ["--tls-cert", &cert_file, "--tls-key", &key_file].map(str::to_owned).into();
+        Self { args, ca_file: Some(cert_file), ..Self::default() }
     }
 }
 
