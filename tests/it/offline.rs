@@ -161,3 +161,22 @@ async fn a_topic_dropped_while_a_retired_vgroup_is_offline_does_not_keep_it() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_is_not_dropped_while_an_offline_vgroup_would_keep_its_offset() {
+    let (mut server, folder, aside) = without_a_vgroup();
+    std::fs::rename(&aside, &folder).unwrap();
+    server.start_again();
+    server.sql("CREATE TOPIC t AS SELECT ts, v FROM d.s");
+    let rows = CHILDREN.to_string();
+    let read_all = ["t", "-g", "g", "--from", "earliest", "--limit", &rows];
+    assert!(server.run("subscribe", &read_all).status.success());
+    assert!(server.terminate().success());
+    std::fs::rename(&folder, &aside).unwrap();
+
+    server.start_again();
+    let root = connect(&server).await;
+    let error = root.sql("DROP CONSUMER GROUP FORCE g ON t").await.expect_err("vgroup 3 has an offset");
+    assert_eq!(error.code(), Code::Damaged, "{error}");
+    query(&root, "DROP CONSUMER GROUP IF EXISTS other ON t").await;
+}

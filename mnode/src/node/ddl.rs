@@ -11,8 +11,8 @@ use super::{Inner, Mnode};
 use crate::spec::{
     DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec, TopicSpec,
 };
-use crate::state::Command;
 use crate::state::settings::setting;
+use crate::state::{Command, GroupKey};
 
 /// How long a statement waits for another one on the same database before it answers 0x03D3.
 const CONFLICT_WAIT: Duration = Duration::from_secs(10);
@@ -144,9 +144,18 @@ impl Mnode {
     /// DROP CONSUMER GROUP with its committed offsets on the topic.
     ///
     /// # Errors
-    /// 0x03E8, also where there is no such topic; 0x0303; 0x03EC in use.
+    /// 0x03E8, also where there is no such topic; 0x0303; 0x03EC in use. Also the error of an offline vgroup, whose offset
+    /// a new group of the same name would inherit.
     pub async fn drop_group(&self, by: &str, spec: DropGroupSpec) -> Result<DdlOutcome> {
-        self.inner.command(Command::DropGroup { by: by.into(), spec }).await
+        let vgroups = self.inner.read(|state| {
+            let topic = state.catalog().topic(&spec.topic).ok()?;
+            state.group(&GroupKey { topic: topic.id, group: spec.group.clone() })?;
+            Some(state.catalog().topic_vgroups(topic.id))
+        });
+        let command = Command::DropGroup { by: by.into(), spec };
+        self.inner.check_unless_busy(&command).await?;
+        self.inner.require_ready(vgroups.unwrap_or_default()).await?;
+        self.inner.command(command).await
     }
 
     /// GRANT.
@@ -187,21 +196,29 @@ impl Inner {
     /// A statement that some vnode cannot take now is refused before anything is begun; after its own checks, so that
     /// whoever may not give it learns nothing of the vnodes.
     pub(super) async fn statement_on(&self, database: &str, command: Command) -> Result<DdlOutcome> {
-        match self.check(&command).await {
-            // That is worth waiting for.
-            Err(error) if error.code() == Code::Conflict => {}
-            checked => checked?,
-        }
+        self.check_unless_busy(&command).await?;
         self.check_not_stale(database)?;
-        let ready = self.vgroups_of(database).into_iter().map(|vgroup| self.vnodes.ready(vgroup));
-        try_join_all(ready).await.map_err(|error| match error.code() {
+        self.require_ready(self.vgroups_of(database)).await?;
+        self.command(command).await
+    }
+
+    /// A conflict with another statement is no error here, because `statement` waits for that one.
+    async fn check_unless_busy(&self, command: &Command) -> Result<()> {
+        match self.check(command).await {
+            Err(error) if error.code() == Code::Conflict => Ok(()),
+            checked => checked,
+        }
+    }
+
+    async fn require_ready(&self, vgroups: Vec<VgroupId>) -> Result<()> {
+        let ready = vgroups.into_iter().map(|vgroup| self.vnodes.ready(vgroup));
+        try_join_all(ready).await.map(drop).map_err(|error| match error.code() {
             // Otherwise the caller would look for another mnode leader.
             Code::NotLeader => {
                 Error::text(Code::InvalidVgroup, error.message()).hint(error.help().to_owned())
             }
             _ => error,
-        })?;
-        self.command(command).await
+        })
     }
 
     async fn command(&self, command: Command) -> Result<DdlOutcome> {
