@@ -172,6 +172,8 @@ fn config(options: &GroupOptions) -> Result<Config> {
         // A rebuilt replica has every committed record, but may lack later ones that it had acknowledged.
         allow_log_reversion: Some(true),
         enable_leader_restore: Some(false),
+        // Allocated for every group, although only the `runtime-stats` feature uses it.
+        log_stage_capacity: Some(1),
         ..Config::default()
     };
     config.validate().map_err(|e| Error::internal("invalid raft settings").caused_by(e))
