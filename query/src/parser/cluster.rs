@@ -84,7 +84,9 @@ impl Parser<'_> {
     }
 
     fn id(&mut self) -> Result<u32> {
-        Ok(u32::try_from(self.integer()?).unwrap_or(u32::MAX))
+        let token = self.peek();
+        u32::try_from(self.integer()?)
+            .map_err(|_| self.unexpected_at(token).hint(format!("an id is at most {}", u32::MAX)))
     }
 
     /// `'host[:port]'` or `host [PORT n]`, as `host:port`.

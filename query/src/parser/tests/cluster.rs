@@ -45,7 +45,7 @@ fn every_statement_is_parsed() {
     for (sql, statement) in [
         ("DROP DNODE 2", drop(2, DropMode::Drain)),
         ("drop dnode 2 force", drop(2, DropMode::Force)),
-        ("DROP DNODE 4294967298 UNSAFE", drop(u32::MAX, DropMode::Unsafe)),
+        ("DROP DNODE 4294967295 UNSAFE", drop(u32::MAX, DropMode::Unsafe)),
         ("DROP DNODE 'h' FORCE", Cluster::DropDnode(DnodeName::Endpoint("h:6030".into()), DropMode::Force)),
         ("CREATE MNODE ON DNODE 3", Cluster::CreateMnode(DnodeId(3))),
         ("DROP MNODE ON DNODE 3", Cluster::DropMnode(DnodeId(3))),
@@ -71,6 +71,7 @@ fn malformed_statements_are_refused() {
         ("CREATE DNODE", Code::IncompleteSql),
         ("DROP DNODE 2 FORCE UNSAFE", Code::Syntax),
         ("DROP DNODE -1", Code::Syntax),
+        ("DROP DNODE 4294967296", Code::Syntax),
         ("CREATE MNODE 2", Code::Syntax),
         ("REDISTRIBUTE VGROUP 5", Code::IncompleteSql),
         ("REDISTRIBUTE VGROUP 5 DNODE 1 DNODE 2 DNODE 3 DNODE 4", Code::RedistributeDnodes),
