@@ -333,6 +333,20 @@ codes! {
         "give every node the same cluster secret, and join with an empty data directory";
     VgroupSplit = 0x6F31, Unavailable, true, "the vgroup has been split", "try again";
     InvalidPlacement = 0x6F32, Invalid, false, "invalid placement", "SHOW VGROUPS and SHOW DNODES show the current placement";
+    // integrations
+    NoExecutor = 0x7101, Unavailable, true, "no executor answered", "start one with tidemark serve --roles executor";
+    IntegrationConfig = 0x7102, Invalid, false, "invalid integration configuration", "docs/integrations.md lists the keys";
+    ConnectionCheck = 0x7103, Unavailable, false, "connection check failed", "check the address and the credentials";
+    IntegrationExists = 0x7104, Exists, false, "integration already exists", "choose another name, or use ALTER INTEGRATION";
+    IntegrationNotExist = 0x7105, NotFound, false, "integration does not exist", "SHOW INTEGRATIONS lists them";
+    IntegrationType = 0x7106, Invalid, false, "the type of an integration cannot be changed", "create another integration";
+    IntegrationDisabled = 0x7107, State, false, "integration is disabled", "run ENABLE INTEGRATION";
+    IntegrationLimit = 0x7108, Limit, false, "too many integrations", "drop one, or raise executor.integrations.limit";
+    TemplateField = 0x7109, Invalid, false, "template field is missing", "correct the template, or set templateMissing to empty";
+    PayloadFormat = 0x710A, Invalid, false, "payload cannot be parsed", "set sendBinaryOnParseFailure, or change payloadContentType";
+    BacklogLost = 0x710B, State, false, "WAL retention has deleted undelivered rows", "raise WAL_RETENTION_PERIOD of the database";
+    DeliveryFailed = 0x710C, Unavailable, true, "the sink did not accept the message", "check the sink";
+    ManagedGroup = 0x7129, Denied, false, "the consumer group belongs to an integration", "use another group, or DROP INTEGRATION";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";

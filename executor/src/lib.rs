@@ -1,0 +1,1 @@
+//! Forwards topics to other systems.

@@ -1,0 +1,117 @@
+//! The messages between an executor and the server.
+//!
+//! An executor repeats one call: it sends a [`Report`] of its whole state and gets [`Orders`]. The server answers at
+//! once if they differ from that state, and otherwise after a change or [`Report::wait_ms`]. Both messages are
+//! idempotent, so a call may be cancelled or repeated.
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
+use crate::integration::{Integration, IntegrationId, SecretJson, SinkType};
+
+/// The user name of an executor that runs in its own process. Its password is derived from the cluster secret.
+pub const EXECUTOR_USER: &str = "_executor";
+
+/// The state of an executor. It is also its heartbeat.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Report {
+    /// Names the executor across restarts.
+    pub service_id: String,
+    /// Random for each start of the process.
+    pub incarnation: u64,
+    /// The types that it accepts.
+    pub types: Vec<SinkType>,
+    /// Its integrations move to others after this long without a report.
+    pub session_timeout_ms: u32,
+    /// How long the server may hold back orders that change nothing.
+    pub wait_ms: u32,
+    /// Every integration that it has started and not yet fully stopped.
+    pub running: Vec<Status>,
+    /// The checks that it is working on.
+    pub checking: Vec<u64>,
+    /// The checks that it has finished, with their warnings. Repeated until a call has succeeded.
+    pub checked: Vec<(u64, Result<Vec<String>>)>,
+    /// It is shutting down and takes no work. It is forgotten once `running` is empty.
+    pub is_leaving: bool,
+}
+
+/// An integration on one executor.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Status {
+    /// Which.
+    pub id: IntegrationId,
+    /// The [`Integration::revision`] that the executor has.
+    pub revision: u64,
+    /// How far it has come.
+    pub phase: Phase,
+    /// Whether the last attempt of some partition had failures.
+    pub is_degraded: bool,
+    /// Why it has failed or is degraded.
+    pub error: Option<Error>,
+    /// Messages delivered since this executor took it over.
+    pub processed: u64,
+    /// Messages given up since then.
+    pub errors: u64,
+    /// Messages sent again since then.
+    pub retries: u64,
+}
+
+/// The state of an enabled integration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Phase {
+    /// Starting or stopping.
+    Pending,
+    /// Delivering.
+    Active,
+    /// It could not start, and is retried.
+    Failed,
+}
+
+/// What an executor is to do.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Orders {
+    /// All integrations that it is to run. It stops any other.
+    pub assigned: Vec<IntegrationId>,
+    /// Those of `assigned` that its report lacked, or had at another revision. In order of creation.
+    pub definitions: Vec<Integration>,
+    /// The checks that its report did not mention.
+    pub checks: Vec<(u64, Check)>,
+}
+
+/// Asks whether a configuration is usable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Check {
+    /// The type.
+    pub sink: SinkType,
+    /// As [`Integration::configuration`].
+    pub configuration: SecretJson,
+    /// Whether to connect to the sink too.
+    pub connect: bool,
+    /// The time that is left for the answer.
+    pub timeout_ms: u32,
+}
+
+/// An entry in an integration's history.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Event {
+    /// Whose.
+    pub integration: IntegrationId,
+    /// The executor's service id, or the endpoint of the node that ran a statement.
+    pub server: String,
+    /// What happened.
+    pub kind: EventKind,
+}
+
+/// The content of an [`Event`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the fields are the columns of the event tables")]
+pub enum EventKind {
+    /// `event` is CREATED, UPDATED, DELETED, STARTED, STOPPED, FAILED, REINIT or BACKLOG_DROPPED.
+    Lifecycle { event: String, error: Option<String> },
+    /// The counts since the last such event.
+    Statistics { processed: u64, errors: u64 },
+    /// A message failed, or backlog was lost.
+    Error { error: String },
+    /// A message was given up. `message` has at most 60,000 bytes.
+    DeadLetter { topic: String, vgroup: u32, version: u64, attempts: u32, error: String, message: String },
+}

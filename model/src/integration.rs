@@ -1,0 +1,160 @@
+//! Integrations as the catalog stores them.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Code, Error, Result};
+use crate::ids::VgroupId;
+
+/// The prefix of an integration's consumer group.
+const GROUP_PREFIX: &str = "_ie.";
+
+/// Forwards topics to a sink.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Integration {
+    /// Never changes, also not with the name.
+    pub id: IntegrationId,
+    /// Unique, and at most 255 bytes.
+    pub name: String,
+    /// Never changes.
+    pub sink: SinkType,
+    /// The user who created it.
+    pub owner: String,
+    /// Milliseconds since the epoch.
+    pub created_ms: i64,
+    /// When it was disabled. `None` while it is enabled.
+    pub disabled_ms: Option<i64>,
+    /// Rises with every change. An executor then restarts the integration.
+    pub revision: u64,
+    /// The topics that it reads.
+    pub topics: Vec<String>,
+    /// Delivery starts at these versions, unless the group has committed later ones. Any other vgroup is read from its
+    /// first retained version.
+    pub start: Vec<StartOffset>,
+    /// Whether its offsets were deleted because it was disabled for too long.
+    pub is_backlog_dropped: bool,
+    /// An object with the members `clientConfiguration`, `delivery` and `metadata`, each optional.
+    pub configuration: SecretJson,
+    /// Free JSON text of the user, or empty.
+    pub additional_info: String,
+}
+
+/// The first version of a vgroup that an integration delivers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartOffset {
+    /// The topic's name.
+    pub topic: String,
+    /// A vgroup of the topic.
+    pub vgroup: VgroupId,
+    /// Earlier versions are skipped.
+    pub version: u64,
+}
+
+/// JSON text that may hold passwords. `Debug` hides it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretJson(pub String);
+
+impl fmt::Debug for SecretJson {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("***")
+    }
+}
+
+/// A UUID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct IntegrationId(pub [u8; 16]);
+
+impl IntegrationId {
+    /// A version 4 UUID.
+    #[must_use]
+    pub const fn from_random(mut bytes: [u8; 16]) -> Self {
+        bytes[6] = bytes[6] & 0x0f | 0x40;
+        bytes[8] = bytes[8] & 0x3f | 0x80;
+        Self(bytes)
+    }
+
+    /// The name of its consumer group.
+    #[must_use]
+    pub fn group(self) -> String {
+        format!("{GROUP_PREFIX}{self}")
+    }
+
+    /// The id that a consumer group's name contains, if any.
+    #[must_use]
+    pub fn of_group(group: &str) -> Option<Self> {
+        group.strip_prefix(GROUP_PREFIX)?.parse().ok()
+    }
+}
+
+impl fmt::Display for IntegrationId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, byte) in self.0.iter().enumerate() {
+            write!(f, "{}{byte:02x}", if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" })?;
+        }
+        Ok(())
+    }
+}
+
+impl FromStr for IntegrationId {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let id = u128::from_str_radix(&text.replace('-', ""), 16).map(|number| Self(number.to_be_bytes()));
+        let id = id.ok().filter(|id| id.to_string().eq_ignore_ascii_case(text));
+        id.ok_or_else(|| Error::with(Code::InvalidParameters, "the integration id is not a UUID"))
+    }
+}
+
+/// The kind of system that an integration writes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum SinkType {
+    /// A webhook.
+    Http,
+}
+
+impl SinkType {
+    /// Every type.
+    pub const ALL: [Self; 1] = [Self::Http];
+
+    /// As SQL and JSON spell it.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Http => "HTTP",
+        }
+    }
+}
+
+impl fmt::Display for SinkType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for SinkType {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        Self::ALL.into_iter().find(|sink| sink.name().eq_ignore_ascii_case(text)).ok_or_else(|| {
+            Error::with(Code::IntegrationConfig, format_args!("unknown type={text}"))
+                .hint(format!("use one of {}", Self::ALL.map(Self::name).join(", ")))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_standard_uuid_form_names_a_managed_group() {
+        let id = IntegrationId::from_random([0xab; 16]);
+        assert_eq!(id.group(), "_ie.abababab-abab-4bab-abab-abababababab");
+        assert_eq!(IntegrationId::of_group(&id.group()), Some(id));
+        for other in ["_ie.", "_ie.ab", "_ie.ababababab-ab-4bab-abab-abababababab", &id.to_string()] {
+            assert_eq!(IntegrationId::of_group(other), None, "{other}");
+        }
+    }
+}
