@@ -1,12 +1,13 @@
-//! The metadata group: what exists (databases, super tables, topics, users, dnodes), where each vgroup is, who consumes
-//! what, and the statements that several vnodes must carry out together.
+//! The metadata group: what exists (databases, super tables, topics, integrations, users, dnodes), where each vgroup
+//! is, who consumes what, and the statements that several vnodes must carry out together.
 //!
 //! Three layers, each knowing only the ones before it:
 //!
 //! 1. [`MnodeState`], the replicated state: a [`Command`] is checked, agreed upon by the log and applied; the same log
 //!    gives the same state. [`rebalance()`] is the pure function behind every [`Assignment`].
 //! 2. [`Coordinator`], what only the leader knows: heartbeats and polls counted in ticks, progress reports, who has
-//!    released what a hand-over takes from it, vnodes out of reach. It decides by returning commands.
+//!    released what a hand-over takes from it, vnodes out of reach. It decides by returning commands. Beside it, the
+//!    registry of [`Executors`] places the integrations.
 //! 3. [`Mnode`], the async shell: a Raft group, a driver task, waiting and waking. It reaches the vnodes through the
 //!    trait [`VnodeControl`].
 //!
@@ -17,6 +18,7 @@
 mod coordinator;
 mod node;
 mod rebalance;
+mod registry;
 mod spec;
 mod state;
 mod vnode_control;
@@ -30,6 +32,7 @@ pub use node::{
     PendingDdl, SettingRow, SubscriptionRow, TopicRow, stored_state,
 };
 pub use rebalance::{Assignment, rebalance};
+pub use registry::{ExecutorRow, Executors};
 pub use spec::{
     Access, ClusterChange, ColumnSpec, ConsumerParameters, ConsumerSpec, DatabaseSpec, DnodeRef,
     DropGroupSpec, DropTopicSpec, Grant, OffsetReset, ReloadSpec, StableChange, StableSpec, TopicKind,
@@ -37,7 +40,8 @@ pub use spec::{
 };
 pub use state::{
     Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event, Farewell, GROUPS_MAX,
-    Group, GroupKey, Intent, IntentKind, Metadata, MnodeState, Move, Owner, Pending, Place, Placement,
-    Privileges, ROOT, Rebalance, ReportedOffset, Settled, Token, TokenOptions, TokenSpec, User, settings,
+    Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move, Owner, Pending,
+    Place, Placement, Privileges, ROOT, Rebalance, ReportedOffset, Settled, Token, TokenOptions, TokenSpec,
+    User, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

@@ -224,6 +224,8 @@ pub enum Grant {
         /// Which accesses.
         access: Access,
     },
+    /// CREATE INTEGRATION
+    CreateIntegration,
 }
 
 /// What a user may do with a database.

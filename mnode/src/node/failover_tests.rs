@@ -14,6 +14,8 @@ use tokio::time::{sleep, timeout};
 use super::tests::{Node, QUERY, TestVnodes, open_with, options};
 use super::{DEFAULT_PASSWORD, stored_state};
 use crate::coordinator::Heartbeat;
+use crate::registry::tests::{check, report};
+use crate::state::integration_tests::{create, id, integration};
 
 const DNODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
 const HANG_DEADLINE: Duration = Duration::from_secs(60);
@@ -245,4 +247,22 @@ async fn a_hanging_vgroup_delays_no_other_group() {
         assignment,
         "a short outage causes no rebalance"
     );
+}
+
+#[tokio::test]
+async fn a_deposed_leader_redirects_checks_and_the_new_one_learns_the_executors() {
+    let cluster = Cluster::start().await;
+    let (old_id, old) = cluster.leader().await;
+    old.mnode.change_integration("root", create(integration(1))).await.unwrap();
+    old.mnode.executor_sync(report("a", &[id(1)])).await.unwrap();
+    let (new_id, new) = cluster.follower_of(old_id);
+
+    let waiting = timeout(HANG_DEADLINE, old.mnode.check_integration(id(1), check(u32::MAX)));
+    let (checked, transferred) = tokio::join!(waiting, old.mnode.transfer_leader(Some(new_id)));
+    transferred.unwrap();
+    assert_eq!(checked.unwrap().unwrap_err().code(), Code::NotLeader);
+    until(|| new.mnode.inner.lead().is_ok()).await;
+    assert!(new.mnode.executors().await.unwrap().executors.is_empty());
+    let orders = new.mnode.executor_sync(report("a", &[id(1)])).await.unwrap();
+    assert_eq!((orders.assigned, orders.definitions), (vec![id(1)], Vec::new()));
 }

@@ -6,6 +6,7 @@ mod cluster;
 mod consumers;
 mod ddl;
 mod driver;
+mod executors;
 #[cfg(test)]
 mod failover_tests;
 mod jobs;
@@ -52,6 +53,7 @@ pub use pending_ddl::PendingDdl;
 pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};
 pub use stored::stored_state;
 
+use executors::TermRegistry;
 use machine::{Machine, Outcome};
 use notify::Notices;
 use password::Hasher;
@@ -120,6 +122,7 @@ struct Inner {
     /// Checks of consumers made so far.
     checks: AtomicU64,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
+    registry: Mutex<Option<Arc<TermRegistry>>>,
     report: OpenReport,
     stop: watch::Sender<bool>,
     driver: Mutex<Option<JoinHandle<()>>>,
@@ -176,6 +179,7 @@ impl Mnode {
             checkpointing: tokio::sync::Mutex::default(),
             checks: AtomicU64::new(0),
             stale_databases: Mutex::default(),
+            registry: Mutex::default(),
             report,
             stop: watch::Sender::new(false),
             driver: Mutex::default(),

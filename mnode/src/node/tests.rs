@@ -197,7 +197,7 @@ pub(super) async fn open_with(options: MnodeOptions, vnodes: &Arc<TestVnodes>) -
 }
 
 impl Node {
-    async fn start(dir: &Path) -> Self {
+    pub(super) async fn start(dir: &Path) -> Self {
         let vnodes = Arc::new(TestVnodes::default());
         let mnode = open(dir, &vnodes).await;
         mnode.start().await;

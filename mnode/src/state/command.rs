@@ -6,6 +6,7 @@ use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, Origin, TopicId, VgroupI
 
 use super::cluster::ClusterCommand;
 use super::group::{GroupKey, Settled};
+use super::integrations::IntegrationChange;
 use super::tokens::{TokenOptions, TokenSpec};
 use crate::rebalance::Assignment;
 use crate::spec::{
@@ -89,6 +90,8 @@ pub enum Command {
     Replicated(Box<Command>),
     /// A change of dnodes or placement.
     Cluster(ClusterCommand),
+    /// A change of an integration.
+    Integration { by: String, change: IntegrationChange },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use model::integration::IntegrationId;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Origin, Result, TableUid, TopicId, VgroupId};
 
 use super::{Event, GroupKey, MnodeState};
@@ -47,7 +48,7 @@ pub enum IntentKind {
     Stable(StableDdl),
     /// CREATE, RELOAD, DROP TOPIC.
     Topic(TopicDdl),
-    /// DROP CONSUMER GROUP.
+    /// DROP CONSUMER GROUP, or the removal of an integration's group.
     DropGroup {
         /// Which.
         key: GroupKey,
@@ -85,6 +86,15 @@ impl IntentKind {
             Self::SplitVgroup { children, .. } => children,
             Self::ReplaceVgroup { vgroup, .. } => std::slice::from_ref(vgroup),
             _ => &[],
+        }
+    }
+
+    /// Whether it only deletes what is no longer in use, so that other statements need not wait for it.
+    fn is_cleanup(&self) -> bool {
+        match self {
+            Self::DropVgroups { .. } => true,
+            Self::DropGroup { key } => IntegrationId::of_group(&key.group).is_some(),
+            _ => false,
         }
     }
 
@@ -174,11 +184,7 @@ impl MnodeState {
 
     /// 0x03D3 while another statement is under way on this database.
     pub(super) fn check_free(&self, database: DatabaseId) -> Result<()> {
-        if self
-            .intents
-            .values()
-            .any(|i| i.database == database && !matches!(i.kind, IntentKind::DropVgroups { .. }))
-        {
+        if self.intents.values().any(|i| i.database == database && !i.kind.is_cleanup()) {
             return Err(Error::of(Code::Conflict));
         }
         Ok(())

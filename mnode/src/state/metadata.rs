@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::integration::{Integration, IntegrationId};
 use model::{DnodeId, Version, VgroupId};
 
 use super::privileges::Privileges;
 use super::{Catalog, Dnode, MnodeState, Placement, Token, User, settings};
 
-/// An immutable snapshot of the catalog, the users, their tokens, the settings, the dnodes and the placement.
+/// An immutable snapshot of the catalog, the integrations, the users, their tokens, the settings, the dnodes and the
+/// placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -20,6 +22,7 @@ pub struct Metadata {
     dnodes: BTreeMap<DnodeId, Dnode>,
     placements: BTreeMap<VgroupId, Placement>,
     next_vgroup: VgroupId,
+    integrations: Vec<Arc<Integration>>,
 }
 
 impl Metadata {
@@ -40,6 +43,7 @@ impl Metadata {
             dnodes: state.cluster.dnodes.clone(),
             placements: state.placements(),
             next_vgroup: VgroupId(state.counters.vgroup),
+            integrations: state.integrations.clone(),
         }
     }
 
@@ -87,6 +91,23 @@ impl Metadata {
     #[must_use]
     pub const fn catalog(&self) -> &Arc<Catalog> {
         &self.catalog
+    }
+
+    /// All integrations in order of creation.
+    pub fn integrations(&self) -> impl Iterator<Item = &Arc<Integration>> {
+        self.integrations.iter()
+    }
+
+    /// The integration called `name` (exact case).
+    #[must_use]
+    pub fn integration(&self, name: &str) -> Option<&Arc<Integration>> {
+        self.integrations().find(|integration| integration.name == name)
+    }
+
+    /// The integration with this id.
+    #[must_use]
+    pub fn integration_by_id(&self, id: IntegrationId) -> Option<&Arc<Integration>> {
+        self.integrations().find(|integration| integration.id == id)
     }
 
     /// All users in name order, without their password hashes.

@@ -9,6 +9,7 @@ mod consumer;
 mod databases;
 mod format;
 mod group;
+mod integrations;
 mod intent;
 mod metadata;
 mod privileges;
@@ -26,6 +27,7 @@ mod users;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::integration::Integration;
 use model::{ConsumerId, Error, Result, Version};
 
 pub use catalog::{Catalog, Database};
@@ -38,6 +40,9 @@ pub use command::{Command, Rebalance};
 pub use consumer::{Consumer, ConsumerState};
 pub(crate) use format::Snapshot;
 pub use group::{Group, GroupKey, Owner, Pending, Place, ReportedOffset, Settled};
+pub use integrations::IntegrationChange;
+#[cfg(test)]
+pub(crate) use integrations::tests as integration_tests;
 pub use intent::{Intent, IntentKind};
 pub use metadata::Metadata;
 pub use privileges::Privileges;
@@ -52,7 +57,7 @@ pub enum Event {
     Refused(Error),
     /// Nothing had to be changed: IF NOT EXISTS, IF EXISTS, unsubscribe of an unknown consumer.
     Unchanged,
-    /// The catalog, the dnodes or the placement changed.
+    /// The catalog, the integrations, the dnodes or the placement changed.
     Catalog,
     /// Users, their privileges or their tokens changed.
     Users,
@@ -115,6 +120,8 @@ pub struct MnodeState {
     cluster: Cluster,
     /// Stored, so that nodes that started from different snapshots agree on it.
     metadata_version: Version,
+    /// In order of creation.
+    integrations: Vec<Arc<Integration>>,
 }
 
 impl Default for MnodeState {
@@ -132,6 +139,7 @@ impl Default for MnodeState {
             consumers: BTreeMap::new(),
             cluster: Cluster::default(),
             metadata_version: Version(0),
+            integrations: Vec::new(),
         }
     }
 }
@@ -211,6 +219,7 @@ impl MnodeState {
             Command::Rebalance(rebalance) => self.check_rebalance(rebalance),
             Command::Activate { key, epoch, .. } => self.check_activate(key, *epoch),
             Command::Cluster(command) => self.check_cluster(command),
+            Command::Integration { by, change } => self.check_integration(by, change),
             Command::Replicated(command) => self.check(command),
         }
     }
@@ -269,6 +278,7 @@ impl MnodeState {
             Command::Rebalance(rebalance) => self.apply_rebalance(rebalance),
             Command::Activate { key, settled, .. } => self.apply_activate(key, settled, time_ns),
             Command::Cluster(command) => self.apply_cluster(command, time_ns),
+            Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

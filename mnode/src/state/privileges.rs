@@ -25,6 +25,12 @@ impl<'a> Privileges<'a> {
         self.user.is_some_and(|user| user.super_user)
     }
 
+    /// Whether the user is a super user or was granted CREATE INTEGRATION.
+    #[must_use]
+    pub fn may_create_integrations(self) -> bool {
+        self.user.is_some_and(|user| user.super_user || user.create_integration)
+    }
+
     fn owns(self, creator: &str) -> bool {
         self.user.is_some_and(|user| user.super_user || user.name == creator)
     }

@@ -54,6 +54,7 @@ impl MnodeState {
             return Ok(());
         }
         check_spec(spec)?;
+        self.check_managed_subscribe(&spec.group, topics)?;
         let target = self.resolve(spec, topics)?;
         for topic in target.iter().map(|t| t.id) {
             let key = GroupKey { topic, group: spec.group.clone() };

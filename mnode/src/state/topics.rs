@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Code, Error, Result, TopicId};
+use model::{Code, DatabaseId, Error, Result, TopicId};
 
 use super::settings::TOPICS_MAX;
 use super::{Consumer, Event, Farewell, GroupKey, IntentKind, MnodeState};
@@ -117,6 +117,12 @@ impl MnodeState {
             found => found?,
         };
         self.privileges(by).require_owner(&topic.creator)?;
+        let refusal = || {
+            Error::with(Code::TopicInUse, &topic.name)
+                .about("is read by the integrations")
+                .hint("run DROP INTEGRATION, or ALTER INTEGRATION .. FROM TOPIC with other topics")
+        };
+        self.refuse_for_integrations(|integration| integration.topics.contains(&topic.name), refusal)?;
         if !spec.force {
             let subscribed = self.consumers.values().filter(|c| c.concerns(topic.id));
             let mut groups: BTreeSet<&str> = subscribed.map(|c| c.group.as_str()).collect();
@@ -163,6 +169,7 @@ impl MnodeState {
         };
         // Before the group is looked up: whether there is one is the owner's to know.
         self.privileges(by).require_owner(&topic.creator)?;
+        self.check_unmanaged(name)?;
         let group = match self.groups.get(&GroupKey { topic: topic.id, group: spec.group.clone() }) {
             None if spec.if_exists => return Ok(()),
             found => found.ok_or_else(missing)?,
@@ -181,15 +188,25 @@ impl MnodeState {
             return vec![Event::Unchanged];
         };
         let key = GroupKey { topic: topic.id, group: spec.group.clone() };
-        if self.groups.remove(&key).is_none() {
-            return vec![Event::Unchanged];
-        }
+        let removed = self.remove_group(key, topic.database, "DROP CONSUMER GROUP FORCE", time_ns);
+        removed.unwrap_or_else(|| vec![Event::Unchanged])
+    }
+
+    /// Removes a group with its consumers, and has the vnodes delete its offsets. `None` if there is no such group.
+    pub(super) fn remove_group(
+        &mut self,
+        key: GroupKey,
+        database: DatabaseId,
+        cause: &str,
+        time_ns: i64,
+    ) -> Option<Vec<Event>> {
+        self.groups.remove(&key)?;
         let hint = "subscribe again; the new group starts at auto.offset.reset";
-        let cause = format!("DROP CONSUMER GROUP FORCE topic={}", topic.name);
-        let is_user = |c: &Consumer| c.group == spec.group && c.concerns(topic.id);
+        let cause = format!("{cause} topic={}", self.topic_name(key.topic));
+        let is_user = |c: &Consumer| c.group == key.group && c.concerns(key.topic);
         let mut events = self.drop_consumers(&cause, hint, is_user);
-        events.extend(self.log_intent(topic.database, IntentKind::DropGroup { key }, time_ns));
-        events
+        events.extend(self.log_intent(database, IntentKind::DropGroup { key }, time_ns));
+        Some(events)
     }
 
     /// Deletes consumers that a statement takes the ground from; each is told which one.

@@ -37,6 +37,8 @@ pub struct User {
     pub everywhere: Access,
     /// The command that last set the password or changed `enable`. Sessions opened under another version have ended.
     pub credential_version: Version,
+    /// Was granted CREATE INTEGRATION.
+    pub create_integration: bool,
 }
 
 impl User {
@@ -53,6 +55,7 @@ impl User {
             databases: BTreeMap::new(),
             everywhere: Access::default(),
             credential_version,
+            create_integration: false,
         }
     }
 }
@@ -103,6 +106,11 @@ impl MnodeState {
                 if name == ROOT {
                     return Err(Error::text(Code::InvalidOperation, "root cannot be dropped"));
                 }
+                let refusal = || {
+                    Error::with(Code::InvalidOperation, format_args!("user {name} owns the integrations"))
+                        .hint("run DROP INTEGRATION first")
+                };
+                self.refuse_for_integrations(|integration| integration.owner == *name, refusal)?;
                 if *if_exists { Ok(()) } else { self.user(name).map(|_| ()) }
             }
             Command::Grant { by, user, grant } | Command::Revoke { by, user, grant } => {
@@ -120,7 +128,7 @@ impl MnodeState {
             Grant::Database { name: Some(name), .. } => {
                 self.privileges(by).require_owner(&self.privileges(by).database(name)?.creator)?;
             }
-            Grant::Database { name: None, .. } => self.require_super(by)?,
+            Grant::Database { name: None, .. } | Grant::CreateIntegration => self.require_super(by)?,
         }
         self.user(user).map(|_| ())
     }
@@ -194,6 +202,7 @@ impl MnodeState {
                 held.write = if access.write { give } else { held.write };
                 user.databases.retain(|_, a| a.read || a.write);
             }
+            Grant::CreateIntegration => user.create_integration = give,
         }
     }
 

@@ -31,7 +31,12 @@ frozen!(struct MnodeState => state::MnodeState {
     intents: BTreeMap<u64, Intent>,
     groups: BTreeMap<GroupKey, Group>,
     consumers: BTreeMap<u64, Consumer>,
-} with { tokens: BTreeMap::new(), cluster: state::Cluster::default(), metadata_version: model::Version(0) });
+} with {
+    tokens: BTreeMap::new(),
+    cluster: state::Cluster::default(),
+    metadata_version: model::Version(0),
+    integrations: Vec::new(),
+});
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,
     creator: String,
@@ -148,7 +153,7 @@ frozen!(struct User => state::User {
     topics: Vec<u64>,
     databases: BTreeMap<u32, Access>,
     everywhere: Access,
-} with { credential_version: model::Version(0) });
+} with { credential_version: model::Version(0), create_integration: false });
 frozen!(struct Assignment => rebalance::Assignment { owners: BTreeMap<u32, Option<u64>> });
 frozen!(struct TopicInfo => vnode_control::TopicInfo {
     id: u64,

@@ -19,7 +19,8 @@ message!(
         groups,
         consumers,
         cluster,
-        metadata_version
+        metadata_version,
+        integrations
     }
 );
 message!(state::Database = pb::Database { info, creator, stables });
@@ -54,6 +55,13 @@ oneof!(state::Command = pb::Command in command {
     AlterToken { by, name, options },
     DropToken { by, name, if_exists },
     Cluster(value),
+    Integration { by, change },
+});
+oneof!(state::IntegrationChange = pb::IntegrationChange in integration_change {
+    Create { integration, if_not_exists, limit },
+    Update(value),
+    Drop { id },
+    DropBacklog { id, revision },
 });
 oneof!(state::ClusterCommand = pb::ClusterCommand in cluster_command {
     Init { id, endpoint },
@@ -129,7 +137,8 @@ message!(
         topics,
         databases,
         everywhere,
-        credential_version
+        credential_version,
+        create_integration
     }
 );
 message!(
@@ -197,7 +206,7 @@ message!(
 );
 message!(spec::DropTopicSpec = pb::DropTopicSpec { name, if_exists, force });
 message!(spec::DropGroupSpec = pb::DropGroupSpec { group, topic, if_exists, force });
-oneof!(spec::Grant = pb::Grant in grant { Subscribe(value), Database { name, access } });
+oneof!(spec::Grant = pb::Grant in grant { Subscribe(value), Database { name, access }, CreateIntegration {} });
 message!(spec::Access = pb::Access { read, write });
 enumeration!(spec::OffsetReset = pb::OffsetReset { Earliest, Latest, None });
 message!(

@@ -1,0 +1,84 @@
+//! Chooses the executor of an integration.
+
+use std::fmt;
+
+use model::integration::{Integration, IntegrationId, SinkType};
+
+use super::Registry;
+use crate::state::Metadata;
+
+/// Why an enabled integration has no executor.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Unassigned<'a> {
+    OwnerDisabled { owner: &'a str },
+    NoPrivilege { owner: &'a str, topic: &'a str },
+    NoExecutor(SinkType),
+    Settling,
+    Stopping { service_id: &'a str },
+}
+
+impl fmt::Display for Unassigned<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OwnerDisabled { owner } => write!(f, "its owner {owner} is disabled"),
+            Self::NoPrivilege { owner, topic } => {
+                write!(f, "its owner {owner} lacks SUBSCRIBE on topic {topic}")
+            }
+            Self::NoExecutor(sink) => write!(f, "no executor for type {sink}"),
+            Self::Settling => f.write_str("the new mnode leader is waiting for the executors to report"),
+            Self::Stopping { service_id } => write!(f, "waiting for executor {service_id} to stop it"),
+        }
+    }
+}
+
+impl Registry {
+    /// The service id of the executor that is to run an enabled integration now.
+    pub(super) fn place<'a>(
+        &'a self,
+        metadata: &Metadata,
+        integration: &'a Integration,
+        now_ms: u64,
+    ) -> Result<&'a str, Unassigned<'a>> {
+        check_owner(metadata, integration)?;
+        let Integration { id, sink, .. } = *integration;
+        let mut holders = self.executors.iter().filter(|(_, executor)| executor.holds(id));
+        if now_ms < self.settled_ms {
+            let keeper = holders.find(|(_, executor)| executor.accepts(sink));
+            return keeper.map(|(service_id, _)| service_id.as_str()).ok_or(Unassigned::Settling);
+        }
+        let chosen = self.choose(id, sink).ok_or(Unassigned::NoExecutor(sink))?;
+        if self.executors.get(chosen).is_some_and(|executor| executor.holds(id)) {
+            return Ok(chosen);
+        }
+        holders.next().map_or(Ok(chosen), |(service_id, _)| Err(Unassigned::Stopping { service_id }))
+    }
+
+    /// Picks among the executors that accept `sink`, in the order of their service ids, by the hash of `id`.
+    pub(super) fn choose(&self, id: IntegrationId, sink: SinkType) -> Option<&str> {
+        let mut eligible = self.executors.iter().filter(|(_, executor)| executor.accepts(sink));
+        let index = fnv1a(&id.0).checked_rem(eligible.clone().count() as u64)?;
+        eligible.nth(usize::try_from(index).ok()?).map(|(service_id, _)| service_id.as_str())
+    }
+}
+
+/// Executors read as root, so the owner's privileges are enforced here.
+fn check_owner<'a>(metadata: &Metadata, integration: &'a Integration) -> Result<(), Unassigned<'a>> {
+    let owner = integration.owner.as_str();
+    if !metadata.user(owner).is_some_and(|user| user.enable) {
+        return Err(Unassigned::OwnerDisabled { owner });
+    }
+    let privileges = metadata.privileges(owner);
+    let may_read =
+        |name: &str| metadata.catalog().topic(name).is_ok_and(|topic| privileges.may_subscribe(topic));
+    match integration.topics.iter().find(|topic| !may_read(topic)) {
+        Some(topic) => Err(Unassigned::NoPrivilege { owner, topic }),
+        None => Ok(()),
+    }
+}
+
+/// 64-bit FNV-1a.
+pub(super) fn fnv1a(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3))
+}

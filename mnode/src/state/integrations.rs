@@ -1,0 +1,250 @@
+//! Integrations: their changes, and the rules for the topics, users and consumer groups that they depend on.
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::integration::{Integration, IntegrationId};
+use model::{Code, Error, Result};
+use serde::{Deserialize, Serialize};
+
+use super::{Event, GroupKey, MnodeState};
+
+const NAME_BYTES_MAX: usize = 255;
+const ADDITIONAL_INFO_BYTES_MAX: usize = 64 << 10;
+
+/// A change of an integration. Creating one takes the privilege CREATE INTEGRATION; the rest is for its owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum IntegrationChange {
+    /// Adds an integration.
+    Create {
+        /// The mnode sets `owner`, `created_ms`, `revision` and the time in `disabled_ms`.
+        integration: Box<Integration>,
+        /// Whether to succeed without a change if the name is taken.
+        if_not_exists: bool,
+        /// How many integrations may exist. 0 means no limit.
+        limit: u32,
+    },
+    /// Replaces all but `sink`, `owner` and `created_ms`; the mnode sets the time in `disabled_ms`. `revision` is the
+    /// one that the caller read, and any other gives [`Code::Conflict`]. An update without differences is a restart.
+    Update(Box<Integration>),
+    /// Removes an integration with its consumer groups.
+    Drop {
+        /// Which.
+        id: IntegrationId,
+    },
+    /// Deletes the offsets of a disabled integration and sets `is_backlog_dropped`.
+    DropBacklog {
+        /// Which.
+        id: IntegrationId,
+        /// [`Code::Conflict`] unless it is still disabled at this revision.
+        revision: u64,
+    },
+}
+
+impl MnodeState {
+    fn integration(&self, id: IntegrationId) -> Result<&Arc<Integration>> {
+        let found = self.integrations.iter().find(|integration| integration.id == id);
+        found.ok_or_else(|| Error::with(Code::IntegrationNotExist, format_args!("id={id}")))
+    }
+
+    fn owned_integration(&self, by: &str, id: IntegrationId) -> Result<&Arc<Integration>> {
+        let integration = self.integration(id)?;
+        self.privileges(by).require_owner(&integration.owner).map(|()| integration)
+    }
+
+    fn is_integration_name_taken(&self, name: &str) -> bool {
+        self.integrations.iter().any(|integration| integration.name == name)
+    }
+
+    pub(super) fn check_integration(&self, by: &str, change: &IntegrationChange) -> Result<()> {
+        match change {
+            IntegrationChange::Create { integration, if_not_exists, limit } => {
+                self.check_create_integration(by, integration, *if_not_exists, *limit)
+            }
+            IntegrationChange::Update(new) => self.check_update_integration(by, new),
+            IntegrationChange::Drop { id } => self.owned_integration(by, *id).map(drop),
+            IntegrationChange::DropBacklog { id, revision } => {
+                let stored = self.owned_integration(by, *id)?;
+                let is_current = stored.revision == *revision && stored.disabled_ms.is_some();
+                if is_current { Ok(()) } else { Err(changed_meanwhile(stored)) }
+            }
+        }
+    }
+
+    fn check_create_integration(
+        &self,
+        by: &str,
+        new: &Integration,
+        if_not_exists: bool,
+        limit: u32,
+    ) -> Result<()> {
+        if !self.privileges(by).may_create_integrations() {
+            return Err(Error::of(Code::NoPrivilege).hint("ask root to grant CREATE INTEGRATION"));
+        }
+        if self.is_integration_name_taken(&new.name) {
+            return if if_not_exists { Ok(()) } else { Err(exists(new)) };
+        }
+        if self.integration(new.id).is_ok() {
+            return Err(Error::with(Code::IntegrationExists, format_args!("id={}", new.id)));
+        }
+        self.check_definition(by, new, &[])?;
+        if limit != 0 && self.integrations.len() >= limit as usize {
+            return Err(Error::with(Code::IntegrationLimit, format_args!("limit={limit}")));
+        }
+        Ok(())
+    }
+
+    fn check_update_integration(&self, by: &str, new: &Integration) -> Result<()> {
+        let stored = self.owned_integration(by, new.id)?;
+        if new.revision != stored.revision {
+            return Err(changed_meanwhile(stored));
+        }
+        if new.sink != stored.sink {
+            return Err(Error::with(Code::IntegrationType, format_args!("type={}", stored.sink)));
+        }
+        if new.name != stored.name && self.is_integration_name_taken(&new.name) {
+            return Err(exists(new));
+        }
+        self.check_definition(by, new, &stored.topics)
+    }
+
+    /// The `kept` topics need no privilege, so that an owner who has lost it can still disable the integration.
+    fn check_definition(&self, by: &str, new: &Integration, kept: &[String]) -> Result<()> {
+        let invalid = |what: &str, hint: String| Err(Error::with(Code::IntegrationConfig, what).hint(hint));
+        if new.name.is_empty() || new.name.len() > NAME_BYTES_MAX {
+            return invalid("name", format!("use a name of 1 to {NAME_BYTES_MAX} bytes"));
+        }
+        if new.additional_info.len() > ADDITIONAL_INFO_BYTES_MAX {
+            return invalid("additionalInfo", format!("use at most {ADDITIONAL_INFO_BYTES_MAX} bytes"));
+        }
+        if new.topics.is_empty() || new.topics.iter().collect::<BTreeSet<_>>().len() != new.topics.len() {
+            return invalid("configuration.topics", "name at least one topic, and each only once".into());
+        }
+        let mut added = new.topics.iter().filter(|topic| !kept.contains(topic));
+        added.try_for_each(|topic| self.topic_to_subscribe(by, topic).map(drop))
+    }
+
+    pub(super) fn apply_integration(
+        &mut self,
+        by: &str,
+        change: &IntegrationChange,
+        time_ns: i64,
+    ) -> Vec<Event> {
+        let now_ms = time_ns.div_euclid(1_000_000);
+        let mut events = match change {
+            IntegrationChange::Create { integration, .. } => {
+                if self.is_integration_name_taken(&integration.name) {
+                    return vec![Event::Unchanged];
+                }
+                self.integrations.push(Arc::new(Integration {
+                    owner: by.to_owned(),
+                    created_ms: now_ms,
+                    disabled_ms: integration.disabled_ms.map(|_| now_ms),
+                    revision: 1,
+                    ..(**integration).clone()
+                }));
+                Vec::new()
+            }
+            IntegrationChange::Update(new) => {
+                self.revise_integration(new.id, |stored| {
+                    stored.name.clone_from(&new.name);
+                    stored.disabled_ms = new.disabled_ms.map(|_| stored.disabled_ms.unwrap_or(now_ms));
+                    stored.topics.clone_from(&new.topics);
+                    stored.start.clone_from(&new.start);
+                    stored.start.retain(|start| new.topics.contains(&start.topic));
+                    stored.is_backlog_dropped = new.is_backlog_dropped;
+                    stored.configuration.clone_from(&new.configuration);
+                    stored.additional_info.clone_from(&new.additional_info);
+                });
+                self.drop_integration_groups(new.id, &new.topics, "ALTER INTEGRATION", time_ns)
+            }
+            IntegrationChange::Drop { id } => {
+                self.integrations.retain(|integration| integration.id != *id);
+                self.drop_integration_groups(*id, &[], "DROP INTEGRATION", time_ns)
+            }
+            IntegrationChange::DropBacklog { id, .. } => {
+                self.revise_integration(*id, |stored| stored.is_backlog_dropped = true);
+                self.drop_integration_groups(*id, &[], "the clean-up of disabled integrations", time_ns)
+            }
+        };
+        events.push(Event::Catalog);
+        events
+    }
+
+    fn revise_integration(&mut self, id: IntegrationId, edit: impl FnOnce(&mut Integration)) {
+        if let Some(stored) = self.integrations.iter_mut().find(|stored| stored.id == id) {
+            let stored = Arc::make_mut(stored);
+            stored.revision = stored.revision.saturating_add(1);
+            edit(stored);
+        }
+    }
+
+    /// Removes the integration's group from every topic but the `kept` ones.
+    fn drop_integration_groups(
+        &mut self,
+        id: IntegrationId,
+        kept: &[String],
+        cause: &str,
+        time_ns: i64,
+    ) -> Vec<Event> {
+        let (catalog, group) = (Arc::clone(&self.catalog), id.group());
+        let mut events = Vec::new();
+        for topic in catalog.topics().filter(|topic| !kept.contains(&topic.name)) {
+            let key = GroupKey { topic: topic.id, group: group.clone() };
+            events.extend(self.remove_group(key, topic.database, cause, time_ns).unwrap_or_default());
+        }
+        events
+    }
+
+    /// Keeps an executor that has not yet heard of a change from recreating a group that the change removed.
+    pub(super) fn check_managed_subscribe(&self, group: &str, topics: &[String]) -> Result<()> {
+        let Some(id) = IntegrationId::of_group(group) else { return Ok(()) };
+        let integration = self.integration(id).map_err(|error| {
+            error.hint("group names of the form _ie.UUID are reserved for integrations: use another group")
+        })?;
+        if integration.disabled_ms.is_some() {
+            return Err(Error::with(Code::IntegrationDisabled, format_args!("id={id}")));
+        }
+        match topics.iter().find(|topic| !integration.topics.contains(topic)) {
+            Some(topic) => {
+                Err(Error::with(Code::ManagedGroup, format_args!("it does not read topic={topic}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Fails for the group of an existing integration.
+    pub(super) fn check_unmanaged(&self, group: &str) -> Result<()> {
+        match IntegrationId::of_group(group).and_then(|id| self.integration(id).ok()) {
+            Some(integration) => {
+                Err(Error::with(Code::ManagedGroup, format_args!("integration={}", integration.name)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Fails with `refusal` and the names of the integrations that `which` selects, if there are any.
+    pub(super) fn refuse_for_integrations(
+        &self,
+        which: impl Fn(&Integration) -> bool,
+        refusal: impl FnOnce() -> Error,
+    ) -> Result<()> {
+        let selected = self.integrations.iter().filter(|integration| which(integration));
+        let mut names = selected.map(|integration| integration.name.as_str()).peekable();
+        if names.peek().is_none() { Ok(()) } else { Err(refusal().naming(names)) }
+    }
+}
+
+fn exists(integration: &Integration) -> Error {
+    Error::with(Code::IntegrationExists, &integration.name)
+}
+
+fn changed_meanwhile(integration: &Integration) -> Error {
+    Error::with(
+        Code::Conflict,
+        format_args!("another statement has changed integration={}", integration.name),
+    )
+}
