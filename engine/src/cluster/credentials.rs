@@ -18,6 +18,8 @@ use tonic::{Request, Status};
 use super::wire::PROTOCOL_VERSION;
 
 pub(super) const HEADER: &str = "x-tidemark-peer";
+/// No signed claim has this text, because a claim begins with a number.
+const EXECUTOR_LABEL: &[u8] = b"tidemark executor password";
 const SECRET_BYTES_MIN: usize = 16;
 /// The least time between two log entries about calls from another cluster.
 const FOREIGN_LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -48,6 +50,12 @@ impl ClusterSecret {
             );
         }
         Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes())))
+    }
+
+    /// The password of executors that run in their own process. It does not reveal the secret.
+    #[must_use]
+    pub fn executor_password(&self) -> String {
+        hmac::sign(&self.0, EXECUTOR_LABEL).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
     /// `VERSION.CLUSTER.FROM.TO.ORIGIN.SIGNATURE`, with 0 for an unknown id. `origin` is the caller's advertised address.
@@ -186,6 +194,14 @@ mod tests {
         assert_eq!(admit(signed(SECRET, Claim { to: Some(DnodeId(3)), ..claim })), Err(Code::Unreachable));
         let edited = signed(SECRET, claim).unwrap().to_str().unwrap().replacen(".2.", ".3.", 1);
         assert_eq!(admit(edited.parse().ok()), Err(Code::ClusterMismatch));
+    }
+
+    #[test]
+    fn the_executor_password_depends_only_on_the_secret() {
+        let password = |secret: &str| ClusterSecret::new(secret).unwrap().executor_password();
+        assert_eq!(password(SECRET).len(), 64);
+        assert_eq!(password(SECRET), password(&format!("{SECRET}\n")));
+        assert_ne!(password(SECRET), password("another secret of this length"));
     }
 
     #[test]

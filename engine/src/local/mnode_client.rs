@@ -3,9 +3,11 @@
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use mnode::{
-    ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, Mnode, OwnerCommit, PendingDdl,
-    SubscriptionRow,
+    ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, Mnode, OwnerCommit,
+    PendingDdl, SubscriptionRow,
 };
+use model::executor::{Check, Orders, Report};
+use model::integration::IntegrationId;
 use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
 
 use crate::routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, WatchMode};
@@ -63,6 +65,7 @@ impl MnodeClient for LocalMnode {
             Change::Revoke { user, grant } => mnode.revoke(by, &user, grant).await,
             Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,
             Change::Cluster(change) => mnode.change_cluster(by, change).await,
+            Change::Integration(change) => mnode.change_integration(by, change).await,
         }
     }
 
@@ -144,5 +147,17 @@ impl MnodeClient for LocalMnode {
     async fn subscriptions(&self, user: &str) -> Result<Vec<SubscriptionRow>> {
         self.0.read_barrier().await?;
         Ok(self.0.show_subscriptions(user))
+    }
+
+    async fn executor_sync(&self, report: Report) -> Result<Orders> {
+        self.0.executor_sync(report).await
+    }
+
+    async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>> {
+        self.0.check_integration(id, check).await
+    }
+
+    async fn executors(&self) -> Result<Executors> {
+        self.0.executors().await
     }
 }

@@ -6,9 +6,11 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use mnode::{
     ClusterChange, ConsumerAssignment, ConsumerRow, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec,
-    Grant, Heartbeat, HeartbeatReply, OwnerCommit, PendingDdl, ReloadSpec, StableChange, StableSpec,
-    SubscriptionRow, TokenOptions, TokenSpec, TopicSpec,
+    Executors, Grant, Heartbeat, HeartbeatReply, IntegrationChange, OwnerCommit, PendingDdl, ReloadSpec,
+    StableChange, StableSpec, SubscriptionRow, TokenOptions, TokenSpec, TopicSpec,
 };
+use model::executor::{Check, Orders, Report};
+use model::integration::IntegrationId;
 use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
@@ -69,6 +71,15 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
 
     /// The rows of SHOW TRANSACTIONS that `user` may see.
     async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>>;
+
+    /// Records an executor's report, and waits for its orders.
+    async fn executor_sync(&self, report: Report) -> Result<Orders>;
+
+    /// Has an executor check a configuration, and returns the warnings. The caller checks privileges.
+    async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>>;
+
+    /// The live executors and the integrations without one. The caller checks privileges.
+    async fn executors(&self) -> Result<Executors>;
 }
 
 /// Yields the current assignment, then each change. Ends with an error when the consumer leaves or is removed.
@@ -108,6 +119,7 @@ pub enum MetadataChange {
     Revoke { user: String, grant: Grant },
     AlterConfig { name: String, value: String },
     Cluster(ClusterChange),
+    Integration(IntegrationChange),
 }
 
 impl MetadataChange {
@@ -130,6 +142,9 @@ impl MetadataChange {
             | Self::AlterConfig { .. } => true,
             Self::Cluster(change) => {
                 matches!(change, ClusterChange::BalanceVgroups | ClusterChange::BalanceLeaders { .. })
+            }
+            Self::Integration(change) => {
+                matches!(change, IntegrationChange::Create { if_not_exists: true, .. })
             }
             Self::AlterDatabase { .. }
             | Self::AlterStable { .. }

@@ -9,9 +9,11 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use mnode::{
-    ConsumerAssignment, ConsumerRow, ConsumerSpec, Heartbeat, HeartbeatReply, OwnerCommit, PendingDdl,
-    SubscriptionRow,
+    ConsumerAssignment, ConsumerRow, ConsumerSpec, Executors, Heartbeat, HeartbeatReply, OwnerCommit,
+    PendingDdl, SubscriptionRow,
 };
+use model::executor::{Check, Orders, Report};
+use model::integration::IntegrationId;
 use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
@@ -164,6 +166,18 @@ impl MnodeClient for ClusterMnode {
 
     async fn pending_ddl(&self, user: &str) -> Result<Vec<PendingDdl>> {
         self.call(Retry::Always, Request::PendingDdl { user: user.to_owned() }).await
+    }
+
+    async fn executor_sync(&self, report: Report) -> Result<Orders> {
+        self.call(Retry::Always, Request::ExecutorSync(report)).await
+    }
+
+    async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>> {
+        self.call(Retry::Always, Request::CheckIntegration { id, check }).await
+    }
+
+    async fn executors(&self) -> Result<Executors> {
+        self.call(Retry::Always, Request::Executors).await
     }
 }
 

@@ -1,6 +1,8 @@
 //! The messages between [`ClusterMnode`](super::ClusterMnode) and [`MnodeService`](super::MnodeService).
 
 use mnode::{ConsumerSpec, Heartbeat, OwnerCommit};
+use model::executor::{Check, Report};
+use model::integration::IntegrationId;
 use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +25,9 @@ pub(super) enum Request {
     Consumers { user: String },
     Subscriptions { user: String },
     PendingDdl { user: String },
+    ExecutorSync(Report),
+    CheckIntegration { id: IntegrationId, check: Check },
+    Executors,
 }
 
 /// The only request of a stream. Each reply holds an assignment.

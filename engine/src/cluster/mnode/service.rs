@@ -73,6 +73,9 @@ impl MnodeService {
             Request::Consumers { user } => self.reply(mnode.consumers(&user).await),
             Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
             Request::PendingDdl { user } => self.reply(mnode.pending_ddl(&user).await),
+            Request::ExecutorSync(report) => self.reply(mnode.executor_sync(report).await),
+            Request::CheckIntegration { id, check } => self.reply(mnode.check_integration(id, check).await),
+            Request::Executors => self.reply(mnode.executors().await),
         }
     }
 
