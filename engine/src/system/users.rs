@@ -87,6 +87,9 @@ impl Engine {
             for topic in user.topics.iter().filter_map(|id| catalog.topic_by_id(*id)) {
                 row("subscribe", &topic.name);
             }
+            if user.create_integration {
+                row("create integration", "all");
+            }
         }
         table
     }

@@ -35,10 +35,18 @@ fn shown(name: &str) -> String {
 }
 
 impl Parser<'_> {
-    /// `{GRANT | REVOKE} right ON object {TO | FROM} user`; `toward` is the word before the user.
+    /// `{GRANT | REVOKE} {right ON object | CREATE INTEGRATION} {TO | FROM} user`; `toward` is the word before the user.
     pub(super) fn grant(&mut self, toward: &str) -> Result<Statement> {
         self.bump();
-        let right = if self.take_word("SUBSCRIBE") { self.topic_right()? } else { self.database_right()? };
+        let right = if self.take_word("SUBSCRIBE") {
+            self.topic_right()?
+        } else if self.at_words(&["CREATE", "INTEGRATION"]) {
+            self.bump();
+            self.bump();
+            Right::CreateIntegration
+        } else {
+            self.database_right()?
+        };
         if self.at_word("WITH") {
             return Err(self.unsupported("GRANT .. WITH a condition on tags"));
         }
