@@ -1,0 +1,56 @@
+//! The `credentials` object of a sink's configuration.
+
+use model::Result;
+
+use super::tls::TlsOptions;
+use crate::config::Fields;
+
+/// How a sink authenticates itself and the server. It has no `Debug`, because it holds secrets.
+#[derive(Clone)]
+pub(super) struct Credentials {
+    pub login: Option<Login>,
+    pub tls: TlsOptions,
+}
+
+/// What the sink's own protocol sends to authenticate.
+#[derive(Clone)]
+pub(super) enum Login {
+    Basic { username: String, password: String },
+    Bearer { token: String },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Type {
+    Anonymous,
+    Basic,
+    Bearer,
+    Certificate,
+}
+
+impl Credentials {
+    /// Every type accepts `caCert`, so that a password can be sent to a server with a private CA.
+    pub(super) fn parse(fields: &mut Fields) -> Result<Self> {
+        let types = [
+            ("anonymous", Type::Anonymous),
+            ("basic", Type::Basic),
+            ("bearer", Type::Bearer),
+            ("cert.PEM", Type::Certificate),
+        ];
+        let kind = fields.choice("type", &types)?;
+        let tls = TlsOptions::parse(fields, kind == Some(Type::Certificate))?;
+        let login = match kind {
+            None if !fields.is_empty() => {
+                return Err(fields
+                    .invalid("type", "is required")
+                    .hint("set it to basic, bearer or cert.PEM"));
+            }
+            None | Some(Type::Anonymous | Type::Certificate) => None,
+            Some(Type::Basic) => Some(Login::Basic {
+                username: fields.required_text("username")?,
+                password: fields.text("password")?.unwrap_or_default(),
+            }),
+            Some(Type::Bearer) => Some(Login::Bearer { token: fields.required_text("token")? }),
+        };
+        Ok(Self { login, tls })
+    }
+}

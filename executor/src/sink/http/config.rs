@@ -1,0 +1,189 @@
+//! The `clientConfiguration` of an HTTP sink.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, TRANSFER_ENCODING, UPGRADE};
+use http::{HeaderName, HeaderValue, Method};
+use model::Result;
+
+use super::endpoint::Endpoint;
+use crate::config::{Delivery, Fields, Metadata};
+use crate::sink::credentials::{Credentials, Login};
+use crate::sink::tls::TlsOptions;
+use crate::template::Template;
+
+pub(super) const URL_KEY: &str = "restEndpointUrl";
+
+const PARALLEL_REQUESTS_DEFAULT: u32 = 64;
+const PARALLEL_REQUESTS_MAX: u32 = 1024;
+const BATCH_SIZE_MAX: u32 = 100_000;
+/// A header whose name contains one of these holds a secret.
+const SECRET_HEADERS: [&str; 5] = ["authorization", "cookie", "key", "token", "secret"];
+
+/// It has no `Debug`, because it holds secrets.
+#[derive(Clone)]
+pub(crate) struct HttpConfig {
+    pub(super) endpoint: Endpoint,
+    pub(super) method: Method,
+    pub(super) headers: Vec<(HeaderName, Template)>,
+    pub(super) authorization: Option<HeaderValue>,
+    pub(super) tls: TlsOptions,
+    /// Removed from a response before it is quoted, because servers echo requests. The longest is first.
+    pub(super) secrets: Vec<String>,
+    pub(super) connect_timeout: Duration,
+    pub(super) read_timeout: Option<Duration>,
+    pub(super) parallel_requests: usize,
+    pub(super) response_bytes_max: usize,
+    pub(super) batch_size: usize,
+    pub(super) is_payload_only: bool,
+    pub(super) is_missing_empty: bool,
+}
+
+impl HttpConfig {
+    pub(in crate::sink) fn parse(
+        fields: &mut Fields,
+        delivery: Delivery,
+        metadata: &Metadata,
+    ) -> Result<Self> {
+        let url = fields.required_text(URL_KEY)?;
+        let endpoint = Endpoint::parse(&url).map_err(|problem| fields.invalid(URL_KEY, problem))?;
+        let methods = [
+            ("POST", Method::POST),
+            ("PUT", Method::PUT),
+            ("PATCH", Method::PATCH),
+            ("GET", Method::GET),
+            ("DELETE", Method::DELETE),
+        ];
+        let headers = fields.object("headers", headers)?;
+        let Credentials { login, tls } = fields.object("credentials", Credentials::parse)?;
+        if tls.is_set() && !endpoint.is_tls {
+            return Err(fields.invalid(URL_KEY, "must start with https:// if credentials has a certificate"));
+        }
+        let has_header = headers.iter().any(|(name, _)| name == AUTHORIZATION);
+        if [login.is_some(), endpoint.login.is_some(), has_header]
+            .into_iter()
+            .filter(|is_set| *is_set)
+            .count()
+            > 1
+        {
+            return Err(fields
+                .invalid("credentials", "is given more than once")
+                .hint("use only one of credentials, an Authorization header and a user name in the URL"));
+        }
+        let mut secrets = header_secrets(&headers);
+        let login = login.as_ref().or(endpoint.login.as_ref());
+        let authorization = login.map(|login| authorization(fields, login, &mut secrets)).transpose()?;
+        secrets.retain(|secret| !secret.is_empty());
+        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        // Only validated: the payload of a topic's message is always JSON.
+        fields.choice("payloadContentType", &[("JSON", ()), ("TEXT", ()), ("BINARY", ())])?;
+        fields.boolean("sendBinaryOnParseFailure")?;
+        let milliseconds = |count: u32| Duration::from_millis(count.into());
+        let parallel = fields.integer("maxParallelRequestsCount", 0..=PARALLEL_REQUESTS_MAX)?;
+        let response_kib = fields.integer("maxInMemoryBufferSizeInKb", 1..=25_000)?.unwrap_or(256);
+        let config = Self {
+            endpoint,
+            method: fields.choice("requestMethod", &methods)?.unwrap_or(Method::POST),
+            headers,
+            authorization,
+            tls,
+            secrets,
+            connect_timeout: milliseconds(
+                fields.integer("connectTimeoutMs", 1..=u32::MAX)?.unwrap_or(10_000),
+            ),
+            read_timeout: fields
+                .integer("readTimeoutMs", 0..=u32::MAX)?
+                .filter(|ms| *ms > 0)
+                .map(milliseconds),
+            parallel_requests: parallel.filter(|count| *count > 0).unwrap_or(PARALLEL_REQUESTS_DEFAULT)
+                as usize,
+            response_bytes_max: response_kib as usize * 1024,
+            batch_size: fields.integer("batchSize", 1..=BATCH_SIZE_MAX)?.unwrap_or(1) as usize,
+            is_payload_only: fields.boolean("sendOnlyMsgPayload")?.unwrap_or(false),
+            is_missing_empty: fields
+                .choice("templateMissing", &[("fail", false), ("empty", true)])?
+                .unwrap_or(false),
+        };
+        config.check_combinations(fields, delivery, metadata)?;
+        Ok(config)
+    }
+
+    pub(super) fn has_body(&self) -> bool {
+        !matches!(self.method, Method::GET | Method::DELETE)
+    }
+
+    fn check_combinations(&self, fields: &mut Fields, delivery: Delivery, metadata: &Metadata) -> Result<()> {
+        if self.batch_size > 1 && !self.has_body() {
+            return Err(
+                fields.invalid("batchSize", format_args!("must be 1, because {} has no body", self.method))
+            );
+        }
+        let headers = self.headers.iter().map(|(name, template)| (format!("headers.{name}"), template));
+        for (key, template) in headers.chain([(URL_KEY.to_owned(), &self.endpoint.target)]) {
+            if self.batch_size > 1 && template.varies_in_pack() {
+                return Err(fields
+                    .invalid(&key, "cannot use ${table} or $[...] if batchSize is above 1")
+                    .hint("remove the placeholder, or set batchSize to 1"));
+            }
+            if delivery.is_per_block && template.has_field() {
+                return Err(fields
+                    .invalid(&key, "cannot use $[field] if granularity is block")
+                    .hint("remove the placeholder, or set granularity to row"));
+            }
+            if let Some(name) = template.unknown_variable(metadata) {
+                fields.warn(&key, format_args!("uses ${{{name}}}, which is missing from metadata"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn headers(fields: &mut Fields) -> Result<Vec<(HeaderName, Template)>> {
+    let texts = fields.remaining_texts()?;
+    let header = |(key, text): (String, String)| {
+        let name =
+            HeaderName::try_from(&key).map_err(|_| fields.invalid(&key, "is not a valid header name"))?;
+        let template = Template::parse(&text).map_err(|problem| fields.invalid(&key, problem))?;
+        let problem = if [CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE].contains(&name) {
+            "cannot be set"
+        } else if name == HOST && template.has_placeholders() {
+            "cannot have placeholders"
+        } else if HeaderValue::try_from(template.sample()).is_err() {
+            "cannot contain control characters"
+        } else {
+            return Ok((name, template));
+        };
+        Err(fields.invalid(&key, problem))
+    };
+    texts.into_iter().map(header).collect()
+}
+
+/// The values of secret headers, whole and without a scheme such as `Bearer`.
+fn header_secrets(headers: &[(HeaderName, Template)]) -> Vec<String> {
+    let secret =
+        headers.iter().filter(|(name, _)| SECRET_HEADERS.iter().any(|word| name.as_str().contains(word)));
+    let values =
+        secret.filter(|(_, template)| !template.has_placeholders()).map(|(_, template)| template.sample());
+    values.flat_map(|value| [value.split_once(' ').unwrap_or_default().1.to_owned(), value]).collect()
+}
+
+/// The value of the Authorization header. Adds its secret parts to `secrets`.
+fn authorization(fields: &Fields, login: &Login, secrets: &mut Vec<String>) -> Result<HeaderValue> {
+    let (scheme, token) = match login {
+        Login::Basic { username, .. } if username.contains(':') => {
+            return Err(fields.invalid("credentials.username", "cannot contain a colon"));
+        }
+        Login::Basic { username, password } => {
+            secrets.push(password.clone());
+            ("Basic", STANDARD.encode(format!("{username}:{password}")))
+        }
+        Login::Bearer { token } => ("Bearer", token.clone()),
+    };
+    let mut value = HeaderValue::try_from(format!("{scheme} {token}"))
+        .map_err(|_| fields.invalid("credentials.token", "cannot contain control characters"))?;
+    value.set_sensitive(true);
+    secrets.push(token);
+    Ok(value)
+}
