@@ -4,6 +4,7 @@
 //! parser writes columns directly (see [`crate::insert`]).
 
 mod cluster;
+mod integration;
 
 use std::fmt;
 
@@ -13,6 +14,9 @@ use model::{
 };
 
 pub use cluster::{ClusterStatement, DnodeName, DropMode};
+pub use integration::{
+    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationStatement, ShowIntegration,
+};
 
 /// `[db.]name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -235,6 +239,8 @@ pub enum Statement {
     },
     /// A statement on dnodes, mnodes or the placement of vgroups.
     Cluster(ClusterStatement),
+    /// A statement that changes or checks an integration.
+    Integration(IntegrationStatement),
     /// RESET QUERY CACHE: succeeds and does nothing.
     ResetQueryCache,
     /// ALTER ALL DNODES 'name' 'value'; the value is empty where none was given.
@@ -273,6 +279,8 @@ pub enum Right {
         /// WRITE
         write: bool,
     },
+    /// CREATE INTEGRATION
+    CreateIntegration,
 }
 
 /// A column or tag in DDL.
@@ -491,6 +499,7 @@ pub enum Show {
     Vgroups {
         database: Option<String>,
     },
+    Integration(ShowIntegration),
     Topics,
     Consumers,
     Subscriptions,

@@ -9,6 +9,7 @@ mod cluster;
 mod database;
 mod expr;
 mod grant;
+mod integration;
 mod options;
 mod parameter;
 mod query;
@@ -158,6 +159,7 @@ pub(crate) enum NameKind {
     Column,
     User,
     Token,
+    Integration,
 }
 
 impl NameKind {
@@ -167,6 +169,7 @@ impl NameKind {
             Self::Table | Self::Topic => 192,
             Self::User => 23,
             Self::Token => 31,
+            Self::Integration => 255,
         }
     }
 }
@@ -186,7 +189,9 @@ pub(crate) fn check_name(name: &str, kind: NameKind) -> Result<()> {
     let what = match kind {
         NameKind::Database => "database",
         NameKind::Table => "table",
-        NameKind::Topic | NameKind::Column | NameKind::User | NameKind::Token => return Ok(()),
+        NameKind::Topic | NameKind::Column | NameKind::User | NameKind::Token | NameKind::Integration => {
+            return Ok(());
+        }
     };
     if name.contains('.') {
         return Err(Error::text(Code::InvalidIdentifier, format!("The {what} name cannot contain '.'")));
@@ -377,7 +382,10 @@ impl<'a> Parser<'a> {
         let name = self.name_of(token);
         if name.is_empty() {
             // Clients know the text that begins with the second of the two backticks.
-            let rest = clip(self.sql.get(token.start + 1..).unwrap_or_default(), NEAR_BYTES_MAX);
+            let rest = match self.redacted_syntax_error(token) {
+                Some(_) => "empty name",
+                None => clip(self.sql.get(token.start + 1..).unwrap_or_default(), NEAR_BYTES_MAX),
+            };
             return Err(Error::with(Code::InvalidIdentifier, rest).at(Place::of(self.sql, token.start)));
         }
         check_name(&name, kind)?;
@@ -424,6 +432,9 @@ impl<'a> Parser<'a> {
         let place = Place::of(self.sql, token.start);
         if at_end {
             return Error::of(Code::IncompleteSql).at(place).hint("the statement ends too early");
+        }
+        if let Some(error) = self.redacted_syntax_error(token) {
+            return error.at(place);
         }
         if token.kind == TokenKind::Illegal {
             let text = clip(self.text_of(token), NEAR_BYTES_MAX);

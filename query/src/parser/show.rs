@@ -81,6 +81,9 @@ impl Parser<'_> {
         if let Some((_, show)) = FIXED.iter().find(|(words, _)| self.take_words(words)) {
             return Ok(show.clone());
         }
+        if let Some(show) = self.show_integration()? {
+            return Ok(Show::Integration(show));
+        }
         self.refuse_unsupported()?;
         if self.take_word("DNODE") {
             let dnode = self.integer()?;
@@ -206,7 +209,7 @@ impl Parser<'_> {
         Ok(table)
     }
 
-    fn like(&mut self) -> Result<Option<String>> {
+    pub(super) fn like(&mut self) -> Result<Option<String>> {
         if self.take_word("LIKE") { self.string().map(Some) } else { Ok(None) }
     }
 }

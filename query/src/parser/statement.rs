@@ -87,6 +87,9 @@ impl Parser<'_> {
         if let Some(statement) = self.cluster_statement()? {
             return Ok(Statement::Cluster(statement));
         }
+        if let Some(statement) = self.integration_statement()? {
+            return Ok(Statement::Integration(statement));
+        }
         match self.text_of(first).to_ascii_uppercase().as_str() {
             "CREATE" => self.create(),
             "DROP" => self.drop_statement(),

@@ -5,6 +5,7 @@ mod ddl;
 mod errors;
 mod expressions;
 mod fuzz;
+mod integration;
 mod oracle;
 mod queries;
 
