@@ -23,6 +23,32 @@ pub struct Limits {
     pub session_idle_timeout: Duration,
     /// Threads that queries may use for disk reads. Each can hold a file descriptor.
     pub blocking_threads: usize,
+    /// Limits and timers of integrations.
+    pub integrations: IntegrationLimits,
+}
+
+/// Limits and timers of integrations.
+#[derive(Clone, Copy, Debug)]
+pub struct IntegrationLimits {
+    /// The most integrations that may exist. Zero is no limit.
+    pub count_max: u32,
+    /// How long a statement waits for an executor to validate a configuration.
+    pub check_timeout: Duration,
+    /// The time between two cleanups.
+    pub cleanup_period: Duration,
+    /// An integration that is disabled for longer loses its backlog. `None` keeps it.
+    pub cleanup_ttl: Option<Duration>,
+}
+
+impl Default for IntegrationLimits {
+    fn default() -> Self {
+        Self {
+            count_max: 0,
+            check_timeout: Duration::from_secs(20),
+            cleanup_period: Duration::from_secs(3 * 3_600),
+            cleanup_ttl: Some(Duration::from_secs(7 * 86_400)),
+        }
+    }
 }
 
 /// The services that an engine calls.

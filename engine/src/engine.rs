@@ -13,6 +13,7 @@ use crate::compactions::Compactions;
 use crate::config::{Components, Limits};
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::runtime::QueryRuntime;
+use crate::integration::EventLog;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::routing::{CatalogCache, ClusterView, MetadataChange, MnodeClient, VnodeRouter};
 use crate::schemaless_state::SchemalessState;
@@ -36,6 +37,7 @@ pub struct Engine {
     pub(crate) compactions: Compactions,
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
+    pub(crate) event_log: EventLog,
     requests: RequestBudget,
     shutdown: watch::Sender<bool>,
 }
@@ -67,6 +69,7 @@ impl Engine {
             compactions: Compactions::default(),
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
+            event_log: EventLog::default(),
             shutdown: watch::Sender::new(false),
         }))
     }

@@ -5,7 +5,7 @@
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `prepared`, `ingest`, `statement`, `write`, `subscription`: the requests.
+//! 1. `prepared`, `ingest`, `statement`, `integration`, `write`, `subscription`: the requests.
 //! 2. `ddl`, `system`: schema changes and system tables.
 //! 3. `resolve`, `privileges`, `topic_status`: name resolution, authorization and other lookups.
 //! 4. `engine` and its parts: authentication, sessions, the query runtime, running compactions and streams.
@@ -24,6 +24,7 @@ mod ddl;
 mod engine;
 mod execution;
 mod ingest;
+mod integration;
 pub mod local;
 mod prepared;
 mod privileges;
@@ -42,13 +43,14 @@ mod write;
 
 pub use auth::Credentials;
 pub use clock::SystemClock;
-pub use config::{Components, Limits};
+pub use config::{Components, IntegrationLimits, Limits};
 pub use engine::Engine;
 pub use execution::outcome::{Outcome, ResultStream};
 pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
 pub use ingest::{IfExists, Ingest, IngestRequest};
+pub use integration::{EventFilter, EventPage};
 pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
 pub use session::{Session, StatementContext};

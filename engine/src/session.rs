@@ -28,7 +28,12 @@ pub struct Session {
 /// The credential that opened a session, with its `credential_version` at that time.
 pub(crate) enum Proof {
     Password(Version),
-    ApiToken { hash: String, version: Version },
+    ApiToken {
+        hash: String,
+        version: Version,
+    },
+    /// An executor, which does not depend on root's password.
+    Executor,
 }
 
 struct State {
@@ -100,6 +105,12 @@ impl Session {
         matches!(self.state.proof, Proof::ApiToken { .. })
     }
 
+    /// Whether an executor opened it.
+    #[must_use]
+    pub fn is_executor(&self) -> bool {
+        matches!(self.state.proof, Proof::Executor)
+    }
+
     /// When the last other clone was dropped, or `None` while there is one.
     pub(crate) fn idle_since_ns(&self) -> Option<i64> {
         (Arc::strong_count(&self.state) == 1).then(|| {
@@ -115,13 +126,15 @@ impl Session {
             return None;
         }
         let metadata = self.state.cache.metadata();
-        let user = metadata.user(&self.user).filter(|user| user.enable)?;
+        let user = metadata.user(&self.user).filter(|user| user.enable);
         match &self.state.proof {
-            Proof::Password(version) => (user.credential_version == *version).then_some(i64::MAX),
+            Proof::Executor => Some(i64::MAX),
+            Proof::Password(version) => (user?.credential_version == *version).then_some(i64::MAX),
             Proof::ApiToken { hash, version } => {
                 let token =
                     metadata.token_by_hash(hash).filter(|token| token.credential_version == *version)?;
-                let is_usable = token.enable && !token.is_expired(self.state.clock.now_ns());
+                let is_usable =
+                    user.is_some() && token.enable && !token.is_expired(self.state.clock.now_ns());
                 is_usable.then_some(token.expire_time_ns.unwrap_or(i64::MAX))
             }
         }

@@ -11,7 +11,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::executor::EXECUTOR_USER;
 use model::{Clock as _, Code, Error, Origin, Result};
+use parking_lot::RwLock;
+use ring::hmac;
 
 use self::failure_log::FailureLog;
 use self::passwords::{Attempt, Passwords};
@@ -52,6 +55,8 @@ pub(crate) struct Authenticator {
     sessions: SessionTable,
     failures: FailureLog,
     connections: Arc<Connections>,
+    /// The executors' password as an HMAC, which can be verified in constant time.
+    executor_password: RwLock<Option<(hmac::Key, hmac::Tag)>>,
 }
 
 impl Authenticator {
@@ -62,6 +67,7 @@ impl Authenticator {
             failures: FailureLog::new(Arc::clone(&clock)),
             clock,
             connections: Arc::default(),
+            executor_password: RwLock::default(),
             passwords: Passwords::new(&secret::random_bytes(), GUESS_INTERVAL),
             sessions: SessionTable::new(idle_timeout, SESSIONS_PER_USER_MAX),
         }
@@ -76,6 +82,7 @@ impl Authenticator {
     ) -> Result<String> {
         let mut session = match user {
             "" => delay_failure(self.api_token(password, peer)).await?,
+            EXECUTOR_USER if self.is_executor_password(password) => self.executor_session(),
             _ => self.password(user, password, peer).await?,
         };
         session.origin = origin;
@@ -106,6 +113,23 @@ impl Authenticator {
     pub fn connections(&self) -> Vec<Arc<Connection>> {
         self.sessions.sweep(self.clock.now_ns());
         self.connections.list()
+    }
+
+    pub fn executor_session(&self) -> Session {
+        // A registry of its own keeps it out of SHOW CONNECTIONS.
+        let registration = Arc::new(Connections::default()).register(mnode::ROOT, None, self.clock.now_ns());
+        Session::new(registration, Proof::Executor, self.cache.clone(), Arc::clone(&self.clock))
+    }
+
+    pub fn accept_executors(&self, password: &str) {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &secret::random_bytes());
+        let tag = hmac::sign(&key, password.as_bytes());
+        *self.executor_password.write() = Some((key, tag));
+    }
+
+    fn is_executor_password(&self, password: &str) -> bool {
+        let known = self.executor_password.read();
+        known.as_ref().is_some_and(|(key, tag)| hmac::verify(key, password.as_bytes(), tag.as_ref()).is_ok())
     }
 
     async fn password(&self, user: &str, password: &str, peer: Option<SocketAddr>) -> Result<Session> {

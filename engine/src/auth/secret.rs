@@ -9,7 +9,7 @@ const RANDOM_BYTES: usize = 32;
 pub(super) const SESSION_TOKEN_CHARS: usize = 2 * RANDOM_BYTES;
 const API_TOKEN_CHARS: usize = 63;
 
-pub(super) fn random_bytes() -> [u8; RANDOM_BYTES] {
+pub(crate) fn random_bytes() -> [u8; RANDOM_BYTES] {
     let mut bytes = [0; RANDOM_BYTES];
     OsRng.unwrap_err().fill(&mut bytes);
     bytes

@@ -76,5 +76,6 @@ fn grant(right: Right) -> Grant {
     match right {
         Right::Subscribe(topic) => Grant::Subscribe(topic),
         Right::Database { name, read, write } => Grant::Database { name, access: Access { read, write } },
+        Right::CreateIntegration => Grant::CreateIntegration,
     }
 }

@@ -8,6 +8,7 @@ mod listing;
 mod maintenance;
 mod select;
 mod show;
+mod show_integration;
 mod show_storage;
 mod topic;
 mod validate;
@@ -78,6 +79,9 @@ impl Engine {
             Statement::Compact(compact) => self.compact(session, cx, &compact),
             Statement::KillCompact(id) => self.kill_compact(session, id),
             Statement::Cluster(statement) => self.change_cluster(session, statement).await,
+            Statement::Integration(statement) => {
+                Box::pin(self.integration_statement(session, statement)).await
+            }
             Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
             // No cache can make a query see stale data, so there is nothing to reset.
             Statement::ResetQueryCache => Ok(Outcome::Done),

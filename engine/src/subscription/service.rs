@@ -49,6 +49,9 @@ impl SubscriptionService for Subscriptions {
     async fn subscribe(&self, request: v1::SubscribeRequest) -> Result<()> {
         // A consumer may still leave after its session has ended, so that its vgroups move at once.
         let user = if request.topics.is_empty() { &*self.session.user } else { self.user()? };
+        if !request.topics.is_empty() {
+            self.engine.require_group_access(&self.session, &request.group)?;
+        }
         membership::subscribe(&self.engine, user, self.peer, request).await.map_err(for_client)
     }
 
@@ -88,11 +91,13 @@ impl SubscriptionService for Subscriptions {
                 "the first request of a consume stream must be `open`",
             ));
         };
+        self.engine.require_group_access(&self.session, &open.group)?;
         self.own_consumer(open.consumer).await?;
         Ok(stream::spawn(Arc::clone(&self.engine), self.session.clone(), open, requests).boxed())
     }
 
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {
+        self.engine.require_group_access(&self.session, &request.group)?;
         self.own_consumer(request.consumer).await?;
         offsets::commit(&self.engine, self.user()?, request).await.map_err(for_client)
     }

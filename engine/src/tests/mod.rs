@@ -1,6 +1,7 @@
 //! The engine without a socket, over vnode clients that behave like remote ones.
 
 mod consumer;
+mod integrations;
 mod recording;
 mod routing;
 mod schemaless;
@@ -19,7 +20,7 @@ use recording::RecordingRouter;
 
 use crate::local::LocalNode;
 use crate::local::data_dir::DataDir;
-use crate::{Components, Engine, Limits, Outcome, Session};
+use crate::{Components, Engine, IntegrationLimits, Limits, Outcome, Session};
 
 const PASSWORD: &str = "Secret_123";
 
@@ -41,6 +42,7 @@ impl Fixture {
             result_idle_timeout: Duration::from_secs(600),
             session_idle_timeout: Duration::from_secs(3_600),
             blocking_threads: 4,
+            integrations: IntegrationLimits::default(),
         };
         let node = LocalNode::open(
             DataDir::open(dir.path()).unwrap(),

@@ -1,0 +1,150 @@
+//! An integration's positions in its vgroups: where it starts, SKIP, and its lag.
+
+use std::sync::Arc;
+
+use mnode::IntegrationChange;
+use model::integration::{Integration, StartOffset};
+use model::{Code, Error, Result, TopicId, Version, VgroupId};
+use tokio::time::timeout;
+
+use crate::engine::Engine;
+use crate::routing::{GroupPosition, GroupProgress};
+use crate::session::Session;
+use crate::system::STATUS_TIMEOUT;
+
+/// One vgroup of one topic.
+struct Partition<'a> {
+    name: &'a str,
+    topic: TopicId,
+    vgroup: VgroupId,
+}
+
+impl Partition<'_> {
+    fn matches(&self, offset: &StartOffset) -> bool {
+        offset.topic == self.name && offset.vgroup == self.vgroup
+    }
+
+    fn at(&self, version: Version) -> StartOffset {
+        StartOffset { topic: self.name.to_owned(), vgroup: self.vgroup, version: version.0 }
+    }
+
+    /// The next version that `integration` delivers.
+    fn position(&self, integration: &Integration, committed: Option<Version>) -> Version {
+        let start = integration.start.iter().find(|offset| self.matches(offset));
+        committed.max(start.map(|offset| Version(offset.version))).unwrap_or_default()
+    }
+}
+
+impl Engine {
+    /// The next version of each vgroup of `topics`.
+    pub(super) async fn latest_offsets(&self, topics: &[String]) -> Result<Vec<StartOffset>> {
+        let partitions = self.partitions(topics)?;
+        let vgroups = partitions.iter().map(|partition| (partition.vgroup, ())).collect();
+        let ends = self.router.scatter(vgroups, |vnode, asked| async move {
+            vnode.log_end().await.map(|end| vec![end; asked.len()])
+        });
+        partitions.iter().zip(ends.await).map(|(partition, end)| Ok(partition.at(end?))).collect()
+    }
+
+    /// Moves the start forward to `version`, or to the end of the WAL. Returns whether anything was skipped.
+    pub(super) async fn skip_backlog(
+        &self,
+        session: &Session,
+        stored: &Integration,
+        vgroup: Option<VgroupId>,
+        version: Option<Version>,
+    ) -> Result<bool> {
+        let mut partitions = self.partitions(&stored.topics)?;
+        partitions.retain(|partition| vgroup.is_none_or(|vgroup| vgroup == partition.vgroup));
+        if let (Some(vgroup), []) = (vgroup, partitions.as_slice()) {
+            return Err(Error::with(
+                Code::VgroupNotExist,
+                format_args!("vgroup={vgroup} integration={}", stored.name),
+            )
+            .hint("SHOW SUBSCRIPTIONS lists the vgroups that it reads"));
+        }
+        let first = partitions.first().map(|partition| partition.vgroup);
+        if version.is_some() && partitions.iter().any(|partition| Some(partition.vgroup) != first) {
+            return Err(Error::with(Code::InvalidParameters, "each vgroup has its own versions")
+                .hint("write SKIP VGROUP n TO VERSION v"));
+        }
+        let group = &stored.id.group();
+        let topics = partitions.iter().map(|partition| (partition.vgroup, partition.topic)).collect();
+        let offsets =
+            self.router.scatter(topics, |vnode, topics| async move { vnode.offsets(group, &topics).await });
+        let mut start = stored.start.clone();
+        for (partition, offsets) in partitions.iter().zip(offsets.await) {
+            let offsets = offsets?;
+            let (target, end) = (version.unwrap_or(offsets.log_end), offsets.log_end);
+            if target > end {
+                let detail = format!(
+                    "version={target} is past the end of the WAL: vgroup={} end={end}",
+                    partition.vgroup
+                );
+                return Err(
+                    Error::with(Code::InvalidParameters, detail).hint("give a lower version, or LATEST")
+                );
+            }
+            if target > partition.position(stored, offsets.committed) {
+                start.retain(|offset| !partition.matches(offset));
+                start.push(partition.at(target));
+            }
+        }
+        if start == stored.start {
+            return Ok(false);
+        }
+        let update = IntegrationChange::Update(Box::new(Integration { start, ..stored.clone() }));
+        self.change_integration(session, stored.id, update, "UPDATED").await.map(|()| true)
+    }
+
+    /// The versions that each integration has yet to read. `None` if a vgroup is offline or the backlog was dropped.
+    pub(crate) async fn integration_lags(&self, integrations: &[Arc<Integration>]) -> Vec<Option<u64>> {
+        let mut lags =
+            Vec::from_iter(integrations.iter().map(|found| (!found.is_backlog_dropped).then_some(0_u64)));
+        let (mut partitions, mut groups) = (Vec::new(), Vec::new());
+        for (index, integration) in integrations.iter().enumerate() {
+            for partition in self.partitions(&integration.topics).unwrap_or_default() {
+                let group =
+                    GroupPosition { topic: partition.topic, group: integration.id.group(), position: None };
+                groups.push((partition.vgroup, group));
+                partitions.push((index, integration, partition));
+            }
+        }
+        let committed = self.group_progress(groups.clone()).await;
+        for (((_, group), (_, integration, partition)), progress) in
+            groups.iter_mut().zip(&partitions).zip(committed)
+        {
+            group.position =
+                Some(partition.position(integration, progress.ok().and_then(|known| known.committed)));
+        }
+        for ((index, ..), progress) in partitions.iter().zip(self.group_progress(groups).await) {
+            if let Some(sum) = lags.get_mut(*index) {
+                *sum = sum
+                    .zip(progress.ok().and_then(|known| known.lag))
+                    .map(|(sum, lag)| sum.saturating_add(lag));
+            }
+        }
+        lags
+    }
+
+    async fn group_progress(&self, groups: Vec<(VgroupId, GroupPosition)>) -> Vec<Result<GroupProgress>> {
+        let progress = self.router.scatter(groups, |vnode, groups| async move {
+            timeout(STATUS_TIMEOUT, vnode.progress(groups)).await.map_err(|_| Error::of(Code::NotLeader))?
+        });
+        progress.await
+    }
+
+    fn partitions<'a>(&self, topics: &'a [String]) -> Result<Vec<Partition<'a>>> {
+        let catalog = self.cache.catalog();
+        let mut partitions = Vec::new();
+        for name in topics {
+            let topic = catalog.topic(name)?.id;
+            partitions.extend(catalog.topic_vgroups(topic).into_iter().map(|vgroup| Partition {
+                name,
+                topic,
+                vgroup,
+            }));
+        }
+        Ok(partitions)
+    }
+}

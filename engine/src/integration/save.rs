@@ -1,0 +1,193 @@
+//! Creates, changes and drops integrations. Validation comes first, so a refused change leaves no trace.
+
+use mnode::IntegrationChange;
+use model::executor::Check;
+use model::integration::{Integration, IntegrationId, SecretJson, SinkType};
+use model::{Clock as _, Code, Error, Result};
+
+use super::definition::{Definition, configuration_of};
+use super::secrets;
+use crate::auth::secret::random_bytes;
+use crate::engine::Engine;
+use crate::routing::MetadataChange;
+use crate::session::Session;
+
+impl Engine {
+    /// Makes the integration's executor start it again.
+    ///
+    /// # Errors
+    /// If it is missing, disabled or another user's.
+    pub async fn restart_integration(&self, session: &Session, id: IntegrationId) -> Result<()> {
+        session.check_open()?;
+        let stored = self.own_integration_by_id(session, id)?;
+        if stored.disabled_ms.is_some() {
+            return Err(Error::with(Code::IntegrationDisabled, &stored.name));
+        }
+        let unchanged = IntegrationChange::Update(Box::new(Integration::clone(&stored)));
+        self.change_integration(session, id, unchanged, "REINIT").await
+    }
+
+    /// Drops an integration and its offsets. Its events stay until they expire.
+    ///
+    /// # Errors
+    /// If it is missing or another user's.
+    pub async fn drop_integration(&self, session: &Session, id: IntegrationId) -> Result<()> {
+        session.check_open()?;
+        self.own_integration_by_id(session, id)?;
+        self.change_integration(session, id, IntegrationChange::Drop { id }, "DELETED").await
+    }
+
+    /// Returns the new id and the executor's warnings.
+    pub(super) async fn create_integration(
+        &self,
+        session: &Session,
+        mut definition: Definition,
+        if_not_exists: bool,
+        connect: bool,
+    ) -> Result<(IntegrationId, Vec<String>)> {
+        let configuration = self.admit_integration(session, None, &mut definition)?;
+        let limit = self.limits.integrations.count_max;
+        if limit > 0
+            && u32::try_from(self.cache.metadata().integrations().count()).unwrap_or(u32::MAX) >= limit
+        {
+            return Err(Error::with(Code::IntegrationLimit, format_args!("limit={limit}")));
+        }
+        let id = random_id();
+        let warnings = self.ask_executor(id, definition.sink, &configuration, connect).await?;
+        let skipped = if definition.starts_at_latest()? { definition.topics.as_slice() } else { &[] };
+        let integration = Box::new(Integration {
+            id,
+            start: self.latest_offsets(skipped).await?,
+            name: definition.name,
+            sink: definition.sink,
+            owner: session.user.to_string(),
+            created_ms: self.now_ms(),
+            disabled_ms: (!definition.is_enabled).then(|| self.now_ms()),
+            revision: 0,
+            topics: definition.topics,
+            is_backlog_dropped: false,
+            configuration,
+            additional_info: definition.additional_info,
+        });
+        let create = IntegrationChange::Create { integration, if_not_exists, limit };
+        self.change_integration(session, id, create, "CREATED").await?;
+        Ok((id, warnings))
+    }
+
+    /// Returns the executor's warnings. An unchanged configuration needs no executor, so that an integration can be
+    /// disabled while none is running.
+    pub(super) async fn update_integration(
+        &self,
+        session: &Session,
+        stored: &Integration,
+        mut definition: Definition,
+        connect: bool,
+    ) -> Result<Vec<String>> {
+        let configuration = self.admit_integration(session, Some(stored), &mut definition)?;
+        let mut warnings = Vec::new();
+        if connect || configuration != stored.configuration {
+            warnings = self.ask_executor(stored.id, stored.sink, &configuration, connect).await?;
+        }
+        let resumes_at_latest = stored.is_backlog_dropped && definition.is_enabled;
+        let starts_at_latest = definition.starts_at_latest()?;
+        let mut skipped = definition.topics.clone();
+        skipped.retain(|topic| resumes_at_latest || (starts_at_latest && !stored.topics.contains(topic)));
+        let mut start = stored.start.clone();
+        start.retain(|offset| definition.topics.contains(&offset.topic) && !skipped.contains(&offset.topic));
+        start.extend(self.latest_offsets(&skipped).await?);
+        let updated = Integration {
+            name: definition.name,
+            disabled_ms: (!definition.is_enabled)
+                .then(|| stored.disabled_ms.unwrap_or_else(|| self.now_ms())),
+            topics: definition.topics,
+            start,
+            is_backlog_dropped: stored.is_backlog_dropped && !resumes_at_latest,
+            configuration,
+            additional_info: definition.additional_info,
+            ..stored.clone()
+        };
+        self.change_integration(session, stored.id, IntegrationChange::Update(Box::new(updated)), "UPDATED")
+            .await?;
+        Ok(warnings)
+    }
+
+    /// Has an executor connect to the sink, and returns its warnings.
+    pub(super) async fn check_connection(
+        &self,
+        session: &Session,
+        stored: Option<&Integration>,
+        definition: &mut Definition,
+    ) -> Result<Vec<String>> {
+        let configuration = self.admit_integration(session, stored, definition)?;
+        let id = stored.map_or_else(random_id, |stored| stored.id);
+        self.ask_executor(id, definition.sink, &configuration, true).await
+    }
+
+    /// Applies a change and records it as the lifecycle event `event`.
+    pub(super) async fn change_integration(
+        &self,
+        session: &Session,
+        id: IntegrationId,
+        change: IntegrationChange,
+        event: &str,
+    ) -> Result<()> {
+        // Taken first, so that the event precedes those with which the executor reacts.
+        let time_ns = self.next_event_time_ns();
+        let may_do_nothing = matches!(change, IntegrationChange::Create { if_not_exists: true, .. });
+        self.change_metadata(session, MetadataChange::Integration(change)).await?;
+        if !may_do_nothing || self.own_integration_by_id(session, id).is_ok() {
+            self.record_lifecycle(id, event, time_ns).await;
+        }
+        Ok(())
+    }
+
+    /// The checks that precede the executor's. Restores masked secrets, and returns the configuration to store.
+    fn admit_integration(
+        &self,
+        session: &Session,
+        stored: Option<&Integration>,
+        definition: &mut Definition,
+    ) -> Result<SecretJson> {
+        if stored.is_none() {
+            self.require_create_integration(session)?;
+        }
+        let old = stored.map(configuration_of).transpose()?.unwrap_or_default();
+        secrets::unmask(&mut definition.configuration, &old)?;
+        let configuration = definition.validate()?;
+        let metadata = self.cache.metadata();
+        let privileges = metadata.privileges(&session.user);
+        for name in
+            definition.topics.iter().filter(|name| stored.is_none_or(|stored| !stored.topics.contains(name)))
+        {
+            if !privileges.may_subscribe(privileges.topic(name)?) {
+                return Err(Error::with(Code::NoPrivilege, format_args!("topic={name}"))
+                    .hint("ask the topic's owner or root to grant SUBSCRIBE"));
+            }
+        }
+        Ok(configuration)
+    }
+
+    async fn ask_executor(
+        &self,
+        id: IntegrationId,
+        sink: SinkType,
+        configuration: &SecretJson,
+        connect: bool,
+    ) -> Result<Vec<String>> {
+        let timeout_ms =
+            u32::try_from(self.limits.integrations.check_timeout.as_millis()).unwrap_or(u32::MAX);
+        let check = Check { sink, configuration: configuration.clone(), connect, timeout_ms };
+        tokio::select! {
+            warnings = self.mnode.check_integration(id, check) => warnings,
+            () = self.shutting_down() => Err(Error::of(Code::ShuttingDown)),
+        }
+    }
+
+    pub(super) fn now_ms(&self) -> i64 {
+        self.clock.now_ns().div_euclid(1_000_000)
+    }
+}
+
+fn random_id() -> IntegrationId {
+    IntegrationId::from_random(random_bytes().first_chunk().copied().unwrap_or_default())
+}

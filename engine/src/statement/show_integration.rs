@@ -1,0 +1,78 @@
+//! SHOW for integrations, their events and their executors.
+
+use model::Result;
+use model::integration::Integration;
+use query::ast::{Limit, Query, ShowIntegration};
+use serde_json::Value;
+
+use super::describe::{backticked, quoted};
+use super::listing::Listing;
+use crate::engine::Engine;
+use crate::execution::outcome::Outcome;
+use crate::integration::{Condition, EventFilter, dead_letters_query, events_query, to_entity, to_settings};
+use crate::session::{Session, StatementContext};
+use crate::system::{EXECUTORS, INTEGRATIONS};
+
+impl Engine {
+    pub(super) async fn show_integration(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        show: ShowIntegration,
+    ) -> Result<Outcome> {
+        let (query, count) = match show {
+            ShowIntegration::List { like } => {
+                let (listing, rows) = (Listing::of(INTEGRATIONS), self.integration_rows(session).await?);
+                return self
+                    .list_from(session, cx, listing.like("name", like), rows)
+                    .await
+                    .map(Outcome::Rows);
+            }
+            ShowIntegration::Executors => {
+                let (listing, rows) = (Listing::of(EXECUTORS), self.executor_rows(session).await?);
+                return self
+                    .list_from(session, cx, listing.order_by(&["service_id"]), rows)
+                    .await
+                    .map(Outcome::Rows);
+            }
+            ShowIntegration::Create(name) => {
+                let sql = create_sql(&*self.own_integration(session, &name)?)?;
+                return Outcome::text([("name", vec![name]), ("create_sql", vec![sql])]);
+            }
+            ShowIntegration::Json(name) => {
+                let integration = self.own_integration(session, &name)?;
+                let executors = self.mnode.executors().await?;
+                let entity = to_entity(&integration, &Condition::of(&integration, Some(&executors)))?;
+                return Outcome::text([("json", vec![Value::from(entity).to_string()])]);
+            }
+            ShowIntegration::Events { name, kind, limit } => {
+                let filter = EventFilter { kind, ..EventFilter::default() };
+                (events_query(self.own_integration(session, &name)?.id, &filter)?, limit)
+            }
+            ShowIntegration::DeadLetters { name, limit } => {
+                (dead_letters_query(self.own_integration(session, &name)?.id)?, limit)
+            }
+        };
+        self.ensure_event_tables().await?;
+        let limit = count.map(|count| Limit { count: Some(count), offset: 0 });
+        // The owner needs no privilege on the database that holds the events.
+        self.select(&self.executor_session(), cx, Query { limit, ..query }).await
+    }
+}
+
+fn create_sql(integration: &Integration) -> Result<String> {
+    let topics = Vec::from_iter(integration.topics.iter().map(|topic| backticked(topic))).join(", ");
+    let (name, sink) = (backticked(&integration.name), integration.sink);
+    let disabled = if integration.disabled_ms.is_some() { " DISABLED" } else { "" };
+    let setting = |(key, value): (String, Value)| {
+        let literal = match value {
+            Value::String(text) => quoted(&text),
+            Value::Bool(_) | Value::Number(_) => value.to_string(),
+            other => quoted(&other.to_string()),
+        };
+        format!("{} = {literal}", quoted(&key))
+    };
+    let settings = Vec::from_iter(to_settings(integration)?.into_iter().map(setting)).join(", ");
+    let with = if settings.is_empty() { settings } else { format!(" WITH ({settings})") };
+    Ok(format!("CREATE INTEGRATION {name} TYPE {sink} FROM TOPIC {topics}{disabled}{with}"))
+}
