@@ -28,6 +28,7 @@ mod connection;
 mod consumer;
 mod decode;
 mod endpoint;
+mod executor;
 mod failure;
 mod node;
 mod nodes;

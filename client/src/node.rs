@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
+use proto::executor::executor_client::ExecutorClient;
 use proto::v1;
 use proto::v1::session_client::SessionClient;
 use proto::v1::sql_client::SqlClient;
@@ -206,6 +207,10 @@ impl Session {
         WriterClient::new(self.lease.channel())
             .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn executor(&self) -> ExecutorClient<Channel> {
+        ExecutorClient::new(self.lease.channel()).max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn subscription(&self) -> SubscriptionClient<Channel> {

@@ -1,0 +1,29 @@
+//! The calls of an executor that runs in its own process. Not part of the SDK's stable interface.
+
+use model::Result;
+use proto::executor::Body;
+
+use crate::connection::Connection;
+use crate::failure::Repeat;
+
+impl Connection {
+    /// Sends an encoded report and returns the encoded orders. It is not retried, because the report would be stale.
+    #[doc(hidden)]
+    pub async fn executor_sync(&self, report: Body) -> Result<Body> {
+        let call = |session: crate::node::Session| {
+            let request = session.request(report.clone());
+            async move { Ok(session.executor().sync(request).await?.into_inner()) }
+        };
+        self.once(Repeat::Always, &call).await.map_err(|failure| failure.into_error(Repeat::Always))
+    }
+
+    /// Records encoded events.
+    #[doc(hidden)]
+    pub async fn record_events(&self, events: Body) -> Result<()> {
+        self.call(Repeat::IfNotExecuted, |session| {
+            let request = session.request(events.clone());
+            async move { session.executor().record(request).await.map(drop) }
+        })
+        .await
+    }
+}
