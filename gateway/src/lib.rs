@@ -15,6 +15,7 @@ mod flight;
 mod http;
 mod influxdb;
 mod ingest;
+mod integrations;
 mod monitoring;
 mod opentsdb;
 mod prometheus;
@@ -25,5 +26,5 @@ mod ws;
 
 pub use flight::FlightSqlServer;
 pub use monitoring::install_metrics;
-pub use routes::serve;
+pub use routes::{serve, serve_metrics};
 pub use state::Settings;

@@ -49,7 +49,7 @@ const HISTOGRAMS: &[&str] = &[
 /// The `metrics` facade has one recorder for each process.
 static RECORDER: OnceLock<PrometheusHandle> = OnceLock::new();
 
-/// Starts recording the process's metrics. Call it only if [`crate::serve`] will run, which bounds their memory.
+/// Starts recording the process's metrics. Call it only if a listener will run, which bounds their memory.
 ///
 /// # Errors
 /// If another recorder is installed.
@@ -92,12 +92,15 @@ async fn scrape(
     headers: HeaderMap,
 ) -> Response {
     match statistics(&gateway, peer, &headers).await {
-        Ok(statistics) => {
-            let text = RECORDER.get().map(PrometheusHandle::render).unwrap_or_default() + &render(statistics);
-            ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
-        }
+        Ok(statistics) => exposition(&render(statistics)),
         Err(error) => refusal(status_of(&error), &error),
     }
+}
+
+/// The process's metrics, followed by `gauges`.
+pub(crate) fn exposition(gauges: &str) -> Response {
+    let text = RECORDER.get().map(PrometheusHandle::render).unwrap_or_default() + gauges;
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
 async fn statistics(gateway: &Gateway, Peer(peer): Peer, headers: &HeaderMap) -> Result<Statistics> {

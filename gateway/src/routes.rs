@@ -6,6 +6,7 @@ use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Response;
+use axum::routing::get;
 use engine::Engine;
 use futures::Stream;
 use model::{Code, Error};
@@ -26,17 +27,37 @@ pub async fn serve(
     let router = Router::new()
         .merge(monitoring::routes())
         .merge(crate::influxdb::routes())
+        .merge(crate::integrations::routes())
         .merge(crate::opentsdb::routes())
         .merge(crate::prometheus::routes())
         .merge(crate::rest::routes())
         .merge(crate::ws::routes())
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
-        .layer(from_fn_with_state(gateway.clone(), http::origin::guard))
+        .layer(from_fn_with_state(Arc::clone(&gateway.settings), http::origin::guard))
         .layer(from_fn(monitoring::record_request))
         .with_state(gateway.clone());
     tokio::select! {
-        () = http::server::serve(gateway, router, tls, connections) => {}
+        () = http::server::serve(&gateway.settings, Some(gateway.engine), router, tls, connections) => {}
+        () = monitoring::upkeep() => {}
+    }
+}
+
+/// Serves only `/metrics` and `/ping`, without credentials, for a process that has no engine. It does not end by itself.
+pub async fn serve_metrics(
+    settings: Settings,
+    tls: Option<TlsAcceptor>,
+    connections: impl Stream<Item = TcpStream>,
+) {
+    let settings = Arc::new(settings);
+    let router = Router::new()
+        .route("/metrics", get(async || monitoring::exposition("")))
+        .route("/ping", get(StatusCode::NO_CONTENT))
+        .fallback(no_route)
+        .method_not_allowed_fallback(wrong_method)
+        .layer(from_fn_with_state(Arc::clone(&settings), http::origin::guard));
+    tokio::select! {
+        () = http::server::serve(&settings, None, router, tls, connections) => {}
         () = monitoring::upkeep() => {}
     }
 }

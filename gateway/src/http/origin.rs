@@ -4,6 +4,7 @@
 //! simple POSTs to any origin.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -12,18 +13,20 @@ use axum::response::{IntoResponse as _, Response};
 use model::{Code, Error, Result};
 
 use super::response::refusal;
-use crate::state::{Gateway, Settings};
+use crate::state::Settings;
 
 /// Refuses requests of foreign pages, and adds CORS headers for the allowed ones.
-pub(crate) async fn guard(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
-    let origin = match check(&gateway.settings, request.headers()) {
+pub(crate) async fn guard(State(settings): State<Arc<Settings>>, request: Request, next: Next) -> Response {
+    let origin = match check(&settings, request.headers()) {
         Ok(None) => return next.run(request).await,
         Ok(Some(origin)) => origin.clone(),
         Err(error) => return refusal(StatusCode::FORBIDDEN, &error),
     };
     let mut response = if request.method() == Method::OPTIONS {
-        let allowed =
-            [(header::ACCESS_CONTROL_ALLOW_HEADERS, "authorization, content-type, content-encoding")];
+        let allowed = [
+            (header::ACCESS_CONTROL_ALLOW_HEADERS, "authorization, content-type, content-encoding"),
+            (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, DELETE"),
+        ];
         (StatusCode::NO_CONTENT, allowed).into_response()
     } else {
         next.run(request).await

@@ -9,6 +9,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::http::header::CONNECTION;
 use axum::http::{Request, StatusCode};
+use engine::Engine;
 use futures::{Stream, StreamExt as _};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -25,7 +26,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::response::refusal;
 use super::socket::Socket;
-use crate::state::Gateway;
+use crate::state::Settings;
 
 /// The request line and headers.
 const HEAD_BYTES_MAX: usize = 64 << 10;
@@ -39,13 +40,15 @@ const TLS_HANDSHAKE: u8 = 0x16;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Peer(pub SocketAddr);
 
+/// Ends after the shutdown of `engine`, if there is one.
 pub(crate) async fn serve(
-    gateway: Gateway,
+    settings: &Settings,
+    engine: Option<Arc<Engine>>,
     router: Router,
     tls: Option<TlsAcceptor>,
     connections: impl Stream<Item = TcpStream>,
 ) {
-    let connections_max = gateway.settings.connections_max;
+    let connections_max = settings.connections_max;
     let slots = Arc::new(Semaphore::new(connections_max.min(Semaphore::MAX_PERMITS)));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
     let full = Error::text(
@@ -55,18 +58,18 @@ pub(crate) async fn serve(
     .hint("close unused connections, or raise http_connections_max and the limit on open files");
     let full = refusing(StatusCode::SERVICE_UNAVAILABLE, full);
     let mut tasks = JoinSet::new();
-    let mut connections = Box::pin(connections.take_until(gateway.engine.shutting_down()));
+    let mut connections = Box::pin(connections.take_until(shutting_down(engine.as_deref())));
     while let Some(stream) = connections.next().await {
         while tasks.try_join_next().is_some() {}
         let Ok(peer) = stream.peer_addr() else { continue };
         let (slot, router, timeout) = if let Ok(slot) = Arc::clone(&slots).try_acquire_owned() {
-            (slot, router.clone(), gateway.settings.timeout)
+            (slot, router.clone(), settings.timeout)
         } else {
             metrics::counter!("tidemark_http_refused_connections_total").increment(1);
             let Ok(slot) = Arc::clone(&refusals).try_acquire_owned() else { continue };
             (slot, full.clone(), REFUSAL_TIMEOUT)
         };
-        let connection = Connection { gateway: gateway.clone(), router, peer: Peer(peer), timeout };
+        let connection = Connection { engine: engine.clone(), router, peer: Peer(peer), timeout };
         let tls = tls.clone();
         tasks.spawn(async move {
             if let Err(error) = connection.serve(Socket::new(stream, timeout, slot), tls).await {
@@ -80,13 +83,20 @@ pub(crate) async fn serve(
     let _ = slots.acquire_many(connections_max.try_into().unwrap_or(u32::MAX)).await;
 }
 
+async fn shutting_down(engine: Option<&Engine>) {
+    match engine {
+        Some(engine) => engine.shutting_down().await,
+        None => std::future::pending().await,
+    }
+}
+
 /// Answers the first request with `error` and closes the connection.
 fn refusing(status: StatusCode, error: Error) -> Router {
     Router::new().fallback(move || async move { ([(CONNECTION, "close")], refusal(status, &error)) })
 }
 
 struct Connection {
-    gateway: Gateway,
+    engine: Option<Arc<Engine>>,
     router: Router,
     peer: Peer,
     timeout: Duration,
@@ -118,7 +128,7 @@ impl Connection {
         let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), service).with_upgrades());
         tokio::select! {
             result = connection.as_mut() => return result.map_err(io::Error::other),
-            () = self.gateway.engine.shutting_down() => connection.as_mut().graceful_shutdown(),
+            () = shutting_down(self.engine.as_deref()) => connection.as_mut().graceful_shutdown(),
         }
         connection.await.map_err(io::Error::other)
     }
