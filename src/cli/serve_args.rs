@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::connect::ConnectArgs;
+use crate::server::config::Role;
 
 /// `tidemark serve`. Flags override `TIDEMARK_*` variables, which override the configuration file.
 #[derive(Debug, Default, Args)]
@@ -87,21 +88,14 @@ pub struct ServeArgs {
     /// Print the effective settings with their sources and exit
     #[arg(long)]
     pub print_config: bool,
-    /// Roles of this node; only `all` is supported
+    /// Roles of this process, separated by commas [default: all]
     #[arg(long, value_name = "ROLES", value_enum, value_delimiter = ',')]
-    pub roles: Vec<Role>,
+    pub roles: Option<Vec<Role>>,
 }
 
 fn parse_bytes(text: &str) -> Result<usize, String> {
     text.parse()
         .map_err(|_| format!("`{text}` is not a number of bytes: use an integer such as {}", 8_u64 << 30))
-}
-
-/// The role of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Role {
-    /// Store metadata and data, and serve clients
-    All,
 }
 
 /// `tidemark demo`.

@@ -46,8 +46,7 @@ pub(super) fn options(config: &Config, secret: ClusterSecret, grpc: SocketAddr) 
         }
         None => grpc.to_string(),
     };
-    let ca = config.tls_cert.value.as_ref().map(|cert| config.tls_peer_ca.value.as_ref().unwrap_or(cert));
-    let ca = ca.map(|file| file.display().to_string());
+    let ca = config.tls_cert.value.as_ref().and(peer_ca(config));
     let dialer: Dialer = Arc::new(move |address| {
         let host = ca.as_ref().map_or_else(|| address.to_owned(), |ca| format!("https://{address}?ca={ca}"));
         client::endpoint_for(&ConnectOptions { host, ..ConnectOptions::default() })
@@ -55,6 +54,16 @@ pub(super) fn options(config: &Config, secret: ClusterSecret, grpc: SocketAddr) 
     // Reports an unusable CA file now, not at the first call.
     dialer(&endpoint).map_err(|error| error.hint("check advertise and tls_peer_ca"))?;
     Ok(ClusterOptions { secret, endpoint, join: config.join.value.clone(), dialer })
+}
+
+/// The file with the issuer of the other nodes' certificates.
+pub(super) fn peer_ca(config: &Config) -> Option<String> {
+    config
+        .tls_peer_ca
+        .value
+        .as_ref()
+        .or(config.tls_cert.value.as_ref())
+        .map(|file| file.display().to_string())
 }
 
 #[cfg(test)]

@@ -41,8 +41,7 @@ pub(super) struct Listeners {
 impl Listeners {
     /// A default HTTP address that is taken is not an error, so that servers need to differ only in `grpc`.
     pub async fn bind(config: &Config) -> Result<Self> {
-        let files = config.tls_cert.value.as_ref().zip(config.tls_key.value.as_ref());
-        let tls = files.map(|(cert, key)| Tls::load(cert, key)).transpose()?;
+        let tls = load_tls(config)?;
         let grpc = Listener::bind("grpc", config.grpc.value).await?;
         let mut http = None;
         if let Some(address) = config.http.value {
@@ -58,15 +57,7 @@ impl Listeners {
             // Before the data directory opens, because its components look up their gauges once.
             gateway::install_metrics()?;
         }
-        let settings = gateway::Settings {
-            body_bytes_max: config.http_body_bytes_max.value,
-            connections_max: config.http_connections_max.value.min(descriptors::connections()),
-            timeout: Duration::from_millis(config.http_timeout_ms.value),
-            allowed_origins: config.http_allowed_origins.value.clone(),
-            is_loopback: config.http.value.is_some_and(is_loopback),
-            public_metrics: config.public_metrics.value,
-        };
-        Ok(Self { grpc, http, tls, settings })
+        Ok(Self { grpc, http, tls, settings: http_settings(config) })
     }
 
     /// Listens briefly for a cluster that expects one of its nodes here, and returns the address of the peer that called.
@@ -86,6 +77,60 @@ impl Listeners {
             Ok(())
         };
         tokio::try_join!(grpc, http).map(drop)
+    }
+}
+
+/// The HTTP port of a process that only runs an executor.
+pub(super) struct MetricsListener {
+    listener: Listener,
+    tls: Option<Tls>,
+    settings: gateway::Settings,
+}
+
+impl MetricsListener {
+    /// `None` unless an address was chosen, so that the default one stays free for a dnode on the same machine.
+    pub async fn bind(config: &Config) -> Result<Option<Self>> {
+        let Some(address) = config.http.value.filter(|_| !config.is_http_default()) else { return Ok(None) };
+        if !is_loopback(address) && !config.public_metrics.value {
+            return Err(Error::with(
+                Code::InvalidConfig,
+                format!("an executor cannot check credentials on http={address}"),
+            )
+            .hint("use a loopback address, or add --public-metrics"));
+        }
+        let (tls, listener) = (load_tls(config)?, Listener::bind("http", address).await?);
+        gateway::install_metrics()?;
+        Ok(Some(Self { listener, tls, settings: http_settings(config) }))
+    }
+
+    pub const fn address(&self) -> SocketAddr {
+        self.listener.address
+    }
+
+    /// Serves until the future is dropped.
+    pub async fn serve(self) {
+        gateway::serve_metrics(
+            self.settings,
+            self.tls.map(|tls| tls.http),
+            accept::incoming(self.listener.socket),
+        )
+        .await;
+    }
+}
+
+fn load_tls(config: &Config) -> Result<Option<Tls>> {
+    let files = config.tls_cert.value.as_ref().zip(config.tls_key.value.as_ref());
+    files.map(|(cert, key)| Tls::load(cert, key)).transpose()
+}
+
+fn http_settings(config: &Config) -> gateway::Settings {
+    gateway::Settings {
+        body_bytes_max: config.http_body_bytes_max.value,
+        connections_max: config.http_connections_max.value.min(descriptors::connections()),
+        timeout: Duration::from_millis(config.http_timeout_ms.value),
+        allowed_origins: config.http_allowed_origins.value.clone(),
+        is_loopback: config.http.value.is_some_and(is_loopback),
+        public_metrics: config.public_metrics.value,
     }
 }
 

@@ -4,6 +4,7 @@ mod accept;
 mod cluster;
 pub mod config;
 pub(crate) mod descriptors;
+mod executor;
 pub mod held_clock;
 mod listeners;
 mod machine;
@@ -16,6 +17,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::executor::Executor;
 use engine::cluster::{ClusterNode, ClusterSecret};
 use engine::local::LocalNode;
 use engine::local::data_dir::DataDir;
@@ -25,7 +27,7 @@ use model::{Code, Error, Result};
 use tokio::task::JoinHandle;
 use wal::disk::DescriptorCache;
 
-use self::config::Config;
+use self::config::{Config, Roles};
 use self::listeners::{Listeners, is_loopback};
 use self::node::Node;
 
@@ -42,6 +44,8 @@ pub struct Server {
     grpc: SocketAddr,
     http: Option<SocketAddr>,
     serving: JoinHandle<Result<()>>,
+    cleanup: JoinHandle<()>,
+    executor: Option<Executor>,
 }
 
 impl Server {
@@ -59,6 +63,7 @@ impl Server {
         // Bound first, so that a busy port leaves no data directory behind.
         let listeners = Listeners::bind(config).await?;
         let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
+        let executor_password = secret.as_ref().map(ClusterSecret::executor_password);
         let mut cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
         if let Some(options) = &mut cluster
             && !options.has_node_to_join()
@@ -96,12 +101,24 @@ impl Server {
             return Err(Error::with(Code::InsecureListen, address));
         }
         let engine = Engine::new(node.components(grpc), limits)?;
+        if let Some(password) = executor_password {
+            engine.accept_executors(&password);
+        }
         let peers = node.cluster().map(ClusterNode::peer_service);
         let serving = tokio::spawn(listeners.serve(Arc::clone(&engine), peers));
         if let Some(cluster) = node.cluster() {
             cluster.settle().await;
         }
-        Ok(Self { node, engine, grpc, http, serving })
+        let cleaner = Arc::clone(&engine);
+        let cleanup = tokio::spawn(async move { cleaner.clean_up_integrations().await });
+        let mut server = Self { node, engine, grpc, http, serving, cleanup, executor: None };
+        if config.roles.value == Roles::All {
+            match executor::start(&server.engine, &config.executor.settings) {
+                Ok(executor) => server.executor = Some(executor),
+                Err(error) => return server.stop().await.and(Err(error)),
+            }
+        }
+        Ok(server)
     }
 
     /// The engine behind the listeners.
@@ -130,12 +147,17 @@ impl Server {
         self.http
     }
 
-    /// Transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then flushes and closes
-    /// the data.
+    /// Stops the executor, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then
+    /// flushes and closes the data.
     ///
     /// # Errors
     /// The first failure. Everything else is still closed.
     pub async fn stop(mut self) -> Result<()> {
+        // First, because it still commits offsets and records events.
+        if let Some(executor) = self.executor.take() {
+            executor.stop().await;
+        }
+        self.cleanup.abort();
         if let Some(cluster) = self.node.cluster() {
             cluster.hand_over().await;
         }

@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use super::Server;
-use super::config::{Config, Layer, Origin};
+use super::config::{Config, Layer, Origin, Roles};
 use super::held_clock::HeldClock;
 use crate::cli::ServeArgs;
 
@@ -34,6 +34,10 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     }
     log_to_stderr(filter)?;
     ignore_file_size_signal();
+    let secret = super::cluster::secret(&config, std::env::var_os(super::cluster::SECRET_VARIABLE))?;
+    if config.roles.value == Roles::Executor {
+        return super::executor::standalone::run(&config, secret).await;
+    }
     let mut terminate = signal(SignalKind::terminate()).map_err(Error::internal)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Error::internal)?;
     let query_memory_bytes = config.query_memory_bytes.value;
@@ -43,11 +47,11 @@ pub async fn run(args: ServeArgs) -> Result<()> {
         result_idle_timeout: Duration::from_millis(config.result_idle_timeout_ms.value),
         session_idle_timeout: Duration::from_millis(config.session_idle_timeout_ms.value),
         blocking_threads: super::descriptors::blocking_threads(),
+        integrations: super::executor::limits(&config.executor.settings),
     };
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
     engine::local::permissions::restrict_new_files();
-    let secret = super::cluster::secret(&config, std::env::var_os(super::cluster::SECRET_VARIABLE))?;
     let mut server = tokio::select! {
         server = Server::start(&config, secret.clone(), &limits, clock) => server?,
         // Joining can take half a minute, and may be interrupted at any point.
@@ -114,6 +118,8 @@ fn load(args: &ServeArgs) -> Result<Config> {
         join: args.join.clone(),
         advertise: args.advertise.clone(),
         cluster_secret_file: args.cluster_secret_file.clone(),
+        roles: args.roles.clone(),
+        executor: toml::Table::new(),
     };
     layers.push((Origin::Flag, flags));
     Config::merge(layers)

@@ -180,6 +180,9 @@ fn an_unknown_role_is_wrong_use() {
     let output =
         tidemark().args(["serve", "--roles", "foo", "--data-dir"]).arg(&data_dir).output().expect("it runs");
     assert_eq!(output.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("[possible values: all]"));
+    assert!(
+        String::from_utf8_lossy(&output.stderr)
+            .contains("[possible values: all, mnode, vnode, gateway, executor]")
+    );
     assert!(!data_dir.exists());
 }

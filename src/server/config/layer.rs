@@ -6,6 +6,7 @@ use std::str::FromStr;
 use model::{Code, Error, Place, Result};
 use serde::Deserialize;
 
+use super::Role;
 use crate::text_reader::TextReader;
 
 /// Longest configuration file.
@@ -37,6 +38,16 @@ pub struct Layer {
     pub join: Option<Vec<String>>,
     pub advertise: Option<String>,
     pub cluster_secret_file: Option<PathBuf>,
+    pub roles: Option<Vec<Role>>,
+    #[serde(default)]
+    pub executor: toml::Table,
+}
+
+/// Parsed only for its errors, which name the line of a bad key in the `[executor]` table.
+#[derive(Deserialize)]
+struct TypedExecutor {
+    #[serde(rename = "executor")]
+    _settings: Option<executor::Settings>,
 }
 
 impl Layer {
@@ -46,7 +57,7 @@ impl Layer {
     /// [`Code::InvalidConfig`] naming file, line and cause; [`Code::Io`].
     pub fn from_file(path: &Path) -> Result<Self> {
         let text = read_file(path)?;
-        toml::from_str(&text).map_err(|e| {
+        toml::from_str::<TypedExecutor>(&text).and_then(|_| toml::from_str(&text)).map_err(|e| {
             let Place { line, column } = Place::of(&text, e.span().map_or(0, |span| span.start));
             let detail = format!("path={} line={line} column={column} cause={}", path.display(), e.message());
             let written = text.lines().nth((line as usize).saturating_sub(1)).unwrap_or_default();
@@ -98,6 +109,10 @@ impl Layer {
             join: lookup("TIDEMARK_JOIN").map(|list| list.split_terminator(',').map(str::to_owned).collect()),
             advertise: lookup("TIDEMARK_ADVERTISE"),
             cluster_secret_file: lookup("TIDEMARK_CLUSTER_SECRET_FILE").map(PathBuf::from),
+            roles: lookup("TIDEMARK_ROLES")
+                .map(|list| Role::parse_all(list.split_terminator(',')))
+                .transpose()?,
+            executor: super::executor::from_environment(&lookup)?,
         })
     }
 }
@@ -123,7 +138,11 @@ pub(in crate::server) fn read_file(path: &Path) -> Result<String> {
 }
 
 /// The whole number in a variable of the environment.
-fn number<T: FromStr>(lookup: &impl Fn(&str) -> Option<String>, name: &str, unit: &str) -> Result<Option<T>> {
+pub(super) fn number<T: FromStr>(
+    lookup: &impl Fn(&str) -> Option<String>,
+    name: &str,
+    unit: &str,
+) -> Result<Option<T>> {
     let Some(text) = lookup(name) else { return Ok(None) };
     match text.parse() {
         Ok(number) => Ok(Some(number)),
@@ -132,7 +151,7 @@ fn number<T: FromStr>(lookup: &impl Fn(&str) -> Option<String>, name: &str, unit
     }
 }
 
-fn boolean(lookup: &impl Fn(&str) -> Option<String>, name: &str) -> Result<Option<bool>> {
+pub(super) fn boolean(lookup: &impl Fn(&str) -> Option<String>, name: &str) -> Result<Option<bool>> {
     match lookup(name).as_deref() {
         None => Ok(None),
         Some("1" | "true") => Ok(Some(true)),

@@ -1,6 +1,8 @@
 //! Settings of `tidemark serve`: file, then environment, then flags; the last that speaks wins.
 
+mod executor;
 mod layer;
+mod roles;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -12,8 +14,10 @@ use model::{Code, Error, Result};
 use query::engine::EngineSettings;
 use wal::ReadMode;
 
+pub use self::executor::ExecutorConfig;
 pub use self::layer::Layer;
 pub(super) use self::layer::read_file;
+pub use self::roles::{Role, Roles};
 use super::machine;
 
 /// Assumed where the machine's memory cannot be read.
@@ -111,6 +115,10 @@ pub struct Config {
     pub advertise: Setting<Option<String>>,
     /// The file with the cluster secret.
     pub cluster_secret_file: Setting<Option<PathBuf>>,
+    /// Which parts of the server this process runs.
+    pub roles: Setting<Roles>,
+    /// The `[executor]` table.
+    pub executor: ExecutorConfig,
 }
 
 impl Config {
@@ -145,6 +153,8 @@ impl Config {
             join: Setting::by_default(Vec::new()),
             advertise: Setting::by_default(None),
             cluster_secret_file: Setting::by_default(None),
+            roles: Setting::by_default(Roles::All),
+            executor: ExecutorConfig::defaults()?,
         };
         for (origin, layer) in layers {
             lay(&mut config.data_dir, origin, layer.data_dir);
@@ -179,7 +189,10 @@ impl Config {
                 layer.advertise.map(|text| node_address("advertise", &text)).transpose()?,
             );
             lay(&mut config.cluster_secret_file, origin, layer.cluster_secret_file.map(non_empty));
+            lay(&mut config.roles, origin, layer.roles.as_deref().map(Roles::of).transpose()?);
+            config.executor.lay(origin, layer.executor)?;
         }
+        config.executor.settings.check()?;
         config.share_memory()?;
         config.check_listeners()?;
         Ok(config)
@@ -333,7 +346,9 @@ impl fmt::Display for Config {
         print(f, "tls_peer_ca", &self.tls_peer_ca, path)?;
         print(f, "join", &self.join, |list| serde_json::json!(list).to_string())?;
         print(f, "advertise", &self.advertise, |address| quoted(&address.as_deref().unwrap_or_default()))?;
-        print(f, "cluster_secret_file", &self.cluster_secret_file, path)
+        print(f, "cluster_secret_file", &self.cluster_secret_file, path)?;
+        print(f, "roles", &self.roles, |roles| serde_json::json!(roles.names()).to_string())?;
+        self.executor.fmt(f)
     }
 }
 

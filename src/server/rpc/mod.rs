@@ -1,6 +1,7 @@
 //! The gRPC adapter: turns messages into engine calls, and errors into statuses.
 
 mod call;
+pub(super) mod executor;
 mod failover;
 mod pause;
 mod session;
@@ -16,6 +17,7 @@ use engine::cluster::{Discovery, PeerGuard, PeerService};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use model::{Code, Error, Result};
 use proto::MESSAGE_BYTES_MAX;
+use proto::executor::executor_server::ExecutorServer;
 use proto::peer::peer_server::PeerServer;
 use proto::v1::session_server::SessionServer;
 use proto::v1::sql_server::SqlServer;
@@ -33,6 +35,8 @@ const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 128 * STREAM_WINDOW_BYTES;
 /// The longest statement with its database and zone. A longer request is refused by its length prefix, unread.
 const SQL_REQUEST_BYTES_MAX: usize = model::limits::STATEMENT_BYTES_MAX + 4_096;
+/// Room for a thousand dead letters of the largest size.
+const EXECUTOR_REQUEST_BYTES_MAX: usize = 64 << 20;
 /// A peer that answers no ping for this long is gone.
 const KEEPALIVE: Duration = Duration::from_secs(20);
 /// How long startup waits for the connections of [`discover`] to close. The rest close in the background.
@@ -56,6 +60,13 @@ pub async fn serve(
         engine.query_worker().zip(guard).map(|(worker, guard)| InterceptedService::new(worker, guard));
     let peer_service = peers.map(|(service, guard)| {
         InterceptedService::new(PeerServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX), guard)
+    });
+    // Only a server with a cluster secret accepts executors.
+    let executor_service = peer_service.is_some().then(|| {
+        let service = ExecutorServer::new(executor::ExecutorService(Arc::clone(&engine)));
+        let engine = Arc::clone(&engine);
+        let admit = move |request| executor::admit(&engine, request);
+        InterceptedService::new(service.max_decoding_message_size(EXECUTOR_REQUEST_BYTES_MAX), admit)
     });
     builder(tls)?
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -83,6 +94,7 @@ pub async fn serve(
         .add_service(gateway::FlightSqlServer::new(Arc::clone(&engine)))
         .add_optional_service(peer_service)
         .add_optional_service(query_worker)
+        .add_optional_service(executor_service)
         .serve_with_incoming_shutdown(connections.map(std::io::Result::Ok), engine.shutting_down())
         .await
         .map_err(listener_failed)

@@ -1,0 +1,53 @@
+//! The executor inside a dnode, which calls the engine directly.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use client::{Consumer, ConsumerConfig};
+use engine::{Engine, IntegrationLimits, Session};
+use executor::{Executor, Host, Settings};
+use model::Result;
+use model::executor::{Event, Orders, Report};
+
+/// The dnode id makes the default service id unique in the cluster, and stable for a data directory.
+pub(in crate::server) fn start(engine: &Arc<Engine>, settings: &Settings) -> Result<Executor> {
+    let settings = super::with_service_id(settings, &format!("dnode{}", engine.cluster().id().0));
+    Executor::start(
+        Arc::new(EngineHost { engine: Arc::clone(engine), session: engine.executor_session() }),
+        settings,
+    )
+}
+
+/// The settings that the engine applies, with or without an embedded executor.
+pub(in crate::server) fn limits(settings: &Settings) -> IntegrationLimits {
+    let settings = &settings.integrations;
+    let ttl_sec = u64::try_from(settings.cleanup_ttl_sec).ok().filter(|&seconds| seconds > 0);
+    IntegrationLimits {
+        count_max: settings.limit,
+        check_timeout: Duration::from_secs(settings.check_timeout_sec),
+        cleanup_period: Duration::from_secs(settings.cleanup_period_sec),
+        cleanup_ttl: ttl_sec.map(Duration::from_secs),
+    }
+}
+
+#[derive(Debug)]
+struct EngineHost {
+    engine: Arc<Engine>,
+    session: Session,
+}
+
+#[async_trait]
+impl Host for EngineHost {
+    async fn sync(&self, report: Report) -> Result<Orders> {
+        self.engine.executor_sync(&self.session, report).await
+    }
+
+    async fn record(&self, events: Vec<Event>) -> Result<()> {
+        self.engine.record_events(&self.session, events).await
+    }
+
+    fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
+        Consumer::with_service(Arc::new(self.engine.subscriptions(self.session.clone(), None)), config)
+    }
+}

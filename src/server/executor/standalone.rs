@@ -1,0 +1,124 @@
+//! `tidemark serve --roles executor`: an executor without a data directory, which calls the dnodes over gRPC.
+
+use std::io::{self, Write as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use client::{ConnectOptions, Connection, Consumer, ConsumerConfig};
+use engine::cluster::ClusterSecret;
+use executor::{Executor, Host};
+use futures::future::OptionFuture;
+use model::executor::{EXECUTOR_USER, Event, Orders, Report};
+use model::{Code, Error, Result};
+use rand::Rng as _;
+use tokio::sync::Notify;
+
+use crate::cli::common::Signals;
+use crate::server::cluster::peer_ca;
+use crate::server::config::Config;
+use crate::server::listeners::MetricsListener;
+use crate::server::rpc::executor::{decode, encode};
+
+const CONNECT_PAUSE: Duration = Duration::from_secs(1);
+/// After a failed logout, the session ends at the server's idle timeout.
+const LOGOUT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Runs until SIGTERM or SIGINT.
+pub(in crate::server) async fn run(config: &Config, secret: Option<ClusterSecret>) -> Result<()> {
+    let options = connect_options(config, secret)?;
+    let mut signals = Signals::new()?;
+    let metrics = MetricsListener::bind(config).await?;
+    let connection = tokio::select! {
+        connection = connect(options) => connection?,
+        () = signals.next() => return Ok(()),
+    };
+    let settings =
+        super::with_service_id(&config.executor.settings, &format!("{:08x}", rand::rng().random::<u32>()));
+    let http = metrics.as_ref().map(|metrics| format!(" http={}", metrics.address())).unwrap_or_default();
+    let ready_line = format!("ready executor={}{http}", settings.service_id);
+    let host = Arc::new(RemoteHost { connection, synced: Notify::new() });
+    let executor = Executor::start(Arc::<RemoteHost>::clone(&host), settings)?;
+    let announce = async {
+        host.synced.notified().await;
+        if let Err(error) = writeln!(io::stdout(), "{ready_line}").and_then(|()| io::stdout().flush()) {
+            tracing::warn!(%error, "cannot print the ready line");
+        }
+        tracing::info!("{ready_line}");
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        () = signals.next() => {}
+        _ = futures::future::join(announce, OptionFuture::from(metrics.map(MetricsListener::serve))) => {}
+    }
+    tracing::info!("stopping");
+    executor.stop().await;
+    let _ = tokio::time::timeout(LOGOUT_TIMEOUT, host.connection.log_out()).await;
+    Ok(())
+}
+
+fn connect_options(config: &Config, secret: Option<ClusterSecret>) -> Result<ConnectOptions> {
+    let Some(secret) = secret.filter(|_| !config.join.value.is_empty()) else {
+        return Err(Error::with(
+            Code::InvalidConfig,
+            "the role executor alone needs join and the cluster secret",
+        )
+        .hint("add --join HOST:PORT, and set TIDEMARK_CLUSTER_SECRET here and on the server"));
+    };
+    let options = ConnectOptions {
+        host: config.join.value.join(","),
+        user: EXECUTOR_USER.to_owned(),
+        password: secret.executor_password(),
+        ..ConnectOptions::default()
+    };
+    Ok(match peer_ca(config) {
+        Some(file) => options.with_tls_ca(&file),
+        None => options,
+    })
+}
+
+/// Waits for a server, so that the processes can start in any order.
+async fn connect(options: ConnectOptions) -> Result<Connection> {
+    let mut reported = String::new();
+    loop {
+        match Connection::connect(options.clone()).await {
+            Err(error) if error.code() == Code::AuthFailure => {
+                let text = format!("the server refused the executor's cluster secret: join={}", options.host);
+                return Err(Error::text(Code::AuthFailure, text)
+                    .hint("set TIDEMARK_CLUSTER_SECRET or cluster_secret_file to the same secret here and on the server"));
+            }
+            Err(error) if error.may_retry() => {
+                if reported != error.message() {
+                    tracing::warn!(%error, "cannot reach a server, retrying");
+                    error.message().clone_into(&mut reported);
+                }
+                tokio::time::sleep(CONNECT_PAUSE).await;
+            }
+            connected => return connected,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct RemoteHost {
+    connection: Connection,
+    /// Notified when the server has accepted a report.
+    synced: Notify,
+}
+
+#[async_trait]
+impl Host for RemoteHost {
+    async fn sync(&self, report: Report) -> Result<Orders> {
+        let orders = decode(&self.connection.executor_sync(encode(&report)?).await?)?;
+        self.synced.notify_one();
+        Ok(orders)
+    }
+
+    async fn record(&self, events: Vec<Event>) -> Result<()> {
+        self.connection.record_events(encode(&events)?).await
+    }
+
+    fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
+        self.connection.consumer(config)
+    }
+}

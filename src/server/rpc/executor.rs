@@ -1,0 +1,52 @@
+//! The `Executor` service, which executors in other processes call.
+
+use std::sync::Arc;
+
+use engine::Engine;
+use model::{Code, Error, Result};
+use proto::executor::{Body, executor_server};
+use proto::status::to_status;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tonic::{Request, Status};
+
+use super::call::{Reply, reply, session};
+use super::failover::refuse_if_stopping;
+
+#[derive(Debug)]
+pub(super) struct ExecutorService(pub Arc<Engine>);
+
+#[tonic::async_trait]
+impl executor_server::Executor for ExecutorService {
+    async fn sync(&self, request: Request<Body>) -> Reply<Body> {
+        let session = session(&self.0, &request)?;
+        reply(async { encode(&self.0.executor_sync(&session, decode(request.get_ref())?).await?) }.await)
+    }
+
+    async fn record(&self, request: Request<Body>) -> Reply<Body> {
+        refuse_if_stopping(&self.0)?;
+        let session = session(&self.0, &request)?;
+        let recorded = async { self.0.record_events(&session, decode(request.get_ref())?).await };
+        reply(recorded.await.map(|()| Body::default()))
+    }
+}
+
+/// Refuses other users before their message is read, because decoding it takes several times its size.
+pub(super) fn admit(engine: &Engine, request: Request<()>) -> Result<Request<()>, Status> {
+    if session(engine, &request)?.is_executor() {
+        return Ok(request);
+    }
+    let error = Error::with(Code::NoPrivilege, "only executors may call this service");
+    Err(to_status(&error.hint("start the executor with the cluster secret")))
+}
+
+pub(in crate::server) fn encode(message: &impl Serialize) -> Result<Body> {
+    Ok(Body { postcard: postcard::to_stdvec(message).map_err(Error::internal)?.into() })
+}
+
+pub(in crate::server) fn decode<T: DeserializeOwned>(body: &Body) -> Result<T> {
+    postcard::from_bytes(&body.postcard).map_err(|cause| {
+        Error::with(Code::BadRequest, format!("cannot decode an executor message: cause={cause}"))
+            .hint("run the same release on the executor and the server")
+    })
+}
