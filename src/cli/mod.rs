@@ -6,6 +6,7 @@ pub(crate) mod common;
 pub(crate) mod connect;
 mod formula;
 mod import;
+mod integration;
 mod output;
 mod replicas;
 mod replicate;
@@ -24,10 +25,11 @@ use crate::server::descriptors;
 
 pub use connect::{ConnectArgs, TlsArgs};
 pub use import::ImportArgs;
+pub use integration::IntegrationArgs;
 pub use output::Format;
 pub use replicate::ReplicateArgs;
 pub use serve_args::{
-    BenchArgs, BenchCommand, CreateMode, DemoArgs, Role, ServeArgs, TopicKindArg, WriteMode, WriteOrder,
+    BenchArgs, BenchCommand, CreateMode, DemoArgs, ServeArgs, TopicKindArg, WriteMode, WriteOrder,
 };
 pub use sql::SqlArgs;
 pub use subscribe::SubscribeArgs;
@@ -71,6 +73,9 @@ enum Command {
     /// Load a CSV, JSON Lines or Parquet file
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
+    /// Manage integrations, which forward topics to other systems
+    #[command(disable_help_flag = true)]
+    Integration(IntegrationArgs),
     /// Run a tour of writes, queries, topics, consumer groups, crash recovery and replay
     #[command(disable_help_flag = true)]
     Demo(DemoArgs),
@@ -138,6 +143,7 @@ async fn run(command: Command) -> model::Result<ExitCode> {
         Command::Subscribe(args) => subscribe::run(args).await,
         Command::Replicate(args) => replicate::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Import(args) => import::run(args).await.map(|()| ExitCode::SUCCESS),
+        Command::Integration(args) => integration::run(args).await,
         Command::Demo(args) => crate::demo::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Bench(args) => crate::bench::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Wal(args) => wal::run(&args),
@@ -172,6 +178,9 @@ mod tests {
             "subscribe",
             "import",
             "replicate",
+            "integration",
+            "integration create",
+            "integration events",
             "demo",
             "bench",
             "bench write",
@@ -198,6 +207,9 @@ mod tests {
         for line in [
             "serve --data-dir d --grpc 127.0.0.1:0 --http 127.0.0.1:0 --config f --insecure --print-config",
             "serve --roles all",
+            "serve --roles mnode,vnode,gateway",
+            "integration create -f f --check -h x:1",
+            "integration events n --type error --limit 3 -o json",
             "sql -s select -o csv --continue --tz +08:00",
             "sql -f file -o vertical -v",
             "subscribe t -g g --from none --replay --limit 3 --timeout 5s -o json --commit end --with-meta",
