@@ -26,6 +26,8 @@ mod full_disk;
 mod gateway;
 mod hand_over;
 mod import;
+#[cfg(target_os = "linux")]
+mod integrations;
 mod last_cache;
 mod lifecycle;
 mod lines;

@@ -1,0 +1,167 @@
+//! Validation, connection checks, privileges and secrets.
+
+use client::Code;
+
+use super::receiver::{Answer, Receiver};
+use super::{Fixture, Session, create_statement};
+use crate::rights::people::{PASSWORD, connect_as};
+use crate::support::consumer;
+
+async fn names(session: &Session) -> Vec<String> {
+    session.column("SHOW INTEGRATIONS", "name").await
+}
+
+fn checked(statement: &str) -> String {
+    statement.replace(" WITH", " CHECK WITH")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bad_configuration_is_refused_naming_the_key() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::closed());
+    let url = receiver.url();
+    for (url, keys, named) in [
+        ("", "", "restEndpointUrl"),
+        (&url.replace("http:", "ftp:"), "", "restEndpointUrl"),
+        (&url, "'requestMethod' = 'FETCH'", "requestMethod"),
+        (&url, "'retries' = -1", "retries"),
+        (&url, "'ackStrategy' = 'SOMETIMES'", "ackStrategy"),
+        (&url, "'readTimeoutMs' = 'soon'", "readTimeoutMs"),
+        (&url, "'from' = 'yesterday'", "from"),
+        (&url, "'credentials.type' = 'basic'", "username"),
+    ] {
+        let error = fixture.error(&create_statement("hook", url, keys)).await;
+        assert!(
+            error.code() == Code::IntegrationConfig && error.message().contains(named),
+            "{keys}: {error}"
+        );
+    }
+    let no_topic = create_statement("hook", &url, "").replace("readings", "missing");
+    assert_eq!(fixture.error(&no_topic).await.code(), Code::TopicNotExist);
+    assert_eq!(names(&fixture).await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_connection_check_says_why_and_saves_nothing() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::closed());
+    let create = checked(&create_statement("hook", &receiver.url(), ""));
+    let error = fixture.error(&create).await;
+    assert_eq!(error.code(), Code::ConnectionCheck);
+    assert!(error.message().contains(&receiver.address().to_string()), "{error}");
+    receiver.answer(|_| Answer::Status(401));
+    receiver.open();
+    let error = fixture.error(&create).await;
+    assert!(error.code() == Code::ConnectionCheck && error.message().contains("401"), "{error}");
+    assert_eq!(names(&fixture).await, [""; 0]);
+
+    // A server that does not implement HEAD is reachable.
+    receiver.answer(|_| Answer::Status(405));
+    fixture.run(&create).await;
+    assert!(receiver.requests().iter().all(|request| request.method == "HEAD"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_address_guard_refuses_a_loopback_receiver() {
+    let fixture = Fixture::start_with("integrations.allow_local_network_hosts = false").await;
+    let receiver = Receiver::start();
+    for url in [receiver.url(), receiver.url().replace("127.0.0.1", "localhost")] {
+        let error = fixture.error(&checked(&create_statement("hook", &url, ""))).await;
+        assert!(format!("{error} {}", error.help()).contains("allow_local_network_hosts"), "{error}");
+    }
+    assert!(receiver.requests().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_that_conflict_with_an_integration_are_refused() {
+    let (fixture, receiver) = (Fixture::start_with("integrations.limit = 2").await, Receiver::start());
+    let create = |name| create_statement(name, &receiver.url(), "");
+    fixture.create("hook", &receiver, "").await;
+    assert_eq!(fixture.error(&create("hook")).await.code(), Code::IntegrationExists);
+    fixture.run(&create("IF NOT EXISTS hook")).await;
+    fixture.run(&create("off").replace(" WITH", " DISABLED WITH")).await;
+    fixture.run("DROP INTEGRATION IF EXISTS missing").await;
+    let group = format!("_ie.{}", fixture.shown::<String>("hook", "id").await.unwrap());
+    for (sql, code) in [
+        (create("third").as_str(), Code::IntegrationLimit),
+        ("ALTER INTEGRATION off RENAME TO hook", Code::IntegrationExists),
+        ("RESTART INTEGRATION off", Code::IntegrationDisabled),
+        ("DROP INTEGRATION missing", Code::IntegrationNotExist),
+        (&format!("DROP CONSUMER GROUP `{group}` ON readings"), Code::ManagedGroup),
+    ] {
+        assert_eq!(fixture.error(sql).await.code(), code, "{sql}");
+    }
+    let error = fixture.error("DROP TOPIC FORCE readings").await;
+    assert!(error.message().contains("hook"), "{error}");
+    let joined = consumer(&fixture.0, &group, &[]).subscribe(["readings"]).await;
+    assert_eq!(joined.unwrap_err().code(), Code::ManagedGroup);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_integration_needs_its_owners_privileges() {
+    let (root, receiver) = (Fixture::start().await, Receiver::start());
+    root.run(&format!("CREATE USER ann PASS '{PASSWORD}'")).await;
+    root.create("roots", &Receiver::closed(), "").await;
+    root.run("DISABLE INTEGRATION roots").await;
+    let ann = Session(connect_as(&root.server, "ann").await);
+    let create = checked(&create_statement("anns", &receiver.url(), ""));
+    for privilege in ["CREATE INTEGRATION", "SUBSCRIBE ON readings"] {
+        root.run(&format!("GRANT {privilege} TO ann")).await;
+        assert_eq!(ann.error(&create).await.code(), Code::PermissionDenied, "only {privilege}");
+        root.run(&format!("REVOKE {privilege} FROM ann")).await;
+    }
+    assert!(receiver.requests().is_empty(), "a refused statement opens no connection");
+
+    root.run("GRANT CREATE INTEGRATION TO ann").await;
+    root.run("GRANT SUBSCRIBE ON readings TO ann").await;
+    ann.create("anns", &receiver, "").await;
+    assert_eq!(names(&ann).await, ["anns"]);
+    for sql in [
+        "DROP INTEGRATION roots",
+        "ENABLE INTEGRATION roots",
+        "CHECK INTEGRATION roots",
+        "SHOW CREATE INTEGRATION roots",
+        "SHOW INTEGRATION roots EVENTS",
+        "SHOW DEAD LETTERS FROM roots",
+        "SELECT * FROM _executor.events",
+    ] {
+        assert_eq!(ann.error(sql).await.code(), Code::PermissionDenied, "{sql}");
+    }
+
+    // Delivery stops while the owner may not subscribe.
+    root.run("REVOKE SUBSCRIBE ON readings FROM ann").await;
+    root.await_event("anns", "LC_EVENT", "event", "STOPPED").await;
+    root.write(0..10).await;
+    root.await_shown("anns", "state", "Pending").await;
+    assert!(receiver.requests().is_empty());
+    root.run("GRANT SUBSCRIBE ON readings TO ann").await;
+    receiver.await_values(0..10).await;
+    assert!(root.error("DROP USER ann").await.message().contains("anns"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn secrets_reach_only_the_receiver() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::start());
+    receiver.answer(|request| Answer::Status(if request.value() == 0 { 500 } else { 200 }));
+    let keys =
+        "'credentials.type' = 'bearer', 'credentials.token' = 'hush-1', 'headers.X-Api-Key' = 'hush-2'";
+    fixture.create("hook", &receiver, keys).await;
+    fixture.run("ALTER INTEGRATION hook SET ('credentials.token' = '***', 'requestMethod' = 'PUT')").await;
+    fixture.write(0..2).await;
+    fixture.await_count("hook", "lag_versions", 0).await;
+    let request = receiver.accepted().remove(0);
+    assert_eq!(
+        (&*request.headers["authorization"], &*request.headers["x-api-key"]),
+        ("Bearer hush-1", "hush-2")
+    );
+
+    let mut output = fixture.server.sql(
+        "SHOW INTEGRATIONS; SHOW CREATE INTEGRATION hook; SHOW CREATE INTEGRATION hook AS JSON; \
+         SHOW INTEGRATION hook EVENTS; SHOW DEAD LETTERS FROM hook",
+    );
+    assert!(output.contains("***"), "{output}");
+    for bad in ["'credentials.token' 'hush-3'", "'headers.X-Api-Key' = 'hush-4\\n'"] {
+        let error = fixture.error(&format!("ALTER INTEGRATION hook SET ({bad})")).await;
+        output += &format!("{error} {}", error.help());
+    }
+    output += &fixture.server.log();
+    assert!(!output.contains("hush"), "{output}");
+}
