@@ -1,5 +1,5 @@
 //! The whole story in one command: rows become durable, can be queried, reach consumer groups; consumers come, go and are
-//! killed; the server is killed; nothing is lost; a tape is replayed at its original pace.
+//! killed; the server is killed; nothing is lost; a tape is replayed at its original pace and forwarded to a webhook.
 //!
 //! Server and consumers are processes of their own, started from this very binary, so that a kill is a kill. Every count
 //! is taken from what the consumers printed, and the exit status is 1 if one of them is not what it must be.
@@ -9,6 +9,7 @@ mod meters;
 mod process;
 mod screen;
 mod tally;
+mod webhook;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,6 +24,7 @@ use self::meters::Meters;
 use self::process::ConsumerProcess;
 use self::screen::Screen;
 use self::tally::{Tally, Totals};
+use self::webhook::Webhook;
 use crate::child::ServerProcess;
 use crate::cli::DemoArgs;
 use crate::cli::common::Signals;
@@ -120,6 +122,7 @@ impl<'a> Story<'a> {
         writing.await.map_err(Error::internal)??;
         let totals = self.drain().await?;
         let gaps_ok = self.replay().await?;
+        self.forward().await?;
         self.summary(&meters, totals, gaps_ok).await
     }
 
@@ -293,6 +296,33 @@ impl<'a> Story<'a> {
         let seen: u128 = gaps.iter().map(|gap| gap.0).sum();
         let meant: i64 = gaps.iter().map(|gap| gap.1).sum();
         Ok(seen + TAPE_GRAIN.as_millis() >= u128::try_from(meant).unwrap_or(0))
+    }
+
+    /// Forwards the tape to a webhook that fails at first.
+    async fn forward(&mut self) -> Result<()> {
+        self.screen.step("Forward the ten rows to a webhook that is down at first");
+        let webhook = Webhook::start().await?;
+        let create = "CREATE INTEGRATION hook TYPE HTTP FROM TOPIC tape";
+        let keys =
+            "'from' = 'earliest', 'ackStrategy' = 'RETRY_ALL', 'retries' = 0, 'sendOnlyMsgPayload' = true";
+        self.screen.say(format_args!("{create} WITH ('restEndpointUrl' = '{}',", webhook.url));
+        self.screen.say(format_args!("  {keys})"));
+        self.sql(&format!("{create} WITH ('restEndpointUrl' = '{}', {keys})", webhook.url)).await?;
+        if !wait_for(|| async { Ok(webhook.refused() > 0) }).await? {
+            return Err(wrong("the webhook received no request".to_owned()));
+        }
+        self.screen.say("the webhook answers 503, so the rows wait in the WAL");
+        webhook.recover();
+        if !wait_for(|| async { Ok(webhook.accepted().len() == TAPE_ROWS) }).await? {
+            return Err(wrong(format!(
+                "the webhook received {} of {TAPE_ROWS} rows",
+                webhook.accepted().len()
+            )));
+        }
+        let example = webhook.accepted().pop_first().unwrap_or_default();
+        self.screen
+            .say(format_args!("the webhook recovers and receives all {TAPE_ROWS} rows, such as {example}"));
+        Ok(())
     }
 
     async fn summary(mut self, meters: &Meters, totals: Totals, gaps_ok: bool) -> Result<()> {
