@@ -1,0 +1,182 @@
+//! A managed consumer: reads topics in a consumer group, delivers each partition in packs, and commits after each pack.
+//!
+//! Delivery is at least once. The rules that keep it so:
+//! - An offset is committed only when every item before it is delivered or recorded as a dead letter.
+//! - Undelivered items are discarded only when the client has forgotten its position too, so that both restart from the
+//!   committed offset.
+//! - A vgroup without a committed offset is read from its first retained version, never from the end.
+
+mod delivery;
+mod partition;
+mod session;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
+use model::{Error, Result};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::Host;
+use crate::pack::{Attempt, GivenUp, Policy};
+pub(crate) use partition::Limits;
+use session::Session;
+
+/// The pause before a failed subscription, commit or dead letter is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// A refusal may come from a node whose catalog lags, so only this many in a row are final.
+const REFUSALS_MAX: u32 = 5;
+/// How long leaving the group may take. After that the group waits for the session timeout.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The shortest session timeout that a consumer group accepts.
+const SESSION_TIMEOUT_MS_MIN: u32 = 6_000;
+
+/// One vgroup of one topic.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PartitionId {
+    pub(crate) topic: String,
+    pub(crate) vgroup: u32,
+}
+
+/// The unit of delivery.
+pub(crate) trait Work: Clone + Send + Sync + 'static {
+    /// The unit of ordering, if known.
+    fn originator(&self) -> Option<&str>;
+    /// A WAL version such that reading from it yields this item and all later ones again.
+    fn version(&self) -> u64;
+    /// Its approximate size.
+    fn bytes(&self) -> usize;
+}
+
+/// The items of one message, in order.
+pub(crate) type Items<I> = Box<dyn Iterator<Item = I> + Send>;
+
+/// What a managed consumer delivers to and reports to.
+#[async_trait]
+pub(crate) trait Handler: Send + Sync + 'static {
+    type Item: Work;
+
+    /// Splits a message. Repeated calls yield the same items.
+    fn items(&self, message: Arc<Message>) -> Items<Self::Item>;
+    /// Delivers items, which succeed or fail together.
+    async fn process(&self, items: &[Self::Item]) -> Result<()>;
+    /// Stores items that were given up. It is called until it succeeds.
+    async fn dead_letters(&self, partition: &PartitionId, letters: &[(Self::Item, GivenUp)]) -> Result<()>;
+    /// An attempt has ended.
+    fn attempted(&self, attempt: &Attempt);
+    /// Retention has deleted undelivered records.
+    fn backlog_lost(&self, error: Error);
+    /// The current problem of a partition, or with `None` of the subscription.
+    fn set_problem(&self, partition: Option<&PartitionId>, problem: Option<Error>);
+}
+
+/// What to read, and how to deliver it.
+#[derive(Clone, Debug)]
+pub(crate) struct Options {
+    pub(crate) group: String,
+    pub(crate) client_id: String,
+    pub(crate) session_timeout_ms: u32,
+    pub(crate) topics: Vec<String>,
+    /// Earlier versions are skipped.
+    pub(crate) start: BTreeMap<PartitionId, u64>,
+    pub(crate) limits: Limits,
+    pub(crate) policy: Policy,
+    pub(crate) pack_timeout: Duration,
+    pub(crate) retry_pause: Duration,
+}
+
+/// A request to stop. Its value is the deadline for running packs.
+#[derive(Clone, Debug)]
+pub(crate) struct Stop(pub(crate) watch::Receiver<Option<Instant>>);
+
+impl Stop {
+    pub(crate) fn is_requested(&self) -> bool {
+        self.0.borrow().is_some()
+    }
+
+    pub(crate) async fn requested(&self) {
+        // An error means that the owner is gone, which is also a request to stop.
+        let _ = self.0.clone().wait_for(Option::is_some).await;
+    }
+
+    /// Waits for the deadline, which a later request may bring forward.
+    async fn expired(&self) {
+        let mut receiver = self.0.clone();
+        loop {
+            let deadline = *receiver.borrow_and_update();
+            tokio::select! {
+                () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => return,
+                changed = receiver.changed() => if changed.is_err() { return },
+            }
+        }
+    }
+}
+
+/// A managed consumer.
+pub(crate) struct Managed<H> {
+    pub(crate) handler: H,
+    pub(crate) options: Options,
+    /// Runs [`Handler::process`]. Calls to the server stay on the caller's runtime.
+    pub(crate) workers: Handle,
+    pub(crate) stop: Stop,
+}
+
+impl<H: Handler> Managed<H> {
+    /// Consumes until stopped. After a removal from the group it joins again and resumes at the committed offsets.
+    ///
+    /// # Errors
+    /// The server refuses the subscription, or the handler has panicked.
+    pub(crate) async fn run(self: Arc<Self>, host: &dyn Host) -> Result<()> {
+        let mut refusals = 0;
+        while !self.stop.is_requested() {
+            let consumer = Arc::new(host.consumer(self.consumer_config())?);
+            let ended = match self.subscribe(&consumer).await {
+                Ok(()) => {
+                    refusals = 0;
+                    self.handler.set_problem(None, None);
+                    Session::new(Arc::clone(&self), Arc::clone(&consumer)).run().await
+                }
+                Err(error) => {
+                    refusals += u32::from(!error.may_retry());
+                    if refusals < REFUSALS_MAX { Ok(Some(error)) } else { Err(error) }
+                }
+            };
+            if !matches!(timeout(LEAVE_TIMEOUT, consumer.close()).await, Ok(Ok(()))) {
+                tracing::debug!(group = self.options.group, "cannot leave the consumer group");
+            }
+            let Some(error) = ended? else { break };
+            tracing::info!(group = self.options.group, %error, "joining the consumer group again");
+            self.handler.set_problem(None, Some(error));
+            let _ = timeout(RETRY_PAUSE, self.stop.requested()).await;
+        }
+        Ok(())
+    }
+
+    /// A stop gives the subscription time to finish, because only a full member can leave the group at once.
+    async fn subscribe(&self, consumer: &Consumer) -> Result<()> {
+        tokio::select! {
+            subscribed = consumer.subscribe(self.options.topics.clone()) => subscribed,
+            () = async { self.stop.requested().await; sleep(LEAVE_TIMEOUT).await } => Ok(()),
+        }
+    }
+
+    fn consumer_config(&self) -> ConsumerConfig {
+        ConsumerConfig {
+            client_id: self.options.client_id.clone(),
+            auto_offset_reset: AutoOffsetReset::Earliest,
+            enable_auto_commit: false,
+            session_timeout_ms: self.options.session_timeout_ms.max(SESSION_TIMEOUT_MS_MIN),
+            heartbeat_interval_ms: 1_000,
+            // Both are small, because a pause discards what was prefetched.
+            min_poll_rows: 1_024,
+            messages_ahead: 4,
+            ..ConsumerConfig::new(self.options.group.clone())
+        }
+    }
+}

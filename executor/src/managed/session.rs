@@ -1,0 +1,238 @@
+//! One membership in the consumer group: polls, queues messages by partition, and runs one pack per partition.
+//!
+//! Polling never waits for a pack. A partition whose queue is full is paused instead, so it blocks neither the other
+//! partitions nor the membership.
+//!
+//! After SPLIT VGROUP, the server sends a child's messages after its parent's. The client does not say which vgroups are
+//! related, but a child has a higher id than its parent, and only related vgroups share tables.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Consumer, ConsumerState, Message};
+use model::{Code, Error, Result};
+use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
+use tokio::time::MissedTickBehavior;
+
+use super::delivery::{self, PackEnd};
+use super::partition::Partition;
+use super::{Handler, Managed, PartitionId, Work as _};
+
+/// How often the assignment is checked and idle positions are committed.
+const TICK: Duration = Duration::from_secs(1);
+
+struct Assigned<I> {
+    queue: Partition<I>,
+    /// The epoch of its messages, once there has been one.
+    epoch: Option<u64>,
+    is_paused: bool,
+    pack: Option<AbortHandle>,
+}
+
+pub(super) struct Session<H: Handler> {
+    managed: Arc<Managed<H>>,
+    consumer: Arc<Consumer>,
+    partitions: BTreeMap<PartitionId, Assigned<H::Item>>,
+    packs: JoinSet<Result<PackEnd>>,
+    /// The last error of a poll since the previous tick.
+    poll_error: Option<Error>,
+}
+
+impl<H: Handler> Session<H> {
+    pub(super) fn new(managed: Arc<Managed<H>>, consumer: Arc<Consumer>) -> Self {
+        Self { managed, consumer, partitions: BTreeMap::new(), packs: JoinSet::new(), poll_error: None }
+    }
+
+    /// Returns the error that ended the membership, or `None` after a stop.
+    ///
+    /// # Errors
+    /// The handler has panicked.
+    pub(super) async fn run(mut self) -> Result<Option<Error>> {
+        let (consumer, stop) = (Arc::clone(&self.consumer), self.managed.stop.clone());
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.requested() => break,
+                Some(joined) = self.packs.join_next_with_id() => self.pack_ended(joined)?,
+                _ = ticks.tick() => self.tick(),
+                polled = consumer.poll(Duration::MAX) => match polled {
+                    Ok(Some(message)) => self.receive(message),
+                    Ok(None) => {}
+                    Err(error) if consumer.state() == ConsumerState::Closed => return Ok(Some(error)),
+                    Err(error) => self.poll_error = Some(error),
+                },
+            }
+            self.start_packs();
+        }
+        while let Some(joined) = self.packs.join_next_with_id().await {
+            self.pack_ended(joined)?;
+            self.start_packs();
+        }
+        Ok(None)
+    }
+
+    fn receive(&mut self, message: Message) {
+        let id = PartitionId { topic: message.topic().to_owned(), vgroup: message.vgroup() };
+        let (begin, next) = (version(message.begin()), version(message.next()));
+        // The vgroup was taken away and came back, so the client has restarted at the committed offset.
+        let is_restarted = |known: &Assigned<H::Item>| {
+            known.epoch.is_some_and(|epoch| epoch != message.epoch() || begin < known.queue.received())
+        };
+        if self.partitions.get(&id).is_some_and(is_restarted) {
+            self.forget(&id);
+        }
+        let managed = Arc::clone(&self.managed);
+        let start = managed.options.start.get(&id).copied();
+        // The seek fails if `start` is outside the WAL. The message is then wholly before it or wholly after it.
+        let sought = start.filter(|&start| {
+            begin < start && self.consumer.seek(&id.topic, id.vgroup, delivery::offset(start)).is_ok()
+        });
+        let assigned = self.assigned(&id);
+        assigned.epoch = Some(message.epoch());
+        if sought.is_some() || start.is_some_and(|start| next <= start && begin < start) {
+            assigned.queue.pass(sought.unwrap_or(next));
+        } else {
+            if let Some(error) = backlog_loss(&id, &message, start) {
+                managed.handler.backlog_lost(error);
+            }
+            let message = Arc::new(message);
+            assigned.queue.push(|| managed.handler.items(Arc::clone(&message)), next);
+        }
+        let is_full = assigned.queue.is_full();
+        assigned.is_paused |= is_full;
+        if is_full {
+            // This fails only if the vgroup is no longer assigned, and then no messages come either.
+            let _ = self.consumer.pause(&id.topic, id.vgroup);
+        }
+        if is_full || sought.is_some() {
+            self.restart_children(&id);
+        }
+    }
+
+    /// A pause or a seek discards the prefetched messages of `parent`, so those of a child would overtake them. Restarting
+    /// a child puts it behind its parent again. A child that has had a message is already past the parent's last one.
+    fn restart_children(&self, parent: &PartitionId) {
+        for (topic, vgroup) in self.consumer.membership().vgroups {
+            let id = PartitionId { topic, vgroup };
+            let is_unread = self.partitions.get(&id).is_none_or(|assigned| assigned.epoch.is_none());
+            if is_unread && id.topic == parent.topic && id.vgroup > parent.vgroup {
+                let _ = self.consumer.pause(&id.topic, vgroup);
+                let _ = self.consumer.resume(&id.topic, vgroup);
+            }
+        }
+    }
+
+    fn start_packs(&mut self) {
+        let is_stopping = self.managed.stop.is_requested();
+        let is_ordered = self.managed.options.policy.is_ordered;
+        let mut earlier: Vec<(&str, &Partition<H::Item>)> = Vec::new();
+        for (id, assigned) in &mut self.partitions {
+            let last_version = assigned.queue.last_version();
+            let must_wait = |item: &H::Item| {
+                let is_in_parent =
+                    |table| earlier.iter().any(|(topic, queue)| *topic == id.topic && queue.holds(table));
+                // A stop finishes the current record, because an offset cannot point into one.
+                (is_stopping && Some(item.version()) != last_version)
+                    || (is_ordered && item.originator().is_some_and(is_in_parent))
+            };
+            if let Some(cut) = assigned.queue.cut(must_wait) {
+                let (managed, consumer) = (Arc::clone(&self.managed), Arc::clone(&self.consumer));
+                assigned.pack = Some(self.packs.spawn(delivery::run(managed, consumer, id.clone(), cut)));
+            }
+            if assigned.is_paused && assigned.queue.has_room() {
+                assigned.is_paused = false;
+                let _ = self.consumer.resume(&id.topic, id.vgroup);
+            }
+            if !assigned.queue.is_idle() {
+                earlier.push((&id.topic, &assigned.queue));
+            }
+        }
+    }
+
+    fn pack_ended(&mut self, joined: Result<(Id, Result<PackEnd>), JoinError>) -> Result<()> {
+        let (task, end) = match joined {
+            Ok((task, end)) => (task, end?),
+            Err(error) if error.is_cancelled() => return Ok(()),
+            Err(_) => return Err(delivery::panicked()),
+        };
+        // The task is unknown if its partition was forgotten meanwhile.
+        let is_own =
+            |assigned: &&mut Assigned<H::Item>| assigned.pack.as_ref().is_some_and(|pack| pack.id() == task);
+        // An abandoned pack stays running, so that no later pack commits past it.
+        if let Some(assigned) = self.partitions.values_mut().find(is_own)
+            && end == PackEnd::Committed
+        {
+            assigned.pack = None;
+            assigned.queue.finish_pack();
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self) {
+        let membership = self.consumer.membership();
+        let is_lost = |id: &&PartitionId| !membership.vgroups.contains(&(id.topic.clone(), id.vgroup));
+        for id in self.partitions.keys().filter(is_lost).cloned().collect::<Vec<_>>() {
+            self.forget(&id);
+        }
+        // Records without items move the offset too. Otherwise retention would pass it and look like a loss.
+        for (topic, vgroup) in membership.vgroups {
+            let Ok(position) = self.consumer.position(&topic, vgroup) else { continue };
+            let assigned = self.assigned(&PartitionId { topic, vgroup });
+            if assigned.queue.is_idle() {
+                assigned.queue.pass(version(position));
+            }
+        }
+        let offline = self.consumer.offline().into_iter().next().map(|offline| offline.error);
+        self.managed.handler.set_problem(None, self.poll_error.take().or(membership.lost).or(offline));
+    }
+
+    fn assigned(&mut self, id: &PartitionId) -> &mut Assigned<H::Item> {
+        let queue = Partition::new(self.managed.options.limits);
+        self.partitions.entry(id.clone()).or_insert(Assigned {
+            queue,
+            epoch: None,
+            is_paused: false,
+            pack: None,
+        })
+    }
+
+    /// Discards a partition's items. Call it only when the client has lost its position in that partition.
+    fn forget(&mut self, id: &PartitionId) {
+        let Some(assigned) = self.partitions.remove(id) else { return };
+        if let Some(pack) = assigned.pack {
+            pack.abort();
+        }
+        if assigned.is_paused {
+            let _ = self.consumer.resume(&id.topic, id.vgroup);
+        }
+        self.managed.handler.set_problem(Some(id), None);
+    }
+}
+
+impl<H: Handler> Drop for Session<H> {
+    fn drop(&mut self) {
+        self.packs.abort_all();
+        self.partitions.keys().for_each(|id| self.managed.handler.set_problem(Some(id), None));
+    }
+}
+
+fn version(offset: i64) -> u64 {
+    u64::try_from(offset).unwrap_or(0)
+}
+
+/// The versions before `message` that were due for delivery and that retention has deleted.
+fn backlog_loss(id: &PartitionId, message: &Message, start: Option<u64>) -> Option<Error> {
+    let skipped = message.skipped().filter(|_| !message.is_truncation())?;
+    // With neither an offset nor a start, delivery begins at the first retained version by definition.
+    if start.is_none() && message.begin() >= skipped.to {
+        return None;
+    }
+    let first = version(skipped.from).max(start.unwrap_or(0));
+    let last = version(skipped.to).checked_sub(1).filter(|last| *last >= first)?;
+    let PartitionId { topic, vgroup } = id;
+    let range = format_args!("topic={topic} vgroup={vgroup} first_version={first} last_version={last}");
+    Some(Error::with(Code::BacklogLost, range))
+}
