@@ -1,0 +1,133 @@
+//! The queue of events on their way to the server, and the rate limit on ERROR events.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::Result;
+use model::executor::{Event, EventKind};
+use model::integration::IntegrationId;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{Host, Settings};
+
+/// Further events are dropped and counted.
+const QUEUE_MAX: usize = 4_096;
+const BATCH_MAX: usize = 128;
+const ATTEMPTS: u32 = 5;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Records events in the background, on a best-effort basis.
+#[derive(Debug)]
+pub(crate) struct Events {
+    service_id: String,
+    queue: mpsc::Sender<Event>,
+    error_limit: Mutex<RateLimit>,
+}
+
+impl Events {
+    /// Also returns the writer, which ends when `Self` is dropped and the queue is empty.
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        settings: &Settings,
+    ) -> Result<(Self, impl Future<Output = ()> + use<>)> {
+        let (queue, receiver) = mpsc::channel(QUEUE_MAX);
+        let error_limit = Mutex::new(RateLimit::new(settings.error_rate_limits()?, Instant::now()));
+        Ok((Self { service_id: settings.service_id.clone(), queue, error_limit }, write(host, receiver)))
+    }
+
+    pub(crate) fn event(&self, integration: IntegrationId, kind: EventKind) -> Event {
+        Event { integration, server: self.service_id.clone(), kind }
+    }
+
+    pub(crate) fn push(&self, integration: IntegrationId, kind: EventKind) {
+        count("total", 1);
+        if self.queue.try_send(self.event(integration, kind)).is_err() {
+            count("failed", 1);
+        }
+        set_queue_size(QUEUE_MAX - self.queue.capacity());
+    }
+
+    /// Whether the rate limits allow another ERROR event. If so, it is counted.
+    pub(crate) fn admit_error(&self) -> bool {
+        self.error_limit.lock().admit(Instant::now())
+    }
+}
+
+async fn write(host: Arc<dyn Host>, mut queue: mpsc::Receiver<Event>) {
+    let mut batch = Vec::new();
+    while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
+        set_queue_size(queue.len());
+        for attempt in 1..=ATTEMPTS {
+            let error = match timeout(CALL_TIMEOUT, host.record(batch.clone())).await {
+                Ok(Ok(())) => {
+                    count("successful", batch.len());
+                    break;
+                }
+                Ok(Err(error)) => error.to_string(),
+                Err(elapsed) => elapsed.to_string(),
+            };
+            if attempt == ATTEMPTS || queue.is_closed() {
+                tracing::warn!(events = batch.len(), error, "cannot record integration events");
+                count("failed", batch.len());
+                break;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        batch.clear();
+    }
+}
+
+fn count(outcome: &'static str, events: usize) {
+    metrics::counter!("tidemark_executor_event_queue_messages_total", "outcome" => outcome)
+        .increment(events as u64);
+}
+
+fn set_queue_size(events: usize) {
+    metrics::gauge!("tidemark_executor_event_queue_size").set(events as f64);
+}
+
+/// Fixed windows that must all have room.
+#[derive(Debug)]
+struct RateLimit(Vec<Window>);
+
+#[derive(Debug)]
+struct Window {
+    count_max: u32,
+    period: Duration,
+    start: Instant,
+    count: u32,
+}
+
+impl RateLimit {
+    fn new(limits: Vec<(u32, Duration)>, now: Instant) -> Self {
+        let window = |(count_max, period)| Window { count_max, period, start: now, count: 0 };
+        Self(limits.into_iter().map(window).collect())
+    }
+
+    fn admit(&mut self, now: Instant) -> bool {
+        for window in &mut self.0 {
+            if window.count == 0 || now.saturating_duration_since(window.start) >= window.period {
+                (window.start, window.count) = (now, 0);
+            }
+        }
+        let has_room = self.0.iter().all(|window| window.count < window.count_max);
+        self.0.iter_mut().for_each(|window| window.count += u32::from(has_room));
+        has_room
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_window_limits_the_errors() {
+        let (start, seconds) = (Instant::now(), Duration::from_secs);
+        let mut limit = RateLimit::new(vec![(5, seconds(3_600)), (2, seconds(60))], start);
+        let mut admitted = |at| (0..10).filter(|_| limit.admit(start + seconds(at))).count();
+        assert_eq!([0, 59, 60, 120, 180, 3_600].map(&mut admitted), [2, 0, 2, 1, 0, 2]);
+    }
+}

@@ -1,0 +1,145 @@
+//! Connects a managed consumer to a sink, and to the integration's events and metrics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use client::Message;
+use metrics::{Histogram, counter, histogram};
+use model::executor::EventKind;
+use model::integration::{IntegrationId, SinkType};
+use model::{Code, Error, Result};
+use tokio::time::{Instant, timeout};
+
+use super::monitor::Counters;
+use super::{Context, Lifecycle, Monitor};
+use crate::item::Item;
+use crate::managed::{Handler, Items, PartitionId, Work};
+use crate::pack::{Attempt, GivenUp};
+use crate::sink::Sink;
+
+const DEAD_LETTER_BYTES_MAX: usize = 60_000;
+const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Work for Item {
+    fn originator(&self) -> Option<&str> {
+        Self::originator(self)
+    }
+
+    fn version(&self) -> u64 {
+        Self::version(self)
+    }
+
+    fn bytes(&self) -> usize {
+        Self::bytes(self)
+    }
+}
+
+pub(super) struct Forwarder {
+    context: Arc<Context>,
+    monitor: Arc<Monitor>,
+    id: IntegrationId,
+    /// The integration's name as a metric label.
+    label: String,
+    sink_type: SinkType,
+    sink: Arc<dyn Sink>,
+    is_per_block: bool,
+    send_seconds: Histogram,
+}
+
+impl Forwarder {
+    pub(super) fn new(lifecycle: &Lifecycle, sink: Arc<dyn Sink>, is_per_block: bool) -> Self {
+        let Lifecycle { context, integration, monitor, .. } = lifecycle;
+        // The exporter takes a backslash as an escape that is already there.
+        let label = integration.name.replace('\\', r"\\");
+        let labels = [("integration", label.clone()), ("type", integration.sink.to_string())];
+        Self {
+            context: Arc::clone(context),
+            monitor: Arc::clone(monitor),
+            id: integration.id,
+            label,
+            sink_type: integration.sink,
+            sink,
+            is_per_block,
+            send_seconds: histogram!("tidemark_integration_send_seconds", &labels),
+        }
+    }
+
+    fn export(&self, counters: &Counters) {
+        let sink = self.sink_type.name();
+        for (outcome, count) in [
+            ("total", counters.total()),
+            ("successful", counters.successful),
+            ("tmp_failed", counters.tmp_failed),
+            ("tmp_timeout", counters.tmp_timeout),
+            ("failed", counters.failed),
+            ("timeout", counters.timeout),
+        ] {
+            let name = self.label.clone();
+            counter!("tidemark_integration_messages_total", "integration" => name, "type" => sink, "outcome" => outcome)
+                .increment(count);
+        }
+        for (outcome, count) in
+            [("successful", counters.successful_iterations), ("failed", counters.failed_iterations)]
+        {
+            let name = self.label.clone();
+            counter!("tidemark_integration_iterations_total", "integration" => name, "outcome" => outcome)
+                .increment(count);
+        }
+        for (state, count) in [("success", counters.successful), ("failed", counters.given_up())] {
+            counter!("tidemark_integration_events_total", "name" => "msg_uplink", "state" => state, "type" => sink)
+                .increment(count);
+        }
+    }
+}
+
+#[async_trait]
+impl Handler for Forwarder {
+    type Item = Item;
+
+    fn items(&self, message: Arc<Message>) -> Items<Item> {
+        Box::new(Item::of_message(message, self.is_per_block))
+    }
+
+    async fn process(&self, items: &[Item]) -> Result<()> {
+        let started = Instant::now();
+        let sent = self.sink.send(items).await;
+        self.send_seconds.record(started.elapsed());
+        sent
+    }
+
+    async fn dead_letters(&self, partition: &PartitionId, letters: &[(Item, GivenUp)]) -> Result<()> {
+        let event = |(item, given_up): &(Item, GivenUp)| {
+            let mut message = item.payload_text();
+            let end = (0..=DEAD_LETTER_BYTES_MAX).rev().find(|&end| message.is_char_boundary(end));
+            message.truncate(end.unwrap_or(0));
+            let kind = EventKind::DeadLetter {
+                topic: partition.topic.clone(),
+                vgroup: partition.vgroup,
+                version: item.version(),
+                attempts: given_up.attempts,
+                error: given_up.error.to_string(),
+                message,
+            };
+            self.context.events.event(self.id, kind)
+        };
+        let recorded = timeout(RECORD_TIMEOUT, self.context.host.record(letters.iter().map(event).collect()));
+        let recorded = recorded.await.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")));
+        recorded.map_err(|error| error.about("recording dead letters"))
+    }
+
+    fn attempted(&self, attempt: &Attempt) {
+        self.export(&Counters::of(attempt));
+        self.monitor.attempted(attempt);
+    }
+
+    fn backlog_lost(&self, error: Error) {
+        tracing::warn!(integration = %self.id, %error, "integration lost part of its backlog");
+        // Not rate limited: this event is the only record of the loss.
+        self.context.events.push(self.id, EventKind::Error { error: error.to_string() });
+    }
+
+    fn set_problem(&self, partition: Option<&PartitionId>, problem: Option<Error>) {
+        self.monitor.set_problem(partition, problem);
+    }
+}
