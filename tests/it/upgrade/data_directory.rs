@@ -30,7 +30,12 @@ fn format_4_opens_with_all_its_data() {
 }
 
 #[test]
-fn new_and_upgraded_directories_are_private_and_of_format_4() {
+fn format_5_opens_with_all_its_data() {
+    check(&Fixture::named("format-5"));
+}
+
+#[test]
+fn new_and_upgraded_directories_are_private_and_of_format_5() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
     upgraded.start_again();
@@ -39,7 +44,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_4() {
     assert!(new.terminate().success());
     for server in [upgraded, new] {
         let dir = server.data_dir();
-        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 4\n");
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 5\n");
         for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }
