@@ -105,7 +105,7 @@ async fn an_integration_needs_its_owners_privileges() {
     let create = checked(&create_statement("anns", &receiver.url(), ""));
     for privilege in ["CREATE INTEGRATION", "SUBSCRIBE ON readings"] {
         root.run(&format!("GRANT {privilege} TO ann")).await;
-        assert_eq!(ann.error(&create).await.code(), Code::PermissionDenied, "only {privilege}");
+        assert_eq!(ann.error(&create).await.code(), Code::NoPrivilege, "only {privilege}");
         root.run(&format!("REVOKE {privilege} FROM ann")).await;
     }
     assert!(receiver.requests().is_empty(), "a refused statement opens no connection");
@@ -121,10 +121,10 @@ async fn an_integration_needs_its_owners_privileges() {
         "SHOW CREATE INTEGRATION roots",
         "SHOW INTEGRATION roots EVENTS",
         "SHOW DEAD LETTERS FROM roots",
-        "SELECT * FROM _executor.events",
     ] {
-        assert_eq!(ann.error(sql).await.code(), Code::PermissionDenied, "{sql}");
+        assert_eq!(ann.error(sql).await.code(), Code::NoPrivilege, "{sql}");
     }
+    assert_eq!(ann.error("SELECT * FROM _executor.events").await.code(), Code::PermissionDenied);
 
     // Delivery stops while the owner may not subscribe.
     root.run("REVOKE SUBSCRIBE ON readings FROM ann").await;

@@ -58,7 +58,7 @@ async fn backlog_that_retention_deleted_is_reported() {
     fixture.write(20..40).await;
     fixture.run("ENABLE INTEGRATION hook").await;
     receiver.await_values(20..40).await;
-    fixture.await_event("hook", "ERROR", "error", "0x710B").await;
+    fixture.await_event("hook", "ERROR", "error", "0x710b").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
