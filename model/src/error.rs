@@ -347,6 +347,14 @@ codes! {
     BacklogLost = 0x710B, State, false, "WAL retention has deleted undelivered rows", "raise WAL_RETENTION_PERIOD of the database";
     DeliveryFailed = 0x710C, Unavailable, true, "the sink did not accept the message", "check the sink";
     ManagedGroup = 0x7129, Denied, false, "the consumer group belongs to an integration", "use another group, or DROP INTEGRATION";
+    MqttDenied = 0x7140, Denied, false, "MQTT client is not authorized", "check its token, or run GRANT MQTT";
+    MqttTopic = 0x7141, Invalid, false, "invalid MQTT topic or filter", "docs/mqtt.md has the rules";
+    MqttPayload = 0x7142, Invalid, false, "malformed MQTT payload", "docs/mqtt.md lists the payload formats";
+    MqttTooLarge = 0x7143, Limit, false, "MQTT message is too large", "docs/mqtt.md lists the limits";
+    MqttExists = 0x7144, Exists, false, "MQTT device, token or mapping already exists", "choose another, or drop it first";
+    MqttNotExist = 0x7145, NotFound, false, "MQTT device or mapping does not exist", "SHOW MQTT DEVICES and SHOW MQTT MAPPINGS list them";
+    MqttDefinition = 0x7146, Invalid, false, "invalid MQTT device or mapping", "docs/mqtt.md has the syntax";
+    MqttLimit = 0x7147, Limit, false, "MQTT limit reached", "docs/mqtt.md lists the limits";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";

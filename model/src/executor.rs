@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::integration::{Integration, IntegrationId, SecretJson, SinkType};
+use crate::mqtt::Filter;
 
 /// The user name of an executor that runs in its own process. Its password is derived from the cluster secret.
 pub const EXECUTOR_USER: &str = "_executor";
@@ -85,6 +86,10 @@ pub struct Check {
     pub sink: SinkType,
     /// As [`Integration::configuration`].
     pub configuration: SecretJson,
+    /// As [`Integration::filters`].
+    pub filters: Vec<Filter>,
+    /// The addresses of the cluster's own MQTT listeners, to which an integration must not feed its own input.
+    pub mqtt_listeners: Vec<String>,
     /// Whether to connect to the sink too.
     pub connect: bool,
     /// The time that is left for the answer.

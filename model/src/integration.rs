@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Code, Error, Result};
 use crate::ids::VgroupId;
+use crate::mqtt::Filter;
 
 /// The prefix of an integration's consumer group.
 const GROUP_PREFIX: &str = "_ie.";
@@ -28,8 +29,12 @@ pub struct Integration {
     pub disabled_ms: Option<i64>,
     /// Rises with every change. An executor then restarts the integration.
     pub revision: u64,
-    /// The topics that it reads.
+    /// The topics that it reads. With an MQTT source, only [`MESSAGES_TOPIC`](crate::mqtt::MESSAGES_TOPIC).
     pub topics: Vec<String>,
+    /// The MQTT messages that it forwards. Empty unless its source is MQTT.
+    pub filters: Vec<Filter>,
+    /// Whether every eligible executor runs it and takes a share of its vgroups.
+    pub is_spread: bool,
     /// Delivery starts at these versions, unless the group has committed later ones. Any other vgroup is read from its
     /// first retained version.
     pub start: Vec<StartOffset>,
@@ -112,17 +117,26 @@ impl FromStr for IntegrationId {
 pub enum SinkType {
     /// A webhook.
     Http,
+    /// An MQTT broker.
+    Mqtt,
+    /// A Kafka cluster.
+    Kafka,
+    /// A PostgreSQL table.
+    Postgresql,
 }
 
 impl SinkType {
     /// Every type.
-    pub const ALL: [Self; 1] = [Self::Http];
+    pub const ALL: [Self; 4] = [Self::Http, Self::Mqtt, Self::Kafka, Self::Postgresql];
 
     /// As SQL and JSON spell it.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Http => "HTTP",
+            Self::Mqtt => "MQTT",
+            Self::Kafka => "KAFKA",
+            Self::Postgresql => "POSTGRESQL",
         }
     }
 }
