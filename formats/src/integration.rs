@@ -16,6 +16,8 @@ message!(
         disabled_ms,
         revision,
         topics,
+        filters,
+        is_spread,
         start,
         is_backlog_dropped,
         configuration,
@@ -23,7 +25,7 @@ message!(
     }
 );
 message!(StartOffset = pb::StartOffset { topic, vgroup, version });
-enumeration!(SinkType = pb::SinkType { Http });
+enumeration!(SinkType = pb::SinkType { Http, Mqtt, Kafka, Postgresql });
 
 impl ToStored<pb::Integration> for Box<Integration> {
     fn to_stored(&self) -> pb::Integration {

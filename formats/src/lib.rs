@@ -9,6 +9,7 @@
 mod convert;
 mod integration;
 mod macros;
+mod mqtt;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod v1;

@@ -1,5 +1,5 @@
-//! The metadata group: what exists (databases, super tables, topics, integrations, users, dnodes), where each vgroup
-//! is, who consumes what, and the statements that several vnodes must carry out together.
+//! The metadata group: what exists (databases, super tables, topics, integrations, MQTT devices, users, dnodes), where
+//! each vgroup is, who consumes what, and the statements that several vnodes must carry out together.
 //!
 //! Three layers, each knowing only the ones before it:
 //!
@@ -40,8 +40,9 @@ pub use spec::{
 };
 pub use state::{
     Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event, Farewell, GROUPS_MAX,
-    Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move, Owner, Pending,
-    Place, Placement, Privileges, ROOT, Rebalance, ReportedOffset, Settled, Token, TokenOptions, TokenSpec,
-    User, settings,
+    Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move, MqttAccess,
+    MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants, MqttMapping, Owner,
+    Pending, Place, Placement, Privileges, ROOT, Rebalance, ReportedOffset, Settled, Token, TokenOptions,
+    TokenSpec, User, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

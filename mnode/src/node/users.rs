@@ -5,7 +5,7 @@ use model::{Code, Error, Result};
 use super::password::{DEFAULT_PASSWORD, check_password};
 use super::{DdlOutcome, Inner, Mnode};
 use crate::state::settings::STRONG_PASSWORD;
-use crate::state::{Command, ROOT, TokenOptions, TokenSpec, User};
+use crate::state::{Command, MqttChange, ROOT, TokenOptions, TokenSpec, User};
 
 /// Users.
 impl Mnode {
@@ -83,6 +83,15 @@ impl Mnode {
     /// [`Code::TokenNotExist`].
     pub async fn drop_token(&self, by: &str, name: &str, if_exists: bool) -> Result<()> {
         self.inner.submit(&Command::DropToken { by: by.into(), name: name.into(), if_exists }).await.map(drop)
+    }
+
+    /// Changes MQTT devices, mappings or grants, as a super user.
+    ///
+    /// # Errors
+    /// [`Code::MqttExists`], [`Code::MqttNotExist`], [`Code::MqttLimit`], [`Code::NoPrivilege`], or an unknown
+    /// database or user.
+    pub async fn change_mqtt(&self, by: &str, change: MqttChange) -> Result<()> {
+        self.inner.submit(&Command::Mqtt { by: by.into(), change }).await.map(drop)
     }
 
     /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session.

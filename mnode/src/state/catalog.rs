@@ -122,10 +122,6 @@ impl Catalog {
         self.topics.values().filter(move |t| t.database == database)
     }
 
-    pub(super) fn topic_count(&self) -> usize {
-        self.topics.len()
-    }
-
     pub(super) fn put_database(&mut self, database: Database) {
         self.databases.insert(database.info.name.clone(), Arc::new(database));
     }

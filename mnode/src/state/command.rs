@@ -7,6 +7,7 @@ use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, Origin, TopicId, VgroupI
 use super::cluster::ClusterCommand;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
+use super::mqtt::MqttChange;
 use super::tokens::{TokenOptions, TokenSpec};
 use crate::rebalance::Assignment;
 use crate::spec::{
@@ -92,6 +93,8 @@ pub enum Command {
     Cluster(ClusterCommand),
     /// A change of an integration.
     Integration { by: String, change: IntegrationChange },
+    /// A change of the MQTT catalog.
+    Mqtt { by: String, change: MqttChange },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::integration::{Integration, IntegrationId};
+use model::mqtt::{self, MESSAGES_TOPIC};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -14,8 +15,12 @@ use super::{Event, GroupKey, MnodeState};
 
 const NAME_BYTES_MAX: usize = 255;
 const ADDITIONAL_INFO_BYTES_MAX: usize = 64 << 10;
+const FILTERS_MAX: usize = 1_000;
+/// How many dropped integrations are remembered.
+const DROPPED_MAX: usize = 1_000;
 
-/// A change of an integration. Creating one takes the privilege CREATE INTEGRATION; the rest is for its owner.
+/// A change of an integration, by its owner. Creating or enabling one, or changing its configuration or source, takes
+/// the privilege CREATE INTEGRATION.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IntegrationChange {
     /// Adds an integration.
@@ -55,6 +60,13 @@ impl MnodeState {
         self.privileges(by).require_owner(&integration.owner).map(|()| integration)
     }
 
+    fn require_create_integration(&self, by: &str) -> Result<()> {
+        match self.privileges(by).may_create_integrations() {
+            true => Ok(()),
+            false => Err(Error::of(Code::NoPrivilege).hint("ask root to grant CREATE INTEGRATION")),
+        }
+    }
+
     fn is_integration_name_taken(&self, name: &str) -> bool {
         self.integrations.iter().any(|integration| integration.name == name)
     }
@@ -81,16 +93,15 @@ impl MnodeState {
         if_not_exists: bool,
         limit: u32,
     ) -> Result<()> {
-        if !self.privileges(by).may_create_integrations() {
-            return Err(Error::of(Code::NoPrivilege).hint("ask root to grant CREATE INTEGRATION"));
-        }
+        self.require_create_integration(by)?;
         if self.is_integration_name_taken(&new.name) {
             return if if_not_exists { Ok(()) } else { Err(exists(new)) };
         }
-        if self.integration(new.id).is_ok() {
+        let group = new.id.group();
+        if self.is_managed_group(&group) || self.groups.keys().any(|key| key.group == group) {
             return Err(Error::with(Code::IntegrationExists, format_args!("id={}", new.id)));
         }
-        self.check_definition(by, new, &[])?;
+        self.check_definition(by, new, None)?;
         if limit != 0 && self.integrations.len() >= limit as usize {
             return Err(Error::with(Code::IntegrationLimit, format_args!("limit={limit}")));
         }
@@ -108,11 +119,16 @@ impl MnodeState {
         if new.name != stored.name && self.is_integration_name_taken(&new.name) {
             return Err(exists(new));
         }
-        self.check_definition(by, new, &stored.topics)
+        let is_redefined = (&new.configuration, &new.topics, &new.filters, new.is_spread)
+            != (&stored.configuration, &stored.topics, &stored.filters, stored.is_spread);
+        if is_redefined || (stored.disabled_ms.is_some() && new.disabled_ms.is_none()) {
+            self.require_create_integration(by)?;
+        }
+        self.check_definition(by, new, Some(stored))
     }
 
-    /// The `kept` topics need no privilege, so that an owner who has lost it can still disable the integration.
-    fn check_definition(&self, by: &str, new: &Integration, kept: &[String]) -> Result<()> {
+    /// The `stored` sources need no privilege, so that an owner who has lost it can still disable the integration.
+    fn check_definition(&self, by: &str, new: &Integration, stored: Option<&Integration>) -> Result<()> {
         let invalid = |what: &str, hint: String| Err(Error::with(Code::IntegrationConfig, what).hint(hint));
         if new.name.is_empty() || new.name.len() > NAME_BYTES_MAX {
             return invalid("name", format!("use a name of 1 to {NAME_BYTES_MAX} bytes"));
@@ -123,8 +139,31 @@ impl MnodeState {
         if new.topics.is_empty() || new.topics.iter().collect::<BTreeSet<_>>().len() != new.topics.len() {
             return invalid("configuration.topics", "name at least one topic, and each only once".into());
         }
-        let mut added = new.topics.iter().filter(|topic| !kept.contains(topic));
-        added.try_for_each(|topic| self.topic_to_subscribe(by, topic).map(drop))
+        if new.filters.is_empty() {
+            // An MQTT source has given no right to read the whole system topic.
+            let kept =
+                stored.filter(|stored| stored.filters.is_empty()).map_or(&[][..], |stored| &stored.topics);
+            let mut added = new.topics.iter().filter(|topic| !kept.contains(topic));
+            return added.try_for_each(|topic| self.topic_to_subscribe(by, topic).map(drop));
+        }
+        if new.filters.len() > FILTERS_MAX || new.topics != [MESSAGES_TOPIC] {
+            return invalid(
+                "configuration.topicFilters",
+                format!("use at most {FILTERS_MAX} filters, and no topics"),
+            );
+        }
+        let kept = stored.map_or(&[][..], |stored| &stored.filters);
+        let mut added = new.filters.iter().filter(|filter| !kept.contains(filter));
+        if let Some(filter) = added.find(|filter| !self.privileges(by).may_subscribe_mqtt(&self.mqtt, filter))
+        {
+            return Err(Error::with(Code::NoPrivilege, format_args!("filter={:?}", filter.as_str()))
+                .hint("ask root to grant MQTT SUBSCRIBE on this filter"));
+        }
+        if self.catalog.topic(MESSAGES_TOPIC)?.database_name != mqtt::DATABASE {
+            return Err(Error::with(Code::TopicExists, MESSAGES_TOPIC)
+                .hint("MQTT sources need this name for a system topic: drop the topic that has it"));
+        }
+        Ok(())
     }
 
     pub(super) fn apply_integration(
@@ -153,6 +192,8 @@ impl MnodeState {
                     stored.name.clone_from(&new.name);
                     stored.disabled_ms = new.disabled_ms.map(|_| stored.disabled_ms.unwrap_or(now_ms));
                     stored.topics.clone_from(&new.topics);
+                    stored.filters.clone_from(&new.filters);
+                    stored.is_spread = new.is_spread;
                     stored.start.clone_from(&new.start);
                     stored.start.retain(|start| new.topics.contains(&start.topic));
                     stored.is_backlog_dropped = new.is_backlog_dropped;
@@ -163,6 +204,10 @@ impl MnodeState {
             }
             IntegrationChange::Drop { id } => {
                 self.integrations.retain(|integration| integration.id != *id);
+                if self.dropped_integrations.len() >= DROPPED_MAX {
+                    self.dropped_integrations.remove(0);
+                }
+                self.dropped_integrations.push(*id);
                 self.drop_integration_groups(*id, &[], "DROP INTEGRATION", time_ns)
             }
             IntegrationChange::DropBacklog { id, .. } => {
@@ -199,11 +244,21 @@ impl MnodeState {
         events
     }
 
+    /// Whether the group belongs to an existing or recently dropped integration. Any other `_ie.UUID` is a client's.
+    pub(super) fn is_managed_group(&self, group: &str) -> bool {
+        IntegrationId::of_group(group).is_some_and(|id| {
+            self.integrations.iter().any(|integration| integration.id == id)
+                || self.dropped_integrations.contains(&id)
+        })
+    }
+
     /// Keeps an executor that has not yet heard of a change from recreating a group that the change removed.
     pub(super) fn check_managed_subscribe(&self, group: &str, topics: &[String]) -> Result<()> {
-        let Some(id) = IntegrationId::of_group(group) else { return Ok(()) };
+        let Some(id) = IntegrationId::of_group(group).filter(|_| self.is_managed_group(group)) else {
+            return Ok(());
+        };
         let integration = self.integration(id).map_err(|error| {
-            error.hint("group names of the form _ie.UUID are reserved for integrations: use another group")
+            error.hint("this group belonged to an integration that was dropped: use another group")
         })?;
         if integration.disabled_ms.is_some() {
             return Err(Error::with(Code::IntegrationDisabled, format_args!("id={id}")));

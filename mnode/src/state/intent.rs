@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use model::integration::IntegrationId;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Origin, Result, TableUid, TopicId, VgroupId};
 
 use super::{Event, GroupKey, MnodeState};
@@ -90,10 +89,10 @@ impl IntentKind {
     }
 
     /// Whether it only deletes what is no longer in use, so that other statements need not wait for it.
-    fn is_cleanup(&self) -> bool {
+    fn is_cleanup(&self, state: &MnodeState) -> bool {
         match self {
             Self::DropVgroups { .. } => true,
-            Self::DropGroup { key } => IntegrationId::of_group(&key.group).is_some(),
+            Self::DropGroup { key } => state.is_managed_group(&key.group),
             _ => false,
         }
     }
@@ -184,7 +183,7 @@ impl MnodeState {
 
     /// 0x03D3 while another statement is under way on this database.
     pub(super) fn check_free(&self, database: DatabaseId) -> Result<()> {
-        if self.intents.values().any(|i| i.database == database && !i.kind.is_cleanup()) {
+        if self.intents.values().any(|i| i.database == database && !i.kind.is_cleanup(self)) {
             return Err(Error::of(Code::Conflict));
         }
         Ok(())

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::integration::{Integration, IntegrationId};
+use model::mqtt::Filter;
 use model::{DnodeId, Version, VgroupId};
 
 use super::privileges::Privileges;
-use super::{Catalog, Dnode, MnodeState, Placement, Token, User, settings};
+use super::{Catalog, Dnode, MnodeState, MqttCatalog, Placement, Token, User, settings};
 
-/// An immutable snapshot of the catalog, the integrations, the users, their tokens, the settings, the dnodes and the
-/// placement.
+/// An immutable snapshot of the catalog, the integrations, the MQTT catalog, the users, their tokens, the settings, the
+/// dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -23,6 +24,7 @@ pub struct Metadata {
     placements: BTreeMap<VgroupId, Placement>,
     next_vgroup: VgroupId,
     integrations: Vec<Arc<Integration>>,
+    mqtt: Arc<MqttCatalog>,
 }
 
 impl Metadata {
@@ -44,6 +46,7 @@ impl Metadata {
             placements: state.placements(),
             next_vgroup: VgroupId(state.counters.vgroup),
             integrations: state.integrations.clone(),
+            mqtt: Arc::clone(&state.mqtt),
         }
     }
 
@@ -108,6 +111,18 @@ impl Metadata {
     #[must_use]
     pub fn integration_by_id(&self, id: IntegrationId) -> Option<&Arc<Integration>> {
         self.integrations().find(|integration| integration.id == id)
+    }
+
+    /// MQTT devices, mappings and grants. The `Arc` changes only when they do.
+    #[must_use]
+    pub const fn mqtt(&self) -> &Arc<MqttCatalog> {
+        &self.mqtt
+    }
+
+    /// Whether an integration of `user` may forward the MQTT messages that `filter` matches.
+    #[must_use]
+    pub fn may_subscribe_mqtt(&self, user: &str, filter: &Filter) -> bool {
+        self.privileges(user).may_subscribe_mqtt(&self.mqtt, filter)
     }
 
     /// All users in name order, without their password hashes.

@@ -12,6 +12,7 @@ mod group;
 mod integrations;
 mod intent;
 mod metadata;
+mod mqtt;
 mod privileges;
 mod rights;
 pub mod settings;
@@ -27,7 +28,7 @@ mod users;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::integration::Integration;
+use model::integration::{Integration, IntegrationId};
 use model::{ConsumerId, Error, Result, Version};
 
 pub use catalog::{Catalog, Database};
@@ -45,6 +46,10 @@ pub use integrations::IntegrationChange;
 pub(crate) use integrations::tests as integration_tests;
 pub use intent::{Intent, IntentKind};
 pub use metadata::Metadata;
+pub use mqtt::{
+    MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
+    MqttMapping,
+};
 pub use privileges::Privileges;
 pub use subscribe::GROUPS_MAX;
 pub use tokens::{Token, TokenOptions, TokenSpec};
@@ -59,7 +64,7 @@ pub enum Event {
     Unchanged,
     /// The catalog, the integrations, the dnodes or the placement changed.
     Catalog,
-    /// Users, their privileges or their tokens changed.
+    /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
     /// Settings changed.
     Settings,
@@ -122,6 +127,9 @@ pub struct MnodeState {
     metadata_version: Version,
     /// In order of creation.
     integrations: Vec<Arc<Integration>>,
+    /// The most recently dropped ones, oldest first. Their consumer groups cannot be created again.
+    dropped_integrations: Vec<IntegrationId>,
+    mqtt: Arc<MqttCatalog>,
 }
 
 impl Default for MnodeState {
@@ -140,6 +148,8 @@ impl Default for MnodeState {
             cluster: Cluster::default(),
             metadata_version: Version(0),
             integrations: Vec::new(),
+            dropped_integrations: Vec::new(),
+            mqtt: Arc::default(),
         }
     }
 }
@@ -220,6 +230,7 @@ impl MnodeState {
             Command::Activate { key, epoch, .. } => self.check_activate(key, *epoch),
             Command::Cluster(command) => self.check_cluster(command),
             Command::Integration { by, change } => self.check_integration(by, change),
+            Command::Mqtt { by, change } => self.check_mqtt(by, change),
             Command::Replicated(command) => self.check(command),
         }
     }
@@ -279,6 +290,7 @@ impl MnodeState {
             Command::Activate { key, settled, .. } => self.apply_activate(key, settled, time_ns),
             Command::Cluster(command) => self.apply_cluster(command, time_ns),
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
+            Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

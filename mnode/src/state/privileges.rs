@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
+use model::mqtt::Filter;
 use model::{Code, Error, Result, TopicId, VgroupId};
 
-use super::{Catalog, Database, Token, User};
+use super::{Catalog, Database, MqttCatalog, Token, User};
 use crate::spec::Access;
 use crate::vnode_control::TopicInfo;
 
@@ -62,6 +63,12 @@ impl<'a> Privileges<'a> {
     #[must_use]
     pub fn may_subscribe(self, topic: &TopicInfo) -> bool {
         self.owns(&topic.creator) || self.user.is_some_and(|user| user.topics.contains(&topic.id))
+    }
+
+    /// Whether the user is a super user or has an MQTT SUBSCRIBE grant that covers `filter`.
+    pub(super) fn may_subscribe_mqtt(self, mqtt: &MqttCatalog, filter: &Filter) -> bool {
+        let grants = self.user.and_then(|user| mqtt.user_grants(&user.name));
+        self.is_super() || grants.is_some_and(|grants| grants.may_subscribe(filter))
     }
 
     /// A database is visible to users who may read or write it, or who own a topic on it.

@@ -10,7 +10,7 @@ use super::{Consumer, ConsumerState, Event, Group, GroupKey, MnodeState};
 use crate::spec::{ConsumerParameters, ConsumerSpec, TopicKind};
 use crate::vnode_control::TopicInfo;
 
-/// Groups a topic may have.
+/// Groups a topic may have, apart from those of integrations.
 pub const GROUPS_MAX: usize = 100;
 const CLIENT_ID_BYTES_MAX: usize = 255;
 
@@ -59,10 +59,15 @@ impl MnodeState {
         for topic in target.iter().map(|t| t.id) {
             let key = GroupKey { topic, group: spec.group.clone() };
             // An existing group never fails on the limit, or its members could not come back.
-            if !self.groups.contains_key(&key) && self.groups_of(topic).count() >= GROUPS_MAX {
+            if self.groups.contains_key(&key) || self.is_managed_group(&spec.group) {
+                continue;
+            }
+            let names = self.groups_of(topic).map(|(key, _)| key.group.as_str());
+            let counted = Vec::from_iter(names.filter(|name| !self.is_managed_group(name)));
+            if counted.len() >= GROUPS_MAX {
                 let error =
                     Error::with(Code::GroupLimit, format!("topic {} has the groups", self.topic_name(topic)));
-                return Err(error.naming(self.groups_of(topic).map(|(key, _)| key.group.as_str())));
+                return Err(error.naming(counted));
             }
         }
         let target: BTreeSet<TopicId> = target.iter().map(|t| t.id).collect();

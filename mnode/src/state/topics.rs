@@ -12,6 +12,11 @@ use crate::vnode_control::{TopicDdl, TopicInfo};
 
 pub(super) const NAME_BYTES_MAX: usize = 192;
 
+/// The topic of MQTT messages does not count against the topic limit.
+fn is_system_topic(name: &str, database: &str) -> bool {
+    name == model::mqtt::MESSAGES_TOPIC && database == model::mqtt::DATABASE
+}
+
 impl MnodeState {
     /// The order of the checks decides which error a client sees, and follows TDengine.
     pub(super) fn check_create_topic(&self, by: &str, spec: &TopicSpec) -> Result<()> {
@@ -34,9 +39,16 @@ impl MnodeState {
         if being_made.clone().any(|t| t.name == spec.name) {
             return Err(Error::of(Code::Conflict));
         }
-        let topics = i64::try_from(self.catalog.topic_count() + being_made.count()).unwrap_or(i64::MAX);
-        if topics >= self.setting(TOPICS_MAX) {
-            return Err(self.naming_topics(by, self.catalog.topics(), Error::of(Code::TopicLimit)));
+        let is_counted = |topic: &&Arc<TopicInfo>| !is_system_topic(&topic.name, &topic.database_name);
+        let topics = self.catalog.topics().chain(being_made).filter(is_counted).count();
+        if i64::try_from(topics).unwrap_or(i64::MAX) >= self.setting(TOPICS_MAX)
+            && !is_system_topic(&spec.name, &spec.database)
+        {
+            return Err(self.naming_topics(
+                by,
+                self.catalog.topics().filter(is_counted),
+                Error::of(Code::TopicLimit),
+            ));
         }
         self.require_access(by, database, Access { read: true, write: false })?;
         // Names are one space for all: who may make topics learns that one is taken, and nothing more of it.

@@ -168,6 +168,7 @@ impl MnodeState {
                     return vec![Event::Unchanged];
                 }
                 self.tokens.retain(|_, token| token.user != *name);
+                self.drop_mqtt_grants_of_user(name);
                 // Or a later user of that name would own it.
                 self.catalog_mut().hand_over(name, ROOT);
             }

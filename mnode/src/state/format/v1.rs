@@ -36,6 +36,8 @@ frozen!(struct MnodeState => state::MnodeState {
     cluster: state::Cluster::default(),
     metadata_version: model::Version(0),
     integrations: Vec::new(),
+    dropped_integrations: Vec::new(),
+    mqtt: std::sync::Arc::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

@@ -20,7 +20,9 @@ message!(
         consumers,
         cluster,
         metadata_version,
-        integrations
+        integrations,
+        dropped_integrations,
+        mqtt
     }
 );
 message!(state::Database = pb::Database { info, creator, stables });
@@ -56,6 +58,7 @@ oneof!(state::Command = pb::Command in command {
     DropToken { by, name, if_exists },
     Cluster(value),
     Integration { by, change },
+    Mqtt { by, change },
 });
 oneof!(state::IntegrationChange = pb::IntegrationChange in integration_change {
     Create { integration, if_not_exists, limit },

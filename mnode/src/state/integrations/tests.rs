@@ -1,3 +1,5 @@
+mod limits_and_privileges;
+
 use model::integration::{SecretJson, SinkType, StartOffset};
 use model::{ConsumerId, DatabaseOptions, Version, VgroupId};
 
@@ -6,10 +8,13 @@ use crate::spec::{
     ConsumerParameters, ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, TopicKind,
     TopicMeta, TopicSpec,
 };
-use crate::state::{Command, IntentKind, Metadata, ROOT, Snapshot};
+use crate::state::{
+    Command, GROUPS_MAX, IntentKind, Metadata, MqttAccess, MqttChange, MqttGrant, MqttGrantee, ROOT,
+    Snapshot, settings,
+};
 
 /// A state with the topics `t` and `u` in one database, and the user `ann`. Each command takes a millisecond.
-pub(crate) struct Fixture(MnodeState);
+pub(crate) struct Fixture(pub(crate) MnodeState);
 
 impl Fixture {
     pub(crate) fn new() -> Self {
@@ -29,12 +34,38 @@ impl Fixture {
             create_topic("t"),
             create_topic("u"),
         ] {
-            fixture.run(command).unwrap();
-            while let Some(&id) = fixture.0.intents.keys().next() {
-                fixture.run(Command::FinishIntent { id }).unwrap();
-            }
+            fixture.finish(command).unwrap();
         }
         fixture
+    }
+
+    /// Runs a command and finishes its intents.
+    pub(crate) fn finish(&mut self, command: Command) -> Result<()> {
+        self.run(command)?;
+        while let Some(&id) = self.0.intents.keys().next() {
+            self.run(Command::FinishIntent { id })?;
+        }
+        Ok(())
+    }
+
+    /// Creates the database and the topic of MQTT messages.
+    pub(crate) fn create_mqtt_topic(&mut self) {
+        let options = DatabaseOptions::default();
+        let spec = DatabaseSpec { name: mqtt::DATABASE.into(), if_not_exists: false, options };
+        self.finish(Command::CreateDatabase { by: ROOT.into(), spec, replicas: Vec::new() }).unwrap();
+        self.finish(create_topic_on(MESSAGES_TOPIC, mqtt::DATABASE)).unwrap();
+    }
+
+    /// Gives or takes ann's MQTT SUBSCRIBE grant.
+    pub(crate) fn set_mqtt_grant(&mut self, filter: &str, is_held: bool) {
+        let grantee = MqttGrantee::User("ann".into());
+        let grant = MqttGrant { access: MqttAccess::Subscribe, filter: filter.parse().unwrap() };
+        let change = if is_held {
+            MqttChange::Grant { grantee, grant }
+        } else {
+            MqttChange::Revoke { grantee, grant }
+        };
+        self.run(Command::Mqtt { by: ROOT.into(), change }).unwrap();
     }
 
     pub(crate) fn run(&mut self, command: Command) -> Result<()> {
@@ -122,6 +153,8 @@ pub(crate) fn integration(n: u8) -> Integration {
         disabled_ms: None,
         revision: 77,
         topics: names(&["t"]),
+        filters: Vec::new(),
+        is_spread: false,
         start: Vec::new(),
         is_backlog_dropped: false,
         configuration: SecretJson("{}".into()),
@@ -138,10 +171,14 @@ fn names(names: &[&str]) -> Vec<String> {
 }
 
 fn create_topic(name: &str) -> Command {
+    create_topic_on(name, "d")
+}
+
+fn create_topic_on(name: &str, database: &str) -> Command {
     let spec = TopicSpec {
         name: name.into(),
         if_not_exists: false,
-        database: "d".into(),
+        database: database.into(),
         kind: TopicKind::Database,
         meta: TopicMeta::Without,
         sql: String::new(),
