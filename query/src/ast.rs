@@ -5,6 +5,7 @@
 
 mod cluster;
 mod integration;
+mod mqtt;
 
 use std::fmt;
 
@@ -15,7 +16,10 @@ use model::{
 
 pub use cluster::{ClusterStatement, DnodeName, DropMode};
 pub use integration::{
-    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationStatement, ShowIntegration,
+    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationSource, IntegrationStatement, ShowIntegration,
+};
+pub use mqtt::{
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
 };
 
 /// `[db.]name`.
@@ -241,6 +245,8 @@ pub enum Statement {
     Cluster(ClusterStatement),
     /// A statement that changes or checks an integration.
     Integration(IntegrationStatement),
+    /// A statement that changes MQTT devices, mappings or grants.
+    Mqtt(Box<MqttStatement>),
     /// RESET QUERY CACHE: succeeds and does nothing.
     ResetQueryCache,
     /// ALTER ALL DNODES 'name' 'value'; the value is empty where none was given.
@@ -500,6 +506,7 @@ pub enum Show {
         database: Option<String>,
     },
     Integration(ShowIntegration),
+    Mqtt(ShowMqtt),
     Topics,
     Consumers,
     Subscriptions,

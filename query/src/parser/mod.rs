@@ -10,6 +10,7 @@ mod database;
 mod expr;
 mod grant;
 mod integration;
+mod mqtt;
 mod options;
 mod parameter;
 mod query;
@@ -382,7 +383,7 @@ impl<'a> Parser<'a> {
         let name = self.name_of(token);
         if name.is_empty() {
             // Clients know the text that begins with the second of the two backticks.
-            let rest = match self.redacted_syntax_error(token) {
+            let rest = match self.redacted_error(token) {
                 Some(_) => "empty name",
                 None => clip(self.sql.get(token.start + 1..).unwrap_or_default(), NEAR_BYTES_MAX),
             };
@@ -426,6 +427,11 @@ impl<'a> Parser<'a> {
         self.unexpected_at(self.peek())
     }
 
+    /// The syntax error at `token` without the statement's text, if that may hold a secret.
+    fn redacted_error(&self, token: Token) -> Option<Error> {
+        self.redacted_device_error(token).or_else(|| self.redacted_syntax_error(token))
+    }
+
     fn unexpected_at(&self, token: Token) -> Error {
         let at_end = token.kind == TokenKind::End
             || (token.kind == TokenKind::Semicolon && self.peek_at(1).kind == TokenKind::End);
@@ -433,7 +439,7 @@ impl<'a> Parser<'a> {
         if at_end {
             return Error::of(Code::IncompleteSql).at(place).hint("the statement ends too early");
         }
-        if let Some(error) = self.redacted_syntax_error(token) {
+        if let Some(error) = self.redacted_error(token) {
             return error.at(place);
         }
         if token.kind == TokenKind::Illegal {

@@ -84,6 +84,9 @@ impl Parser<'_> {
         if let Some(show) = self.show_integration()? {
             return Ok(Show::Integration(show));
         }
+        if let Some(show) = self.show_mqtt()? {
+            return Ok(Show::Mqtt(show));
+        }
         self.refuse_unsupported()?;
         if self.take_word("DNODE") {
             let dnode = self.integer()?;

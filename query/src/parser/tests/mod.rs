@@ -6,6 +6,7 @@ mod errors;
 mod expressions;
 mod fuzz;
 mod integration;
+mod mqtt;
 mod oracle;
 mod queries;
 

@@ -1,0 +1,311 @@
+//! Statements on MQTT devices, mappings and grants. Those on devices can hold a token, so errors do not quote them.
+
+use model::limits::{COLUMNS_MAX, TAGS_MAX};
+use model::mqtt::Filter;
+use model::template::{self, Piece};
+use model::{Code, Error, Place, Result};
+
+use super::{NEAR_BYTES_MAX, NameKind, Parser, check_name, clip};
+use crate::ast::{
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
+};
+use crate::lexer::{Token, TokenKind};
+
+const VERBS: [&str; 5] = ["CREATE", "ALTER", "DROP", "GRANT", "REVOKE"];
+const TOKEN_BYTES_MAX: usize = 256;
+/// Of a tag value or a template.
+const VALUE_BYTES_MAX: usize = 1_024;
+const DEVICE_USAGE: &str =
+    "write CREATE MQTT DEVICE 'name' [TOKEN 'token'] INTO db.stable [TAGS (tag = value, ..)]";
+const MAPPING_USAGE: &str = "write CREATE MQTT MAPPING name FOR 'filter' INTO db.stable TABLE 'template' \
+    [TAGS (tag = 'template', ..)] COLUMNS (column = 'template', ..) [FORMAT JSON | TEXT | CSV]";
+
+impl Parser<'_> {
+    /// `None` if the statement is of another kind.
+    pub(super) fn mqtt_statement(&mut self) -> Result<Option<MqttStatement>> {
+        let Some(verb) = VERBS.into_iter().find(|verb| self.take_words(&[verb, "MQTT"])) else {
+            return Ok(None);
+        };
+        let (statement, usage) = match verb {
+            "CREATE" if self.take_word("DEVICE") => (self.create_device(), DEVICE_USAGE),
+            "CREATE" if self.take_word("MAPPING") => (self.create_mapping(), MAPPING_USAGE),
+            "CREATE" => (Err(self.unexpected()), "write CREATE MQTT DEVICE or CREATE MQTT MAPPING"),
+            "ALTER" => (self.alter_device(), "write ALTER MQTT DEVICE 'name' TOKEN ['token']"),
+            "DROP" => (self.drop_mqtt(), "write DROP MQTT {DEVICE | MAPPING} [IF EXISTS] name"),
+            "GRANT" => (
+                self.mqtt_grant("TO"),
+                "write GRANT MQTT {PUBLISH | SUBSCRIBE} 'filter' TO [DEVICE | USER] name",
+            ),
+            _ => (
+                self.mqtt_grant("FROM"),
+                "write REVOKE MQTT {PUBLISH | SUBSCRIBE} 'filter' FROM [DEVICE | USER] name",
+            ),
+        };
+        let ended = statement.and_then(|statement| self.end().map(|()| Some(statement)));
+        ended.map_err(|error| match error.code() {
+            Code::Syntax | Code::IncompleteSql => error.hint(usage),
+            _ => error,
+        })
+    }
+
+    /// What follows SHOW, or `None` if it is another form.
+    pub(super) fn show_mqtt(&mut self) -> Result<Option<ShowMqtt>> {
+        // `SHOW mqtt.TABLES` names a database.
+        if self.peek_at(1).kind == TokenKind::Dot || !self.take_word("MQTT") {
+            return Ok(None);
+        }
+        Ok(Some(if self.take_word("DEVICES") {
+            ShowMqtt::Devices { like: self.like()? }
+        } else if self.take_word("MAPPINGS") {
+            ShowMqtt::Mappings
+        } else if self.take_word("GRANTS") {
+            ShowMqtt::Grants
+        } else {
+            return Err(self.unexpected().hint("write SHOW MQTT DEVICES, MAPPINGS or GRANTS"));
+        }))
+    }
+
+    /// The syntax error at `token`, if the statement may hold a device's token. That includes one whose first words
+    /// are misspelled.
+    pub(super) fn redacted_device_error(&self, token: Token) -> Option<Error> {
+        let is_at =
+            |index: usize, word| self.tokens.get(index).is_some_and(|token| self.is_word(*token, word));
+        let starts_device = |at: usize| {
+            (is_at(at, "CREATE") || is_at(at, "ALTER")) && is_at(at + 1, "MQTT") && !is_at(at + 2, "MAPPING")
+        };
+        let is_device = (0..self.tokens.len()).any(starts_device);
+        let is_misspelled = (is_at(1, "MQTT") || is_at(1, "DEVICE") || is_at(2, "DEVICE"))
+            && !is_at(0, "SELECT")
+            && self.tokens.windows(2).any(|pair| {
+                matches!(*pair, [word, value]
+                    if self.is_word(word, "TOKEN") && matches!(value.kind, TokenKind::Text | TokenKind::Illegal))
+            });
+        if !is_device && !is_misspelled {
+            return None;
+        }
+        let is_first_word = self.tokens.iter().take(3).any(|first| first.start == token.start);
+        let text = match token.kind {
+            TokenKind::Illegal => "unrecognized token, or a quote that is not closed".to_owned(),
+            TokenKind::Word if is_first_word => {
+                format!(
+                    "syntax error near \"{}\"",
+                    clip(self.text_of(token), NEAR_BYTES_MAX).to_ascii_lowercase()
+                )
+            }
+            _ => "syntax error".to_owned(),
+        };
+        Some(Error::text(Code::Syntax, text))
+    }
+
+    fn create_device(&mut self) -> Result<MqttStatement> {
+        let if_not_exists = self.if_not_exists()?;
+        let name = self.mqtt_name()?;
+        let token = if self.take_word("TOKEN") { Some(self.device_token()?) } else { None };
+        self.expect_word("INTO")?;
+        let stable = self.object_name(NameKind::Table)?;
+        let tags = if self.take_word("TAGS") {
+            self.named_values(TAGS_MAX, &[], Self::mqtt_value)?
+        } else {
+            Vec::new()
+        };
+        Ok(MqttStatement::CreateDevice(CreateMqttDevice { if_not_exists, name, token, stable, tags }))
+    }
+
+    fn alter_device(&mut self) -> Result<MqttStatement> {
+        self.expect_word("DEVICE")?;
+        let name = self.mqtt_name()?;
+        self.expect_word("TOKEN")?;
+        let token = if self.at(TokenKind::Text) { Some(self.device_token()?) } else { None };
+        Ok(MqttStatement::SetToken { name, token })
+    }
+
+    fn create_mapping(&mut self) -> Result<MqttStatement> {
+        let if_not_exists = self.if_not_exists()?;
+        let name = self.mqtt_name()?;
+        self.expect_word("FOR")?;
+        let filter = self.mqtt_filter()?;
+        self.expect_word("INTO")?;
+        let stable = self.object_name(NameKind::Table)?;
+        self.expect_word("TABLE")?;
+        let table = self.table_template(&filter)?;
+        let template = |parser: &mut Self| parser.mapping_template(&filter);
+        let tags =
+            if self.take_word("TAGS") { self.named_values(TAGS_MAX, &[], template)? } else { Vec::new() };
+        self.expect_word("COLUMNS")?;
+        let columns = self.named_values(COLUMNS_MAX, &tags, template)?;
+        let format = if self.take_word("FORMAT") { self.payload_format()? } else { PayloadFormat::Json };
+        let mapping = CreateMqttMapping { if_not_exists, name, filter, stable, table, tags, columns, format };
+        Ok(MqttStatement::CreateMapping(mapping))
+    }
+
+    fn payload_format(&mut self) -> Result<PayloadFormat> {
+        let formats =
+            [("JSON", PayloadFormat::Json), ("TEXT", PayloadFormat::Text), ("CSV", PayloadFormat::Csv)];
+        let found = formats.into_iter().find(|(word, _)| self.take_word(word));
+        found.map(|(_, format)| format).ok_or_else(|| self.unexpected())
+    }
+
+    fn drop_mqtt(&mut self) -> Result<MqttStatement> {
+        if self.take_word("DEVICE") {
+            return Ok(MqttStatement::DropDevice { if_exists: self.if_exists()?, name: self.mqtt_name()? });
+        }
+        self.expect_word("MAPPING")?;
+        Ok(MqttStatement::DropMapping { if_exists: self.if_exists()?, name: self.mqtt_name()? })
+    }
+
+    /// `toward` is the word before the grantee.
+    fn mqtt_grant(&mut self, toward: &str) -> Result<MqttStatement> {
+        let publish = self.take_word("PUBLISH");
+        if !publish {
+            self.expect_word("SUBSCRIBE")?;
+        }
+        let token = self.peek();
+        let filter = self.mqtt_filter()?;
+        if publish && filter.as_str().starts_with('$') {
+            let error = Error::with(Code::MqttTopic, "clients cannot publish to topics that start with $");
+            return Err(error.at(self.place_of(token)));
+        }
+        self.expect_word(toward)?;
+        // As the last word, DEVICE or USER is the name.
+        let is_last = matches!(self.peek_at(1).kind, TokenKind::End | TokenKind::Semicolon);
+        let kinds = [("DEVICE", GranteeKind::Device), ("USER", GranteeKind::User)];
+        let kind = kinds.into_iter().find(|(word, _)| !is_last && self.take_word(word)).map(|(_, kind)| kind);
+        let name = self.identifier_or_string()?;
+        Ok(MqttStatement::Grant { give: toward == "TO", publish, filter, kind, name })
+    }
+
+    fn identifier_or_string(&mut self) -> Result<String> {
+        if self.at(TokenKind::Text) {
+            return self.string();
+        }
+        if !self.at_any_name() {
+            return Err(self.unexpected_name());
+        }
+        let token = self.bump();
+        Ok(self.name_of(token))
+    }
+
+    /// The name of a device or mapping, which follows the rules for table names.
+    fn mqtt_name(&mut self) -> Result<String> {
+        let token = self.peek();
+        let name = self.identifier_or_string()?;
+        if check_name(&name, NameKind::Table).is_err() || name.contains(char::is_control) {
+            let bytes_max = NameKind::Table.bytes_max();
+            let hint = format!("use 1 to {bytes_max} bytes without dots or control characters");
+            return Err(self.invalid_at(token, "name").hint(hint));
+        }
+        Ok(name)
+    }
+
+    fn device_token(&mut self) -> Result<DeviceToken> {
+        let token = self.peek();
+        let text = self.string()?;
+        if text.is_empty() || text.len() > TOKEN_BYTES_MAX || text.contains(char::is_control) {
+            let hint =
+                format!("use 1 to {TOKEN_BYTES_MAX} bytes without control characters, or leave it out");
+            return Err(self.invalid_at(token, "token").hint(hint));
+        }
+        Ok(DeviceToken(text))
+    }
+
+    fn mqtt_filter(&mut self) -> Result<Filter> {
+        let token = self.peek();
+        Filter::try_from(self.string()?).map_err(|error| error.at(self.place_of(token)))
+    }
+
+    /// `(name = value, ..)`. A name may occur neither twice nor in `taken`.
+    fn named_values(
+        &mut self,
+        count_max: usize,
+        taken: &[(String, String)],
+        value: impl Fn(&mut Self) -> Result<String>,
+    ) -> Result<Vec<(String, String)>> {
+        self.expect(TokenKind::LeftParen)?;
+        let mut pairs: Vec<(String, String)> = Vec::new();
+        loop {
+            let token = self.peek();
+            let name = self.name(NameKind::Column)?;
+            if pairs.iter().chain(taken).any(|(other, _)| *other == name) {
+                return Err(self
+                    .invalid_at(token, format_args!("{name} is given twice"))
+                    .hint("give each name once"));
+            }
+            if pairs.len() == count_max {
+                return Err(self
+                    .invalid_at(token, "too many names")
+                    .hint(format!("give at most {count_max}")));
+            }
+            self.expect(TokenKind::Eq)?;
+            pairs.push((name, value(self)?));
+            if !self.take(TokenKind::Comma) {
+                return self.expect(TokenKind::RightParen).map(|_| pairs);
+            }
+        }
+    }
+
+    /// A string, number or boolean, as text.
+    fn mqtt_value(&mut self) -> Result<String> {
+        let token = self.peek();
+        let text = if self.at(TokenKind::Text) {
+            self.string()?
+        } else if self.take_word("TRUE") || self.take_word("FALSE") {
+            self.text_of(token).to_ascii_lowercase()
+        } else {
+            let sign = if self.take(TokenKind::Minus) { "-" } else { "" };
+            let number =
+                if self.at(TokenKind::Float) { self.bump() } else { self.expect(TokenKind::Integer)? };
+            format!("{sign}{}", self.text_of(number))
+        };
+        if text.len() > VALUE_BYTES_MAX {
+            let hint = format!("use at most {VALUE_BYTES_MAX} bytes");
+            return Err(self.invalid_at(token, "the value is too long").hint(hint));
+        }
+        Ok(text)
+    }
+
+    /// A template whose variables exist for the topics that `filter` matches.
+    fn mapping_template(&mut self, filter: &Filter) -> Result<String> {
+        let token = self.peek();
+        let text = self.mqtt_value()?;
+        let pieces = template::parse(&text)
+            .map_err(|why| self.invalid_at(token, format_args!("the template {why}")))?;
+        let levels =
+            if filter.as_str().ends_with('#') { usize::MAX } else { filter.as_str().split('/').count() };
+        for piece in pieces {
+            let Piece::Variable(name) = piece else { continue };
+            let hint = match template::topic_level(&name) {
+                Some(level) if level >= levels => format!("the filter has {levels} levels, counted from 0"),
+                None if name != "topic" && name != "clientId" => {
+                    "use ${topic}, ${topic[n]} or ${clientId}, or $[field] for the payload".to_owned()
+                }
+                _ => continue,
+            };
+            return Err(self.invalid_at(token, format_args!("unknown variable ${{{name}}}")).hint(hint));
+        }
+        Ok(text)
+    }
+
+    fn table_template(&mut self, filter: &Filter) -> Result<String> {
+        let token = self.peek();
+        let text = self.mapping_template(filter)?;
+        // Its fixed text, with one character for each placeholder.
+        let sample =
+            String::from_iter(template::parse(&text).into_iter().flatten().map(|piece| match piece {
+                Piece::Literal(text) => text,
+                Piece::Variable(_) | Piece::Field(_) => "x".to_owned(),
+            }));
+        if check_name(&sample, NameKind::Table).is_err() {
+            let hint = format!("a table name has 1 to {} bytes and no dots", NameKind::Table.bytes_max());
+            return Err(self.invalid_at(token, "TABLE cannot give a valid table name").hint(hint));
+        }
+        Ok(text)
+    }
+
+    fn invalid_at(&self, token: Token, what: impl std::fmt::Display) -> Error {
+        Error::with(Code::MqttDefinition, what).at(self.place_of(token))
+    }
+
+    fn place_of(&self, token: Token) -> Place {
+        Place::of(self.sql, token.start)
+    }
+}
