@@ -17,6 +17,7 @@ mod influxdb;
 mod ingest;
 mod integrations;
 mod monitoring;
+mod mqtt;
 mod opentsdb;
 mod prometheus;
 mod rest;
@@ -26,5 +27,6 @@ mod ws;
 
 pub use flight::FlightSqlServer;
 pub use monitoring::install_metrics;
+pub use mqtt::{MqttNumbers, MqttServer, MqttSettings};
 pub use routes::{serve, serve_metrics};
 pub use state::Settings;

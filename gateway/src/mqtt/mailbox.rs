@@ -1,0 +1,160 @@
+//! The queue through which other tasks hand messages to a connection, or close it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use model::mqtt::Message;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::packet::{Reason, Refusal};
+use super::settings::MqttSettings;
+
+/// How long a queue may be longer than its limit. One write to the store completes thousands of messages at once,
+/// and a subscriber that keeps up must not lose them.
+const BURST: Duration = Duration::from_secs(1);
+
+/// A message on its way to one subscriber.
+#[derive(Clone, Debug)]
+pub(super) struct Delivery {
+    pub message: Arc<Message>,
+    /// 0 or 1.
+    pub qos: u8,
+    pub retain: bool,
+}
+
+impl Delivery {
+    /// An estimate of the memory that it holds.
+    pub fn bytes(&self) -> usize {
+        let Message { topic, payload, properties: p, .. } = &*self.message;
+        let user =
+            p.user.iter().map(|(name, value)| size_of::<(String, String)>() + name.len() + value.len());
+        let texts = [&p.content_type, &p.response_topic].into_iter().flatten().map(String::len);
+        let correlation = p.correlation_data.as_ref().map_or(0, Vec::len);
+        size_of::<Message>() + topic.len() + payload.len() + correlation + user.chain(texts).sum::<usize>()
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Mailbox {
+    messages_max: usize,
+    bytes_max: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    queue: VecDeque<Delivery>,
+    bytes: usize,
+    /// Since when the queue has been full.
+    full_since: Option<Instant>,
+    closed: Option<Refusal>,
+    waker: Option<Waker>,
+}
+
+impl Mailbox {
+    pub fn new(settings: &MqttSettings) -> Self {
+        let (messages_max, bytes_max) = (settings.outbound_queue, settings.outbound_bytes());
+        Self { messages_max, bytes_max, state: Mutex::default() }
+    }
+
+    /// Never waits. A full queue drops a QoS 0 message, and closes the connection for a QoS 1 message.
+    pub fn push(&self, delivery: Delivery, now: Instant) {
+        let mut state = self.state.lock();
+        if state.closed.is_some() {
+            return;
+        }
+        let is_late =
+            state.queue.len() >= self.messages_max && now >= *state.full_since.get_or_insert(now) + BURST;
+        if is_late || state.bytes >= self.bytes_max {
+            drop(state);
+            metrics::counter!("tidemark_mqtt_dropped_total", "reason" => "queue_full").increment(1);
+            if delivery.qos > 0 {
+                let text = format!("the subscriber is too slow: outbound_queue={}", self.messages_max);
+                self.close(Reason::QuotaExceeded.because(text));
+            }
+            return;
+        }
+        state.bytes += delivery.bytes();
+        state.queue.push_back(delivery);
+        let waker = state.waker.take();
+        drop(state);
+        waker.into_iter().for_each(Waker::wake);
+    }
+
+    /// Asks the connection to close, and discards the queue. The first cause stays.
+    pub fn close(&self, refusal: Refusal) {
+        let mut state = self.state.lock();
+        state.closed.get_or_insert(refusal);
+        (state.queue, state.bytes) = (VecDeque::new(), 0);
+        state.waker.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Why the connection has to close, if it does. Otherwise the next push or close wakes `waker`.
+    pub fn watch(&self, waker: &Waker) -> Option<Refusal> {
+        let mut state = self.state.lock();
+        if !state.waker.as_ref().is_some_and(|known| known.will_wake(waker)) {
+            state.waker = Some(waker.clone());
+        }
+        state.closed.clone()
+    }
+
+    /// The oldest delivery, if `has_room` accepts its QoS.
+    pub fn pop(&self, has_room: impl FnOnce(u8) -> bool) -> Option<Delivery> {
+        let mut state = self.state.lock();
+        let Some(first) = state.queue.front() else {
+            state.queue.shrink_to(8);
+            return None;
+        };
+        if !has_room(first.qos) {
+            return None;
+        }
+        let delivery = state.queue.pop_front()?;
+        state.bytes -= delivery.bytes();
+        if state.queue.len() < self.messages_max {
+            state.full_since = None;
+        }
+        Some(delivery)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn delivery(qos: u8, bytes: usize) -> Delivery {
+        Delivery {
+            message: Arc::new(Message { payload: vec![0; bytes], ..Message::default() }),
+            qos,
+            retain: false,
+        }
+    }
+
+    fn drain(mailbox: &Mailbox) -> usize {
+        std::iter::from_fn(|| mailbox.pop(|_| true)).count()
+    }
+
+    #[test]
+    fn a_burst_passes_and_a_lasting_backlog_does_not() {
+        let (mailbox, now) =
+            (Mailbox::new(&MqttSettings { outbound_queue: 2, ..Default::default() }), Instant::now());
+        (0..10).for_each(|_| mailbox.push(delivery(1, 1), now));
+        mailbox.push(delivery(0, 1), now + BURST);
+        assert_eq!((mailbox.watch(Waker::noop()), drain(&mailbox)), (None, 10));
+
+        (0..10).for_each(|_| mailbox.push(delivery(1, 1), now + BURST * 2));
+        assert_eq!(mailbox.watch(Waker::noop()), None);
+        mailbox.push(delivery(1, 1), now + BURST * 3);
+        assert_eq!(mailbox.watch(Waker::noop()).unwrap().reason, Reason::QuotaExceeded);
+    }
+
+    #[test]
+    fn a_burst_is_bounded_in_bytes() {
+        let (mailbox, now) =
+            (Mailbox::new(&MqttSettings { outbound_queue: 2, ..Default::default() }), Instant::now());
+        (0..10).for_each(|_| mailbox.push(delivery(0, 65_536), now));
+        assert_eq!(drain(&mailbox), 2);
+    }
+}

@@ -1,0 +1,105 @@
+//! Accepts MQTT connections up to the connection limit.
+
+use std::fmt;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::Engine;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+
+use super::handshake::{Accepted, handshake};
+use super::settings::MqttSettings;
+use super::state::State;
+
+/// Connections beyond the limit that are being told so. Further ones are closed without CONNACK.
+const REFUSALS_MAX: usize = 32;
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The MQTT server of a node. Its clones share clients, subscriptions and limits.
+#[derive(Clone)]
+pub struct MqttServer {
+    state: Arc<State>,
+    slots: Arc<Semaphore>,
+}
+
+impl MqttServer {
+    /// `settings` must have passed [`MqttSettings::check`].
+    #[must_use]
+    pub fn new(engine: Arc<Engine>, settings: MqttSettings) -> Self {
+        let slots = Arc::new(Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)));
+        Self { state: Arc::new(State::new(engine, settings)), slots }
+    }
+
+    /// Serves until the engine shuts down, then finishes pending acknowledgements. Call it once for each listener.
+    pub async fn serve(self, listener: TcpListener, tls: Option<TlsAcceptor>) {
+        let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+        let mut shutting_down = pin!(self.state.engine.shutting_down());
+        let mut tasks = JoinSet::new();
+        loop {
+            let (stream, address) = tokio::select! {
+                biased;
+                () = &mut shutting_down => break,
+                Some(_) = tasks.join_next() => continue,
+                accepted = accept(&listener) => accepted,
+            };
+            let slot = Arc::clone(&self.slots).try_acquire_owned();
+            let is_over_limit = slot.is_err();
+            let Ok(slot) = slot.or_else(|_| Arc::clone(&refusals).try_acquire_owned()) else {
+                metrics::counter!("tidemark_mqtt_refused_connections_total", "reason" => "limit")
+                    .increment(1);
+                continue;
+            };
+            let accepted = Accepted { stream, address, tls: tls.clone(), slot, is_over_limit };
+            tasks.spawn(connection(Arc::clone(&self.state), accepted));
+        }
+        drop(listener);
+        self.state.hub.stop();
+        while tasks.join_next().await.is_some() {}
+    }
+}
+
+impl fmt::Debug for MqttServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MqttServer").field("settings", &self.state.settings).finish_non_exhaustive()
+    }
+}
+
+async fn connection(state: Arc<State>, accepted: Accepted) {
+    // Boxed, so that its memory is freed once the client is connected.
+    let handshake = Box::pin(handshake(Arc::clone(&state), accepted));
+    let connection = tokio::select! {
+        connection = handshake => connection,
+        () = state.engine.shutting_down() => None,
+    };
+    if let Some(connection) = connection {
+        connection.run().await;
+    }
+}
+
+/// Pauses after an error such as too many open files, which would otherwise repeat at once.
+async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    let mut pause = PAUSE_MIN;
+    loop {
+        match listener.accept().await {
+            Ok((stream, address)) => {
+                // It fails only if the client has already left.
+                let _ = stream.set_nodelay(true);
+                return (stream, address);
+            }
+            Err(error)
+                if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => {}
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept an MQTT connection");
+                tokio::time::sleep(pause).await;
+                pause = PAUSE_MAX.min(pause * 2);
+            }
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! The `[executor.mqtt]` table of the configuration file.
+
+use std::time::Duration;
+
+use engine::MqttStoreSettings;
+use model::{Code, Error, Result};
+use serde::{Deserialize, Serialize};
+
+use super::rate::Rate;
+
+/// The settings of the MQTT listener. docs/mqtt.md describes them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct MqttSettings {
+    /// Whether clients may connect without credentials.
+    pub anonymous: bool,
+    /// Whether repeated failed logins block the client's IP address for a while.
+    pub ip_limits: bool,
+    /// Whether clients may subscribe to `#`.
+    pub allow_root_wildcard: bool,
+    /// Whether messages that match no mapping and no integration are stored.
+    pub store_unmatched: bool,
+    /// Whether unknown telemetry keys add columns.
+    pub auto_columns: bool,
+    /// Whether text that parses as a number is stored as one.
+    pub type_cast: bool,
+    /// The type of a new column for a number.
+    pub numbers: MqttNumbers,
+    /// Whether a bad payload is acknowledged and dropped where it would otherwise close the connection.
+    pub ack_bad_payload: bool,
+    /// The largest packet that a client may send.
+    pub max_packet_bytes: u32,
+    /// The most open connections, over all MQTT listeners of the node.
+    pub max_connections: usize,
+    /// The longest client id.
+    pub max_client_id_bytes: usize,
+    /// The most levels in a topic or filter.
+    pub max_levels: usize,
+    /// The most unacknowledged messages of a client, in each direction.
+    pub receive_maximum: u16,
+    /// The highest topic alias that a client may use.
+    pub topic_alias_max: u16,
+    /// The longest keep alive of an MQTT 5 client.
+    pub max_keep_alive_sec: u16,
+    /// The most topics with a retained message.
+    pub retained_max: usize,
+    /// The most subscriptions of one connection.
+    pub subscriptions_per_client: usize,
+    /// The time for the TLS handshake and CONNECT.
+    pub connect_timeout_ms: u32,
+    /// The time for storing a message, or for answering a request.
+    pub timeout_ms: u32,
+    /// Limits on a connection's publishes, as `MESSAGES:SECONDS,..`. Empty means no limit.
+    pub client_rate: String,
+    /// The most messages that may stay queued for one subscriber.
+    pub outbound_queue: usize,
+    /// The longest text value. 0 means the limit of a column.
+    pub max_string_bytes: usize,
+}
+
+/// The values of [`MqttSettings::numbers`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MqttNumbers {
+    /// DOUBLE for every number.
+    Double,
+    /// BIGINT for an integer, else DOUBLE.
+    Auto,
+}
+
+impl Default for MqttSettings {
+    fn default() -> Self {
+        Self {
+            anonymous: false,
+            ip_limits: false,
+            allow_root_wildcard: true,
+            store_unmatched: true,
+            auto_columns: true,
+            type_cast: true,
+            numbers: MqttNumbers::Double,
+            ack_bad_payload: false,
+            max_packet_bytes: 65_536,
+            max_connections: 10_000,
+            max_client_id_bytes: 256,
+            max_levels: 128,
+            receive_maximum: 1_000,
+            topic_alias_max: 10,
+            max_keep_alive_sec: 600,
+            retained_max: 100_000,
+            subscriptions_per_client: 100,
+            connect_timeout_ms: 10_000,
+            timeout_ms: 10_000,
+            client_rate: String::new(),
+            outbound_queue: 1_000,
+            max_string_bytes: 0,
+        }
+    }
+}
+
+impl MqttSettings {
+    /// Checks the range of each setting.
+    ///
+    /// # Errors
+    /// [`Code::InvalidConfig`], naming the key.
+    pub fn check(&self) -> Result<()> {
+        for (key, value, range) in [
+            ("max_packet_bytes", u64::from(self.max_packet_bytes), 128..=16 << 20),
+            ("max_connections", self.max_connections as u64, 1..=10_000_000),
+            ("max_client_id_bytes", self.max_client_id_bytes as u64, 23..=1_024),
+            ("max_levels", self.max_levels as u64, 8..=32_768),
+            ("receive_maximum", self.receive_maximum.into(), 1..=65_535),
+            ("topic_alias_max", self.topic_alias_max.into(), 0..=1_000),
+            ("max_keep_alive_sec", self.max_keep_alive_sec.into(), 1..=65_535),
+            ("subscriptions_per_client", self.subscriptions_per_client as u64, 0..=100_000),
+            ("connect_timeout_ms", self.connect_timeout_ms.into(), 1..=3_600_000),
+            ("timeout_ms", self.timeout_ms.into(), 1..=3_600_000),
+            ("outbound_queue", self.outbound_queue as u64, 1..=10_000_000),
+        ] {
+            if !range.contains(&value) {
+                return Err(Error::with(Code::InvalidConfig, format_args!("executor.mqtt.{key}={value}"))
+                    .hint(format!("expected {} to {}", range.start(), range.end())));
+            }
+        }
+        if Rate::parse(&self.client_rate).is_none() {
+            let detail = format!("executor.mqtt.client_rate={:?}", self.client_rate);
+            return Err(Error::with(Code::InvalidConfig, detail)
+                .hint("expected positive MESSAGES:SECONDS pairs, such as \"10:1,300:60\""));
+        }
+        Ok(())
+    }
+
+    pub(super) fn store(&self) -> MqttStoreSettings {
+        MqttStoreSettings {
+            store_unmatched: self.store_unmatched,
+            auto_columns: self.auto_columns,
+            type_cast: self.type_cast,
+            integers_as_bigint: self.numbers == MqttNumbers::Auto,
+            max_string_bytes: self.max_string_bytes,
+            retained_max: self.retained_max,
+        }
+    }
+
+    pub(super) fn timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms.into())
+    }
+
+    /// The memory of a subscriber's queue that is full of the largest messages.
+    pub(super) fn outbound_bytes(&self) -> usize {
+        self.outbound_queue.saturating_mul((self.max_packet_bytes as usize).max(65_536))
+    }
+
+    /// Checks the depth of a topic or filter.
+    pub(super) fn check_levels(&self, topic: &str) -> Result<()> {
+        if topic.bytes().filter(|&byte| byte == b'/').count() < self.max_levels {
+            return Ok(());
+        }
+        Err(Error::with(Code::MqttTopic, format_args!("too many levels: max_levels={}", self.max_levels)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_out_of_range_is_refused_by_name() {
+        let default = MqttSettings::default;
+        default().check().unwrap();
+        for (key, settings) in [
+            ("receive_maximum=0", MqttSettings { receive_maximum: 0, ..default() }),
+            ("max_packet_bytes", MqttSettings { max_packet_bytes: u32::MAX, ..default() }),
+            ("client_rate", MqttSettings { client_rate: "10".into(), ..default() }),
+        ] {
+            assert!(settings.check().unwrap_err().message().contains(key), "{key}");
+        }
+    }
+}

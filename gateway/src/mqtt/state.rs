@@ -1,0 +1,97 @@
+//! The settings and services that all MQTT connections of a node share.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use engine::{Engine, MqttClient, MqttStore, Relayed, is_device_api};
+use metrics::{Counter, counter};
+use model::mqtt::Message;
+use model::{Clock as _, Code, Error};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::attributes::Watcher;
+use super::hub::Hub;
+use super::mailbox::Mailbox;
+use super::packet::Refusal;
+use super::session::Now;
+use super::settings::MqttSettings;
+use super::throttle::{FailedLogins, LogLimit};
+
+const TOPIC_BYTES_LOGGED: usize = 200;
+
+pub(super) struct State {
+    pub engine: Arc<Engine>,
+    pub settings: Arc<MqttSettings>,
+    pub store: MqttStore,
+    pub hub: Arc<Hub>,
+    pub attributes: Watcher,
+    pub failed_logins: Mutex<FailedLogins>,
+    /// One permit for each will that may wait for its delay.
+    pub delayed_wills: Semaphore,
+    pub accepted: Counter,
+    pub delivered: Counter,
+    log_limit: Mutex<LogLimit>,
+}
+
+/// An authenticated client.
+pub(super) struct Peer {
+    pub client: MqttClient,
+    pub address: SocketAddr,
+    /// Names it in the log. It omits an assigned client id, which changes with each connection.
+    pub name: String,
+}
+
+impl State {
+    pub fn new(engine: Arc<Engine>, settings: MqttSettings) -> Self {
+        let store = MqttStore::new(Arc::clone(&engine), settings.store());
+        let hub = Arc::new(Hub::default());
+        engine.mqtt_relay().attach(Arc::clone(&hub) as _);
+        Self {
+            engine,
+            attributes: Watcher::new(store.clone()),
+            store,
+            hub,
+            failed_logins: Mutex::default(),
+            delayed_wills: Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)),
+            settings: Arc::new(settings),
+            accepted: counter!("tidemark_mqtt_accepted_messages_total"),
+            delivered: counter!("tidemark_mqtt_delivered_messages_total"),
+            log_limit: Mutex::default(),
+        }
+    }
+
+    pub fn now(&self) -> Now {
+        Now { instant: Instant::now(), ns: self.engine.clock().now_ns() }
+    }
+
+    /// Passes stored messages to the subscribers of all nodes. Those of the device API are private.
+    pub fn forward(&self, messages: &[Arc<Message>], from: Option<&Arc<Mailbox>>) {
+        self.accepted.increment(messages.len() as u64);
+        let public = messages.iter().filter(|message| !is_device_api(&message.topic));
+        self.hub.publish(public.clone(), from);
+        let relay = self.engine.mqtt_relay();
+        public.for_each(|message| relay.send(Relayed::Publish(Arc::clone(message))));
+    }
+
+    /// Counts and logs a message that was not stored.
+    pub fn refused(&self, peer: &Peer, topic: &str, refusal: &Refusal) {
+        counter!("tidemark_mqtt_refused_messages_total", "reason" => refusal.reason.label()).increment(1);
+        if self.may_log(peer) {
+            let topic = topic.get(..topic.floor_char_boundary(TOPIC_BYTES_LOGGED));
+            let (client, reason) = (&peer.name, &refusal.text);
+            tracing::warn!(client, peer = %peer.address, topic, reason, "MQTT message refused");
+        }
+    }
+
+    pub fn may_log(&self, peer: &Peer) -> bool {
+        self.log_limit.lock().allows(&peer.name, Instant::now())
+    }
+
+    /// The error of an operation that took longer than `timeout_ms`.
+    pub fn timed_out(&self) -> Error {
+        let text = format!("the database did not answer in time: timeout_ms={}", self.settings.timeout_ms);
+        Error::text(Code::Overloaded, text).hint("try again; a message may have been stored")
+    }
+}

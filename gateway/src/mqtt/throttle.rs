@@ -1,0 +1,91 @@
+//! Limits on failed logins and on log lines.
+
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+const MINUTE: Duration = Duration::from_secs(60);
+const FAILURES_MAX: u32 = 10;
+const ADDRESSES_MAX: usize = 100_000;
+const LOGGED_CLIENTS_MAX: usize = 1_000;
+
+/// Blocks an address for a minute after ten failed logins within a minute.
+#[derive(Debug, Default)]
+pub(super) struct FailedLogins {
+    by_address: HashMap<IpAddr, Failures>,
+    next_sweep: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Failures {
+    count: u32,
+    until: Instant,
+}
+
+impl FailedLogins {
+    pub fn is_blocked(&self, address: IpAddr, now: Instant) -> bool {
+        self.by_address.get(&address).is_some_and(|known| known.count >= FAILURES_MAX && now < known.until)
+    }
+
+    pub fn record(&mut self, address: IpAddr, now: Instant) {
+        if self.next_sweep.is_none_or(|at| now >= at) {
+            self.by_address.retain(|_, known| now < known.until);
+            self.next_sweep = Some(now + MINUTE);
+        }
+        if self.by_address.len() >= ADDRESSES_MAX && !self.by_address.contains_key(&address) {
+            return;
+        }
+        let until = now + MINUTE;
+        let known = self.by_address.entry(address).or_insert(Failures { count: 0, until });
+        known.count = if now < known.until { known.count.saturating_add(1) } else { 1 };
+        if matches!(known.count, 1 | FAILURES_MAX) {
+            known.until = until;
+        }
+    }
+}
+
+/// Allows one log line a minute for each client, also if it reconnects, and 1,000 in all.
+#[derive(Debug, Default)]
+pub(super) struct LogLimit {
+    logged: HashSet<String>,
+    until: Option<Instant>,
+}
+
+impl LogLimit {
+    pub fn allows(&mut self, client: &str, now: Instant) -> bool {
+        if self.until.is_none_or(|until| now >= until) {
+            *self = Self { logged: HashSet::new(), until: Some(now + MINUTE) };
+        }
+        self.logged.len() < LOGGED_CLIENTS_MAX
+            && !self.logged.contains(client)
+            && self.logged.insert(client.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ten_failures_within_a_minute_block_for_a_minute() {
+        let (mut logins, start) = (FailedLogins::default(), Instant::now());
+        let (address, other) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([127, 0, 0, 2]));
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for second in (0..9).chain(100..110) {
+            assert!(!logins.is_blocked(address, at(second)), "{second}");
+            logins.record(address, at(second));
+        }
+        assert!(logins.is_blocked(address, at(168)));
+        assert!(!logins.is_blocked(other, at(168)) && !logins.is_blocked(address, at(169)));
+    }
+
+    #[test]
+    fn a_client_is_logged_once_a_minute() {
+        let (mut limit, now) = (LogLimit::default(), Instant::now());
+        let allowed =
+            [("a", now), ("a", now), ("b", now), ("a", now + MINUTE)].map(|(c, at)| limit.allows(c, at));
+        assert_eq!(allowed, [true, false, true, true]);
+    }
+}
