@@ -43,7 +43,7 @@ impl Engine {
     }
 
     /// Sends `ddl` to the vgroup of the table `name`.
-    pub(super) async fn define_table(
+    pub(crate) async fn define_table(
         &self,
         session: &Session,
         mut database: Arc<DatabaseInfo>,

@@ -99,6 +99,12 @@ impl Engine {
         table
     }
 
+    /// The REPLICA option for a database that the server creates for itself.
+    pub(crate) fn system_database_replicas(&self) -> u8 {
+        let online = self.dnodes().iter().filter(|dnode| self.cluster.is_online(dnode.id)).count();
+        if online >= 3 { 3 } else { 1 }
+    }
+
     /// All dnodes in id order.
     pub(crate) fn dnodes(&self) -> Vec<Dnode> {
         if self.is_clustered() {

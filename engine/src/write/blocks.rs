@@ -121,7 +121,7 @@ impl Engine {
 
     /// Queues a write that was routed by `layout`. If its vgroup has been split, it is queued in the children before
     /// this returns, so the caller's next write cannot overtake it.
-    pub(super) async fn begin_part(
+    pub(crate) async fn begin_part(
         &self,
         layout: &DatabaseInfo,
         vnode: Routed,

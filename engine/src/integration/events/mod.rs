@@ -49,8 +49,7 @@ impl Engine {
             return Ok(());
         }
         let _creating = self.event_log.creating.lock().await;
-        let online = self.dnodes().iter().filter(|dnode| self.cluster.is_online(dnode.id)).count();
-        let replica = if online >= 3 { 3 } else { 1 };
+        let replica = self.system_database_replicas();
         let (session, cx) = (self.executor_session(), self.context(Some(DATABASE.into()), Zone::UTC));
         for sql in [
             format!(

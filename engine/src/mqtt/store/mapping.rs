@@ -1,0 +1,222 @@
+//! Applies the templates of a mapping to a message.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use mnode::{MqttFormat, MqttMapping};
+use model::Result;
+use model::mqtt::Message;
+use model::template::{self, Piece};
+use serde_json::Value as Json;
+
+use super::datum::{Datum, Point, Series};
+use super::evolve::Destination;
+use super::{MESSAGE_BYTES_MAX, MESSAGE_ROWS_MAX, bad_payload, check_size, json};
+
+/// A mapping with its templates parsed.
+pub(super) struct Mapping {
+    definition: Arc<MqttMapping>,
+    table: Vec<Piece>,
+    tags: Vec<(String, Vec<Piece>)>,
+    columns: Vec<(String, Vec<Piece>)>,
+}
+
+/// The records of a payload. Each becomes a row.
+pub(super) struct Payload<'a>(Vec<Record<'a>>);
+
+enum Record<'a> {
+    Json(Json),
+    Text(&'a [u8]),
+    Csv { line: &'a str, cells: Vec<Cow<'a, str>> },
+}
+
+impl Mapping {
+    pub fn new(definition: Arc<MqttMapping>) -> Self {
+        // The templates were validated at creation.
+        let parse = |text: &str| template::parse(text).unwrap_or_default();
+        let named =
+            |all: &[(String, String)]| all.iter().map(|(name, text)| (name.clone(), parse(text))).collect();
+        let (tags, columns) = (named(&definition.tags), named(&definition.columns));
+        Self { table: parse(&definition.table), tags, columns, definition }
+    }
+
+    pub fn destination(&self) -> Destination<'_> {
+        Destination {
+            database: &self.definition.database,
+            stable: &self.definition.stable,
+            adds_columns: true,
+        }
+    }
+
+    pub fn parse<'a>(&self, payload: &'a [u8]) -> Result<Payload<'a>> {
+        let records = match self.definition.format {
+            MqttFormat::Json => match json::parse(payload)? {
+                Json::Array(items) if items.iter().all(Json::is_object) => {
+                    items.into_iter().map(Record::Json).collect()
+                }
+                document => vec![Record::Json(document)],
+            },
+            MqttFormat::Text => vec![Record::Text(payload)],
+            MqttFormat::Csv => csv(str::from_utf8(payload).map_err(|_| bad_payload("CSV is not UTF-8"))?)?,
+        };
+        check_size("rows", records.len(), MESSAGE_ROWS_MAX)?;
+        Ok(Payload(records))
+    }
+
+    pub fn series<'a>(&'a self, message: &'a Message, payload: &'a Payload<'a>) -> Result<Vec<Series<'a>>> {
+        let (mut all, mut bytes): (Vec<Series<'a>>, _) = (Vec::new(), 0);
+        for record in &payload.0 {
+            let mut scope = Scope { message, record, bytes: &mut bytes };
+            let table = scope.join(&self.table)?;
+            let mut point = Point::default();
+            for (name, pieces) in &self.columns {
+                point.fields.extend(scope.value(pieces)?.map(|value| (name.as_str(), value)));
+            }
+            if point.fields.iter().all(|(name, _)| *name == "ts") {
+                let name = &self.definition.name;
+                return Err(bad_payload(format_args!(
+                    "no column of the mapping has a value: mapping={name}"
+                )));
+            }
+            match all.last_mut().filter(|last| last.table == table) {
+                Some(last) => last.points.push(point),
+                None => {
+                    let mut tags = Vec::with_capacity(self.tags.len());
+                    for (name, pieces) in &self.tags {
+                        tags.extend(scope.value(pieces)?.map(|value| (name.as_str(), label(value))));
+                    }
+                    all.push(Series { table: table.into(), tags, points: vec![point] });
+                }
+            }
+        }
+        Ok(all)
+    }
+}
+
+fn label(value: Datum<'_>) -> Datum<'_> {
+    match value {
+        Datum::Text(text) | Datum::Untyped(text) => Datum::Label(text),
+        Datum::Number(text) => Datum::Label(text.into()),
+        other => other,
+    }
+}
+
+/// The values of the placeholders for one record.
+struct Scope<'a, 'b> {
+    message: &'a Message,
+    record: &'a Record<'a>,
+    /// The size of all values of the message so far.
+    bytes: &'b mut usize,
+}
+
+impl<'a> Scope<'a, '_> {
+    /// A template that is one placeholder keeps the value's type, and is NULL if the value is missing.
+    fn value(&mut self, pieces: &'a [Piece]) -> Result<Option<Datum<'a>>> {
+        match pieces {
+            [only] => self.piece(only),
+            _ => Ok(Some(Datum::Untyped(self.join(pieces)?.into()))),
+        }
+    }
+
+    fn join(&mut self, pieces: &'a [Piece]) -> Result<String> {
+        let mut joined = String::new();
+        for piece in pieces {
+            let value = self.piece(piece)?;
+            let (Piece::Literal(name) | Piece::Variable(name) | Piece::Field(name)) = piece;
+            let missing =
+                || bad_payload(format_args!("a placeholder is missing or not UTF-8: placeholder={name}"));
+            joined.push_str(value.as_ref().and_then(Datum::text).ok_or_else(missing)?);
+        }
+        Ok(joined)
+    }
+
+    fn piece(&mut self, piece: &'a Piece) -> Result<Option<Datum<'a>>> {
+        let value = match piece {
+            Piece::Literal(text) => Some(Datum::Untyped(text.into())),
+            Piece::Variable(name) => self.variable(name),
+            Piece::Field(path) => self.record.field(path),
+        };
+        *self.bytes += size_of::<Datum<'_>>() + value.as_ref().and_then(Datum::text).map_or(0, str::len);
+        check_size("decoded_bytes", *self.bytes, MESSAGE_BYTES_MAX).map(|()| value)
+    }
+
+    /// Topics and client ids are names, so their columns are text even if the first one looks like a number.
+    fn variable(&self, name: &str) -> Option<Datum<'a>> {
+        let text = match name {
+            "topic" => &self.message.topic,
+            "clientId" => &*self.message.client_id,
+            _ => self.message.topic.split('/').nth(template::topic_level(name)?)?,
+        };
+        Some(Datum::Label(text.into()))
+    }
+}
+
+impl Record<'_> {
+    fn field(&self, path: &str) -> Option<Datum<'_>> {
+        match (self, path) {
+            (Self::Json(document), "*") => Datum::of_json(document),
+            (Self::Json(document), _) => {
+                let nested = || {
+                    path.split('.').try_fold(document, |value, key| match value {
+                        Json::Array(items) => items.get(key.parse::<usize>().ok()?),
+                        _ => value.get(key),
+                    })
+                };
+                // A key may contain dots.
+                Datum::of_json(document.get(path).or_else(nested)?)
+            }
+            (Self::Text(bytes), "*") => {
+                Some(str::from_utf8(bytes).map_or(Datum::Bytes(bytes), |text| Datum::Untyped(text.into())))
+            }
+            (Self::Text(_), _) => None,
+            (Self::Csv { line, .. }, "*") => Some(Datum::Untyped((*line).into())),
+            (Self::Csv { cells, .. }, _) => {
+                let cell = cells.get(path.parse::<usize>().ok()?).filter(|cell| !cell.is_empty())?;
+                Some(Datum::Untyped(Cow::Borrowed(cell)))
+            }
+        }
+    }
+}
+
+/// Splits text into records by RFC 4180. Empty lines are skipped.
+fn csv(text: &str) -> Result<Vec<Record<'_>>> {
+    let (mut records, mut rest) = (Vec::new(), text);
+    loop {
+        let start = rest.trim_start_matches(['\r', '\n']);
+        if start.is_empty() {
+            return Ok(records);
+        }
+        let mut cells = Vec::new();
+        rest = start;
+        loop {
+            let malformed =
+                || bad_payload(format_args!("misplaced quote in CSV: record={}", records.len() + 1));
+            let (cell, after) = csv_cell(rest).ok_or_else(malformed)?;
+            cells.push(cell);
+            rest = after.strip_prefix(',').unwrap_or(after);
+            if rest.len() == after.len() {
+                break;
+            }
+        }
+        records.push(Record::Csv { line: start.strip_suffix(rest).unwrap_or(start), cells });
+    }
+}
+
+/// The first cell and the text after it.
+fn csv_cell(text: &str) -> Option<(Cow<'_, str>, &str)> {
+    const ENDS: [char; 3] = [',', '\r', '\n'];
+    let Some(mut rest) = text.strip_prefix('"') else {
+        let (cell, after) = text.split_at_checked(text.find(ENDS).unwrap_or(text.len()))?;
+        return Some((cell.into(), after));
+    };
+    let mut cell = String::new();
+    loop {
+        let (part, after) = rest.split_once('"')?;
+        cell.push_str(part);
+        let Some(after) = after.strip_prefix('"') else {
+            return (after.is_empty() || after.starts_with(ENDS)).then(|| (cell.into(), after));
+        };
+        cell.push('"');
+        rest = after;
+    }
+}

@@ -1,0 +1,68 @@
+//! Decides by its topic where a message is stored.
+
+use std::sync::Arc;
+
+use mnode::Metadata;
+
+use super::mapping::Mapping;
+use super::system;
+use crate::mqtt::{FilterTrie, is_device_api};
+
+/// The mappings and integration filters of one version of the metadata.
+pub(super) struct Routes {
+    metadata: Arc<Metadata>,
+    /// In name order.
+    mappings: Vec<Mapping>,
+    mapping_indexes: FilterTrie<usize>,
+    integrations: FilterTrie<()>,
+    /// Whether `_mqtt.messages` and its topic exist.
+    pub has_message_topic: bool,
+}
+
+/// Where a message is stored besides `_mqtt`.
+#[derive(Clone, Copy)]
+pub(super) enum Target<'a> {
+    Telemetry,
+    Attributes,
+    Mapping(&'a Mapping),
+    None,
+}
+
+impl Routes {
+    pub fn new(metadata: Arc<Metadata>) -> Self {
+        let (mut mappings, mut mapping_indexes) = (Vec::new(), FilterTrie::default());
+        for mapping in metadata.mqtt().mappings() {
+            mapping_indexes.insert(&mapping.filter, mappings.len());
+            mappings.push(Mapping::new(Arc::clone(mapping)));
+        }
+        let mut integrations = FilterTrie::default();
+        for integration in metadata.integrations().filter(|integration| !integration.is_backlog_dropped) {
+            integration.filters.iter().for_each(|filter| integrations.insert(filter, ()));
+        }
+        let has_message_topic = system::has_message_topic(metadata.catalog());
+        Self { metadata, mappings, mapping_indexes, integrations, has_message_topic }
+    }
+
+    pub fn is_for(&self, metadata: &Arc<Metadata>) -> bool {
+        Arc::ptr_eq(&self.metadata, metadata)
+    }
+
+    pub fn target(&self, is_device: bool, topic: &str) -> Target<'_> {
+        match topic {
+            "v1/devices/me/telemetry" | "v2/t" | "v2/t/j" if is_device => Target::Telemetry,
+            "v1/devices/me/attributes" | "v2/a" | "v2/a/j" if is_device => Target::Attributes,
+            _ if is_device_api(topic) => Target::None,
+            _ => {
+                let mut first = usize::MAX;
+                self.mapping_indexes.for_each_match(topic, |index| first = first.min(*index));
+                self.mappings.get(first).map_or(Target::None, Target::Mapping)
+            }
+        }
+    }
+
+    pub fn has_integration(&self, topic: &str) -> bool {
+        let mut is_matched = false;
+        self.integrations.for_each_match(topic, |()| is_matched = true);
+        is_matched
+    }
+}

@@ -1,0 +1,233 @@
+//! The child tables that this node writes to, and the timestamps that it assigns in them.
+//!
+//! An assigned timestamp is the receive time, or the next free tick if the table's last one is not earlier. So a burst
+//! runs ahead of the clock, by at most [`LEAD_MAX_NS`]. Each node of a cluster has its own residue of ticks.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::time::Duration;
+
+use arrow::array::AsArray as _;
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
+use model::mqtt::DATABASE;
+use model::{Clock as _, DatabaseId, Error, Precision, Result, TableInfo, TableKind, TableUid, vgroup_slot};
+use parking_lot::Mutex;
+use query::ast::ObjectName;
+use tokio::sync::Semaphore;
+
+use super::bind::{Bound, Row};
+use super::lane::{Job, Lane};
+use super::receipt::Ticket;
+use super::{Store, bad_payload};
+
+/// A publisher waits rather than get a timestamp further ahead of the clock.
+const LEAD_MAX_NS: i64 = 60_000_000_000;
+/// How far ahead a restarted server looks for its own timestamps. Concurrent publishers can exceed the lead a little.
+const RECOVERED_LEAD_NS: i64 = LEAD_MAX_NS + 10_000_000_000;
+/// The most concurrent queries for those timestamps.
+const RECOVERIES_MAX: usize = 16;
+/// The rows of one database that may be queued or in flight.
+const QUEUE_BYTES_MAX: u32 = 32 << 20;
+/// Above this many tables in a database, the idle ones are forgotten.
+const TABLES_KEPT: usize = 100_000;
+/// The distance between two timestamps of one node in a nanosecond database.
+const STEP_NS: i64 = 1_000;
+
+pub(super) struct Tables {
+    databases: Mutex<BTreeMap<DatabaseId, Database>>,
+    recoveries: Semaphore,
+}
+
+impl Default for Tables {
+    fn default() -> Self {
+        Self { databases: Mutex::default(), recoveries: Semaphore::new(RECOVERIES_MAX) }
+    }
+}
+
+struct Database {
+    /// One for each vgroup at first use. A table keeps its lane through a split, and so its order.
+    lanes: Vec<Arc<Lane>>,
+    tables: HashMap<String, Arc<Table>>,
+    /// No forgotten table has a later assigned timestamp.
+    forgotten_tick: i64,
+    sweep_above: usize,
+}
+
+pub(super) struct Table {
+    lane: Arc<Lane>,
+    /// The super table that it is known to belong to, or can be created in. 0 if that is unknown.
+    owner: AtomicU64,
+    /// The last assigned timestamp.
+    last_tick: AtomicI64,
+}
+
+/// The ticks that this node may assign: those that leave `residue` when divided by `step`.
+#[derive(Clone, Copy)]
+struct Share {
+    step: i64,
+    residue: i64,
+}
+
+impl Table {
+    /// Makes the next write look the table up again.
+    pub fn forget_owner(&self) {
+        self.owner.store(0, Ordering::Relaxed);
+    }
+
+    /// Gives each row a timestamp. The caller holds the lane's lock, so they rise in queue order.
+    fn assign(&self, rows: &mut [Row], received: i64, share: Share) {
+        let mut last = self.last_tick.load(Ordering::Relaxed);
+        for row in rows {
+            let earliest = received.max(last.saturating_add(1));
+            let next = earliest.saturating_add(share.residue.saturating_sub(earliest).rem_euclid(share.step));
+            // A timestamp from the payload counts if the next assigned one could hit it.
+            let tick = *row.tick.get_or_insert(next);
+            if tick <= next {
+                last = last.max(tick);
+            }
+        }
+        self.last_tick.fetch_max(last, Ordering::Relaxed);
+    }
+}
+
+impl Store {
+    /// The table of the rows, after checking that its name is not another table's.
+    pub(super) async fn table(&self, bound: &Bound) -> Result<Arc<Table>> {
+        let table = self.cached_table(bound)?;
+        // In `_mqtt`, names are hashes and timestamps do not run ahead.
+        if table.owner.load(Ordering::Relaxed) != bound.stable.uid.0 && bound.database.name != DATABASE {
+            Box::pin(self.inspect(bound, &table)).await?;
+        }
+        Ok(table)
+    }
+
+    /// Waits for room in the queue, then assigns the missing timestamps and queues the rows.
+    pub(super) async fn queue(
+        &self,
+        table: Arc<Table>,
+        bound: Bound,
+        received_ns: i64,
+        ticket: Ticket,
+    ) -> Result<()> {
+        let precision = bound.database.options.precision;
+        let (received, share) = (precision.ticks_from_ns(received_ns), self.share(precision));
+        let untimed = bound.child.rows.iter().filter(|row| row.tick.is_none()).count();
+        let ticks = i64::try_from(untimed).unwrap_or(i64::MAX).saturating_mul(share.step);
+        let last = table.last_tick.load(Ordering::Relaxed).max(received).saturating_add(ticks);
+        let lead_ns = precision.convert(last.saturating_sub(received), Precision::Ns);
+        if untimed > 0 && lead_ns > LEAD_MAX_NS {
+            let due_ns = received_ns.saturating_add(lead_ns - LEAD_MAX_NS);
+            let wait_ns = due_ns.saturating_sub(self.engine.clock.now_ns()).clamp(0, LEAD_MAX_NS);
+            tokio::time::sleep(Duration::from_nanos(wait_ns.unsigned_abs())).await;
+        }
+        let bytes = size_of::<Job>() + bound.child.bytes();
+        let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUE_BYTES_MAX);
+        let lane = Arc::clone(&table.lane);
+        let memory = Arc::clone(&lane.memory).acquire_many_owned(permits).await.map_err(Error::internal)?;
+        let job = Job { table, bound, ticket, memory };
+        lane.push(&self.engine, job, |job| job.table.assign(&mut job.bound.child.rows, received, share));
+        Ok(())
+    }
+
+    fn share(&self, precision: Precision) -> Share {
+        let id = self.engine.cluster.id();
+        if precision == Precision::Ns {
+            return Share { step: STEP_NS, residue: i64::from(id.0) % STEP_NS };
+        }
+        let (mut step, mut residue) = (1, 0);
+        for other in self.engine.metadata().dnodes().filter(|dnode| dnode.id != id) {
+            step += 1;
+            residue += i64::from(other.id < id);
+        }
+        Share { step, residue }
+    }
+
+    fn cached_table(&self, bound: &Bound) -> Result<Arc<Table>> {
+        let (info, name) = (&bound.database, &bound.child.name);
+        let mut databases = self.tables.databases.lock();
+        if let Some(table) = databases.get(&info.id).and_then(|database| database.tables.get(name)) {
+            return Ok(Arc::clone(table));
+        }
+        if !databases.contains_key(&info.id) {
+            let catalog = self.engine.cache.catalog();
+            databases.retain(|id, _| catalog.database_by_id(*id).is_some());
+        }
+        let database = databases.entry(info.id).or_insert_with(|| Database::new(info.slots().len()));
+        if database.tables.len() >= database.sweep_above {
+            database.sweep(info.options.precision.ticks_from_ns(self.engine.clock.now_ns()));
+        }
+        let lane = vgroup_slot(name, database.lanes.len()).and_then(|slot| database.lanes.get(slot));
+        let lane = Arc::clone(lane.ok_or_else(|| Error::internal("the database has no vgroups"))?);
+        let table = Arc::new(Table { lane, owner: 0.into(), last_tick: database.forgotten_tick.into() });
+        database.tables.insert(name.clone(), Arc::clone(&table));
+        Ok(table)
+    }
+
+    /// The child table of the rows, if it exists.
+    pub(super) async fn look_up(&self, bound: &Bound) -> Result<Option<Arc<TableInfo>>> {
+        let name = &bound.child.name;
+        let found = self.engine.lookup_tables(&[(bound.database.id, name)]).await?.pop().flatten();
+        let is_stable =
+            self.engine.cache.catalog().database(&bound.database.name)?.stables.contains_key(name);
+        if is_stable || found.as_ref().is_some_and(|table| !is_child_of(table, bound.stable.uid)) {
+            return Err(name_taken(bound));
+        }
+        Ok(found)
+    }
+
+    async fn inspect(&self, bound: &Bound, table: &Table) -> Result<()> {
+        let (started_ns, precision) = (self.engine.started_ns, bound.database.options.precision);
+        let is_older = self.look_up(bound).await?.is_some_and(|found| found.create_time_ns < started_ns);
+        let horizon_ns = started_ns.saturating_add(RECOVERED_LEAD_NS);
+        if is_older && precision != Precision::Ns && self.engine.clock.now_ns() < horizon_ns {
+            let _turn = self.tables.recoveries.acquire().await.map_err(Error::internal)?;
+            let [first, last] = [started_ns, horizon_ns].map(|ns| precision.ticks_from_ns(ns));
+            table.last_tick.fetch_max(self.last_stored(bound, first, last).await?, Ordering::Relaxed);
+        }
+        table.owner.store(bound.stable.uid.0, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// The table's latest timestamp in a range, or 0.
+    async fn last_stored(&self, bound: &Bound, first: i64, last: i64) -> Result<i64> {
+        let table = ObjectName::new(Some(&bound.database.name), &bound.child.name);
+        let sql = "SELECT _rowts FROM t WHERE _rowts >= ? AND _rowts <= ? ORDER BY _rowts DESC LIMIT 1";
+        let values = [first, last].map(model::Value::Int).into();
+        let batches = self.select(sql, table, values).await?.collect().await?;
+        let mut latest = 0;
+        for times in batches.iter().filter_map(|batch| batch.columns().first()) {
+            let ticks = cast(times, &DataType::Int64).map_err(Error::internal)?;
+            latest =
+                ticks.as_primitive_opt::<Int64Type>().into_iter().flatten().flatten().fold(latest, i64::max);
+        }
+        Ok(latest)
+    }
+}
+
+impl Database {
+    fn new(lanes: usize) -> Self {
+        let memory = Arc::new(Semaphore::new(QUEUE_BYTES_MAX as usize));
+        let lanes = (0..lanes).map(|_| Arc::new(Lane::new(Arc::clone(&memory)))).collect();
+        Self { lanes, tables: HashMap::new(), forgotten_tick: 0, sweep_above: TABLES_KEPT }
+    }
+
+    /// Forgets the tables that are not in use and not ahead of the clock.
+    fn sweep(&mut self, now: i64) {
+        self.tables
+            .retain(|_, table| Arc::strong_count(table) > 1 || table.last_tick.load(Ordering::Relaxed) > now);
+        self.forgotten_tick = self.forgotten_tick.max(now);
+        self.sweep_above = TABLES_KEPT.max(self.tables.len() * 2);
+    }
+}
+
+pub(super) fn is_child_of(table: &TableInfo, owner: TableUid) -> bool {
+    matches!(table.kind, TableKind::Child { stable, .. } if stable == owner)
+}
+
+pub(super) fn name_taken(bound: &Bound) -> Error {
+    let (table, stable) = (&bound.child.name, &bound.stable.name);
+    bad_payload(format_args!("the table exists outside the super table: table={table} stable={stable}"))
+        .hint("drop that table, or use another device name or TABLE template")
+}
