@@ -1,0 +1,231 @@
+//! Publishes messages to an MQTT broker, over one connection and without waiting for each acknowledgement.
+
+mod config;
+mod connection;
+mod loop_guard;
+mod packet;
+mod session;
+mod suspects;
+#[cfg(test)]
+mod tests;
+
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use model::{Code, Error, Result};
+use parking_lot::Mutex;
+use percent_encoding::percent_encode_byte;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tokio_rustls::TlsConnector;
+
+pub(super) use self::config::MqttConfig;
+use self::config::{TOPIC_KEY, is_topic};
+use self::connection::{Connector, Driver};
+use self::packet::{Connect, Publish, Version, is_forbidden};
+use self::session::{Report, Request, Session};
+use super::address_guard::AddressGuard;
+use super::{Batching, OpenContext, Results, Sink};
+use crate::envelope::Encoder;
+use crate::item::{Item, Position};
+use crate::template::{Piece, Renderer};
+
+/// The attempts that can wait for the connection's task. Further ones wait in `send`.
+const ATTEMPTS_QUEUED_MAX: usize = 64;
+/// A broker that acknowledges nothing for the pack timeout, but at least this long, is reconnected.
+const STALL_TIMEOUT_MIN: Duration = Duration::from_secs(10);
+
+pub(super) struct MqttSink {
+    config: MqttConfig,
+    client_id: String,
+    connector: Connector,
+    encoder: Encoder,
+    renderer: Renderer,
+    disconnected: watch::Sender<Option<Error>>,
+    running: Mutex<Option<Running>>,
+}
+
+struct Running {
+    requests: mpsc::Sender<Vec<Request>>,
+    /// Dropping it aborts the task.
+    driver: JoinSet<()>,
+}
+
+impl MqttSink {
+    pub(super) fn open(config: &MqttConfig, context: &OpenContext<'_>) -> Result<Self> {
+        let limits = &context.settings.integrations;
+        let tls = config.tls.as_ref().map(|tls| tls.client_config()).transpose()?;
+        // A broker allows one session for each client id.
+        let suffix = if config.is_spread { format!("-{}", context.service_id) } else { String::new() };
+        Ok(Self {
+            config: config.clone(),
+            client_id: format!("{}{suffix}", config.client_id),
+            connector: Connector {
+                host: config.host.clone(),
+                port: config.port,
+                tls: tls.map(|tls| TlsConnector::from(Arc::new(tls))),
+                guard: AddressGuard { allows_local: limits.allow_local_network_hosts },
+                timeout: config.connect_timeout.min(Duration::from_secs(limits.connection_timeout_sec)),
+                version: config.version,
+            },
+            encoder: Encoder::new(config.format, context),
+            renderer: Renderer::new(config.is_missing_empty, context),
+            disconnected: watch::Sender::new(None),
+            running: Mutex::new(None),
+        })
+    }
+
+    fn connect_packet(&self, client_id: &str) -> Result<Vec<u8>> {
+        let MqttConfig { version, keep_alive_sec, ref user_and_password, .. } = self.config;
+        let connect = Connect { client_id, keep_alive_sec, user_and_password: user_and_password.as_ref() };
+        version.connect(&connect).map_err(Error::internal)
+    }
+
+    /// `buffer` is scratch space.
+    fn message(&self, item: &Item, buffer: &mut Vec<u8>) -> Result<Publish> {
+        let (config, source) = (&self.config, item.mqtt());
+        let topic = self.topic(item)?;
+        // Validation cannot know every name of this cluster's listeners.
+        if source.is_some_and(|source| source.client_id == self.client_id)
+            && config.filters.iter().any(|filter| filter.matches(&topic))
+        {
+            return Err(self
+                .failed("the message came from this integration's clientId, so sending it would make a loop")
+                .hint(
+                    "choose a topicName that the filters do not match, or a clientId that no publisher has",
+                ));
+        }
+        buffer.clear();
+        self.encoder.encode(item, buffer)?;
+        // The properties describe the payload, and not an envelope.
+        let properties =
+            match source.filter(|_| config.format.is_payload_only && config.version == Version::V5) {
+                Some(source) => packet::properties(&source.properties()).map_err(Error::internal)?,
+                None => Vec::new(),
+            };
+        let qos = source.filter(|_| config.uses_message_qos).map(|source| config::qos(source.qos.into()));
+        let retain = source.filter(|_| config.uses_message_retain).map(|source| source.retain);
+        Ok(Publish {
+            topic,
+            payload: buffer.as_slice().into(),
+            qos: qos.unwrap_or(config.qos),
+            retain: retain.unwrap_or(config.retain),
+            properties,
+        })
+    }
+
+    fn topic(&self, item: &Item) -> Result<String> {
+        let scope = self.renderer.scope(Some(item));
+        let topic = scope.render_with(&TOPIC_KEY, &self.config.topic, |piece, value, topic| {
+            match piece {
+                Piece::Variable(name) if name == "topic" => topic.push_str(value),
+                _ => push_level(value, topic),
+            }
+            Ok(())
+        })?;
+        if is_topic(&topic) {
+            Ok(topic)
+        } else {
+            Err(scope.unusable(&TOPIC_KEY, "is not a valid MQTT topic"))
+        }
+    }
+
+    fn failed(&self, cause: &str) -> Error {
+        Error::with(Code::DeliveryFailed, format_args!("address={} cause={cause}", self.connector.address()))
+    }
+}
+
+#[async_trait]
+impl Sink for MqttSink {
+    fn batching(&self) -> Batching {
+        Batching::Pipelined
+    }
+
+    async fn send(&self, items: &[Item], results: &Results) {
+        let (sender, mut receiver) = mpsc::channel::<Report>(items.len().max(1));
+        let (mut requests, mut buffer) = (Vec::with_capacity(items.len()), Vec::new());
+        for (index, item) in items.iter().enumerate() {
+            match self.message(item, &mut buffer) {
+                Ok(message) => {
+                    requests.push(Request { message, key: key(item), index, reports: sender.clone() })
+                }
+                Err(error) => results.set(index, Err(error)),
+            }
+        }
+        drop(sender);
+        let queue = self.running.lock().as_ref().map(|running| running.requests.clone());
+        match queue {
+            Some(queue) => drop(queue.send(requests).await),
+            None => drop(requests),
+        }
+        let mut reports = Vec::new();
+        while receiver.recv_many(&mut reports, items.len()).await > 0 {
+            for (index, result) in reports.drain(..) {
+                results.set(index, result.map_err(|cause| self.failed(&cause)));
+            }
+        }
+        results.set_rest(&Err(self.failed("the client has stopped")));
+    }
+
+    /// It uses another client id, because the broker would close a running session with the same one.
+    async fn check(&self) -> Result<Vec<String>> {
+        let connect = self.connect_packet(&format!("{}-check", self.client_id))?;
+        let connection = self.connector.connect(&connect).await.map_err(|cause| {
+            Error::with(
+                Code::ConnectionCheck,
+                format_args!("address={} cause={cause}", self.connector.address()),
+            )
+        })?;
+        connection.close(&[]).await;
+        Ok(Vec::new())
+    }
+
+    async fn start(&self) -> Result<()> {
+        let (config, connector) = (&self.config, self.connector.clone());
+        let connect = self.connect_packet(&self.client_id)?;
+        let connection = connector.connect(&connect).await.map_err(|cause| connector.unreachable(&cause))?;
+        let (sender, requests) = mpsc::channel(ATTEMPTS_QUEUED_MAX);
+        let driver = Driver {
+            connector,
+            connect,
+            keep_alive_sec: config.keep_alive_sec,
+            reconnect_period: config.reconnect_period,
+            session: Session::new(config.version, config.pack_timeout.max(STALL_TIMEOUT_MIN), Instant::now()),
+            requests,
+            disconnected: self.disconnected.clone(),
+        };
+        *self.running.lock() =
+            Some(Running { requests: sender, driver: JoinSet::from_iter([driver.run(connection)]) });
+        Ok(())
+    }
+
+    fn disconnected(&self) -> Option<watch::Receiver<Option<Error>>> {
+        Some(self.disconnected.subscribe())
+    }
+
+    async fn close(&self) {
+        let Some(Running { requests, mut driver }) = self.running.lock().take() else { return };
+        drop(requests);
+        driver.join_next().await;
+    }
+}
+
+/// Identifies an item across attempts.
+fn key(item: &Item) -> u64 {
+    let Position { topic, vgroup, version, index } = item.position();
+    BuildHasherDefault::<DefaultHasher>::new().hash_one((topic, vgroup, version, index, item.rows().len()))
+}
+
+/// Appends `value` so that it adds no level and no wildcard. `%` is encoded too, so that the receiver can decode it.
+fn push_level(value: &str, topic: &mut String) {
+    for character in value.chars() {
+        if matches!(character, '/' | '+' | '#' | '$' | '%') || is_forbidden(character) {
+            topic.extend(character.encode_utf8(&mut [0; 4]).bytes().map(percent_encode_byte));
+        } else {
+            topic.push(character);
+        }
+    }
+}

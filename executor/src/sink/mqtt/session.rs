@@ -1,0 +1,296 @@
+//! The state of a publishing client: bytes in, bytes out, and no I/O.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use mqtt_protocol_core::mqtt::common::Cursor;
+use mqtt_protocol_core::mqtt::connection::{PacketBuildResult, PacketBuilder};
+use mqtt_protocol_core::mqtt::packet::{PacketType, Qos};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::packet::{self, Limits, PINGREQ, Publish, Reply, Version};
+use super::suspects::Suspects;
+
+/// The most unacknowledged messages, if the broker's Receive Maximum is not lower.
+const IN_FLIGHT_MAX: u16 = 2048;
+/// No further message is added to an output of this size.
+const OUTPUT_BYTES: usize = 256 << 10;
+/// The largest packet from a broker.
+const REPLY_BYTES_MAX: u32 = 256 << 10;
+
+/// The index of a message in its attempt, and why it failed.
+pub(super) type Report = (usize, Result<(), String>);
+
+/// A message and the attempt that waits for it.
+pub(super) struct Request {
+    pub message: Publish,
+    /// The same in every attempt.
+    pub key: u64,
+    pub index: usize,
+    /// It has room for all reports of the attempt, and is closed when the attempt has ended.
+    pub reports: mpsc::Sender<Report>,
+}
+
+/// It outlives its connections, so that unacknowledged messages are sent again.
+pub(super) struct Session {
+    version: Version,
+    /// How long the broker may leave all messages in flight unanswered.
+    stall_timeout: Duration,
+    queue: VecDeque<Queued>,
+    /// In the order of sending.
+    in_flight: VecDeque<InFlight>,
+    suspects: Suspects,
+    link: Link,
+}
+
+struct Queued {
+    request: Request,
+    has_seen_outage: bool,
+}
+
+struct InFlight {
+    queued: Queued,
+    /// The acknowledgement that comes next, and the packet id. `None` for QoS 0, which waits for the flush.
+    awaited: Option<(PacketType, u16)>,
+}
+
+/// The state of one connection.
+struct Link {
+    limits: Limits,
+    keep_alive: Option<Duration>,
+    decoder: PacketBuilder,
+    free_ids: VecDeque<u16>,
+    qos_2_in_flight: u16,
+    /// PUBREL and PINGREQ packets for the next output.
+    control: Vec<u8>,
+    pinged_at: Instant,
+    awaits_pingresp: bool,
+    /// The last acknowledgement, or when `in_flight` was last empty.
+    progress_at: Instant,
+}
+
+impl Link {
+    fn new(limits: Limits, keep_alive_sec: u16, now: Instant) -> Self {
+        let keep_alive_sec = limits.keep_alive_sec.unwrap_or(keep_alive_sec);
+        Self {
+            limits,
+            keep_alive: (keep_alive_sec > 0).then(|| Duration::from_secs(keep_alive_sec.into())),
+            decoder: decoder(),
+            free_ids: (1..=limits.receive_maximum.min(IN_FLIGHT_MAX)).collect(),
+            qos_2_in_flight: 0,
+            control: Vec::new(),
+            pinged_at: now,
+            awaits_pingresp: false,
+            progress_at: now,
+        }
+    }
+}
+
+pub(super) fn decoder() -> PacketBuilder {
+    PacketBuilder::with_maximum_packet_size(REPLY_BYTES_MAX)
+}
+
+impl Session {
+    pub(super) fn new(version: Version, stall_timeout: Duration, now: Instant) -> Self {
+        let link = Link::new(Limits::DEFAULT, 0, now);
+        Self {
+            version,
+            stall_timeout,
+            queue: VecDeque::new(),
+            in_flight: VecDeque::new(),
+            suspects: Suspects::default(),
+            link,
+        }
+    }
+
+    pub(super) fn connected(&mut self, limits: Limits, keep_alive_sec: u16, now: Instant) {
+        self.link = Link::new(limits, keep_alive_sec, now);
+        self.queue.iter_mut().for_each(|queued| queued.has_seen_outage = true);
+    }
+
+    /// Puts the messages in flight back at the front of the queue.
+    pub(super) fn disconnected(&mut self) {
+        self.suspects.disconnected(self.in_flight.iter().map(|sent| sent.queued.request.key));
+        while let Some(InFlight { queued, .. }) = self.in_flight.pop_back() {
+            self.queue.push_front(queued);
+        }
+    }
+
+    /// The queue holds at most the running attempts, because this drops the messages of those that have ended.
+    pub(super) fn enqueue(&mut self, requests: Vec<Request>) {
+        self.queue.retain(|queued| !queued.request.reports.is_closed());
+        for request in requests {
+            self.suspects.enqueued(request.key);
+            self.queue.push_back(Queued { request, has_seen_outage: false });
+        }
+    }
+
+    /// Appends the next bytes to write. Call [`Self::flushed`] before calling it again.
+    pub(super) fn fill(&mut self, output: &mut Vec<u8>, now: Instant) {
+        output.append(&mut self.link.control);
+        if self.in_flight.is_empty() {
+            self.link.progress_at = now;
+        }
+        while output.len() < OUTPUT_BYTES
+            && self.queue.front().is_some_and(|next| self.has_room_for(next))
+            && let Some(queued) = self.queue.pop_front()
+        {
+            if queued.request.reports.is_closed() {
+                continue;
+            }
+            let start = output.len();
+            match self.encode(&queued, output) {
+                Ok(awaited) => self.in_flight.push_back(InFlight { queued, awaited }),
+                Err(cause) => {
+                    output.truncate(start);
+                    queued.report(Err(cause));
+                }
+            }
+        }
+    }
+
+    /// The socket has taken the whole output, which delivers its QoS 0 messages.
+    pub(super) fn flushed(&mut self, now: Instant) {
+        self.in_flight.retain(|sent| {
+            if sent.awaited.is_none() {
+                sent.queued.report(Ok(()));
+                self.suspects.acknowledged(sent.queued.request.key);
+                self.link.progress_at = now;
+            }
+            sent.awaited.is_some()
+        });
+    }
+
+    /// An error ends the connection.
+    pub(super) fn receive(&mut self, bytes: &[u8], now: Instant) -> Result<(), String> {
+        let invalid = |error| format!("the broker sent an invalid packet: {error}");
+        let mut cursor = Cursor::new(bytes);
+        loop {
+            let reply = match self.link.decoder.feed(&mut cursor) {
+                PacketBuildResult::Complete(packet) => self.version.reply(&packet).map_err(invalid)?,
+                PacketBuildResult::Incomplete => return Ok(()),
+                PacketBuildResult::Error(error) => return Err(invalid(error)),
+            };
+            match reply {
+                Reply::Ack { kind, id, refusal } => {
+                    self.acknowledge(kind, id, refusal)?;
+                    self.link.progress_at = now;
+                }
+                Reply::Pingresp => {}
+                Reply::Connack(_) => return Err("the broker sent a second CONNACK".to_owned()),
+                Reply::Disconnect(reason) => {
+                    return Err(format!(
+                        "the broker sent DISCONNECT {}",
+                        reason.as_deref().unwrap_or("0x00")
+                    ));
+                }
+            }
+            // Any packet shows that the broker is alive, and a PINGRESP may be queued behind many.
+            self.link.awaits_pingresp = false;
+        }
+    }
+
+    /// Runs the timers. An error ends the connection.
+    pub(super) fn tick(&mut self, now: Instant) -> Result<(), String> {
+        let link = &mut self.link;
+        if !self.in_flight.is_empty() && now.duration_since(link.progress_at) >= self.stall_timeout {
+            return Err(format!("the broker acknowledged nothing for {} s", self.stall_timeout.as_secs()));
+        }
+        let Some(keep_alive) = link.keep_alive else { return Ok(()) };
+        let elapsed = now.duration_since(link.pinged_at);
+        if link.awaits_pingresp && elapsed >= keep_alive {
+            return Err(format!("the broker did not answer PINGREQ within {} s", keep_alive.as_secs()));
+        }
+        if !link.awaits_pingresp && elapsed >= keep_alive / 2 && link.control.is_empty() {
+            link.control.extend(PINGREQ);
+            (link.pinged_at, link.awaits_pingresp) = (now, true);
+        }
+        Ok(())
+    }
+
+    fn has_room_for(&self, next: &Queued) -> bool {
+        let Some(first) = self.in_flight.front() else { return true };
+        if [next, &first.queued].iter().any(|queued| self.suspects.must_go_alone(queued.request.key)) {
+            return false;
+        }
+        let (link, message) = (&self.link, &next.request.message);
+        if message.qos == Qos::ExactlyOnce {
+            return !link.free_ids.is_empty() && link.qos_2_in_flight < link.limits.qos_2_maximum;
+        }
+        // A broker may pass on a QoS 2 message only at its PUBREL, so one with a lower QoS would overtake it.
+        let would_overtake = link.qos_2_in_flight > 0
+            && self.in_flight.iter().any(|sent| {
+                matches!(sent.awaited, Some((PacketType::Pubrec, _)))
+                    && sent.queued.request.message.topic == message.topic
+            });
+        !would_overtake && (message.qos == Qos::AtMostOnce || !link.free_ids.is_empty())
+    }
+
+    /// Appends the PUBLISH and takes its packet id. Returns what it awaits.
+    fn encode(&mut self, queued: &Queued, output: &mut Vec<u8>) -> Result<Option<(PacketType, u16)>, String> {
+        let (link, message) = (&mut self.link, &queued.request.message);
+        let key = queued.request.key;
+        if self.suspects.must_fail(key) {
+            if !queued.has_seen_outage {
+                self.suspects.failed(key);
+            }
+            return Err(
+                "the connection ended each time this message was sent; see the broker's log".to_owned()
+            );
+        }
+        if message.qos as u8 > link.limits.qos {
+            return Err(format!(
+                "the broker's Maximum QoS is {}; lower qos, with useMsgQoS false",
+                link.limits.qos
+            ));
+        }
+        if message.retain && !link.limits.can_retain {
+            return Err(
+                "the broker does not retain messages; set retained and useMsgRetain to false".to_owned()
+            );
+        }
+        let id = link.free_ids.front().copied().filter(|_| message.qos != Qos::AtMostOnce);
+        let start = output.len();
+        let encoded = self.version.publish(message, id, self.suspects.was_sent(key), output);
+        encoded.map_err(|error| format!("the message cannot be encoded: {error}"))?;
+        let (bytes, limit) = (output.len() - start, link.limits.packet_bytes);
+        if bytes > limit {
+            return Err(format!(
+                "the packet has {bytes} bytes, and the broker's Maximum Packet Size is {limit}"
+            ));
+        }
+        let Some(id) = id else { return Ok(None) };
+        link.free_ids.pop_front();
+        let is_qos_2 = message.qos == Qos::ExactlyOnce;
+        link.qos_2_in_flight += u16::from(is_qos_2);
+        Ok(Some((if is_qos_2 { PacketType::Pubrec } else { PacketType::Puback }, id)))
+    }
+
+    fn acknowledge(&mut self, kind: PacketType, id: u16, refusal: Option<String>) -> Result<(), String> {
+        let name = || format!("{kind:?}").to_uppercase();
+        let awaiting =
+            self.in_flight.iter_mut().enumerate().find(|(_, sent)| sent.awaited == Some((kind, id)));
+        let Some((position, sent)) = awaiting else {
+            return Err(format!("the broker sent an unexpected {} for packet {id}", name()));
+        };
+        if kind == PacketType::Pubrec && refusal.is_none() {
+            sent.awaited = Some((PacketType::Pubcomp, id));
+            self.link.control.extend(packet::pubrel(id));
+            return Ok(());
+        }
+        sent.queued.report(refusal.map_or(Ok(()), |reason| Err(format!("{} {reason}", name()))));
+        self.suspects.acknowledged(sent.queued.request.key);
+        self.in_flight.remove(position);
+        self.link.free_ids.push_back(id);
+        self.link.qos_2_in_flight -= u16::from(kind != PacketType::Puback);
+        Ok(())
+    }
+}
+
+impl Queued {
+    fn report(&self, result: Result<(), String>) {
+        // This fails only if the attempt has ended.
+        self.request.reports.try_send((self.request.index, result)).ok();
+    }
+}

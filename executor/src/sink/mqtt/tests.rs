@@ -1,0 +1,183 @@
+use std::time::Duration;
+
+use mqtt_protocol_core::mqtt::packet::Qos::{self, AtLeastOnce, AtMostOnce, ExactlyOnce};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::packet::{Limits, PINGREQ, Publish, Version, pubrel};
+use super::session::{Report, Request, Session};
+
+const STALL_TIMEOUT: Duration = Duration::from_secs(100);
+const KEEP_ALIVE_SEC: u16 = 10;
+
+struct Client {
+    session: Session,
+    now: Instant,
+}
+
+impl Client {
+    fn new(limits: Limits) -> Self {
+        let now = Instant::now();
+        let mut session = Session::new(Version::V5, STALL_TIMEOUT, now);
+        session.connected(limits, KEEP_ALIVE_SEC, now);
+        Self { session, now }
+    }
+
+    /// Starts an attempt. Each payload is its index.
+    fn attempt(&mut self, messages: &[(&str, Qos)]) -> mpsc::Receiver<Report> {
+        let (reports, receiver) = mpsc::channel(messages.len());
+        let request = |(index, &(topic, qos)): (u8, &(&str, Qos))| Request {
+            message: Publish {
+                topic: topic.into(),
+                payload: [index].into(),
+                qos,
+                retain: false,
+                properties: Vec::new(),
+            },
+            key: index.into(),
+            index: index.into(),
+            reports: reports.clone(),
+        };
+        self.session.enqueue((0..).zip(messages).map(request).collect());
+        receiver
+    }
+
+    fn output(&mut self) -> Vec<u8> {
+        let mut output = Vec::new();
+        self.session.fill(&mut output, self.now);
+        self.session.flushed(self.now);
+        output
+    }
+
+    /// The indexes of the messages in the next output.
+    fn published(&mut self) -> Vec<u8> {
+        let (output, mut indexes) = (self.output(), Vec::new());
+        let mut rest = output.as_slice();
+        while let [header, length, tail @ ..] = rest {
+            let body;
+            (body, rest) = tail.split_at(usize::from(*length));
+            indexes.extend(body.last().filter(|_| header >> 4 == 3));
+        }
+        indexes
+    }
+
+    fn receive(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.session.receive(bytes, self.now)
+    }
+
+    fn wait(&mut self, seconds: u64) -> Result<(), String> {
+        self.now += Duration::from_secs(seconds);
+        self.session.tick(self.now)
+    }
+
+    fn reconnect(&mut self) {
+        self.session.disconnected();
+        self.session.connected(Limits::DEFAULT, KEEP_ALIVE_SEC, self.now);
+    }
+}
+
+#[test]
+fn the_receive_maximum_bounds_the_messages_in_flight() {
+    let mut client = Client::new(Limits { receive_maximum: 2, ..Limits::DEFAULT });
+    let mut reports = client.attempt(&[("a", AtLeastOnce); 4]);
+    assert_eq!([client.published(), client.published()], [vec![0, 1], vec![]]);
+    client.receive(&[0x40, 3, 0, 2, 0x97, 0x40]).unwrap();
+    assert_eq!(reports.try_recv(), Ok((1, Err("PUBACK 0x97 (QuotaExceeded)".into()))));
+    assert_eq!(client.published(), [2]);
+    client.receive(&[3, 0, 1, 0x10]).unwrap();
+    assert_eq!(reports.try_recv(), Ok((0, Ok(()))), "no matching subscribers is a success");
+    assert!(client.receive(&[0x40, 2, 0, 1]).unwrap_err().contains("unexpected PUBACK"));
+}
+
+#[test]
+fn qos_2_is_delivered_at_pubcomp_and_is_not_overtaken() {
+    let mut client = Client::new(Limits::DEFAULT);
+    let mut reports = client.attempt(&[("a", ExactlyOnce), ("b", AtLeastOnce), ("a", AtMostOnce)]);
+    assert_eq!(client.published(), [0, 1]);
+    client.receive(&[0x50, 2, 0, 1]).unwrap();
+    assert!(reports.is_empty());
+    assert!(client.output().starts_with(&pubrel(1)));
+    client.receive(&[0x70, 2, 0, 1]).unwrap();
+    assert_eq!([reports.try_recv(), reports.try_recv()], [Ok((2, Ok(()))), Ok((0, Ok(())))]);
+}
+
+#[test]
+fn messages_beyond_the_brokers_limits_fail_unsent() {
+    let mut client = Client::new(Limits { qos: 1, packet_bytes: 10, ..Limits::DEFAULT });
+    let mut reports = client.attempt(&[("a", ExactlyOnce), ("long", AtLeastOnce), ("a", AtLeastOnce)]);
+    assert_eq!(client.published(), [2]);
+    for text in ["Maximum QoS", "Maximum Packet Size"] {
+        assert!(reports.try_recv().unwrap().1.unwrap_err().contains(text));
+    }
+}
+
+#[test]
+fn messages_of_an_ended_attempt_are_not_sent() {
+    let mut client = Client::new(Limits { receive_maximum: 1, ..Limits::DEFAULT });
+    let reports = client.attempt(&[("a", AtLeastOnce); 2]);
+    assert_eq!(client.published(), [0]);
+    drop(reports);
+    client.reconnect();
+    assert!(client.published().is_empty());
+}
+
+#[test]
+fn only_the_message_that_ends_connections_fails() {
+    let mut client = Client::new(Limits::DEFAULT);
+    let mut reports = client.attempt(&[("a", AtLeastOnce); 3]);
+    for _ in 0..2 {
+        assert_eq!(client.published(), [0, 1, 2]);
+        client.reconnect();
+    }
+    assert_eq!(client.published(), [0]);
+    client.receive(&[0x40, 2, 0, 1]).unwrap();
+    assert_eq!(client.published(), [1]);
+    client.reconnect();
+    assert_eq!(client.published(), [2]);
+    client.receive(&[0x40, 2, 0, 1]).unwrap();
+    let results =
+        std::iter::from_fn(|| reports.try_recv().ok()).map(|(index, result)| (index, result.is_ok()));
+    assert_eq!(results.collect::<Vec<_>>(), [(0, true), (1, false), (2, true)]);
+
+    // That attempt had disconnects, so it does not count. The next one fails the message without sending it.
+    for expected in [vec![0], vec![0, 1]] {
+        let _reports = client.attempt(&[("a", AtMostOnce); 2]);
+        assert_eq!(client.published(), expected);
+    }
+}
+
+#[test]
+fn a_silent_or_stalled_broker_ends_the_connection() {
+    let mut client = Client::new(Limits::DEFAULT);
+    let _reports = client.attempt(&[("a", AtLeastOnce)]);
+    client.output();
+    for _ in 0..19 {
+        client.wait(5).unwrap();
+        assert_eq!(client.output(), PINGREQ);
+        client.receive(&[0xd0, 0]).unwrap();
+    }
+    assert!(client.wait(5).unwrap_err().contains("acknowledged nothing"));
+    client.reconnect();
+    client.wait(5).unwrap();
+    client.wait(9).unwrap();
+    assert!(client.wait(1).unwrap_err().contains("PINGREQ"));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 20_000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #[test]
+    fn no_packet_from_a_broker_panics(
+        kind in prop::sample::select(vec![0x20, 0x30, 0x40, 0x50, 0x70, 0xd0, 0xe0, 0]),
+        start in prop::sample::select(vec![&[0_u8][..], &[0, 0], &[0, 1, 0]]),
+        properties in prop::collection::vec(prop_oneof![0..4_u8, 0..43_u8, any::<u8>()], 0..12),
+    ) {
+        let length = |bytes: &[u8]| u8::try_from(bytes.len()).unwrap();
+        let body = [start, &[length(&properties)], &properties].concat();
+        let mut client = Client::new(Limits { receive_maximum: 1, ..Limits::DEFAULT });
+        let _reports = client.attempt(&[("a", ExactlyOnce)]);
+        client.output();
+        drop(client.receive(&[&[kind, length(&body)], body.as_slice()].concat()));
+    }
+}
