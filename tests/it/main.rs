@@ -33,6 +33,8 @@ mod lifecycle;
 mod lines;
 #[cfg(target_os = "linux")]
 mod memory;
+#[cfg(target_os = "linux")]
+mod mqtt;
 mod offline;
 mod open_files;
 mod oracle_tmq;

@@ -24,6 +24,8 @@ pub struct Server {
     child: Child,
     grpc: String,
     http: String,
+    /// The rest of the ready line, such as `mqtt=127.0.0.1:PORT`.
+    listeners: String,
     /// What it says on stdout after its ready line.
     said: Mutex<Receiver<String>>,
     dir: Arc<TempDir>,
@@ -54,9 +56,9 @@ impl Server {
         let dir = Arc::new(tempfile::tempdir().expect("a temporary folder"));
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
         let log = Log::default();
-        let Spawned { child, grpc, http, said } = spawn(&dir.path().join("data"), &args, None, secret, &log)?;
+        let Spawned { child, grpc, http, listeners, said } = spawn(&dir.path().join("data"), &args, None, secret, &log)?;
         let secret = secret.map(str::to_owned);
-        Ok(Self { child, grpc, http, said: Mutex::new(said), dir, args, ulimit: None, secret, log })
+        Ok(Self { child, grpc, http, listeners, said: Mutex::new(said), dir, args, ulimit: None, secret, log })
     }
 
     /// Replaces the arguments and the cluster secret from the next start on.
@@ -139,6 +141,16 @@ impl Server {
         &self.http
     }
 
+    /// The address of the optional listener `name` in the ready line: `mqtt` or `mqtts`.
+    pub fn listener(&self, name: &str) -> Option<&str> {
+        self.listeners.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    /// The address of the MQTT listener, `127.0.0.1:PORT`.
+    pub fn mqtt_address(&self) -> &str {
+        self.listener("mqtt").expect("the server was started with --mqtt")
+    }
+
     /// The data directory.
     pub fn data_dir(&self) -> PathBuf {
         self.dir.path().join("data")
@@ -193,9 +205,10 @@ impl Server {
     }
 
     fn spawn_again(&mut self, args: &[String]) -> Result<(), String> {
-        let Spawned { child, grpc, http, said } =
+        let Spawned { child, grpc, http, listeners, said } =
             spawn(&self.data_dir(), args, self.ulimit.as_deref(), self.secret.as_deref(), &self.log)?;
         (self.child, self.grpc, self.http, self.said) = (child, grpc, http, Mutex::new(said));
+        self.listeners = listeners;
         Ok(())
     }
 
@@ -236,6 +249,8 @@ struct Spawned {
     child: Child,
     grpc: String,
     http: String,
+    /// The rest of the ready line, such as `mqtt=127.0.0.1:PORT`.
+    listeners: String,
     said: Receiver<String>,
 }
 
@@ -299,10 +314,11 @@ fn spawn(
     let address = line.as_deref().and_then(|line| {
         let rest = line.strip_prefix("ready grpc=")?;
         let (grpc, http) = rest.split_once(" http=")?;
-        Some((grpc.to_owned(), http.to_owned()))
+        let (http, listeners) = http.split_once(' ').unwrap_or((http, ""));
+        Some((grpc.to_owned(), http.to_owned(), listeners.to_owned()))
     });
     match address {
-        Some((grpc, http)) => Ok(Spawned { child, grpc, http, said }),
+        Some((grpc, http, listeners)) => Ok(Spawned { child, grpc, http, listeners, said }),
         None => {
             let _ = child.kill();
             let _ = child.wait();
