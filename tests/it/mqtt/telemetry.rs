@@ -1,0 +1,241 @@
+//! The device API: telemetry becomes rows, and attributes become tags.
+
+use serde_json::{Value, json};
+
+use super::Version::{V5, V311};
+use super::{Client, Login, Publish, Reply, metric, mosquitto_pub, start, start_with};
+use crate::support::Server;
+
+pub(super) const BAD_PAYLOAD: Option<u8> = Some(0x99);
+const QUOTA_EXCEEDED: Option<u8> = Some(0x97);
+const TELEMETRY: &str = "v1/devices/me/telemetry";
+/// 2100-01-01, which KEEP accepts on any day.
+pub(super) const T0: i64 = 4_102_444_800_000;
+
+/// The rows of a query as CSV.
+pub(super) fn rows(server: &Server, sql: &str) -> Vec<String> {
+    server.sql(sql).lines().skip(1).map(str::to_owned).collect()
+}
+
+/// The columns and tags of a table, each as `name,type,length`.
+pub(super) fn columns(server: &Server, table: &str) -> Vec<String> {
+    let start = |row: &String| row.split(',').take(3).collect::<Vec<_>>().join(",");
+    rows(server, &format!("DESCRIBE {table}")).iter().map(start).collect()
+}
+
+/// Sends all messages in one write, and returns the code of each PUBACK.
+pub(super) fn publish_all(client: &mut Client, messages: impl IntoIterator<Item = Publish>) -> Vec<u8> {
+    let packets = Vec::from_iter(
+        messages.into_iter().zip(1..).map(|(message, id)| client.publish_packet(&message, id)),
+    );
+    client.send(&packets.concat());
+    let code = |sent| match client.next() {
+        Reply::Puback { id, code } if usize::from(id) == sent => code,
+        other => panic!("expected PUBACK {sent}: {other:?}"),
+    };
+    (1..=packets.len()).map(code).collect()
+}
+
+/// Creates a device whose token is `NAME-token`, and connects it.
+fn device(server: &Server, name: &str, into: &str) -> Client {
+    server.sql(&format!(
+        "CREATE DATABASE IF NOT EXISTS d; CREATE MQTT DEVICE '{name}' TOKEN '{name}-token' INTO {into}"
+    ));
+    Client::connect(server, V5, &Login::token(&format!("{name}-token")))
+}
+
+/// M1
+#[test]
+fn each_shape_of_telemetry_is_stored_with_each_version_and_qos() {
+    let server = start();
+    server
+        .sql("CREATE DATABASE d; CREATE MQTT DEVICE 'pump' TOKEN 'pump-token' INTO d.s TAGS (site = '007')");
+    let mut expected = Vec::new();
+    for (round, (version, qos)) in
+        (0..).zip(["311", "5"].iter().flat_map(|v| ["0", "1", "2"].map(|qos| (*v, qos))))
+    {
+        let (n, ts) = (round * 10, T0 + round * 10);
+        for (topic, payload) in [
+            (TELEMETRY, json!({"n": n, "ok": true, "name": "东", "doc": {"a": [1]}, "none": null})),
+            ("v2/t", json!({"ts": ts + 1, "values": {"n": n + 1}})),
+            ("v2/t/j", json!([{"n": n + 2}, {"n": n + 3}])),
+            (
+                TELEMETRY,
+                json!([{"ts": ts + 5, "values": {"n": n + 5}}, {"ts": ts + 4, "values": {"n": n + 4}}]),
+            ),
+        ] {
+            let args =
+                ["-V", version, "-q", qos, "-u", "pump-token", "-t", topic, "-m", &payload.to_string()];
+            let output = mosquitto_pub(&server, &args);
+            assert!(output.status.success(), "{output:?}");
+        }
+        expected.extend([1, 4, 5].map(|step| format!("{},{}", ts + step, n + step)));
+    }
+    let timed = format!("SELECT CAST(ts AS BIGINT), CAST(n AS INT) FROM d.pump WHERE ts >= {T0}");
+    assert_eq!(rows(&server, &timed), expected);
+    let received =
+        "SELECT COUNT(*), COUNT(ok) FROM d.s WHERE ts > NOW - 10m AND ts < NOW + 1m AND site = '007'";
+    assert_eq!(rows(&server, received), ["18,6"]);
+    assert_eq!(rows(&server, "SELECT ok, name, doc FROM d.pump WHERE n = 0"), [r#"true,东,"{""a"":[1]}""#]);
+    let mut schema = columns(&server, "d.s");
+    schema.sort();
+    assert_eq!(
+        schema,
+        ["doc,NCHAR,16", "n,DOUBLE,8", "name,NCHAR,16", "ok,BOOL,1", "site,NCHAR,16", "ts,TIMESTAMP,8"]
+    );
+    assert!(!server.sql("SHOW DATABASES").contains("_mqtt"));
+}
+
+/// M8
+#[test]
+fn a_bad_message_fails_alone_and_changes_no_schema() {
+    let server = start();
+    let mut client = device(&server, "a", "d.s TAGS (site = 'x')");
+    let values = ["25", "25.5", r#""26""#, r#""abc""#, "27"];
+    let messages = values.map(|value| Publish::new(TELEMETRY, format!(r#"{{"v":{value}}}"#)));
+    assert_eq!(publish_all(&mut client, messages), [0, 0, 0, 0x99, 0]);
+    assert_eq!(rows(&server, "SELECT CAST(v * 10 AS INT) FROM d.a"), ["250", "255", "260", "270"]);
+
+    let nested = |depth: usize| format!(r#"{{"new":{}{}}}"#, "[".repeat(depth - 1), "]".repeat(depth - 1));
+    for payload in [
+        "",
+        "7",
+        "[1]",
+        r#"{"new":1,"v":true}"#,
+        r#"{"new":1e999}"#,
+        r#"[{"new":1},{"new":"x"}]"#,
+        r#"{"ts":5,"values":{"new":1}}"#,
+        r#"{"ts":1e30,"new":1}"#,
+        r#"{"ts":4102444800000,"values":{"new":1},"lost":2}"#,
+        r#"{"site":1}"#,
+        r#"{"tbname":1}"#,
+        r#"{"":1}"#,
+        r#"{"a\u0000b":1}"#,
+        &json!({"k".repeat(65): 1}).to_string(),
+        &json!({"new": "x".repeat(16_379)}).to_string(),
+        &json!(vec![json!({}); 10_001]).to_string(),
+        &nested(33),
+        &nested(30_000),
+    ] {
+        assert_eq!(client.publish(TELEMETRY, payload), BAD_PAYLOAD, "{payload:.60}");
+    }
+    let wide = Value::from_iter((0..4_096).map(|n| (format!("k{n}"), 1)));
+    assert_eq!(client.publish(TELEMETRY, wide.to_string()), QUOTA_EXCEEDED);
+    assert_eq!(columns(&server, "d.s"), ["ts,TIMESTAMP,8", "v,DOUBLE,8", "site,NCHAR,16"]);
+    assert_eq!(client.publish(TELEMETRY, nested(32)), Some(0));
+    assert_eq!(client.publish(TELEMETRY, json!({"new": "x".repeat(16_378)}).to_string()), Some(0));
+
+    let mut old = Client::connect(&server, V311, &Login::token("a-token"));
+    assert_eq!(old.publish(TELEMETRY, r#"{"v":"abc"}"#), None);
+    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.a"), ["6"]);
+}
+
+#[test]
+fn values_take_the_types_of_an_existing_table() {
+    let server = start();
+    server.sql(
+        "CREATE DATABASE d PRECISION 'us'; CREATE STABLE d.s (at TIMESTAMP, i TINYINT, u BIGINT UNSIGNED, f FLOAT, \
+         m DECIMAL(20,2), t VARCHAR(2), seen TIMESTAMP) TAGS (line INT); CREATE TABLE d.taken (ts TIMESTAMP, v INT)",
+    );
+    let mut client = device(&server, "a", "d.s TAGS (line = 7)");
+    let values =
+        r#"{"i":-2.0,"u":18446744073709551615,"f":"1.5","m":123456789012345678.25,"t":1234,"seen":1.5}"#;
+    assert_eq!(client.publish(TELEMETRY, format!(r#"{{"ts":{T0},"values":{values}}}"#)), Some(0));
+    // Keys that arrive separately share the row of their timestamp.
+    let more = [
+        json!({"ts": T0, "sim": "89014103211118510720"}),
+        json!({"at": "2100-01-01T00:00:00Z", "zip": "007"}),
+    ];
+    assert_eq!(publish_all(&mut client, more.map(|json| Publish::new(TELEMETRY, json.to_string()))), [0, 0]);
+    assert_eq!(
+        rows(
+            &server,
+            "SELECT CAST(at AS BIGINT), i, u, f = 1.5, m, t, CAST(seen AS BIGINT), sim, zip, line FROM d.s"
+        ),
+        [format!(
+            "{T0}000,-2,18446744073709551615,true,123456789012345678.25,1234,1500,89014103211118510720,007,7"
+        )]
+    );
+    for payload in [r#"{"i":128}"#, r#"{"i":1.5}"#, r#"{"u":-1}"#, r#"{"f":"null"}"#, r#"{"m":1e19}"#] {
+        assert_eq!(client.publish(TELEMETRY, payload), BAD_PAYLOAD, "{payload}");
+    }
+    assert_eq!(device(&server, "taken", "d.s").publish(TELEMETRY, r#"{"i":1}"#), BAD_PAYLOAD);
+
+    server.sql("DROP STABLE d.s");
+    assert_eq!(client.publish(TELEMETRY, r#"{"i":1.5}"#), Some(0));
+    assert_eq!(rows(&server, "SELECT COUNT(i) FROM d.a"), ["1"]);
+}
+
+#[test]
+fn settings_change_how_values_are_stored() {
+    let server =
+        start_with("auto_columns = false\ntype_cast = false\nnumbers = 'auto'\nmax_string_bytes = 4");
+    let mut client = device(&server, "a", "d.s TAGS (site = 'x')");
+    assert_eq!(client.publish(TELEMETRY, r#"{"a":9007199254740993,"b":0.5,"c":"26"}"#), Some(0));
+    assert_eq!(columns(&server, "d.s")[1..4], ["a,BIGINT,8", "b,DOUBLE,8", "c,NCHAR,16"]);
+    for payload in [r#"{"a":"1"}"#, r#"{"a":0.5}"#, r#"{"c":"12345"}"#] {
+        assert_eq!(client.publish(TELEMETRY, payload), BAD_PAYLOAD, "{payload}");
+    }
+    assert_eq!(client.publish(TELEMETRY, r#"[{"a":2,"x":1},{"y":1}]"#), Some(0));
+    assert_eq!(rows(&server, "SELECT a FROM d.a"), ["9007199254740993", "2"]);
+    assert_eq!(metric(&server, "mqtt_dropped_keys_total"), 2.0);
+}
+
+#[test]
+fn bursts_overwrite_nothing_through_a_restart_and_a_split() {
+    let mut server = start();
+    let mut client = device(&server, "a", "d.s");
+    // In a millisecond database, this runs 40 s ahead of the clock.
+    for burst in 0..8 {
+        let entries = Value::from_iter((0..5_000).map(|n| json!({"n": burst * 5_000 + n})));
+        assert_eq!(client.publish(TELEMETRY, entries.to_string()), Some(0));
+    }
+    server.kill();
+    server.start_again();
+    let mut client = Client::connect(&server, V5, &Login::token("a-token"));
+    let vgroups = rows(&server, "SELECT vgroup_id FROM information_schema.ins_tables WHERE table_name = 'a'");
+    std::thread::scope(|scope| {
+        scope.spawn(|| server.sql(&format!("SPLIT VGROUP {}", vgroups[0])));
+        for first in (40_000..42_000).step_by(100) {
+            let message =
+                |n: i32| Publish::new(TELEMETRY, json!({"n": n, ["x", "y"][n as usize % 2]: 1}).to_string());
+            assert_eq!(publish_all(&mut client, (first..first + 100).map(message)), [0; 100]);
+        }
+    });
+    let stored = rows(&server, "SELECT CAST(n AS INT) FROM d.a ORDER BY ts");
+    assert!(stored.iter().cloned().eq((0..42_000).map(|n| n.to_string())), "{} rows", stored.len());
+}
+
+#[test]
+fn attributes_are_tags_and_a_device_sees_only_its_scopes() {
+    let server = start();
+    let mut client = device(&server, "a", "d.s TAGS (shared_mode = 'eco', ss_secret = 'x')");
+    client.subscribe("v1/devices/me/attributes/response/+", 0);
+    let ask = |client: &mut Client, request: &str| -> Value {
+        client
+            .send_publish(&Publish { qos: 0, ..Publish::new("v1/devices/me/attributes/request/1", request) });
+        serde_json::from_str(client.receive().text()).unwrap()
+    };
+    assert_eq!(ask(&mut client, "{}"), json!({"client": {}, "shared": {"mode": "eco"}}));
+
+    assert_eq!(
+        client.publish("v1/devices/me/attributes", r#"{"fw":"v1","level":3,"cfg":{"a":true}}"#),
+        Some(0)
+    );
+    assert_eq!(client.publish("v2/a", r#"{"fw":"a version with a much longer name","level":null}"#), Some(0));
+    for payload in
+        [r#"{"shared_mode":"x"}"#, r#"{"ss_secret":"y"}"#, r#"{"level":"high"}"#, r#"{"ts":1}"#, "[]"]
+    {
+        assert_eq!(client.publish("v2/a", payload), BAD_PAYLOAD, "{payload}");
+    }
+    let many = Value::from_iter((0..128).map(|n| (format!("k{n}"), 1)));
+    assert_eq!(client.publish("v2/a", many.to_string()), QUOTA_EXCEEDED);
+    server.sql("ALTER TABLE d.a SET TAG shared_mode = 'boost'");
+    let attributes = json!({"fw": "a version with a much longer name", "level": 3, "cfg": {"a": true}});
+    assert_eq!(ask(&mut client, "{}"), json!({"client": attributes, "shared": {"mode": "boost"}}));
+    let request = r#"{"clientKeys":"level, ss_secret,shared_mode,absent"}"#;
+    assert_eq!(ask(&mut client, request), json!({"client": {"level": 3}, "shared": {}}));
+
+    assert_eq!(client.publish(TELEMETRY, r#"{"v":1}"#), Some(0));
+    assert_eq!(rows(&server, "SELECT COUNT(v) FROM d.s WHERE `level` = 3"), ["1"]);
+}
