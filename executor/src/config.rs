@@ -7,15 +7,18 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::Result;
 use model::integration::{SecretJson, SinkType};
-use model::{Code, Error, Result};
+use model::mqtt::Filter;
 
 pub(crate) use self::fields::Fields;
-use crate::sink::SinkConfig;
+use crate::sink::{Context, SinkConfig};
 use crate::{AckStrategy, Settings};
 
 const DAY_SEC: u32 = 86_400;
 const DAY_MS: u32 = DAY_SEC * 1000;
+const PAUSE_MAX_DEFAULT: Duration = Duration::from_secs(30);
+const PACK_MESSAGES_MAX: u32 = 100_000;
 
 /// The user's constants, which envelopes and templates contain.
 pub(crate) type Metadata = BTreeMap<String, String>;
@@ -29,12 +32,22 @@ pub(crate) struct Config {
     pub metadata: Metadata,
 }
 
+/// What the server knows of an integration besides its configuration.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Input<'a> {
+    /// Empty unless the source is MQTT.
+    pub filters: &'a [Filter],
+    pub mqtt_listeners: &'a [String],
+}
+
 /// How packs are submitted and retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Delivery {
     /// `None` is SKIP_ALL.
     pub retry: Option<Retry>,
     pub pack_timeout: Duration,
+    /// `None` leaves it to the settings and the sink.
+    pub pack_messages_max: Option<usize>,
     /// Whether at most one message of an originator is in flight.
     pub is_ordered: bool,
     /// Whether a message is a block of rows rather than a row.
@@ -46,51 +59,76 @@ pub(crate) struct Delivery {
 pub(crate) struct Retry {
     /// 0 retries for ever.
     pub retries: u32,
+    /// Before the first retry. It doubles up to `pause_max`.
     pub pause: Duration,
+    pub pause_max: Duration,
 }
 
 impl Config {
     /// Errors name the JSON path and never quote a value, which may be a secret.
-    pub(crate) fn parse(sink: SinkType, configuration: &SecretJson, settings: &Settings) -> Result<Self> {
+    pub(crate) fn parse(
+        sink: SinkType,
+        configuration: &SecretJson,
+        input: Input<'_>,
+        settings: &Settings,
+    ) -> Result<Self> {
+        let Input { filters, mqtt_listeners } = input;
         let mut root = Fields::parse("configuration", &configuration.0)?;
-        if root.has("topicFilters") {
-            let text = "configuration.topicFilters: MQTT sources are not supported yet, use a topic";
-            return Err(Error::with(Code::IntegrationConfig, text));
-        }
-        let delivery = root.object("delivery", |fields| Delivery::parse(fields, settings))?;
+        let (delivery, is_spread) = root.object("delivery", |fields| {
+            let delivery = Delivery::parse(fields, sink, settings)?;
+            if delivery.is_per_block && !filters.is_empty() {
+                return Err(fields.invalid("granularity", "must be row for an MQTT source"));
+            }
+            Ok((delivery, fields.boolean("spread")?.unwrap_or(false)))
+        })?;
         let metadata = root.object("metadata", Fields::remaining_texts)?;
-        let sink = root
-            .object("clientConfiguration", |fields| SinkConfig::parse(sink, fields, delivery, &metadata))?;
+        let context = Context { delivery, metadata: &metadata, filters, is_spread, mqtt_listeners };
+        let sink = root.object("clientConfiguration", |fields| SinkConfig::parse(sink, fields, &context))?;
         Ok(Self { delivery, warnings: root.finish(), sink, metadata })
     }
 }
 
 impl Delivery {
-    fn parse(fields: &mut Fields, settings: &Settings) -> Result<Self> {
+    fn parse(fields: &mut Fields, sink: SinkType, settings: &Settings) -> Result<Self> {
         let defaults = &settings.integration_msg;
         let is_retried = fields.choice("ackStrategy", &[("SKIP_ALL", false), ("RETRY_ALL", true)])?;
-        let retries = fields.integer("retries", 0..=u32::MAX)?.unwrap_or(defaults.retries);
-        let pause_sec = fields.integer("pauseBetweenRetriesSec", 0..=DAY_SEC)?;
-        let pause = Duration::from_secs(pause_sec.map_or(defaults.pause_between_retries_sec, u64::from));
+        let retry = Retry::parse(fields, settings)?;
         let timeout_ms = fields.integer("packProcessingTimeoutMs", 1..=DAY_MS)?;
+        let pack_messages_max = fields.integer("packMaxMessages", 1..=PACK_MESSAGES_MAX)?;
         let is_ordered = fields.choice("ordering", &[("originator", true), ("none", false)])?;
         let is_per_block = fields.choice("granularity", &[("row", false), ("block", true)])?;
         // Only validated: a write wakes a poll at once, and the server applies `from` when it saves the integration.
         fields.integer("pollIntervalMs", 1..=DAY_MS)?;
         fields.choice("from", &[("latest", ()), ("earliest", ())])?;
-        if fields.boolean("spread")? == Some(true) {
-            return Err(fields
-                .invalid("spread", "is not supported yet")
-                .hint("remove it, or set it to false"));
-        }
-        let is_retried = is_retried.unwrap_or(defaults.ack_strategy == AckStrategy::RetryAll);
+        let is_retried = is_retried
+            .unwrap_or(sink == SinkType::Postgresql || defaults.ack_strategy == AckStrategy::RetryAll);
         Ok(Self {
-            retry: is_retried.then_some(Retry { retries, pause }),
+            retry: is_retried.then_some(retry),
             pack_timeout: Duration::from_millis(
                 timeout_ms.map_or(defaults.pack_processing_timeout_ms, u64::from),
             ),
+            pack_messages_max: pack_messages_max.map(|count| count as usize),
             is_ordered: is_ordered.unwrap_or(true),
             is_per_block: is_per_block.unwrap_or(false),
         })
+    }
+}
+
+impl Retry {
+    fn parse(fields: &mut Fields, settings: &Settings) -> Result<Self> {
+        let defaults = &settings.integration_msg;
+        let retries = fields.integer("retries", 0..=u32::MAX)?.unwrap_or(defaults.retries);
+        let pause_sec = fields.integer("pauseBetweenRetriesSec", 0..=DAY_SEC)?;
+        let pause = Duration::from_secs(pause_sec.map_or(defaults.pause_between_retries_sec, u64::from));
+        let pause_max = match fields.integer("maxPauseBetweenRetriesSec", 0..=DAY_SEC)? {
+            Some(seconds) => Duration::from_secs(seconds.into()),
+            None => pause.max(PAUSE_MAX_DEFAULT),
+        };
+        if pause_max < pause {
+            return Err(
+                fields.invalid("maxPauseBetweenRetriesSec", "must be at least pauseBetweenRetriesSec")
+            );
+        }
+        Ok(Self { retries, pause, pause_max })
     }
 }

@@ -67,6 +67,14 @@ impl Fields {
         Ok(text.filter(|text| !text.is_empty()))
     }
 
+    /// Reads a string, or a number as its JSON text.
+    pub(crate) fn scalar_text(&mut self, key: &str) -> Result<Option<String>> {
+        let text = |value: &Value| {
+            value.as_str().map(str::to_owned).or_else(|| Some(value.as_number()?.to_string()))
+        };
+        self.take(key, "a string or a number", text)
+    }
+
     pub(crate) fn required_text(&mut self, key: &str) -> Result<String> {
         self.text(key)?.ok_or_else(|| self.invalid(key, "is required"))
     }
@@ -75,9 +83,13 @@ impl Fields {
         self.take(key, "true or false", Value::as_bool)
     }
 
+    /// Also takes `5.0` and `"5"`, as other programs write them.
     pub(crate) fn integer(&mut self, key: &str, range: RangeInclusive<u32>) -> Result<Option<u32>> {
         let expected = format!("an integer from {} to {}", range.start(), range.end());
-        self.take(key, &expected, |value| u32::try_from(value.as_u64()?).ok().filter(|n| range.contains(n)))
+        self.take(key, &expected, |value| {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            text.strip_suffix(".0").unwrap_or(&text).parse().ok().filter(|n| range.contains(n))
+        })
     }
 
     /// Reads one of several names, ignoring case.

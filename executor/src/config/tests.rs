@@ -1,3 +1,4 @@
+use model::Code;
 use pkcs8::pkcs5::pbes2::{Kdf, Pbkdf2Params, ScryptParams};
 use serde_json::{Value, json};
 
@@ -12,7 +13,12 @@ fn parse(mut configuration: Value) -> Result<Config> {
     if url.is_null() {
         *url = format!("https://{}/", closed_address()).into();
     }
-    Config::parse(SinkType::Http, &SecretJson(configuration.to_string()), &Settings::default())
+    Config::parse(
+        SinkType::Http,
+        &SecretJson(configuration.to_string()),
+        Input::default(),
+        &Settings::default(),
+    )
 }
 
 #[track_caller]
@@ -25,23 +31,31 @@ fn assert_refused(configuration: Value, expected: &str) {
 
 #[test]
 fn delivery_keys_override_the_settings() {
+    let seconds = Duration::from_secs;
     let default = Delivery {
         retry: None,
         pack_timeout: Duration::from_secs(30),
+        pack_messages_max: None,
         is_ordered: true,
         is_per_block: false,
     };
     assert_eq!(parse(json!({})).unwrap().delivery, default);
     let retried = parse(json!({"delivery": {"ackStrategy": "retry_all"}})).unwrap();
-    assert_eq!(retried.delivery.retry, Some(Retry { retries: 5, pause: Duration::from_secs(1) }));
+    assert_eq!(retried.delivery.retry, Some(Retry { retries: 5, pause: seconds(1), pause_max: seconds(30) }));
+    let slow =
+        parse(json!({"delivery": {"ackStrategy": "RETRY_ALL", "pauseBetweenRetriesSec": 60}})).unwrap();
+    assert_eq!(slow.delivery.retry.unwrap().pause_max, seconds(60));
     let all =
         parse(json!({"delivery": {"ackStrategy": "RETRY_ALL", "retries": 0, "pauseBetweenRetriesSec": 3,
         "packProcessingTimeoutMs": 250, "ordering": "none", "granularity": "block", "from": "earliest",
-        "pollIntervalMs": 10, "spread": false}}))
+        "pollIntervalMs": 10, "spread": true, "maxPauseBetweenRetriesSec": 4, "packMaxMessages": 7}}))
         .unwrap();
-    let retry = Some(Retry { retries: 0, pause: Duration::from_secs(3) });
+    let retry = Some(Retry { retries: 0, pause: seconds(3), pause_max: seconds(4) });
     let pack_timeout = Duration::from_millis(250);
-    assert_eq!(all.delivery, Delivery { retry, pack_timeout, is_ordered: false, is_per_block: true });
+    assert_eq!(
+        all.delivery,
+        Delivery { retry, pack_timeout, pack_messages_max: Some(7), is_ordered: false, is_per_block: true }
+    );
     assert_eq!(all.warnings, [""; 0]);
 }
 
@@ -63,7 +77,6 @@ fn unknown_keys_and_variables_are_warnings() {
 
 #[test]
 fn bad_values_are_refused_naming_the_path() {
-    assert_refused(json!({"topicFilters": ["a/#"]}), "MQTT sources are not supported yet");
     assert_refused(json!({"delivery": SECRET}), "configuration.delivery must be an object");
     assert_refused(json!({"metadata": {"a": [SECRET]}}), "configuration.metadata.a ");
     for (key, value) in [
@@ -74,7 +87,9 @@ fn bad_values_are_refused_naming_the_path() {
         ("pauseBetweenRetriesSec", json!(u64::MAX)),
         ("ackStrategy", json!(SECRET)),
         ("from", json!(1)),
-        ("spread", json!(true)),
+        ("spread", json!(1)),
+        ("packMaxMessages", json!(0)),
+        ("maxPauseBetweenRetriesSec", json!(0)),
     ] {
         assert_refused(json!({"delivery": {key: value}}), &format!("configuration.delivery.{key} "));
     }
@@ -104,6 +119,24 @@ fn bad_values_are_refused_naming_the_path() {
     let per_block =
         json!({"delivery": {"granularity": "block"}, "clientConfiguration": {"headers": {"a": "$[b]"}}});
     assert_refused(per_block, "granularity is block");
+}
+
+#[test]
+fn an_mqtt_source_has_its_own_variables_and_no_blocks() {
+    let parse = |mut configuration: Value| {
+        configuration["clientConfiguration"]["restEndpointUrl"] =
+            format!("http://{}/", closed_address()).into();
+        let input = Input { filters: &["a/#".parse().unwrap()], mqtt_listeners: &[] };
+        Config::parse(SinkType::Http, &SecretJson(configuration.to_string()), input, &Settings::default())
+    };
+    let header = |text: &str, batch_size: u32| {
+        parse(json!({"clientConfiguration": {"headers": {"a": text}, "batchSize": batch_size}}))
+    };
+    assert_eq!(header("${topic} ${topic[1]} ${clientId}", 1).unwrap().warnings, [""; 0]);
+    assert_eq!(header("${table}", 1).unwrap().warnings.len(), 1);
+    assert!(header("${topic}", 2).is_err() && header("${integrationName}", 2).is_ok());
+    let error = parse(json!({"delivery": {"granularity": "block"}})).err().unwrap();
+    assert!(error.message().contains("delivery.granularity must be row"), "{error}");
 }
 
 #[test]

@@ -13,27 +13,14 @@ use tokio::time::{Instant, timeout};
 
 use super::monitor::Counters;
 use super::{Context, Lifecycle, Monitor};
-use crate::item::Item;
-use crate::managed::{Handler, Items, PartitionId, Work};
-use crate::pack::{Attempt, GivenUp};
+use crate::envelope::write_payload;
+use crate::item::{Item, Splitter};
+use crate::managed::{Handler, Items, PartitionId};
+use crate::pack::{Attempt, GivenUp, Results};
 use crate::sink::Sink;
 
 const DEAD_LETTER_BYTES_MAX: usize = 60_000;
 const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
-
-impl Work for Item {
-    fn originator(&self) -> Option<&str> {
-        Self::originator(self)
-    }
-
-    fn version(&self) -> u64 {
-        Self::version(self)
-    }
-
-    fn bytes(&self) -> usize {
-        Self::bytes(self)
-    }
-}
 
 pub(super) struct Forwarder {
     context: Arc<Context>,
@@ -43,7 +30,7 @@ pub(super) struct Forwarder {
     label: String,
     sink_type: SinkType,
     sink: Arc<dyn Sink>,
-    is_per_block: bool,
+    splitter: Splitter,
     send_seconds: Histogram,
 }
 
@@ -60,7 +47,7 @@ impl Forwarder {
             label,
             sink_type: integration.sink,
             sink,
-            is_per_block,
+            splitter: Splitter::new(integration.filters.clone(), is_per_block),
             send_seconds: histogram!("tidemark_integration_send_seconds", &labels),
         }
     }
@@ -97,26 +84,26 @@ impl Forwarder {
 impl Handler for Forwarder {
     type Item = Item;
 
-    fn items(&self, message: Arc<Message>) -> Items<Item> {
-        Box::new(Item::of_message(message, self.is_per_block))
+    fn items(&self, message: &Message) -> Items<Item> {
+        self.splitter.split(message)
     }
 
-    async fn process(&self, items: &[Item]) -> Result<()> {
+    async fn process(&self, items: &[Item], results: &Results) {
         let started = Instant::now();
-        let sent = self.sink.send(items).await;
+        self.sink.send(items, results).await;
         self.send_seconds.record(started.elapsed());
-        sent
     }
 
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Item, GivenUp)]) -> Result<()> {
         let event = |(item, given_up): &(Item, GivenUp)| {
-            let mut message = item.payload_text();
-            let end = (0..=DEAD_LETTER_BYTES_MAX).rev().find(|&end| message.is_char_boundary(end));
-            message.truncate(end.unwrap_or(0));
+            let mut payload = Vec::new();
+            write_payload(item, &mut payload);
+            let mut message = String::from_utf8(payload).unwrap_or_default();
+            message.truncate(message.floor_char_boundary(DEAD_LETTER_BYTES_MAX));
             let kind = EventKind::DeadLetter {
                 topic: partition.topic.clone(),
                 vgroup: partition.vgroup,
-                version: item.version(),
+                version: item.position().version,
                 attempts: given_up.attempts,
                 error: given_up.error.to_string(),
                 message,

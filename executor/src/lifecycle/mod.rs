@@ -10,21 +10,26 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use model::executor::Phase;
 use model::integration::Integration;
-use model::{Error, Result};
+use model::{Code, Error, Result};
 use tokio::runtime::Handle;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::config::{Config, Delivery};
+use crate::config::{Config, Delivery, Input};
 use crate::events::Events;
-use crate::managed::{Limits, Managed, Options, PartitionId, Stop};
-use crate::pack::Policy;
-use crate::{Host, Settings, sink};
+use crate::managed::{Limits, Managed, Options, PartitionId, Stop, on_workers, panicked};
+use crate::pack::{Batching, Policy};
+use crate::sink::{OpenContext, Sink};
+use crate::{Host, Settings};
 use forwarder::Forwarder;
 pub(crate) use monitor::Monitor;
 
 /// The pause after the first failure. It doubles up to `reinit_frequency_ms`.
 const REINIT_PAUSE_FIRST: Duration = Duration::from_secs(10);
+/// How long a sink may take to close its connections.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The default size of a transactional sink's packs. A crash repeats nothing there, however large they are.
+const TRANSACTION_MESSAGES: usize = 10_000;
 
 /// What the integrations of an executor share.
 #[derive(Debug)]
@@ -65,12 +70,7 @@ impl Lifecycle {
             () = every(settings.stats.print_interval_ms, || self.monitor.log_counters(name)) => {}
         }
         self.monitor.persist_statistics(false);
-        if self.monitor.phase() == Phase::Active {
-            tracing::info!(integration = name, "integration stopped");
-            self.count("stop", "success");
-            self.monitor.lifecycle_event("STOPPED", None);
-        }
-        self.monitor.set_phase(Phase::Pending, None);
+        self.set_stopped(None);
     }
 
     async fn run_until_stopped(&self) {
@@ -106,26 +106,79 @@ impl Lifecycle {
     async fn forward(&self) -> Result<()> {
         let (context, integration) = (Arc::clone(&self.context), self.integration.clone());
         // Opening may read the system's root certificates.
-        let opened = self.workers.spawn_blocking(move || {
-            let config = Config::parse(integration.sink, &integration.configuration, &context.settings)?;
-            Ok::<_, Error>((sink::open(&config, &integration.name, &context.settings)?, config.delivery))
-        });
-        let (sink, delivery) = opened.await.map_err(|_| Error::internal("the sink panicked"))??;
-        tracing::info!(integration = self.integration.name, "integration started");
-        self.count("start", "success");
-        self.monitor.lifecycle_event("STARTED", None);
-        self.monitor.set_phase(Phase::Active, None);
+        let opened = self.workers.spawn_blocking(move || open(&integration, &context.settings));
+        let (sink, delivery) = opened.await.map_err(|_| panicked())??;
+        let ended = self.deliver(&sink, delivery).await;
+        let _ = timeout(CLOSE_TIMEOUT, on_workers(&self.workers, async move { sink.close().await })).await;
+        ended
+    }
+
+    async fn deliver(&self, sink: &Arc<dyn Sink>, delivery: Delivery) -> Result<()> {
+        let starting = Arc::clone(sink);
+        tokio::select! {
+            started = on_workers(&self.workers, async move { starting.start().await }) => started??,
+            () = self.stop.requested() => return Ok(()),
+        }
         let managed = Managed {
-            options: self.options(delivery, sink.batch_size()),
-            handler: Forwarder::new(self, sink, delivery.is_per_block),
+            options: self.options(delivery, &**sink),
+            handler: Forwarder::new(self, Arc::clone(sink), delivery.is_per_block),
             workers: self.workers.clone(),
             stop: self.stop.clone(),
         };
-        Arc::new(managed).run(&*self.context.host).await
+        tokio::select! {
+            biased;
+            error = self.follow_connection(sink.disconnected()) => Err(error),
+            ended = Arc::new(managed).run(&*self.context.host) => ended,
+        }
     }
 
-    fn options(&self, delivery: Delivery, batch_size: usize) -> Options {
+    /// Makes the integration Active while the sink is connected, and Pending otherwise. Returns if the sink gives up.
+    async fn follow_connection(&self, outage: Option<watch::Receiver<Option<Error>>>) -> Error {
+        let Some(mut outage) = outage else {
+            self.set_started();
+            return std::future::pending().await;
+        };
+        loop {
+            let reason = outage.borrow_and_update().clone();
+            match &reason {
+                None => self.set_started(),
+                Some(reason) => self.set_stopped(Some(reason)),
+            }
+            if outage.changed().await.is_err() {
+                return reason
+                    .unwrap_or_else(|| Error::with(Code::DeliveryFailed, "the connection has ended"));
+            }
+        }
+    }
+
+    fn set_started(&self) {
+        if self.monitor.phase() != Phase::Active {
+            tracing::info!(integration = self.integration.name, "integration started");
+            self.count("start", "success");
+            self.monitor.lifecycle_event("STARTED", None);
+            self.monitor.set_phase(Phase::Active, None);
+        }
+    }
+
+    fn set_stopped(&self, reason: Option<&Error>) {
+        if self.monitor.phase() == Phase::Active {
+            let error = reason.map(tracing::field::display);
+            tracing::info!(integration = self.integration.name, error, "integration stopped");
+            self.count("stop", "success");
+            self.monitor.lifecycle_event("STOPPED", reason);
+        }
+        self.monitor.set_phase(Phase::Pending, reason.cloned());
+    }
+
+    fn options(&self, delivery: Delivery, sink: &dyn Sink) -> Options {
         let settings = &self.context.settings;
+        let (is_ordered, batch_size, pack_items_min) = match sink.batching() {
+            Batching::Requests(size) => (delivery.is_ordered, size, size),
+            // The sink keeps the order.
+            Batching::Pipelined if sink.is_transactional() => (false, usize::MAX, TRANSACTION_MESSAGES),
+            Batching::Pipelined => (false, usize::MAX, 1),
+        };
+        let pack_items_default = settings.integration_msg.pack_max_messages.max(pack_items_min);
         let attempts_max = match delivery.retry {
             Some(retry) => (retry.retries > 0).then(|| retry.retries.saturating_add(1)),
             None => Some(1),
@@ -142,12 +195,15 @@ impl Lifecycle {
                 })
                 .collect(),
             limits: Limits {
-                pack_items_max: settings.integration_msg.pack_max_messages,
+                pack_items_max: delivery.pack_messages_max.unwrap_or(pack_items_default),
                 pack_bytes_max: settings.integration_msg.pack_max_bytes,
+                is_whole_records: sink.is_transactional(),
             },
-            policy: Policy { attempts_max, is_ordered: delivery.is_ordered, batch_size },
+            policy: Policy { attempts_max, is_ordered, batch_size },
             pack_timeout: delivery.pack_timeout,
             retry_pause: delivery.retry.map_or(Duration::ZERO, |retry| retry.pause),
+            retry_pause_max: delivery.retry.map_or(Duration::ZERO, |retry| retry.pause_max),
+            outage: sink.disconnected(),
         }
     }
 
@@ -155,6 +211,19 @@ impl Lifecycle {
         let labels = [("name", name), ("state", state), ("type", self.integration.sink.name())];
         metrics::counter!("tidemark_integration_events_total", &labels).increment(1);
     }
+}
+
+fn open(integration: &Integration, settings: &Settings) -> Result<(Arc<dyn Sink>, Delivery)> {
+    let input = Input { filters: &integration.filters, mqtt_listeners: &[] };
+    let config = Config::parse(integration.sink, &integration.configuration, input, settings)?;
+    let sink = config.sink.open(&OpenContext {
+        id: integration.id,
+        name: &integration.name,
+        service_id: &settings.service_id,
+        settings,
+        metadata: &config.metadata,
+    })?;
+    Ok((sink, config.delivery))
 }
 
 /// Never returns.

@@ -65,6 +65,7 @@ impl Counters {
 #[derive(Debug)]
 struct State {
     phase: Phase,
+    /// Why it has failed or is pending.
     failure: Option<Error>,
     /// By partition. `None` is the subscription itself.
     problems: BTreeMap<Option<PartitionId>, Error>,
@@ -104,9 +105,9 @@ impl Monitor {
         let state = self.state.lock();
         let phase = if is_stopping { Phase::Pending } else { state.phase };
         let error = match phase {
-            Phase::Pending => None,
+            _ if is_stopping => None,
             Phase::Active => state.problems.values().next().cloned(),
-            Phase::Failed => state.failure.clone(),
+            Phase::Pending | Phase::Failed => state.failure.clone(),
         };
         Status {
             id: self.id,

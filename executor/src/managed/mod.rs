@@ -24,7 +24,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::Host;
-use crate::pack::{Attempt, GivenUp, Policy};
+use crate::pack::{Attempt, GivenUp, Policy, Results};
+pub(crate) use delivery::{on_workers, panicked};
 pub(crate) use partition::Limits;
 use session::Session;
 
@@ -44,7 +45,7 @@ pub(crate) struct PartitionId {
     pub(crate) vgroup: u32,
 }
 
-/// The unit of delivery.
+/// The unit of delivery, or a run of such items with one version and originator.
 pub(crate) trait Work: Clone + Send + Sync + 'static {
     /// The unit of ordering, if known.
     fn originator(&self) -> Option<&str>;
@@ -52,20 +53,29 @@ pub(crate) trait Work: Clone + Send + Sync + 'static {
     fn version(&self) -> u64;
     /// Its approximate size.
     fn bytes(&self) -> usize;
+    /// The number of items in the run.
+    fn count(&self) -> usize;
+    /// Takes the first item off a run of several.
+    fn split_first(&mut self) -> Option<Self>;
 }
 
-/// The items of one message, in order.
-pub(crate) type Items<I> = Box<dyn Iterator<Item = I> + Send>;
+/// The items of one message.
+pub(crate) struct Items<I> {
+    /// In order.
+    pub(crate) runs: Vec<I>,
+    /// The memory that they keep alive. It includes rows that a filter has rejected.
+    pub(crate) bytes: usize,
+}
 
 /// What a managed consumer delivers to and reports to.
 #[async_trait]
 pub(crate) trait Handler: Send + Sync + 'static {
     type Item: Work;
 
-    /// Splits a message. Repeated calls yield the same items.
-    fn items(&self, message: Arc<Message>) -> Items<Self::Item>;
-    /// Delivers items, which succeed or fail together.
-    async fn process(&self, items: &[Self::Item]) -> Result<()>;
+    /// Splits a message.
+    fn items(&self, message: &Message) -> Items<Self::Item>;
+    /// Delivers items. Those that get no result were held back behind a failed one.
+    async fn process(&self, items: &[Self::Item], results: &Results);
     /// Stores items that were given up. It is called until it succeeds.
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Self::Item, GivenUp)]) -> Result<()>;
     /// An attempt has ended.
@@ -88,7 +98,11 @@ pub(crate) struct Options {
     pub(crate) limits: Limits,
     pub(crate) policy: Policy,
     pub(crate) pack_timeout: Duration,
+    /// Before a pack's first retry. It doubles up to `retry_pause_max`.
     pub(crate) retry_pause: Duration,
+    pub(crate) retry_pause_max: Duration,
+    /// While it holds an error, no attempt starts or is counted.
+    pub(crate) outage: Option<watch::Receiver<Option<Error>>>,
 }
 
 /// A request to stop. Its value is the deadline for running packs.
@@ -173,8 +187,8 @@ impl<H: Handler> Managed<H> {
             enable_auto_commit: false,
             session_timeout_ms: self.options.session_timeout_ms.max(SESSION_TIMEOUT_MS_MIN),
             heartbeat_interval_ms: 1_000,
-            // Both are small, because a pause discards what was prefetched.
-            min_poll_rows: 1_024,
+            // Both are small against a partition's queue, because a pause discards what was prefetched.
+            min_poll_rows: 2_048,
             messages_ahead: 4,
             ..ConsumerConfig::new(self.options.group.clone())
         }

@@ -1,19 +1,21 @@
 //! The undelivered items of one partition: cuts them into packs and derives the offset to commit. It does no I/O.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::iter::Peekable;
+use std::collections::VecDeque;
 
 use super::{Items, Work};
 
-/// A partition is paused when it holds this many items, this many messages, or the bytes of one pack.
-const QUEUED_ITEMS_MAX: usize = 8_192;
-const QUEUED_MESSAGES_MAX: usize = 1_024;
+/// A partition is paused when it holds this many bytes and two packs. It is always paused at the bytes of one pack.
+const QUEUED_BYTES_ENOUGH: usize = 4 << 20;
+/// What a queued message takes besides its values and runs.
+const MESSAGE_OVERHEAD_BYTES: usize = 2 << 10;
 
 /// The size of a pack.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) pack_items_max: usize,
     pub(crate) pack_bytes_max: usize,
+    /// Whether a pack exceeds both limits to end with a whole WAL record.
+    pub(crate) is_whole_records: bool,
 }
 
 /// A pack's items, and the offset to commit once all are settled.
@@ -21,13 +23,20 @@ pub(crate) struct Limits {
 pub(super) struct Cut<I> {
     pub(super) items: Vec<I>,
     pub(super) offset: u64,
+    /// The offset of the previous pack, which need not be committed again.
+    pub(super) committed: Option<u64>,
+}
+
+struct Queued<I> {
+    /// Never empty.
+    runs: VecDeque<I>,
+    bytes: usize,
 }
 
 /// One partition's queue. At most one of its packs is running.
 pub(super) struct Partition<I> {
     limits: Limits,
-    /// The remaining items of each message.
-    messages: VecDeque<Peekable<Items<I>>>,
+    messages: VecDeque<Queued<I>>,
     items: usize,
     bytes: usize,
     /// The position after the last message.
@@ -36,8 +45,8 @@ pub(super) struct Partition<I> {
     offset: u64,
     /// The version of the last item that went into a pack.
     last_version: Option<u64>,
-    /// The highest version of each originator that has unsettled items. It may hold some settled ones too.
-    originators: BTreeMap<String, u64>,
+    /// Whether the last pack had items. The commit of one without is not retried.
+    is_committed: bool,
     is_running: bool,
 }
 
@@ -51,25 +60,18 @@ impl<I: Work> Partition<I> {
             received: 0,
             offset: 0,
             last_version: None,
-            originators: BTreeMap::new(),
+            is_committed: false,
             is_running: false,
         }
     }
 
-    /// Queues a message that ends at `next`. `items` is called twice, so that the items need not be kept in memory.
-    pub(super) fn push(&mut self, items: impl Fn() -> Items<I>, next: u64) {
-        let before = self.items;
-        for item in items() {
-            self.items += 1;
-            self.bytes = self.bytes.saturating_add(item.bytes());
-            let Some(originator) = item.originator() else { continue };
-            match self.originators.get_mut(originator) {
-                Some(version) => *version = item.version(),
-                None => drop(self.originators.insert(originator.to_owned(), item.version())),
-            }
-        }
-        if self.items > before {
-            self.messages.push_back(items().peekable());
+    /// Queues a message that ends at `next`.
+    pub(super) fn push(&mut self, Items { runs, bytes }: Items<I>, next: u64) {
+        if !runs.is_empty() {
+            let bytes = bytes + runs.len() * size_of::<I>() + MESSAGE_OVERHEAD_BYTES;
+            self.items += runs.iter().map(Work::count).sum::<usize>();
+            self.bytes += bytes;
+            self.messages.push_back(Queued { runs: runs.into(), bytes });
         }
         self.pass(next);
     }
@@ -79,56 +81,48 @@ impl<I: Work> Partition<I> {
         self.received = self.received.max(next);
     }
 
-    /// Starts the next pack, unless one is running or there is nothing to do. It ends before the first item for which
-    /// `must_wait` is true. A pack without items only moves the offset.
-    pub(super) fn cut(&mut self, must_wait: impl Fn(&I) -> bool) -> Option<Cut<I>> {
+    /// Starts the next pack, unless one is running or there is nothing to do. A pack without items only moves the offset.
+    ///
+    /// With `is_ending`, it only finishes the current record, because an offset cannot point into one.
+    pub(super) fn cut(&mut self, is_ending: bool) -> Option<Cut<I>> {
         if self.is_running {
             return None;
         }
-        let (mut items, mut bytes) = (Vec::new(), 0_usize);
-        while items.len() < self.limits.pack_items_max && bytes < self.limits.pack_bytes_max {
-            let Some(message) = self.messages.front_mut() else { break };
-            let Some(item) = message.next_if(|item| !must_wait(item)) else { break };
-            if message.peek().is_none() {
-                self.messages.pop_front();
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while let Some(version) = self.next_version() {
+            let is_in_record = Some(version) == self.last_version;
+            let is_full = items.len() >= self.limits.pack_items_max || bytes >= self.limits.pack_bytes_max;
+            let ends =
+                if is_in_record { is_full && !self.limits.is_whole_records } else { is_full || is_ending };
+            if ends {
+                break;
             }
-            bytes = bytes.saturating_add(item.bytes());
-            self.last_version = Some(item.version());
+            let Some(item) = self.pop() else { break };
+            bytes += item.bytes();
+            self.last_version = Some(version);
             items.push(item);
         }
-        self.items = self.items.saturating_sub(items.len());
-        self.bytes = self.bytes.saturating_sub(bytes);
         // If the pack ends inside a record, this is that record's version, so a restart reads the whole record again.
-        let offset = self.messages.front_mut().and_then(Peekable::peek).map_or(self.received, Work::version);
+        let offset = self.next_version().unwrap_or(self.received);
         if items.is_empty() && (offset <= self.offset || !self.messages.is_empty()) {
             return None;
         }
-        self.offset = offset;
-        self.is_running = true;
-        Some(Cut { items, offset })
+        let committed = self.is_committed.then_some(self.offset);
+        (self.offset, self.is_committed, self.is_running) = (offset, !items.is_empty(), true);
+        Some(Cut { items, offset, committed })
     }
 
     /// The running pack is settled and committed.
-    pub(super) fn finish_pack(&mut self) {
+    pub(super) const fn finish_pack(&mut self) {
         self.is_running = false;
-        if self.messages.is_empty() {
-            self.originators.clear();
-        } else if self.originators.len() > 2 * self.items {
-            self.originators.retain(|_, version| *version >= self.offset);
-        }
-    }
-
-    /// Whether an item of `originator` may be unsettled.
-    pub(super) fn holds(&self, originator: &str) -> bool {
-        self.originators.contains_key(originator)
     }
 
     pub(super) const fn received(&self) -> u64 {
         self.received
     }
 
-    pub(super) const fn last_version(&self) -> Option<u64> {
-        self.last_version
+    pub(super) const fn is_running(&self) -> bool {
+        self.is_running
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -136,7 +130,7 @@ impl<I: Work> Partition<I> {
     }
 
     /// Whether reading must pause.
-    pub(super) fn is_full(&self) -> bool {
+    pub(super) const fn is_full(&self) -> bool {
         self.exceeds(1)
     }
 
@@ -145,9 +139,23 @@ impl<I: Work> Partition<I> {
         self.messages.is_empty() || !self.exceeds(4)
     }
 
-    fn exceeds(&self, divisor: usize) -> bool {
-        self.items >= QUEUED_ITEMS_MAX / divisor
-            || self.messages.len() >= QUEUED_MESSAGES_MAX / divisor
-            || self.bytes >= self.limits.pack_bytes_max / divisor
+    const fn exceeds(&self, divisor: usize) -> bool {
+        self.bytes >= self.limits.pack_bytes_max / divisor
+            || (self.bytes >= QUEUED_BYTES_ENOUGH / divisor && self.items / 2 >= self.limits.pack_items_max)
+    }
+
+    fn next_version(&self) -> Option<u64> {
+        self.messages.front()?.runs.front().map(Work::version)
+    }
+
+    fn pop(&mut self) -> Option<I> {
+        let message = self.messages.front_mut()?;
+        let item = message.runs.front_mut()?.split_first().or_else(|| message.runs.pop_front())?;
+        self.items -= 1;
+        if message.runs.is_empty() {
+            self.bytes -= message.bytes;
+            self.messages.pop_front();
+        }
+        Some(item)
     }
 }

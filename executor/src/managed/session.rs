@@ -3,8 +3,7 @@
 //! Polling never waits for a pack. A partition whose queue is full is paused instead, so it blocks neither the other
 //! partitions nor the membership.
 //!
-//! After SPLIT VGROUP, the server sends a child's messages after its parent's. The client does not say which vgroups are
-//! related, but a child has a higher id than its parent, and only related vgroups share tables.
+//! After SPLIT VGROUP, the server sends a managed group no message of a child until it has committed all of the parent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::delivery::{self, PackEnd};
 use super::partition::Partition;
-use super::{Handler, Managed, PartitionId, Work as _};
+use super::{Handler, Managed, PartitionId};
 
 /// How often the assignment is checked and idle positions are committed.
 const TICK: Duration = Duration::from_secs(1);
@@ -26,6 +25,10 @@ struct Assigned<I> {
     queue: Partition<I>,
     /// The epoch of its messages, once there has been one.
     epoch: Option<u64>,
+    /// Its last message, while it has unsettled items. The client knows by it whether the vgroup is still this member's.
+    message: Option<Message>,
+    /// Whether a hand-over to another member must wait for the running pack.
+    is_held: bool,
     is_paused: bool,
     pack: Option<AbortHandle>,
 }
@@ -98,56 +101,39 @@ impl<H: Handler> Session<H> {
             if let Some(error) = backlog_loss(&id, &message, start) {
                 managed.handler.backlog_lost(error);
             }
-            let message = Arc::new(message);
-            assigned.queue.push(|| managed.handler.items(Arc::clone(&message)), next);
+            assigned.queue.push(managed.handler.items(&message), next);
+            assigned.message = Some(message);
         }
-        let is_full = assigned.queue.is_full();
-        assigned.is_paused |= is_full;
-        if is_full {
+        if assigned.queue.is_full() {
+            assigned.is_paused = true;
             // This fails only if the vgroup is no longer assigned, and then no messages come either.
             let _ = self.consumer.pause(&id.topic, id.vgroup);
-        }
-        if is_full || sought.is_some() {
-            self.restart_children(&id);
-        }
-    }
-
-    /// A pause or a seek discards the prefetched messages of `parent`, so those of a child would overtake them. Restarting
-    /// a child puts it behind its parent again. A child that has had a message is already past the parent's last one.
-    fn restart_children(&self, parent: &PartitionId) {
-        for (topic, vgroup) in self.consumer.membership().vgroups {
-            let id = PartitionId { topic, vgroup };
-            let is_unread = self.partitions.get(&id).is_none_or(|assigned| assigned.epoch.is_none());
-            if is_unread && id.topic == parent.topic && id.vgroup > parent.vgroup {
-                let _ = self.consumer.pause(&id.topic, vgroup);
-                let _ = self.consumer.resume(&id.topic, vgroup);
-            }
         }
     }
 
     fn start_packs(&mut self) {
         let is_stopping = self.managed.stop.is_requested();
-        let is_ordered = self.managed.options.policy.is_ordered;
-        let mut earlier: Vec<(&str, &Partition<H::Item>)> = Vec::new();
-        for (id, assigned) in &mut self.partitions {
-            let last_version = assigned.queue.last_version();
-            let must_wait = |item: &H::Item| {
-                let is_in_parent =
-                    |table| earlier.iter().any(|(topic, queue)| *topic == id.topic && queue.holds(table));
-                // A stop finishes the current record, because an offset cannot point into one.
-                (is_stopping && Some(item.version()) != last_version)
-                    || (is_ordered && item.originator().is_some_and(is_in_parent))
-            };
-            if let Some(cut) = assigned.queue.cut(must_wait) {
+        for (id, assigned) in self.partitions.iter_mut().filter(|(_, assigned)| !assigned.queue.is_running())
+        {
+            let message = assigned.message.as_ref();
+            let is_revoked = message.is_some_and(|message| self.consumer.is_revoked(message));
+            if is_revoked && !message.is_some_and(|message| self.consumer.owns(message)) {
+                continue;
+            }
+            if let Some(cut) = assigned.queue.cut(is_stopping || is_revoked) {
                 let (managed, consumer) = (Arc::clone(&self.managed), Arc::clone(&self.consumer));
                 assigned.pack = Some(self.packs.spawn(delivery::run(managed, consumer, id.clone(), cut)));
+            }
+            if let Some(message) = message.filter(|_| assigned.is_held != assigned.queue.is_running()) {
+                assigned.is_held = !assigned.is_held;
+                self.consumer.hold(message, assigned.is_held);
             }
             if assigned.is_paused && assigned.queue.has_room() {
                 assigned.is_paused = false;
                 let _ = self.consumer.resume(&id.topic, id.vgroup);
             }
-            if !assigned.queue.is_idle() {
-                earlier.push((&id.topic, &assigned.queue));
+            if assigned.queue.is_idle() {
+                assigned.message = None;
             }
         }
     }
@@ -173,8 +159,11 @@ impl<H: Handler> Session<H> {
 
     fn tick(&mut self) {
         let membership = self.consumer.membership();
-        let is_lost = |id: &&PartitionId| !membership.vgroups.contains(&(id.topic.clone(), id.vgroup));
-        for id in self.partitions.keys().filter(is_lost).cloned().collect::<Vec<_>>() {
+        let is_lost = |(id, assigned): &(&PartitionId, &Assigned<H::Item>)| {
+            !membership.vgroups.contains(&(id.topic.clone(), id.vgroup))
+                || assigned.message.as_ref().is_some_and(|message| !self.consumer.owns(message))
+        };
+        for id in self.partitions.iter().filter(is_lost).map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             self.forget(&id);
         }
         // Records without items move the offset too. Otherwise retention would pass it and look like a loss.
@@ -194,6 +183,8 @@ impl<H: Handler> Session<H> {
         self.partitions.entry(id.clone()).or_insert(Assigned {
             queue,
             epoch: None,
+            message: None,
+            is_held: false,
             is_paused: false,
             pack: None,
         })
@@ -204,6 +195,9 @@ impl<H: Handler> Session<H> {
         let Some(assigned) = self.partitions.remove(id) else { return };
         if let Some(pack) = assigned.pack {
             pack.abort();
+        }
+        if let Some(message) = &assigned.message {
+            self.consumer.hold(message, false);
         }
         if assigned.is_paused {
             let _ = self.consumer.resume(&id.topic, id.vgroup);

@@ -1,14 +1,26 @@
 //! Decides which messages of a pack are sent, retried and given up. It has no clock and does no I/O.
 //!
-//! The caller runs attempts. In each it sends what [`Pack::next_batch`] returns and reports the results, until nothing is
+//! The caller runs attempts. In each it sends what [`Pack::next_batches`] returns and reports the results, until nothing is
 //! in flight or the pack timeout passes. Then it calls [`Pack::end_attempt`].
 
+mod results;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
 use model::{Error, Result};
+
+pub(crate) use self::results::Results;
+
+/// How a sink takes messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Batching {
+    /// In concurrent calls of up to this many messages.
+    Requests(usize),
+    /// In one call for each attempt.
+    Pipelined,
+}
 
 /// How a pack is delivered.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +74,26 @@ struct Slot {
     attempts: u32,
 }
 
+/// The originators whose next message must wait.
+struct Held {
+    originators: Vec<bool>,
+    count: usize,
+    is_all: bool,
+}
+
+impl Held {
+    fn add(&mut self, originator: Option<usize>) {
+        let held = originator.and_then(|number| self.originators.get_mut(number));
+        self.is_all |= held.is_none();
+        self.count += usize::from(held.is_some_and(|held| !std::mem::replace(held, true)));
+        self.is_all |= self.count == self.originators.len();
+    }
+
+    fn blocks(&self, originator: Option<usize>) -> bool {
+        originator.and_then(|number| self.originators.get(number)).copied().unwrap_or(self.count > 0)
+    }
+}
+
 /// The messages of one partition that are committed together.
 #[derive(Debug)]
 pub(crate) struct Pack {
@@ -80,7 +112,8 @@ impl Pack {
         let mut numbers = BTreeMap::new();
         let slot = |name: Option<&'a str>| {
             let next = numbers.len();
-            let originator = name.map(|name| *numbers.entry(name).or_insert(next));
+            let originator =
+                name.filter(|_| policy.is_ordered).map(|name| *numbers.entry(name).or_insert(next));
             Slot { originator, state: State::Waiting, attempts: 0 }
         };
         let slots = originators.map(slot).collect();
@@ -88,50 +121,77 @@ impl Pack {
         Self { policy, slots, originators, settled: 0, attempts_ended: 0, attempt: Attempt::default() }
     }
 
-    /// The positions of messages to send together now, in order.
-    pub(crate) fn next_batch(&mut self) -> Option<Vec<usize>> {
-        let mut batch = Vec::new();
-        let mut is_held = vec![false; self.originators];
-        let mut is_any_held = false;
-        for (index, slot) in self.slots.iter_mut().enumerate().skip(self.settled) {
-            let held = slot.originator.and_then(|number| is_held.get_mut(number));
-            let must_wait = held.as_deref().copied().unwrap_or(is_any_held);
+    /// The messages to send now. Each batch holds the positions of those that are sent together, in order.
+    pub(crate) fn next_batches(&mut self) -> Vec<Vec<usize>> {
+        let (mut batches, mut batch) = (Vec::new(), Vec::new());
+        let mut held = Held { originators: vec![false; self.originators], count: 0, is_all: false };
+        for index in self.settled..self.slots.len() {
+            let Some(slot) = self.slots.get_mut(index).filter(|_| !held.is_all) else { break };
             match slot.state {
                 State::Delivered | State::GivenUp(_) => {}
-                State::Waiting if !must_wait => {
+                State::Waiting if !held.blocks(slot.originator) => {
                     slot.state = State::InFlight;
                     self.attempt.resent += u64::from(slot.attempts > 0);
                     slot.attempts = slot.attempts.saturating_add(1);
                     batch.push(index);
-                    if batch.len() >= self.policy.batch_size {
-                        break;
-                    }
                 }
-                _ if !self.policy.is_ordered => {}
-                State::Waiting | State::InFlight | State::Failed => {
-                    let Some(held) = held else { break };
-                    (*held, is_any_held) = (true, true);
-                }
+                _ if self.policy.is_ordered => held.add(slot.originator),
+                _ => {}
+            }
+            if batch.len() >= self.policy.batch_size {
+                let sent = batch
+                    .iter()
+                    .filter(|_| self.policy.is_ordered)
+                    .filter_map(|&index| self.slots.get(index));
+                sent.for_each(|slot| held.add(slot.originator));
+                batches.push(std::mem::take(&mut batch));
             }
         }
-        (!batch.is_empty()).then_some(batch)
+        batches.extend((!batch.is_empty()).then_some(batch));
+        batches
     }
 
-    /// Takes the result of a batch of the current attempt. In the last attempt a failed message is given up at once, so
-    /// that its followers are still sent.
-    pub(crate) fn finish_batch(&mut self, batch: &[usize], result: &Result<()>) {
+    /// Takes the results of a batch of the current attempt. In the last attempt a failed message is given up at once, so
+    /// that its followers are still sent. A message without a result stays in flight.
+    pub(crate) fn finish_batch(
+        &mut self,
+        batch: &[usize],
+        results: impl IntoIterator<Item = Option<Result<()>>>,
+    ) {
         let is_last = self.is_last_attempt();
-        for &index in batch {
-            let Some(slot) = self.slots.get_mut(index) else { continue };
-            slot.state = match result {
+        for (&index, result) in batch.iter().zip(results) {
+            let (Some(slot), Some(result)) = (self.slots.get_mut(index), result) else { continue };
+            slot.state = match &result {
                 Ok(()) => State::Delivered,
                 Err(error) if is_last => State::GivenUp(error.clone()),
                 Err(_) => State::Failed,
             };
             self.attempt.delivered += u64::from(result.is_ok());
-            self.attempt.errors.extend(result.clone().err());
+            self.attempt.errors.extend(result.err());
         }
         self.advance();
+    }
+
+    /// The sink has not sent the messages of `batch` that are still in flight, because earlier ones failed. They wait for
+    /// those to be retried or given up.
+    pub(crate) fn hold_back(&mut self, batch: &[usize]) {
+        let is_last = self.is_last_attempt();
+        for &index in batch {
+            if let Some(slot) = self.slots.get_mut(index).filter(|slot| matches!(slot.state, State::InFlight))
+            {
+                slot.state = if is_last { State::Waiting } else { State::Failed };
+                slot.attempts = slot.attempts.saturating_sub(1);
+                self.attempt.resent = self.attempt.resent.saturating_sub(u64::from(slot.attempts > 0));
+            }
+        }
+    }
+
+    /// Ends the attempt without counting it. What is unsettled stays so.
+    pub(crate) fn cancel_attempt(&mut self) -> Attempt {
+        let attempts_ended = self.attempts_ended;
+        let attempt = self.end_attempt(None);
+        self.attempts_ended = attempts_ended;
+        attempt
     }
 
     /// Ends the attempt. With a `timeout`, the messages in flight fail with it, and in the last attempt also those that

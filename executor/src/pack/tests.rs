@@ -10,8 +10,8 @@ fn pack(attempts_max: Option<u32>, batch_size: usize, originators: &str) -> Pack
     Pack::new(Policy { attempts_max, is_ordered: true, batch_size }, names)
 }
 
-fn batches(pack: &mut Pack) -> Vec<Vec<usize>> {
-    std::iter::from_fn(|| pack.next_batch()).collect()
+fn finish(pack: &mut Pack, batch: &[usize], result: &Result<()>) {
+    pack.finish_batch(batch, std::iter::repeat(Some(result.clone())));
 }
 
 fn refused() -> Error {
@@ -21,40 +21,40 @@ fn refused() -> Error {
 #[test]
 fn a_failure_holds_back_only_its_own_originator() {
     let mut pack = pack(None, 1, "abab");
-    assert_eq!(batches(&mut pack), [[0], [1]]);
-    pack.finish_batch(&[0], &Err(refused()));
-    pack.finish_batch(&[1], &Ok(()));
-    assert_eq!(batches(&mut pack), [[3]]);
-    pack.finish_batch(&[3], &Ok(()));
-    assert!(batches(&mut pack).is_empty());
+    assert_eq!(pack.next_batches(), [[0], [1]]);
+    finish(&mut pack, &[0], &Err(refused()));
+    finish(&mut pack, &[1], &Ok(()));
+    assert_eq!(pack.next_batches(), [[3]]);
+    finish(&mut pack, &[3], &Ok(()));
+    assert!(pack.next_batches().is_empty());
     let attempt = pack.end_attempt(None);
     assert_eq!((attempt.delivered, attempt.errors.len(), attempt.is_last), (2, 1, false));
-    assert_eq!((pack.first_unsettled(), batches(&mut pack)), (Some(0), vec![vec![0]]));
+    assert_eq!((pack.first_unsettled(), pack.next_batches()), (Some(0), vec![vec![0]]));
 }
 
 #[test]
 fn a_message_without_originator_is_ordered_against_all() {
     let mut pack = pack(None, 1, "ab-c");
-    assert_eq!(batches(&mut pack), [[0], [1]]);
-    pack.finish_batch(&[0], &Ok(()));
-    assert!(batches(&mut pack).is_empty());
-    pack.finish_batch(&[1], &Ok(()));
-    assert_eq!(batches(&mut pack), [[2]]);
+    assert_eq!(pack.next_batches(), [[0], [1]]);
+    finish(&mut pack, &[0], &Ok(()));
+    assert!(pack.next_batches().is_empty());
+    finish(&mut pack, &[1], &Ok(()));
+    assert_eq!(pack.next_batches(), [[2]]);
 }
 
 #[test]
 fn a_batch_may_hold_several_messages_of_one_originator() {
-    assert_eq!(batches(&mut pack(None, 3, "aabacc")), [vec![0, 1, 2], vec![4, 5]]);
+    assert_eq!(pack(None, 3, "aabacc").next_batches(), [vec![0, 1, 2], vec![4, 5]]);
 }
 
 #[test]
 fn the_last_attempt_sends_followers_and_gives_up_the_rest_at_its_timeout() {
     let mut pack = pack(Some(1), 1, "aaaa");
     for (index, result) in [Err(refused()), Ok(())].into_iter().enumerate() {
-        assert_eq!(batches(&mut pack), [[index]]);
-        pack.finish_batch(&[index], &result);
+        assert_eq!(pack.next_batches(), [[index]]);
+        finish(&mut pack, &[index], &result);
     }
-    assert_eq!(batches(&mut pack), [[2]]);
+    assert_eq!(pack.next_batches(), [[2]]);
     let attempt = pack.end_attempt(Some(&refused()));
     assert_eq!((attempt.delivered, attempt.timed_out, attempt.errors.len()), (1, 2, 3));
     let given_up: Vec<_> = pack.given_up().map(|given_up| (given_up.index, given_up.attempts)).collect();
@@ -64,10 +64,28 @@ fn the_last_attempt_sends_followers_and_gives_up_the_rest_at_its_timeout() {
 #[test]
 fn an_interrupted_attempt_gives_nothing_up() {
     let mut pack = pack(Some(1), 1, "ab");
-    batches(&mut pack);
-    pack.finish_batch(&[1], &Ok(()));
+    pack.next_batches();
+    finish(&mut pack, &[1], &Ok(()));
     pack.end_attempt(None);
     assert_eq!((pack.given_up().count(), pack.first_unsettled()), (0, Some(0)));
+}
+
+#[test]
+fn messages_that_a_sink_holds_back_are_not_counted_as_sent() {
+    let mut pack = pack(Some(2), usize::MAX, "aab");
+    assert_eq!(pack.next_batches(), [[0, 1, 2]]);
+    pack.finish_batch(&[0, 1, 2], [Some(Err(refused())), None, Some(Ok(()))]);
+    pack.hold_back(&[0, 1, 2]);
+    assert!(pack.next_batches().is_empty());
+    assert_eq!(pack.end_attempt(None).errors.len(), 1);
+
+    assert_eq!(pack.next_batches(), [[0, 1]]);
+    pack.finish_batch(&[0, 1], [Some(Err(refused())), None]);
+    pack.hold_back(&[0, 1]);
+    assert_eq!(pack.next_batches(), [[1]], "its predecessor is given up");
+    finish(&mut pack, &[1], &Ok(()));
+    let attempt = pack.end_attempt(None);
+    assert_eq!((attempt.delivered, attempt.resent, pack.first_unsettled()), (1, 1, None));
 }
 
 proptest! {
@@ -94,7 +112,7 @@ proptest! {
         while pack.first_unsettled().is_some() {
             let mut in_flight = Vec::new();
             let timeout = loop {
-                while let Some(batch) = pack.next_batch() {
+                for batch in pack.next_batches() {
                     prop_assert!(batch.len() <= batch_size && batch.is_sorted());
                     for &index in &batch {
                         prop_assert!(!is_settled(&pack, &delivered, index));
@@ -117,7 +135,7 @@ proptest! {
                 }
                 let batch = in_flight.remove(which % in_flight.len());
                 batch.iter().for_each(|&index| delivered[index] = fate > 2);
-                pack.finish_batch(&batch, &if fate > 2 { Ok(()) } else { Err(refused()) });
+                finish(&mut pack, &batch, &if fate > 2 { Ok(()) } else { Err(refused()) });
             };
             let attempt = pack.end_attempt(timeout.as_ref());
             counted_delivered += attempt.delivered;

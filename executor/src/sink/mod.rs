@@ -3,6 +3,9 @@
 mod address_guard;
 mod credentials;
 mod http;
+mod kafka;
+mod mqtt;
+mod postgresql;
 #[cfg(test)]
 pub(crate) mod testing;
 mod tls;
@@ -10,50 +13,114 @@ mod tls;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::Result;
-use model::integration::SinkType;
+use model::integration::{IntegrationId, SinkType};
+use model::mqtt::Filter;
+use model::{Error, Result};
+use tokio::sync::watch;
 
 use self::http::{HttpConfig, HttpSink};
+use self::kafka::{KafkaConfig, KafkaSink};
+use self::mqtt::{MqttConfig, MqttSink};
+use self::postgresql::{PostgresqlConfig, PostgresqlSink};
 use crate::Settings;
-use crate::config::{Config, Delivery, Fields, Metadata};
+use crate::config::{Delivery, Fields, Metadata};
 use crate::item::Item;
+pub(crate) use crate::pack::{Batching, Results};
 
 /// A client of an external system.
 #[async_trait]
 pub(crate) trait Sink: Send + Sync {
-    /// How many items one `send` takes. They succeed or fail together.
-    fn batch_size(&self) -> usize;
+    fn batching(&self) -> Batching;
 
-    /// Delivers items of one partition. Dropping the future cancels it. It runs concurrently with other calls.
-    async fn send(&self, items: &[Item]) -> Result<()>;
+    /// Whether it stores its position with the items and ignores repeats. Its packs then hold whole WAL records, and are
+    /// larger by default.
+    fn is_transactional(&self) -> bool {
+        false
+    }
 
-    /// The connection check. Returns warnings.
+    /// Delivers items of one partition, and sets the result of each. Calls run concurrently.
+    ///
+    /// A [`Batching::Pipelined`] sink gets all unsettled items of a pack in order, and keeps the order of each originator
+    /// itself. It may return without a result for the items that follow a failed one; they are passed again later.
+    ///
+    /// Dropping the future cancels it. Items without a result have then timed out.
+    async fn send(&self, items: &[Item], results: &Results);
+
+    /// The connection check. Returns warnings. It is called instead of [`Self::start`].
     async fn check(&self) -> Result<Vec<String>>;
+
+    /// Initialization. An error makes the integration Failed, and a new sink is opened later. A stop cancels it.
+    async fn start(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// While the value is an error, the integration is Pending with that reason, and no attempt starts. An attempt that
+    /// fails meanwhile is not counted and gives nothing up, so set the value before the results.
+    ///
+    /// Dropping the sender makes the integration Failed with the last value.
+    fn disconnected(&self) -> Option<watch::Receiver<Option<Error>>> {
+        None
+    }
+
+    /// Called once after the last `send`, also if `start` has failed. It is cancelled after a few seconds.
+    async fn close(&self) {}
+}
+
+/// The rest of an integration, for parsing its `clientConfiguration`.
+#[derive(Clone, Copy)]
+pub(crate) struct Context<'a> {
+    pub delivery: Delivery,
+    pub metadata: &'a Metadata,
+    /// Empty unless the source is MQTT.
+    pub filters: &'a [Filter],
+    pub is_spread: bool,
+    /// `host:port` of the cluster's own MQTT listeners. Known only in a validation, and empty otherwise.
+    pub mqtt_listeners: &'a [String],
+}
+
+impl Context<'_> {
+    pub(crate) const fn is_mqtt_source(&self) -> bool {
+        !self.filters.is_empty()
+    }
+}
+
+/// What a sink is opened with.
+#[derive(Clone, Copy)]
+pub(crate) struct OpenContext<'a> {
+    /// All zeros in a validation or a connection check.
+    pub id: IntegrationId,
+    pub name: &'a str,
+    pub service_id: &'a str,
+    pub settings: &'a Settings,
+    pub metadata: &'a Metadata,
 }
 
 /// A parsed `clientConfiguration`.
 pub(crate) enum SinkConfig {
-    Http(HttpConfig),
+    Http(Box<HttpConfig>),
+    Mqtt(Box<MqttConfig>),
+    Kafka(Box<KafkaConfig>),
+    Postgresql(Box<PostgresqlConfig>),
 }
 
 impl SinkConfig {
-    pub(crate) fn parse(
-        sink: SinkType,
-        fields: &mut Fields,
-        delivery: Delivery,
-        metadata: &Metadata,
-    ) -> Result<Self> {
-        match sink {
-            SinkType::Http => HttpConfig::parse(fields, delivery, metadata).map(Self::Http),
-        }
+    pub(crate) fn parse(sink: SinkType, fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
+        Ok(match sink {
+            SinkType::Http => Self::Http(HttpConfig::parse(fields, context)?.into()),
+            SinkType::Mqtt => Self::Mqtt(MqttConfig::parse(fields, context)?.into()),
+            SinkType::Kafka => Self::Kafka(KafkaConfig::parse(fields, context)?.into()),
+            SinkType::Postgresql => Self::Postgresql(PostgresqlConfig::parse(fields, context)?.into()),
+        })
     }
-}
 
-/// Creates the client, which connects when it is first used. May read the system's CA certificates from disk.
-pub(crate) fn open(config: &Config, integration_name: &str, settings: &Settings) -> Result<Arc<dyn Sink>> {
-    match &config.sink {
-        SinkConfig::Http(http) => {
-            Ok(Arc::new(HttpSink::open(http, &config.metadata, integration_name, settings)?))
-        }
+    /// Creates the client without using the network, because a validation calls it too. May block to read the system's
+    /// CA certificates.
+    pub(crate) fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Sink>> {
+        Ok(match self {
+            Self::Http(config) => Arc::new(HttpSink::open(config, context)?),
+            Self::Mqtt(config) => Arc::new(MqttSink::open(config, context)?),
+            Self::Kafka(config) => Arc::new(KafkaSink::open(config, context)?),
+            Self::Postgresql(config) => Arc::new(PostgresqlSink::open(config, context)?),
+        })
     }
 }

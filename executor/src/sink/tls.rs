@@ -122,7 +122,7 @@ fn decrypt(fields: &Fields, section: &str, password: Option<&str>) -> Result<Pri
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
 }
 
-fn is_supported(kdf: &Kdf) -> bool {
+pub(super) fn is_supported(kdf: &Kdf) -> bool {
     match kdf {
         Kdf::Pbkdf2(pbkdf2) => {
             pbkdf2.prf != Pbkdf2Prf::HmacWithSha1

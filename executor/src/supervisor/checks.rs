@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::executor::Check;
+use model::integration::IntegrationId;
 use model::{Code, Error, Result};
 use tokio::runtime::Handle;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, timeout_at};
 
-use crate::config::Config;
+use crate::config::{Config, Input};
 use crate::lifecycle::Context;
-use crate::sink;
+use crate::sink::OpenContext;
 
 /// Further checks are left to the server, which sends them again.
 const RUNNING_MAX: usize = 64;
@@ -77,9 +78,17 @@ impl Checks {
 }
 
 async fn run(check: Check, context: Arc<Context>, deadline: Instant) -> Answer {
-    let config = Config::parse(check.sink, &check.configuration, &context.settings)?;
+    let (input, settings) =
+        (Input { filters: &check.filters, mqtt_listeners: &check.mqtt_listeners }, &context.settings);
+    let config = Config::parse(check.sink, &check.configuration, input, settings)?;
     // Opening uses no network, and finds unusable certificates and keys.
-    let sink = sink::open(&config, "check", &context.settings)?;
+    let sink = config.sink.open(&OpenContext {
+        id: IntegrationId([0; 16]),
+        name: "check",
+        service_id: &settings.service_id,
+        settings,
+        metadata: &config.metadata,
+    })?;
     let mut warnings = config.warnings;
     if check.connect {
         let late = |_| Error::with(Code::ConnectionCheck, "the sink did not answer in time");

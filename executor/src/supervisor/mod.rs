@@ -244,6 +244,7 @@ impl Supervisor {
         Report {
             service_id: self.context.settings.service_id.clone(),
             incarnation: self.incarnation,
+            process: model::executor::Process::default(),
             types: self.types.clone(),
             session_timeout_ms: self.context.settings.session_timeout_ms,
             wait_ms,

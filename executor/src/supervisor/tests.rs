@@ -95,6 +95,8 @@ impl Server {
             disabled_ms: None,
             revision,
             topics: vec!["t".to_owned()],
+            filters: Vec::new(),
+            is_spread: false,
             start: Vec::new(),
             is_backlog_dropped: false,
             configuration,
@@ -122,7 +124,15 @@ async fn checks_are_answered() {
         (invalid(), false, Some(Code::IntegrationConfig)),
         (valid(), true, Some(Code::ConnectionCheck)),
     ] {
-        let check = Check { sink: SinkType::Http, configuration, connect, timeout_ms: 20_000 };
+        let (filters, mqtt_listeners) = (Vec::new(), Vec::new());
+        let check = Check {
+            sink: SinkType::Http,
+            configuration,
+            filters,
+            mqtt_listeners,
+            connect,
+            timeout_ms: 20_000,
+        };
         server.0.send_modify(|state| (state.check, state.answer) = (Some(check), None));
         server
             .until(|state| state.answer.is_some() && state.report.as_ref().unwrap().checked.is_empty())

@@ -1,6 +1,8 @@
 //! What reaches the receiver, in which order, and what happens when it fails.
 
 use serde_json::json;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::crypto::ring;
 
 use super::receiver::{Answer, OK, Receiver};
 use super::{Fixture, RETRY_FOR_EVER, create_statement};
@@ -136,4 +138,87 @@ async fn template_values_are_encoded_and_a_missing_one_fails_only_its_row() {
     assert_eq!(targets(&lenient), ["/hook//x", "/hook/a%2Fb%3Fc%20d/x"]);
     fixture.await_event("strict", "ERROR", "error", "0x7109").await;
     fixture.await_event("strict", "ERROR", "error", "site").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn https_needs_a_trusted_certificate_and_a_failed_handshake_affects_nobody_else() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::closed());
+    let [own, other] =
+        [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+    let config = ServerConfig::builder_with_provider(ring::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![own.cert.der().clone()], own.signing_key.serialize_der().try_into().unwrap());
+    receiver.open_tls(config.unwrap());
+    let not_tls = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    for (name, address, ca) in [
+        ("trusting", receiver.address(), &own),
+        ("wary", receiver.address(), &other),
+        ("garbled", not_tls.local_addr().unwrap(), &own),
+    ] {
+        let keys = format!("'credentials.caCert' = '{}', {RETRY_FOR_EVER}", ca.cert.pem());
+        fixture.run(&create_statement(name, &format!("https://{address}/"), &keys)).await;
+    }
+    fixture.write(0..1).await;
+    let (mut garbled, _) = tokio::task::spawn_blocking(move || not_tls.accept().unwrap()).await.unwrap();
+    std::io::Write::write_all(&mut garbled, b"this is not a handshake").unwrap();
+    fixture.await_event("garbled", "ERROR", "error", "corrupt message").await;
+    fixture.await_event("wary", "ERROR", "error", "invalid peer certificate").await;
+    fixture.write(1..100).await;
+    fixture.await_count("trusting", "processed", 100).await;
+    assert_eq!(receiver.values(), Vec::from_iter(0..100));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn packs_hold_pack_max_messages_and_by_default_a_whole_batch() {
+    let fixture = Fixture::start().await;
+    let (small, large) = (Receiver::start(), Receiver::start());
+    fixture.create("small", &small, "'batchSize' = 200, 'packMaxMessages' = 7").await;
+    fixture.create("large", &large, "'batchSize' = 200").await;
+    fixture.write(0..1000).await;
+    for (name, receiver, expected) in [("small", small, 7), ("large", large, 200)] {
+        fixture.await_count(name, "processed", 1000).await;
+        fixture.await_count(name, "lag_versions", 0).await;
+        let sizes = receiver.requests().into_iter().map(|request| request.body.as_array().unwrap().len());
+        assert_eq!(sizes.max(), Some(expected));
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_waits_in_the_wal_and_not_in_memory() {
+    const WRITES: i64 = 200;
+    let (fixture, receiver) = (Fixture::start().await, Receiver::start());
+    fixture.run("CREATE DATABASE wide VGROUPS 1").await;
+    fixture.run("CREATE TABLE wide.t (ts TIMESTAMP, v INT, pad VARCHAR(50000))").await;
+    // The topic repeats the padding, so that 50 MB of writes are a backlog of 400 MB.
+    let pads = String::from_iter((0..8).map(|n| format!(", pad AS p{n}")));
+    fixture.run(&format!("CREATE TOPIC padded AS SELECT v{pads} FROM wide.t")).await;
+    let pad = "x".repeat(50_000);
+    for write in 0..WRITES {
+        let row = |v| format!("({}, {v}, '{pad}')", 1_700_000_000_000 + v);
+        fixture
+            .run(&format!(
+                "INSERT INTO wide.t VALUES {}",
+                String::from_iter((write * 5..write * 5 + 5).map(row))
+            ))
+            .await;
+    }
+    let before = fixture.server.resident_bytes();
+    receiver.answer(|_| Answer::Hang);
+    let keys =
+        format!("'requestMethod' = 'GET', 'from' = 'earliest', 'readTimeoutMs' = 300, {RETRY_FOR_EVER}");
+    let create = create_statement("hook", &format!("{}/$[v]", receiver.url()), &keys);
+    fixture.run(&create.replace("readings", "padded")).await;
+    wait_for("three attempts", || async { receiver.requests().len() >= 3 }).await;
+    let grown = fixture.server.resident_bytes().saturating_sub(before);
+    assert!(grown < 200 << 20, "the server grew by {grown} bytes");
+    assert!(fixture.shown::<i64>("hook", "lag_versions").await >= Some(WRITES));
+
+    receiver.answer(|_| OK);
+    fixture.await_count("hook", "lag_versions", 0).await;
+    let mut targets = Vec::from_iter(receiver.accepted().into_iter().map(|request| request.target));
+    targets.dedup();
+    assert_eq!(targets, Vec::from_iter((0..WRITES * 5).map(|v| format!("/hook/{v}"))));
 }

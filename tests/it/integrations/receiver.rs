@@ -1,12 +1,13 @@
 //! An HTTP server on loopback that records requests and answers as the test tells it to.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde_json::Value;
+use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use crate::support::{ReservedPort, wait_for};
 
@@ -30,6 +31,8 @@ pub struct Request {
     pub headers: BTreeMap<String, String>,
     /// `Null` unless it is JSON.
     pub body: Value,
+    /// The body as it was sent.
+    pub bytes: Vec<u8>,
 }
 
 impl Request {
@@ -69,12 +72,24 @@ impl Receiver {
     }
 
     pub fn open(&self) {
+        self.listen(None);
+    }
+
+    /// Like [`Self::open`], for HTTPS.
+    pub fn open_tls(&self, config: ServerConfig) {
+        self.listen(Some(Arc::new(config)));
+    }
+
+    fn listen(&self, tls: Option<Arc<ServerConfig>>) {
         let listener = TcpListener::bind(self.address()).expect("the reserved port");
         let state = Arc::clone(&self.state);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten().take_while(|_| !state.lock().is_dropped) {
-                let state = Arc::clone(&state);
-                std::thread::spawn(move || serve(&stream, &state));
+                let (state, tls) = (Arc::clone(&state), tls.clone());
+                std::thread::spawn(move || match tls {
+                    Some(tls) => serve(StreamOwned::new(ServerConnection::new(tls).ok()?, stream), &state),
+                    None => serve(stream, &state),
+                });
             }
         });
     }
@@ -132,7 +147,7 @@ impl Drop for Receiver {
     }
 }
 
-fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> Option<()> {
+fn serve(stream: impl Read + Write, state: &Mutex<State>) -> Option<()> {
     let mut reader = BufReader::new(stream);
     loop {
         let request = read_request(&mut reader)?;
@@ -145,7 +160,7 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> Option<()> {
         match answer {
             Answer::Status(status) => {
                 let response = format!("HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n");
-                stream.write_all(response.as_bytes()).ok()?;
+                reader.get_mut().write_all(response.as_bytes()).ok()?;
             }
             Answer::Hang => return io::copy(&mut reader, &mut io::sink()).ok().map(drop),
             Answer::Close => return None,
@@ -153,7 +168,7 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> Option<()> {
     }
 }
 
-fn read_request(reader: &mut BufReader<&TcpStream>) -> Option<Request> {
+fn read_request(reader: &mut BufReader<impl Read>) -> Option<Request> {
     let mut lines = reader.lines();
     let first = lines.next()?.ok()?;
     let mut words = first.split(' ').map(str::to_owned);
@@ -164,5 +179,11 @@ fn read_request(reader: &mut BufReader<&TcpStream>) -> Option<Request> {
     }
     let mut body = vec![0; headers.get("content-length").map_or(Some(0), |length| length.parse().ok())?];
     reader.read_exact(&mut body).ok()?;
-    Some(Request { method, target, headers, body: serde_json::from_slice(&body).unwrap_or_default() })
+    Some(Request {
+        method,
+        target,
+        headers,
+        body: serde_json::from_slice(&body).unwrap_or_default(),
+        bytes: body,
+    })
 }

@@ -9,10 +9,12 @@ use http::{HeaderName, HeaderValue, Method};
 use model::Result;
 
 use super::endpoint::Endpoint;
-use crate::config::{Delivery, Fields, Metadata};
+use crate::config::Fields;
+use crate::envelope::Format;
+use crate::sink::Context;
 use crate::sink::credentials::{Credentials, Login};
 use crate::sink::tls::TlsOptions;
-use crate::template::Template;
+use crate::template::{Template, parse_missing};
 
 pub(super) const URL_KEY: &str = "restEndpointUrl";
 
@@ -37,16 +39,12 @@ pub(crate) struct HttpConfig {
     pub(super) parallel_requests: usize,
     pub(super) response_bytes_max: usize,
     pub(super) batch_size: usize,
-    pub(super) is_payload_only: bool,
+    pub(super) format: Format,
     pub(super) is_missing_empty: bool,
 }
 
 impl HttpConfig {
-    pub(in crate::sink) fn parse(
-        fields: &mut Fields,
-        delivery: Delivery,
-        metadata: &Metadata,
-    ) -> Result<Self> {
+    pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
         let url = fields.required_text(URL_KEY)?;
         let endpoint = Endpoint::parse(&url).map_err(|problem| fields.invalid(URL_KEY, problem))?;
         let methods = [
@@ -77,9 +75,6 @@ impl HttpConfig {
         let authorization = login.map(|login| authorization(fields, login, &mut secrets)).transpose()?;
         secrets.retain(|secret| !secret.is_empty());
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-        // Only validated: the payload of a topic's message is always JSON.
-        fields.choice("payloadContentType", &[("JSON", ()), ("TEXT", ()), ("BINARY", ())])?;
-        fields.boolean("sendBinaryOnParseFailure")?;
         let milliseconds = |count: u32| Duration::from_millis(count.into());
         let parallel = fields.integer("maxParallelRequestsCount", 0..=PARALLEL_REQUESTS_MAX)?;
         let response_kib = fields.integer("maxInMemoryBufferSizeInKb", 1..=25_000)?.unwrap_or(256);
@@ -101,12 +96,10 @@ impl HttpConfig {
                 as usize,
             response_bytes_max: response_kib as usize * 1024,
             batch_size: fields.integer("batchSize", 1..=BATCH_SIZE_MAX)?.unwrap_or(1) as usize,
-            is_payload_only: fields.boolean("sendOnlyMsgPayload")?.unwrap_or(false),
-            is_missing_empty: fields
-                .choice("templateMissing", &[("fail", false), ("empty", true)])?
-                .unwrap_or(false),
+            format: Format::parse_with_content_type(fields)?,
+            is_missing_empty: parse_missing(fields)?,
         };
-        config.check_combinations(fields, delivery, metadata)?;
+        config.check_combinations(fields, context)?;
         Ok(config)
     }
 
@@ -114,7 +107,7 @@ impl HttpConfig {
         !matches!(self.method, Method::GET | Method::DELETE)
     }
 
-    fn check_combinations(&self, fields: &mut Fields, delivery: Delivery, metadata: &Metadata) -> Result<()> {
+    fn check_combinations(&self, fields: &mut Fields, context: &Context<'_>) -> Result<()> {
         if self.batch_size > 1 && !self.has_body() {
             return Err(
                 fields.invalid("batchSize", format_args!("must be 1, because {} has no body", self.method))
@@ -122,19 +115,12 @@ impl HttpConfig {
         }
         let headers = self.headers.iter().map(|(name, template)| (format!("headers.{name}"), template));
         for (key, template) in headers.chain([(URL_KEY.to_owned(), &self.endpoint.target)]) {
-            if self.batch_size > 1 && template.varies_in_pack() {
+            if self.batch_size > 1 && template.varies_in_pack(context) {
                 return Err(fields
-                    .invalid(&key, "cannot use ${table} or $[...] if batchSize is above 1")
+                    .invalid(&key, "cannot use values that differ between messages if batchSize is above 1")
                     .hint("remove the placeholder, or set batchSize to 1"));
             }
-            if delivery.is_per_block && template.has_field() {
-                return Err(fields
-                    .invalid(&key, "cannot use $[field] if granularity is block")
-                    .hint("remove the placeholder, or set granularity to row"));
-            }
-            if let Some(name) = template.unknown_variable(metadata) {
-                fields.warn(&key, format_args!("uses ${{{name}}}, which is missing from metadata"));
-            }
+            template.check(fields, &key, context)?;
         }
         Ok(())
     }

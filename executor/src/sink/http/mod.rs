@@ -18,7 +18,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::capture_connection;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use model::{Code, Error, Result};
-use percent_encoding::{AsciiSet, CONTROLS};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::sync::Semaphore;
 use tower::BoxError;
 
@@ -26,14 +26,15 @@ pub(super) use self::config::HttpConfig;
 use self::config::URL_KEY;
 use self::connector::{Connector, connector};
 use self::endpoint::URL_VALUE;
-use super::Sink;
 use super::address_guard::AddressGuard;
-use crate::Settings;
-use crate::config::Metadata;
-use crate::envelope::{Decoded, Envelope, INTEGRATION_NAME};
+use super::{Batching, OpenContext, Results, Sink};
+use crate::envelope::Encoder;
 use crate::item::Item;
-use crate::template::{RenderError, Scope, Template};
+use crate::template::{Renderer, Scope, Template};
 
+const JSON: &str = "application/json";
+/// The longest URL path with query, and the longest header value.
+const RENDERED_BYTES_MAX: usize = 32 << 10;
 /// What is encoded in a placeholder's value in a header. `%` is included so that the receiver can decode it.
 const HEADER_VALUE: &AsciiSet = &CONTROLS.add(b'%');
 /// How much of a response's body an error quotes.
@@ -43,10 +44,16 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(super) struct HttpSink {
     config: HttpConfig,
-    name: String,
-    metadata: Metadata,
+    encoder: Encoder,
+    renderer: Renderer,
     client: Client<Connector, Full<Bytes>>,
     requests: Semaphore,
+}
+
+#[derive(Default)]
+struct Body {
+    bytes: Vec<u8>,
+    media_type: Option<&'static str>,
 }
 
 struct Response {
@@ -56,13 +63,8 @@ struct Response {
 }
 
 impl HttpSink {
-    pub(super) fn open(
-        config: &HttpConfig,
-        metadata: &Metadata,
-        name: &str,
-        settings: &Settings,
-    ) -> Result<Self> {
-        let limits = &settings.integrations;
+    pub(super) fn open(config: &HttpConfig, context: &OpenContext<'_>) -> Result<Self> {
+        let limits = &context.settings.integrations;
         let tls = config.endpoint.is_tls.then(|| config.tls.client_config()).transpose()?;
         let guard = AddressGuard { allows_local: limits.allow_local_network_hosts };
         let timeout = config.connect_timeout.min(Duration::from_secs(limits.connection_timeout_sec));
@@ -71,21 +73,22 @@ impl HttpSink {
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(config.parallel_requests)
             .build(connector(tls, guard, timeout));
-        let mut metadata = metadata.clone();
-        metadata.insert(INTEGRATION_NAME.to_owned(), name.to_owned());
-        let requests = Semaphore::new(config.parallel_requests);
-        Ok(Self { config: config.clone(), name: name.to_owned(), metadata, client, requests })
+        Ok(Self {
+            config: config.clone(),
+            encoder: Encoder::new(config.format, context),
+            renderer: Renderer::new(config.is_missing_empty, context),
+            client,
+            requests: Semaphore::new(config.parallel_requests),
+        })
     }
 
-    /// Sends one request. `decode` runs once a slot is free, so that waiting messages take no memory.
-    async fn deliver<'a>(&self, decode: impl FnOnce() -> Vec<Decoded<'a>>) -> Result<()> {
+    /// Sends one request, and returns the result of all items that have none in `results`. Items are encoded once a slot
+    /// is free, so that waiting ones take no memory.
+    async fn deliver(&self, items: &[Item], results: &Results) -> Result<()> {
         let _slot = self.requests.acquire().await.map_err(Error::internal)?;
-        let request = {
-            let messages = decode();
-            // The configuration allows batches only if the templates give the same result for all their messages.
-            let scope = Scope::new(&self.metadata, messages.first(), self.config.is_missing_empty);
-            self.request(self.config.method.clone(), &scope, self.body(&messages)?)?
-        };
+        let Some(body) = self.body(items, results) else { return Ok(()) };
+        // The configuration allows batches only if the templates give the same result for all their messages.
+        let request = self.request(self.config.method.clone(), &self.renderer.scope(items.first()), body)?;
         let response = self.exchange(request, Code::DeliveryFailed).await?;
         if !response.status.is_success() {
             return Err(self.rejected(Code::DeliveryFailed, &response));
@@ -97,67 +100,50 @@ impl HttpSink {
         Ok(())
     }
 
-    fn body(&self, messages: &[Decoded<'_>]) -> Result<Bytes> {
+    /// An item that cannot be encoded fails by itself. Returns `None` if no item is left.
+    fn body(&self, items: &[Item], results: &Results) -> Option<Body> {
         if !self.config.has_body() {
-            return Ok(Bytes::new());
+            return Some(Body::default());
+        }
+        let mut bytes = Vec::with_capacity(256 * items.len());
+        if self.config.batch_size == 1 {
+            let encoded = self.encoder.encode(items.first()?, &mut bytes);
+            let media_type = encoded.map_err(|error| results.set(0, Err(error))).ok()?;
+            return Some(Body { bytes, media_type: Some(media_type) });
         }
         // With batching the body is always an array, so that the receiver sees one shape.
-        let is_array = self.config.batch_size > 1;
-        let mut body = Vec::from(if is_array { "[" } else { "" });
-        for (index, message) in messages.iter().enumerate() {
-            body.extend((index > 0).then_some(b','));
-            let written = if self.config.is_payload_only {
-                serde_json::to_writer(&mut body, &message.payload)
-            } else {
-                serde_json::to_writer(&mut body, &Envelope { message, metadata: &self.metadata })
-            };
-            written.map_err(Error::internal)?;
+        bytes.push(b'[');
+        for (index, item) in items.iter().enumerate() {
+            match self.encoder.encode_json(item, &mut bytes) {
+                Ok(()) => bytes.push(b','),
+                Err(error) => results.set(index, Err(error)),
+            }
         }
-        body.extend(is_array.then_some(b']'));
-        Ok(body.into())
+        bytes.pop_if(|last| *last == b',')?;
+        bytes.push(b']');
+        Some(Body { bytes, media_type: Some(JSON) })
     }
 
-    fn request(&self, method: Method, scope: &Scope<'_>, body: Bytes) -> Result<Request<Full<Bytes>>> {
+    fn request(&self, method: Method, scope: &Scope<'_>, body: Body) -> Result<Request<Full<Bytes>>> {
         let endpoint = &self.config.endpoint;
-        let target = self.render(&URL_KEY, &endpoint.target, scope, URL_VALUE)?;
-        let uri = endpoint.uri(&target).map_err(|problem| self.unusable(&URL_KEY, problem))?;
+        let target = render(&URL_KEY, &endpoint.target, scope, URL_VALUE)?;
+        let uri = endpoint.uri(&target).map_err(|problem| scope.unusable(&URL_KEY, problem))?;
         let mut request = Request::builder().method(method).uri(uri);
         for (name, template) in &self.config.headers {
-            let text = self.render(&format_args!("headers.{name}"), template, scope, HEADER_VALUE)?;
+            let text = render(&format_args!("headers.{name}"), template, scope, HEADER_VALUE)?;
             request = request.header(name, text);
         }
         if let Some(value) = &self.config.authorization {
             request = request.header(AUTHORIZATION, value);
         }
         let is_set = |name| self.config.headers.iter().any(|(other, _)| *other == name);
-        if !body.is_empty() && !is_set(CONTENT_TYPE) {
-            request = request.header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        if let Some(media_type) = body.media_type.filter(|_| !is_set(CONTENT_TYPE)) {
+            request = request.header(CONTENT_TYPE, HeaderValue::from_static(media_type));
         }
         if !is_set(USER_AGENT) {
             request = request.header(USER_AGENT, HeaderValue::from_static("tidemark"));
         }
-        request.body(Full::new(body)).map_err(|error| self.failed(Code::DeliveryFailed, error))
-    }
-
-    fn render(
-        &self,
-        key: &dyn Display,
-        template: &Template,
-        scope: &Scope<'_>,
-        encoded: &'static AsciiSet,
-    ) -> Result<String> {
-        template.render(scope, encoded).map_err(|error| match error {
-            RenderError::Missing(field) => Error::with(
-                Code::TemplateField,
-                format_args!("integration={} template={key} field={field}", self.name),
-            ),
-            RenderError::TooLong => self.unusable(key, "is too long"),
-        })
-    }
-
-    fn unusable(&self, key: &dyn Display, problem: &str) -> Error {
-        let text = format!("the result of a template {problem}: integration={} template={key}", self.name);
-        Error::text(Code::TemplateField, text).hint("correct the template or the message's values")
+        request.body(Full::from(body.bytes)).map_err(|error| self.failed(Code::DeliveryFailed, error))
     }
 
     /// Sends `request` and reads the response. The read timeout starts once there is a connection.
@@ -218,17 +204,17 @@ impl HttpSink {
 
 #[async_trait]
 impl Sink for HttpSink {
-    fn batch_size(&self) -> usize {
-        self.config.batch_size
+    fn batching(&self) -> Batching {
+        Batching::Requests(self.config.batch_size)
     }
 
-    async fn send(&self, items: &[Item]) -> Result<()> {
-        self.deliver(|| items.iter().map(Item::decode).collect()).await
+    async fn send(&self, items: &[Item], results: &Results) {
+        results.set_rest(&self.deliver(items, results).await);
     }
 
     /// Sends HEAD. There is no message, so the placeholders that need one are empty.
     async fn check(&self) -> Result<Vec<String>> {
-        let request = self.request(Method::HEAD, &Scope::new(&self.metadata, None, true), Bytes::new());
+        let request = self.request(Method::HEAD, &self.renderer.scope(None), Body::default());
         let request = request.map_err(|error| self.failed(Code::ConnectionCheck, error.message()))?;
         let response = self.exchange(request, Code::ConnectionCheck).await?;
         let endpoint = &self.config.endpoint;
@@ -243,6 +229,19 @@ impl Sink for HttpSink {
         let status = response.status.as_u16();
         Ok(vec![format!("the sink is reachable, but {reason}: address={} status={status}", endpoint.address)])
     }
+}
+
+/// In the values of placeholders, non-ASCII bytes and those in `encoded` are percent-encoded.
+fn render(
+    key: &dyn Display,
+    template: &Template,
+    scope: &Scope<'_>,
+    encoded: &'static AsciiSet,
+) -> Result<String> {
+    scope.render_with(key, template, |_, value, text| {
+        text.extend(utf8_percent_encode(value, encoded));
+        if text.len() > RENDERED_BYTES_MAX { Err("is too long") } else { Ok(()) }
+    })
 }
 
 /// The outer errors of hyper only name the stage that failed.

@@ -1,20 +1,23 @@
-use model::integration::{SecretJson, SinkType};
+use model::integration::{IntegrationId, SecretJson, SinkType};
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::config::Config;
-use crate::envelope::tests::reading;
+use crate::Settings;
+use crate::config::{Config, Input};
+use crate::item::testing::{published, reading};
 use crate::sink::SinkConfig;
 use crate::sink::testing::{Authority, Receiver, closed_address, encrypted_pem};
 
 fn sink_with(url: &str, mut client: Value, settings: &Settings) -> HttpSink {
     client["restEndpointUrl"] = url.into();
     let text = json!({"clientConfiguration": client, "metadata": {"line": "7"}}).to_string();
-    let config = Config::parse(SinkType::Http, &SecretJson(text), settings).unwrap();
-    let SinkConfig::Http(http) = &config.sink;
-    HttpSink::open(http, &config.metadata, "hook", settings).unwrap()
+    let config = Config::parse(SinkType::Http, &SecretJson(text), Input::default(), settings).unwrap();
+    let (SinkConfig::Http(http), metadata) = (&config.sink, &config.metadata) else { panic!("not HTTP") };
+    let context =
+        OpenContext { id: IntegrationId([0; 16]), name: "hook", service_id: "e1", settings, metadata };
+    HttpSink::open(http, &context).unwrap()
 }
 
 fn sink(url: &str, client: Value) -> HttpSink {
@@ -28,7 +31,13 @@ async fn start(target: &str, client: Value) -> (Receiver, HttpSink) {
 }
 
 async fn send(sink: &HttpSink, site: Option<&str>) -> Result<()> {
-    sink.deliver(|| vec![reading(site)]).await
+    send_all(sink, vec![reading(site)]).await.remove(0)
+}
+
+async fn send_all(sink: &HttpSink, items: Vec<Item>) -> Vec<Result<()>> {
+    let results = Results::new(items.len());
+    sink.send(&items, &results).await;
+    results.take().into_iter().map(Option::unwrap).collect()
 }
 
 /// Answers the request that `call` makes.
@@ -72,7 +81,7 @@ async fn a_row_is_posted_in_an_envelope() {
 async fn a_batch_is_an_array_and_get_has_no_body() {
     let client = json!({"batchSize": 5, "sendOnlyMsgPayload": true, "requestMethod": "PUT"});
     let (mut receiver, sink) = start("/", client).await;
-    let batch = sink.deliver(|| vec![reading(Some("a")), reading(None)]);
+    let batch = send_all(&sink, vec![reading(Some("a")), reading(None)]);
     let (_, request) = answered(&mut receiver, batch, (204, "")).await;
     assert_eq!(request.body(), r#"[{"ts":1000,"site":"a"},{"ts":1000,"site":null}]"#);
     assert_eq!(delivered(&mut receiver, &sink, None).await.body(), r#"[{"ts":1000,"site":null}]"#);
@@ -80,6 +89,21 @@ async fn a_batch_is_an_array_and_get_has_no_body() {
     let (mut receiver, sink) = start("/", json!({"requestMethod": "GET"})).await;
     let request = delivered(&mut receiver, &sink, None).await;
     assert_eq!((request.method(), request.body().as_str()), (&Method::GET, ""));
+}
+
+#[tokio::test]
+async fn a_payload_that_does_not_parse_fails_only_itself_in_a_batch() {
+    let client = json!({"batchSize": 5, "sendOnlyMsgPayload": true, "payloadContentType": "JSON",
+        "sendBinaryOnParseFailure": false});
+    let (mut receiver, sink) = start("/", client).await;
+    let item =
+        |payload: &str| published(&model::mqtt::Message { payload: payload.into(), ..Default::default() });
+    assert_fails(send_all(&sink, vec![item("{")]).await.remove(0), Code::PayloadFormat, "expected=JSON");
+    assert_eq!(receiver.connections(), 0);
+    let batch = send_all(&sink, ["1", "{", "[2]", ""].map(item).into());
+    let (results, request) = answered(&mut receiver, batch, (200, "")).await;
+    assert_eq!(request.body(), "[1,[2]]");
+    assert_eq!(Vec::from_iter(results.iter().map(Result::is_ok)), [true, false, true, false]);
 }
 
 #[tokio::test]

@@ -1,0 +1,33 @@
+//! The results that a sink reports for the messages of one call.
+
+use std::sync::Arc;
+
+use model::Result;
+use parking_lot::Mutex;
+
+/// One result for each message of a call. Clones share them, so another task or thread can report.
+#[derive(Clone, Debug)]
+pub(crate) struct Results(Arc<Mutex<Vec<Option<Result<()>>>>>);
+
+impl Results {
+    pub(crate) fn new(len: usize) -> Self {
+        Self(Arc::new(Mutex::new(vec![None; len])))
+    }
+
+    /// `index` counts from the call's first message. Has no effect once the call has ended.
+    pub(crate) fn set(&self, index: usize, result: Result<()>) {
+        if let Some(slot) = self.0.lock().get_mut(index) {
+            *slot = Some(result);
+        }
+    }
+
+    /// Sets the result of every message that has none.
+    pub(crate) fn set_rest(&self, result: &Result<()>) {
+        self.0.lock().iter_mut().filter(|slot| slot.is_none()).for_each(|slot| *slot = Some(result.clone()));
+    }
+
+    /// Ends the call.
+    pub(crate) fn take(&self) -> Vec<Option<Result<()>>> {
+        std::mem::take(&mut self.0.lock())
+    }
+}
