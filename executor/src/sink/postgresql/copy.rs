@@ -1,0 +1,98 @@
+//! Inserts encoded rows with COPY, and finds those that PostgreSQL refuses.
+
+use std::ops::Range;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::SinkExt as _;
+use futures::future::try_join;
+use model::Result;
+use tokio::time::Instant;
+use tokio_postgres::Statement;
+use tokio_postgres::error::{DbError, Severity, SqlState};
+
+use super::connection::{Connection, describe};
+
+/// After this long, the transaction commits what it has and leaves the rest to the next one. That keeps a search among
+/// many refused rows from being lost to a timeout, or taken for a frozen executor.
+const TRANSACTION_TIME: Duration = Duration::from_secs(1);
+
+/// Consecutive rows with the same columns.
+pub(super) struct Run {
+    /// The COPY statement.
+    pub(super) sql: String,
+    pub(super) data: Bytes,
+    /// The index of each row's item, and its line in `data`.
+    pub(super) rows: Vec<(usize, Range<usize>)>,
+}
+
+/// Inserts the rows in order, within the open transaction. Reports each row that it gets to, which is at least one.
+///
+/// # Errors
+/// The transaction has failed for a reason that is no row's fault.
+pub(super) async fn insert(
+    connection: &mut Connection,
+    runs: &[Run],
+    mut report: impl FnMut(usize, Result<()>) + Send,
+) -> Result<()> {
+    let deadline = Instant::now() + TRANSACTION_TIME;
+    let mut savepoint = "SAVEPOINT copy";
+    for run in runs {
+        let statement = connection.statement(&run.sql).await?;
+        // A refused part is halved until the row is alone.
+        let mut parts = vec![run.rows.as_slice()];
+        while let Some(rows) = parts.pop() {
+            let (Some((_, first)), Some((_, last))) = (rows.first(), rows.last()) else { continue };
+            let result =
+                copy(connection, savepoint, &statement, run.data.slice(first.start..last.end)).await?;
+            savepoint = "RELEASE copy; SAVEPOINT copy";
+            if result.is_err() {
+                connection.client.batch_execute("ROLLBACK TO copy").await.map_err(describe)?;
+                if rows.len() > 1 {
+                    let (left, right) = rows.split_at(rows.len() / 2);
+                    parts.extend([right, left]);
+                    continue;
+                }
+            }
+            rows.iter().for_each(|(index, _)| report(*index, result.clone()));
+            if Instant::now() >= deadline {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The inner error is the refusal of a row.
+async fn copy(
+    connection: &Connection,
+    savepoint: &str,
+    statement: &Statement,
+    data: Bytes,
+) -> Result<Result<()>> {
+    let client = &connection.client;
+    let ((), sink) =
+        try_join(client.batch_execute(savepoint), client.copy_in(statement)).await.map_err(describe)?;
+    let mut sink = pin!(sink);
+    sink.feed(data).await.map_err(describe)?;
+    match sink.finish().await {
+        Ok(_) => Ok(Ok(())),
+        Err(error) if error.as_db_error().is_some_and(is_about_row) => {
+            Ok(Err(describe(error).hint("adapt the table, or the integration's columns")))
+        }
+        Err(error) => Err(describe(error)),
+    }
+}
+
+/// Triggers and input functions may raise any code, so this lists the classes that concern the session, the schema or the
+/// server instead.
+fn is_about_row(error: &DbError) -> bool {
+    let code = error.code();
+    let is_general = matches!(
+        code.code().get(..2),
+        Some("08" | "25" | "28" | "3D" | "3F" | "40" | "42" | "53" | "55" | "57" | "58")
+    ) || matches!(*code, SqlState::DATA_CORRUPTED | SqlState::INDEX_CORRUPTED);
+    // Some input functions, such as that of tsvector, report a bad value as a syntax error.
+    error.parsed_severity() == Some(Severity::Error) && (!is_general || *code == SqlState::SYNTAX_ERROR)
+}

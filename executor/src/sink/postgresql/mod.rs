@@ -1,0 +1,218 @@
+//! Inserts rows into a PostgreSQL table, each exactly once.
+//!
+//! A transaction locks its partition, reads the stored position, inserts the rows that are new and stores the next
+//! position. Any attempt can therefore be repeated, by any executor. This relies on two things from the managed consumer:
+//! a pack holds whole WAL records, and its dead letters are recorded before the next pack starts.
+
+mod config;
+mod connection;
+mod copy;
+mod copy_text;
+mod encode;
+mod identifier;
+mod mapping;
+mod offsets;
+mod position;
+mod table;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use model::{Code, Error, Result};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+pub(crate) use self::config::PostgresqlConfig;
+use self::connection::{Connector, failure};
+use self::mapping::Mapping;
+use self::offsets::Offsets;
+use self::writer::{Remaining, Session, Writer};
+use super::address_guard::AddressGuard;
+use super::{Batching, OpenContext, Results, Sink};
+use crate::item::{Content, Item};
+use crate::template::Renderer;
+
+/// Connections per integration and executor. Further partitions wait for one.
+const CONNECTIONS_MAX: usize = 4;
+/// The pause before a reconnect doubles between these.
+const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(250);
+const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+pub(crate) struct PostgresqlSink {
+    database: Arc<Database>,
+    /// Ends an attempt before the pack times out. A timeout must not give rows up, because they may be committed.
+    attempt_timeout: Duration,
+    reconnecting: Mutex<JoinSet<()>>,
+}
+
+/// What the attempts share with the task that reconnects.
+struct Database {
+    connector: Connector,
+    writer: Writer,
+    permits: Semaphore,
+    idle: Mutex<Vec<Session>>,
+    /// Why nothing can be written. It is never the fault of a row.
+    outage: watch::Sender<Option<Error>>,
+}
+
+impl PostgresqlSink {
+    pub(crate) fn open(config: &PostgresqlConfig, context: &OpenContext<'_>) -> Result<Self> {
+        let settings = &context.settings.integrations;
+        let guard = AddressGuard { allows_local: settings.allow_local_network_hosts };
+        let connect_timeout = u64::from(config.connect_timeout_sec).min(settings.connection_timeout_sec);
+        let offsets = Offsets::new(&config.offset_table, context.id);
+        let connector =
+            Connector::new(config, offsets.application_name(), guard, Duration::from_secs(connect_timeout))?;
+        let renderer = Renderer::new(config.is_missing_empty, context);
+        let writer = Writer {
+            table: config.table.clone(),
+            offset_table: config.offset_table.clone(),
+            creates_table: config.creates_table,
+            mapping: Mapping { columns: config.columns.clone(), renderer },
+            offsets,
+        };
+        let database = Database {
+            connector,
+            writer,
+            permits: Semaphore::new(CONNECTIONS_MAX),
+            idle: Mutex::default(),
+            outage: watch::Sender::new(None),
+        };
+        Ok(Self {
+            database: Arc::new(database),
+            attempt_timeout: config.pack_timeout * 9 / 10,
+            reconnecting: Mutex::default(),
+        })
+    }
+}
+
+#[async_trait]
+impl Sink for PostgresqlSink {
+    fn batching(&self) -> Batching {
+        Batching::Pipelined
+    }
+
+    fn is_transactional(&self) -> bool {
+        true
+    }
+
+    async fn send(&self, items: &[Item], results: &Results) {
+        let (events, rows): (Remaining<'_>, _) =
+            items.iter().enumerate().partition(|(_, item)| matches!(item.content(), Content::Meta(_)));
+        events.into_iter().for_each(|(index, _)| results.set(index, Ok(())));
+        if let Err(error) = within(self.attempt_timeout, self.database.write(rows, results)).await {
+            results.set_rest(&Err(self.database.report(error)));
+        }
+    }
+
+    async fn check(&self) -> Result<Vec<String>> {
+        let Database { connector, writer, .. } = &*self.database;
+        async { writer.check(connector.connect().await?).await }.await.map_err(|error| {
+            Error::with(Code::ConnectionCheck, error.message()).about(connector.address()).hint(error.help())
+        })
+    }
+
+    /// A database that cannot be reached makes the integration Pending rather than Failed.
+    async fn start(&self) -> Result<()> {
+        self.database.probe(self.attempt_timeout).await;
+        self.reconnecting.lock().spawn(Arc::clone(&self.database).reconnect(self.attempt_timeout));
+        Ok(())
+    }
+
+    fn disconnected(&self) -> Option<watch::Receiver<Option<Error>>> {
+        Some(self.database.outage.subscribe())
+    }
+
+    async fn close(&self) {
+        self.reconnecting.lock().abort_all();
+        self.database.idle.lock().clear();
+    }
+}
+
+impl Database {
+    async fn write(&self, mut rows: Remaining<'_>, results: &Results) -> Result<()> {
+        let Some(first_version) = rows.first().map(|(_, item)| item.position().version) else {
+            return Ok(());
+        };
+        let _permit = self.permits.acquire().await.map_err(Error::internal)?;
+        let mut idle = self.idle.lock().pop();
+        loop {
+            let is_reused = idle.is_some();
+            let mut session = match idle.take() {
+                Some(session) => session,
+                None => self.connect().await?,
+            };
+            let mut written = Ok(());
+            while written.is_ok() && !rows.is_empty() {
+                written = self.writer.write(&mut session, first_version, &mut rows, results).await;
+            }
+            match written {
+                Ok(()) => {
+                    self.keep(session);
+                    return Ok(());
+                }
+                // The server may have closed it while it was idle.
+                Err(error) if is_reused => tracing::debug!(%error, "trying a new PostgreSQL connection"),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn connect(&self) -> Result<Session> {
+        self.writer.prepare(self.connector.connect().await?).await
+    }
+
+    fn keep(&self, session: Session) {
+        let mut idle = self.idle.lock();
+        if idle.len() < CONNECTIONS_MAX {
+            idle.push(session);
+        }
+    }
+
+    /// Starts an outage, and returns its reason.
+    fn report(&self, error: Error) -> Error {
+        let error = error.about(self.connector.address());
+        self.idle.lock().clear();
+        self.outage.send_replace(Some(error.clone()));
+        error
+    }
+
+    /// Ends the outage if a new connection can write.
+    async fn probe(&self, limit: Duration) {
+        match within(limit, self.connect()).await {
+            Ok(session) => {
+                self.keep(session);
+                self.outage.send_if_modified(|outage| outage.take().is_some());
+            }
+            Err(error) => drop(self.report(error)),
+        }
+    }
+
+    /// The pause also grows while probes succeed and writes fail, as on a full disk.
+    async fn reconnect(self: Arc<Self>, limit: Duration) {
+        let (mut outage, mut pause) = (self.outage.subscribe(), RECONNECT_PAUSE_MIN);
+        loop {
+            let probed = Instant::now();
+            if outage.wait_for(Option::is_some).await.is_err() {
+                return;
+            }
+            if probed.elapsed() > RECONNECT_PAUSE_MAX {
+                pause = RECONNECT_PAUSE_MIN;
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(RECONNECT_PAUSE_MAX);
+            self.probe(limit).await;
+        }
+    }
+}
+
+async fn within<T>(limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(limit, call).await.unwrap_or_else(|_| {
+        Err(failure(format_args!("no answer within {} ms", limit.as_millis()))
+            .hint("check the database and its locks, or raise packProcessingTimeoutMs"))
+    })
+}

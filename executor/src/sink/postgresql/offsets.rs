@@ -1,0 +1,123 @@
+//! The offset table, and the transaction that holds a partition's lock.
+
+use std::time::Duration;
+
+use futures::future::{try_join, try_join3};
+use model::Result;
+use model::integration::IntegrationId;
+
+use super::connection::{Connection, describe};
+use super::position::{Position, hash};
+
+const LOCK_PAUSE: Duration = Duration::from_millis(100);
+
+/// With READ COMMITTED, the position is read in a snapshot that is taken after the lock. Deferred constraints would refuse
+/// a row only at the commit.
+const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET CONSTRAINTS ALL IMMEDIATE";
+const TRY_LOCK: &str = "SELECT pg_try_advisory_xact_lock($1)";
+/// Ends the session of this integration that has held the lock for too long. No timeout of the server would: those do not
+/// fire while COPY waits for data.
+const END_HOLDER: &str = "SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid) \
+    WHERE locktype = 'advisory' AND granted AND objsubid = 1 AND (classid::bigint << 32 | objid::bigint) = $1 \
+    AND datname = current_database() AND application_name = $2 AND xact_start < now() - interval '5 s'";
+
+/// The columns of the offset table.
+pub(super) const DEFINITION: &str = "integration text, topic text, vgroup bigint, next_version bigint NOT NULL, \
+    pending bigint[] NOT NULL, PRIMARY KEY (integration, topic, vgroup)";
+
+/// One integration's rows in the offset table.
+pub(super) struct Offsets {
+    integration: String,
+    application_name: String,
+    select: String,
+    upsert: String,
+}
+
+/// One vgroup of one topic. The children of a split are partitions of their own, and repeat none of their parent's rows.
+#[derive(Clone, Copy)]
+pub(super) struct Partition<'a> {
+    pub(super) topic: &'a str,
+    pub(super) vgroup: u32,
+}
+
+impl Offsets {
+    /// `table` is quoted.
+    pub(super) fn new(table: &str, integration: IntegrationId) -> Self {
+        Self {
+            integration: integration.to_string(),
+            application_name: format!("tidemark {integration}"),
+            select: format!(
+                "SELECT next_version, pending FROM {table} WHERE integration = $1 AND topic = $2 AND vgroup = $3"
+            ),
+            upsert: format!(
+                "INSERT INTO {table} (integration, topic, vgroup, next_version, pending) VALUES ($1, $2, $3, $4, $5) \
+                 ON CONFLICT (integration, topic, vgroup) DO UPDATE SET next_version = $4, pending = $5"
+            ),
+        }
+    }
+
+    /// Marks the sessions of this integration, on every executor.
+    pub(super) fn application_name(&self) -> &str {
+        &self.application_name
+    }
+
+    /// Fails unless the table has the expected columns and the user may read and write them. It changes nothing.
+    pub(super) async fn verify(&self, connection: &Connection) -> Result<()> {
+        let client = &connection.client;
+        client.execute(&self.select, &[&"", &"", &0_i64]).await.map_err(describe)?;
+        let explain = format!("EXPLAIN {}", self.upsert);
+        client.execute(&explain, &[&"", &"", &0_i64, &0_i64, &Vec::<i64>::new()]).await.map_err(describe)?;
+        Ok(())
+    }
+
+    /// Begins a transaction, locks the partition and reads its position.
+    pub(super) async fn begin(
+        &self,
+        connection: &mut Connection,
+        partition: Partition<'_>,
+    ) -> Result<Position> {
+        let (topic, vgroup) = (partition.topic, i64::from(partition.vgroup));
+        let key = hash(format!("{} {vgroup} {topic}", self.integration).as_bytes()).cast_signed();
+        let (try_lock, select) =
+            (connection.statement(TRY_LOCK).await?, connection.statement(&self.select).await?);
+        let client = &connection.client;
+        loop {
+            // These are sent together, in this order.
+            let ((), lock, stored) = try_join3(
+                client.batch_execute(BEGIN),
+                client.query_one(&try_lock, &[&key]),
+                client.query_opt(&select, &[&self.integration, &topic, &vgroup]),
+            )
+            .await
+            .map_err(describe)?;
+            if lock.try_get(0).map_err(describe)? {
+                let Some(stored) = stored else { return Ok(Position::default()) };
+                let pending: Vec<i64> = stored.try_get(1).map_err(describe)?;
+                return Ok(Position::decode(stored.try_get(0).map_err(describe)?, &pending));
+            }
+            client.batch_execute("ROLLBACK").await.map_err(describe)?;
+            client.execute(END_HOLDER, &[&key, &self.application_name]).await.map_err(describe)?;
+            tokio::time::sleep(LOCK_PAUSE).await;
+        }
+    }
+
+    /// Stores the position and commits.
+    pub(super) async fn commit(
+        &self,
+        connection: &mut Connection,
+        partition: Partition<'_>,
+        position: &Position,
+    ) -> Result<()> {
+        let upsert = connection.statement(&self.upsert).await?;
+        let (vgroup, (next_version, pending)) = (i64::from(partition.vgroup), position.encode());
+        let client = &connection.client;
+        // If the first fails, the second rolls back.
+        try_join(
+            client.execute(&upsert, &[&self.integration, &partition.topic, &vgroup, &next_version, &pending]),
+            client.batch_execute("COMMIT"),
+        )
+        .await
+        .map(drop)
+        .map_err(describe)
+    }
+}

@@ -1,0 +1,74 @@
+//! The target table: creates it, adds columns and reads their types.
+
+use std::collections::BTreeMap;
+
+use model::Result;
+use tokio_postgres::error::SqlState;
+
+use super::connection::{Connection, describe, failure};
+use super::copy_text::Target;
+use super::identifier::quote;
+
+/// `CREATE TABLE IF NOT EXISTS` fails if it races with another, so creations take this lock. It spells "tidemark".
+const CREATE_LOCK: i64 = 0x7469_6465_6d61_726b;
+
+/// The columns of the target table.
+pub(super) type Columns = BTreeMap<String, Target>;
+
+/// The types that columns would get if they were added, in the order of the rows' values.
+pub(super) type MissingColumns = Vec<(String, &'static str)>;
+
+/// Creates `table`, which is quoted. If it exists, the user needs no CREATE privilege.
+pub(super) async fn create(connection: &Connection, table: &str, definition: &str) -> Result<()> {
+    if !is_true(connection, "SELECT to_regclass($1) IS NOT NULL", table).await? {
+        let sql = format!(
+            "SELECT pg_advisory_xact_lock({CREATE_LOCK}); CREATE TABLE IF NOT EXISTS {table} ({definition})"
+        );
+        connection.client.batch_execute(&sql).await.map_err(describe)?;
+    }
+    Ok(())
+}
+
+/// Fails unless this connection can insert into `table`.
+pub(super) async fn verify(connection: &Connection, table: &str) -> Result<()> {
+    if !is_true(connection, "SELECT to_regclass($1) IS NOT NULL", table).await? {
+        return Err(
+            failure(format_args!("table {table} does not exist")).hint("create it, or set createTable")
+        );
+    }
+    if !is_true(connection, "SELECT has_any_column_privilege($1::text, 'INSERT')", table).await? {
+        return Err(failure(format_args!("the user may not insert into {table}")).hint("run GRANT INSERT"));
+    }
+    if !is_true(connection, "SELECT NOT current_setting($1)::boolean", "transaction_read_only").await? {
+        return Err(failure("the database is read-only").hint("connect to the primary server"));
+    }
+    Ok(())
+}
+
+/// Describing a query needs no SELECT privilege, and resolves domains to their base types.
+pub(super) async fn columns(connection: &Connection, table: &str) -> Result<Columns> {
+    let query = connection.client.prepare(&format!("SELECT * FROM {table}")).await.map_err(describe)?;
+    Ok(query.columns().iter().map(|column| (column.name().to_owned(), Target::of(column.type_()))).collect())
+}
+
+/// Leaves out the columns that a table cannot have, such as `xmin`. Only the rows that need them then fail.
+pub(super) async fn add_columns(
+    connection: &Connection,
+    table: &str,
+    columns: &MissingColumns,
+) -> Result<()> {
+    for (name, column_type) in columns {
+        let Ok(name) = quote(name) else { continue };
+        let sql = format!("ALTER TABLE {table} ADD COLUMN IF NOT EXISTS {name} {column_type}");
+        if let Err(error) = connection.client.batch_execute(&sql).await
+            && !matches!(error.code(), Some(&SqlState::DUPLICATE_COLUMN | &SqlState::TOO_MANY_COLUMNS))
+        {
+            return Err(describe(error));
+        }
+    }
+    Ok(())
+}
+
+async fn is_true(connection: &Connection, sql: &str, parameter: &str) -> Result<bool> {
+    connection.client.query_one(sql, &[&parameter]).await.and_then(|row| row.try_get(0)).map_err(describe)
+}

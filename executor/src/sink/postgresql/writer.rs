@@ -1,0 +1,155 @@
+//! Writes the items of one attempt, in transactions that also store the position.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use model::{Result, Value};
+use tokio::time::Instant;
+
+use super::connection::{Connection, describe};
+use super::copy;
+use super::encode::{Encoded, encode};
+use super::mapping::Mapping;
+use super::offsets::{self, Offsets, Partition};
+use super::position::{RowId, hash};
+use super::table::{self, Columns};
+use crate::item::Item;
+use crate::sink::Results;
+
+/// How long a session relies on what it has read about the table's columns.
+const COLUMNS_LIFETIME: Duration = Duration::from_secs(1);
+
+/// What to write where. The table names are quoted.
+pub(super) struct Writer {
+    pub(super) table: String,
+    pub(super) offset_table: String,
+    pub(super) creates_table: bool,
+    pub(super) mapping: Mapping,
+    pub(super) offsets: Offsets,
+}
+
+/// A connection that is ready for writing. After an error or a cancelled call it must be dropped.
+pub(super) struct Session {
+    connection: Connection,
+    columns: Columns,
+    columns_read: Instant,
+}
+
+/// The items of an attempt that have no result yet, with their indexes, in order.
+pub(super) type Remaining<'a> = Vec<(usize, &'a Item)>;
+
+impl Writer {
+    /// Creates the tables that are missing, and verifies that they can be written.
+    pub(super) async fn prepare(&self, connection: Connection) -> Result<Session> {
+        if self.creates_table {
+            // The rows bring the columns.
+            table::create(&connection, &self.table, "").await?;
+        }
+        table::verify(&connection, &self.table).await?;
+        let offsets = async {
+            table::create(&connection, &self.offset_table, offsets::DEFINITION).await?;
+            self.offsets.verify(&connection).await
+        };
+        offsets.await.map_err(|error| error.about(format_args!("offsetTable={}", self.offset_table)))?;
+        let columns = table::columns(&connection, &self.table).await?;
+        Ok(Session { connection, columns, columns_read: Instant::now() })
+    }
+
+    /// Prepares in a transaction that is rolled back. Returns warnings.
+    pub(super) async fn check(&self, connection: Connection) -> Result<Vec<String>> {
+        connection.client.batch_execute("BEGIN").await.map_err(describe)?;
+        let session = self.prepare(connection).await?;
+        session.connection.client.batch_execute("ROLLBACK").await.map_err(describe)?;
+        let missing =
+            self.mapping.columns.iter().filter(|column| !session.columns.contains_key(&column.name));
+        let warnings = missing.map(|column| format!("table {} has no column {}", self.table, column.name));
+        Ok(warnings.filter(|_| !self.creates_table).collect())
+    }
+
+    /// Runs one transaction, which settles at least one of the `remaining` items. The attempt began at `first_version`.
+    ///
+    /// # Errors
+    /// The transaction may or may not be committed. No item has got a result, and repeating the call is safe.
+    pub(super) async fn write(
+        &self,
+        session: &mut Session,
+        first_version: u64,
+        remaining: &mut Remaining<'_>,
+        results: &Results,
+    ) -> Result<()> {
+        let Some(last) = remaining.last().map(|(_, item)| item.position()) else { return Ok(()) };
+        let partition = Partition { topic: last.topic, vgroup: last.vgroup };
+        // Encoding comes first, because it may have to alter the table.
+        let mut encoded = self.encode(session, remaining).await?;
+        let mut position = self.offsets.begin(&mut session.connection, partition).await?;
+        let (due, done): (Remaining<'_>, Remaining<'_>) =
+            remaining.iter().partition(|(_, item)| position.take(item.position().version, || row_id(item)));
+        if !done.is_empty() {
+            encoded = encode(due.iter().copied(), &self.mapping, &self.table, &session.columns);
+        }
+        let mut outcomes: BTreeMap<_, _> =
+            encoded.failed.into_iter().map(|(index, error)| (index, Err(error))).collect();
+        copy::insert(&mut session.connection, &encoded.runs, |index, result| {
+            drop(outcomes.insert(index, result))
+        })
+        .await?;
+        for (_, item) in due.iter().filter(|(index, _)| !matches!(outcomes.get(index), Some(Ok(())))) {
+            position.add_pending(row_id(item));
+        }
+        position.cover(first_version, last.version);
+        self.offsets.commit(&mut session.connection, partition, &position).await?;
+
+        *remaining = due.into_iter().filter(|(index, _)| !outcomes.contains_key(index)).collect();
+        done.into_iter().for_each(|(index, _)| results.set(index, Ok(())));
+        outcomes.into_iter().for_each(|(index, result)| results.set(index, result));
+        Ok(())
+    }
+
+    async fn encode(&self, session: &mut Session, items: &Remaining<'_>) -> Result<Encoded> {
+        let encode = |columns: &Columns| encode(items.iter().copied(), &self.mapping, &self.table, columns);
+        if session.columns_read.elapsed() >= COLUMNS_LIFETIME {
+            self.read_columns(session).await?;
+        }
+        let encoded = encode(&session.columns);
+        if encoded.missing.is_empty() || (!self.creates_table && encoded.failed.is_empty()) {
+            return Ok(encoded);
+        }
+        if self.creates_table {
+            table::add_columns(&session.connection, &self.table, &encoded.missing).await?;
+        }
+        self.read_columns(session).await?;
+        Ok(encode(&session.columns))
+    }
+
+    async fn read_columns(&self, session: &mut Session) -> Result<()> {
+        session.columns = table::columns(&session.connection, &self.table).await?;
+        session.columns_read = Instant::now();
+        Ok(())
+    }
+}
+
+/// The fingerprint is taken from the source's values, so that it does not depend on the configuration.
+fn row_id(item: &Item) -> RowId {
+    let mut text = item.originator().unwrap_or_default().to_owned();
+    for value in item.rows().flat_map(|row| (0..row.columns().len()).map(move |column| row.value(column))) {
+        // Writing to a string cannot fail.
+        let _ = match value {
+            Value::Null => write!(text, ","),
+            Value::Bool(value) => write!(text, ",{value}"),
+            Value::Int(value) | Value::Timestamp(value) => write!(text, ",{value}"),
+            Value::UInt(value) => write!(text, ",{value}"),
+            Value::Float(value) => write!(text, ",{}", value.to_bits()),
+            Value::Double(value) => write!(text, ",{}", value.to_bits()),
+            Value::Text(value) => write!(text, ",{}", hash(value.as_bytes())),
+            Value::Bytes(value) => write!(text, ",{}", hash(&value)),
+        };
+    }
+    let position = item.position();
+    RowId {
+        version: position.version,
+        record_rows: item.record_rows() as u64,
+        row: position.index as u64,
+        fingerprint: hash(text.as_bytes()),
+    }
+}
