@@ -5,7 +5,7 @@
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `prepared`, `ingest`, `statement`, `integration`, `write`, `subscription`: the requests.
+//! 1. `prepared`, `ingest`, `statement`, `integration`, `mqtt`, `write`, `subscription`: the requests.
 //! 2. `ddl`, `system`: schema changes and system tables.
 //! 3. `resolve`, `privileges`, `topic_status`: name resolution, authorization and other lookups.
 //! 4. `engine` and its parts: authentication, sessions, the query runtime, running compactions and streams.
@@ -26,6 +26,7 @@ mod execution;
 mod ingest;
 mod integration;
 pub mod local;
+mod mqtt;
 mod prepared;
 mod privileges;
 mod request_memory;
@@ -50,7 +51,11 @@ pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
 pub use ingest::{IfExists, Ingest, IngestRequest};
-pub use integration::{EventFilter, EventPage};
+pub use integration::{Backlog, EventFilter, EventPage, IntegrationStatistics};
+pub use mnode::MqttDevice;
+pub use mqtt::groups::{AcknowledgedRows, GroupPartition, MqttGroups};
+pub use mqtt::relay::{MqttRelay, RelayReceiver, Relayed};
+pub use mqtt::{FilterTrie, MqttStore, MqttStoreSettings, Stored, MqttClient, MqttLogin, is_device_api};
 pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
 pub use session::{Session, StatementContext};

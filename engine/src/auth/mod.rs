@@ -110,6 +110,13 @@ impl Authenticator {
         }
     }
 
+    /// Counts, logs and delays a login that the caller has refused.
+    pub async fn refuse(&self, error: Error, peer: Option<SocketAddr>) -> Error {
+        drop(self.failures.begin("", peer).finish::<()>(Err(error.clone())));
+        tokio::time::sleep(FAILURE_DELAY).await;
+        error
+    }
+
     pub fn connections(&self) -> Vec<Arc<Connection>> {
         self.sessions.sweep(self.clock.now_ns());
         self.connections.list()

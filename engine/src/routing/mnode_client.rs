@@ -120,6 +120,7 @@ pub enum MetadataChange {
     AlterConfig { name: String, value: String },
     Cluster(ClusterChange),
     Integration(IntegrationChange),
+    Mqtt(mnode::MqttChange),
 }
 
 impl MetadataChange {
@@ -146,6 +147,7 @@ impl MetadataChange {
             Self::Integration(change) => {
                 matches!(change, IntegrationChange::Create { if_not_exists: true, .. })
             }
+            Self::Mqtt(change) => change.is_idempotent(),
             Self::AlterDatabase { .. }
             | Self::AlterStable { .. }
             | Self::ReloadTopic(_)

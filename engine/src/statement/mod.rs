@@ -9,6 +9,7 @@ mod maintenance;
 mod select;
 mod show;
 mod show_integration;
+mod show_mqtt;
 mod show_storage;
 mod topic;
 mod validate;
@@ -82,6 +83,7 @@ impl Engine {
             Statement::Integration(statement) => {
                 Box::pin(self.integration_statement(session, statement)).await
             }
+            Statement::Mqtt(statement) => Box::pin(self.mqtt_statement(session, cx, *statement)).await,
             Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
             // No cache can make a query see stale data, so there is nothing to reset.
             Statement::ResetQueryCache => Ok(Outcome::Done),

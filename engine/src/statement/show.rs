@@ -74,6 +74,7 @@ impl Engine {
                 Listing::of("ins_compact_details").where_id("compact_id", id).order_by(&["vgroup_id"])
             }
             Show::Transaction(id) => Listing::of("ins_transaction_details").where_id("transaction_id", id),
+            Show::Mqtt(show) => return Box::pin(self.show_mqtt(session, cx, show)).await,
             Show::Integration(show) => return Box::pin(self.show_integration(session, cx, show)).await,
             Show::ClusterAlive => return self.show_cluster_alive(),
             Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),

@@ -2,6 +2,7 @@
 
 mod consumer;
 mod integrations;
+mod mqtt_catalog;
 mod recording;
 mod routing;
 mod schemaless;
