@@ -78,7 +78,7 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
             Err(error) => return Err(terminal(error)),
         };
         let Some(line) = pending.add(&line) else { continue };
-        if !holds_password(&line) {
+        if !holds_secret(&line) {
             let _ = editor.add_history_entry(line.trim());
         }
         if is_command(&line) {
@@ -192,9 +192,21 @@ fn history_file() -> Option<PathBuf> {
     named.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".tidemark_history")))
 }
 
-/// CREATE USER and ALTER USER have the password in clear text.
-fn holds_password(line: &str) -> bool {
-    line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case("pass"))
+/// Whether the line may contain a password, a device's token or an integration's settings, also if it is mistyped.
+fn holds_secret(line: &str) -> bool {
+    let has = |text: &str, wanted: &str| {
+        text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case(wanted))
+    };
+    let is_secret = |text: &str| {
+        let is_integration = has(text, "integration") || (has(text, "type") && has(text, "from"));
+        let has_settings = is_integration && ["with", "set", "json"].iter().any(|word| has(text, word));
+        let has_token = has(text, "token") && (has(text, "mqtt") || has(text, "device"));
+        has_settings || has_token || (has(text, "set") && has(text, "password"))
+    };
+    has(line, "pass")
+        || statements(line)
+            .into_iter()
+            .any(|statement| !only_reads(&statement.text) && is_secret(&statement.text))
 }
 
 /// Names may be others after anything else.
@@ -227,9 +239,30 @@ mod tests {
     }
 
     #[test]
-    fn passwords_stay_out_of_the_history() {
-        assert!(holds_password("create user ann PASS 'x';"));
-        assert!(holds_password("alter user ann pass'x';"));
-        assert!(!holds_password("select passed from t;"));
+    fn secrets_stay_out_of_the_history() {
+        for line in [
+            "create user ann PASS 'x';",
+            "alter user ann pass'x';",
+            "CREATE MQTT DEVICE 'd' TOKEN 'x' INTO db.s;",
+            "select 1; alter mqtt device d\ntoken'x';",
+            "create device d token x;",
+            "create integration i type http from topic t with ('headers.Authorization' = 'x');",
+            "create integratoin i type http from topic t with ('headers.Authorization' = 'x');",
+            "alter integration i set ('otherProperties.sasl.oauthbearer.config' = 'x');",
+            "alter integratoin i set ('credentials.password' = 'x');",
+            "/* new */ check integration from json '{}';",
+        ] {
+            assert!(holds_secret(line), "{line}");
+        }
+        for line in [
+            "select passed, token from device;",
+            "show create integration i as json;",
+            "disable integration i;",
+            "create mqtt device 'd' into db.s;",
+            "create token t from user ann;",
+            "insert into t values (now, 'http://a');",
+        ] {
+            assert!(!holds_secret(line), "{line}");
+        }
     }
 }
