@@ -30,10 +30,6 @@ impl Fields {
         Self { path, members, warnings: Vec::new() }
     }
 
-    pub(crate) fn has(&self, key: &str) -> bool {
-        self.members.contains_key(key)
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }

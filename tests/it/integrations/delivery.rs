@@ -145,7 +145,9 @@ async fn https_needs_a_trusted_certificate_and_a_failed_handshake_affects_nobody
     let (fixture, receiver) = (Fixture::start().await, Receiver::closed());
     let [own, other] =
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
-    let config = ServerConfig::builder_with_provider(ring::default_provider().into())
+    #[expect(deprecated, reason = "the server is built with ring")]
+    let provider = ring::default_provider();
+    let config = ServerConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
