@@ -8,6 +8,7 @@ use query::engine::EngineSettings;
 use vnode::VnodeMemory;
 
 use crate::clock::SystemClock;
+use crate::mqtt::relay::MqttRelay;
 use crate::routing::{ClusterView, MnodeClient, VnodeRouter};
 
 /// Resource limits of a node.
@@ -68,4 +69,6 @@ pub struct Components {
     pub storage_memory: Arc<VnodeMemory>,
     /// The address at which clients reach this node, for SHOW DNODES.
     pub endpoint: String,
+    /// Reaches the MQTT listeners of other nodes.
+    pub mqtt_relay: Arc<MqttRelay>,
 }

@@ -14,6 +14,8 @@ use crate::config::{Components, Limits};
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::runtime::QueryRuntime;
 use crate::integration::EventLog;
+use crate::mqtt::groups::MqttGroups;
+use crate::mqtt::relay::MqttRelay;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::routing::{CatalogCache, ClusterView, MetadataChange, MnodeClient, VnodeRouter};
 use crate::schemaless_state::SchemalessState;
@@ -38,6 +40,8 @@ pub struct Engine {
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
     pub(crate) event_log: EventLog,
+    pub(crate) mqtt_groups: MqttGroups,
+    mqtt_relay: Arc<MqttRelay>,
     requests: RequestBudget,
     shutdown: watch::Sender<bool>,
 }
@@ -48,7 +52,8 @@ impl Engine {
     /// # Errors
     /// If the threads cannot be started.
     pub fn new(components: Components, limits: &Limits) -> Result<Arc<Self>> {
-        let Components { mnode, router, cluster, dnodes, clock, storage_memory, endpoint } = components;
+        let Components { mnode, router, cluster, dnodes, clock, storage_memory, endpoint, mqtt_relay } =
+            components;
         let mut queries = QueryRuntime::new(&limits.queries, limits.blocking_threads)?;
         if let Some(dnodes) = dnodes {
             queries = queries.in_cluster(dnodes);
@@ -70,6 +75,8 @@ impl Engine {
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
             event_log: EventLog::default(),
+            mqtt_groups: MqttGroups::default(),
+            mqtt_relay,
             shutdown: watch::Sender::new(false),
         }))
     }
@@ -138,6 +145,11 @@ impl Engine {
     /// Which nodes are online and which lead.
     pub fn cluster(&self) -> &Arc<dyn ClusterView> {
         &self.cluster
+    }
+
+    /// Reaches the MQTT listeners of other nodes.
+    pub fn mqtt_relay(&self) -> &Arc<MqttRelay> {
+        &self.mqtt_relay
     }
 
     /// This node's current copy of the metadata.

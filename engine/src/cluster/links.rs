@@ -183,6 +183,10 @@ impl Links {
         self.links.read().get(&peer).map(|[connection, ..]| Arc::clone(&connection.endpoint))
     }
 
+    pub fn peers(&self) -> Vec<DnodeId> {
+        self.links.read().keys().copied().collect()
+    }
+
     /// This node's identity with the addresses as they are now.
     pub fn identity(&self) -> Identity {
         let links = self.links.read();

@@ -38,6 +38,7 @@ use crate::local::identity::Identity;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
+use crate::mqtt::relay::MqttRelay;
 
 /// How long a node without metadata waits for the cluster, whose other nodes may be starting too.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -64,6 +65,7 @@ pub struct ClusterOptions {
 pub struct ClusterNode {
     host: Host,
     service: PeerService,
+    mqtt_relay: Arc<MqttRelay>,
     endpoint: String,
     clock: Arc<SystemClock>,
     /// Whether a peer answered at startup, or there is none.
@@ -116,7 +118,9 @@ impl ClusterNode {
         opener.control.0.get_or_init(|| host.clone());
 
         let joins = Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone() });
-        let service = peer_service(&host, &joins);
+        let mqtt_relay =
+            Arc::new(MqttRelay::in_cluster(Arc::<Peers>::clone(&host.peers), &endpoint, random_id()));
+        let service = peer_service(&host, &joins, &mqtt_relay);
         let (stopping, stop) = watch::channel(false);
         let ((set_opened, opened), (set_dropped, dropped)) = (watch::channel(false), watch::channel(None));
         let (set_current, mut current) = watch::channel(false);
@@ -142,6 +146,7 @@ impl ClusterNode {
         Ok(Self {
             host,
             service,
+            mqtt_relay,
             endpoint,
             clock,
             expects_quorum,
@@ -164,6 +169,7 @@ impl ClusterNode {
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(vnodes.memory()),
             endpoint: self.endpoint.clone(),
+            mqtt_relay: Arc::clone(&self.mqtt_relay),
         }
     }
 
@@ -238,7 +244,7 @@ impl ClusterNode {
     }
 }
 
-fn peer_service(host: &Host, joins: &Arc<JoinService>) -> PeerService {
+fn peer_service(host: &Host, joins: &Arc<JoinService>, mqtt_relay: &Arc<MqttRelay>) -> PeerService {
     let Host { peers, vnodes, .. } = host;
     let handlers: [(Service, Arc<dyn PeerHandler>); _] = [
         (Service::Raft, Arc::<Network>::clone(&peers.network)),
@@ -247,6 +253,7 @@ fn peer_service(host: &Host, joins: &Arc<JoinService>) -> PeerService {
         (Service::Control, Arc::new(ControlService(host.clone()))),
         (Service::Vnode, Arc::new(VnodeService::new(Arc::clone(vnodes)))),
         (Service::Mnode, Arc::new(MnodeService::new(Arc::clone(peers), peers.mnode.clone()))),
+        (Service::Mqtt, Arc::<MqttRelay>::clone(mqtt_relay)),
     ];
     PeerService { peers: Arc::clone(peers), handlers: handlers.into() }
 }

@@ -19,6 +19,7 @@ pub(crate) enum Service {
     Control = 4,
     Vnode = 5,
     Mnode = 6,
+    Mqtt = 7,
 }
 
 /// The callee's side of a [`Service`]. A call's future is dropped when the caller goes away.

@@ -66,6 +66,7 @@ impl LocalNode {
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(self.vnodes.memory()),
             endpoint,
+            mqtt_relay: Arc::default(),
         }
     }
 

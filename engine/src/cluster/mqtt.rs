@@ -1,0 +1,31 @@
+//! Carries the calls of the MQTT relay between nodes.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use model::{DnodeId, Result};
+
+use super::peers::Peers;
+use super::wire::{PeerHandler, Service, decode, encode};
+use crate::mqtt::relay::{MqttRelay, RelayReply, RelayRequest, RelayTransport};
+
+#[async_trait]
+impl RelayTransport for Peers {
+    fn peers(&self) -> Vec<DnodeId> {
+        self.links.peers()
+    }
+
+    fn is_online(&self, peer: DnodeId) -> bool {
+        self.network.is_reachable(peer)
+    }
+
+    async fn call(&self, to: DnodeId, request: RelayRequest) -> Result<RelayReply> {
+        decode(&Self::call(self, to, Service::Mqtt, encode(&request)?).await?)
+    }
+}
+
+#[async_trait]
+impl PeerHandler for MqttRelay {
+    async fn call(&self, from: DnodeId, body: Bytes) -> Result<Bytes> {
+        encode(&self.handle(from, decode(&body)?))
+    }
+}

@@ -1,0 +1,134 @@
+//! What MQTT clients need to be members of consumer groups: authorization, and progress within WAL records.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::integration::IntegrationId;
+use model::mqtt::Filter;
+use model::{Code, Error, Result, TopicId};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::{Engine, MqttClient, Subscriptions};
+
+/// Beyond this, some progress is forgotten, and its rows are delivered again.
+const PARTITIONS_MAX: usize = 16_384;
+
+/// For some WAL versions, whether each row of the record is acknowledged.
+pub type AcknowledgedRows = BTreeMap<i64, Vec<bool>>;
+
+/// One vgroup of a topic, as one consumer group reads it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GroupPartition {
+    /// The topic.
+    pub topic: TopicId,
+    /// The consumer group.
+    pub group: String,
+    /// The vgroup.
+    pub vgroup: u32,
+}
+
+/// The state that this node's MQTT group members share.
+///
+/// An offset names a whole WAL record, but MQTT acknowledges single rows. The acknowledged rows past the committed
+/// offset are kept here, in memory, so that the next member on this node skips them.
+#[derive(Debug, Default)]
+pub struct MqttGroups {
+    acknowledged: Mutex<BTreeMap<GroupPartition, AcknowledgedRows>>,
+    /// Each member holds a receiver.
+    members: watch::Sender<()>,
+}
+
+impl MqttGroups {
+    /// The acknowledged rows of the records from version `first` up to, but not including, `next`.
+    pub fn acknowledged(&self, partition: &GroupPartition, first: i64, next: i64) -> AcknowledgedRows {
+        let all = self.acknowledged.lock();
+        let records =
+            all.get(partition).into_iter().flat_map(|records| records.range(first..next.max(first)));
+        records.map(|(version, rows)| (*version, rows.clone())).collect()
+    }
+
+    /// Adds acknowledged rows to those that are known.
+    pub fn remember(&self, partition: &GroupPartition, records: AcknowledgedRows) {
+        if records.is_empty() {
+            return;
+        }
+        let mut all = self.acknowledged.lock();
+        if all.len() >= PARTITIONS_MAX && !all.contains_key(partition) {
+            all.pop_first();
+        }
+        let known = all.entry(partition.clone()).or_default();
+        for (version, mut rows) in records {
+            if let Some(earlier) = known.get(&version).filter(|earlier| earlier.len() == rows.len()) {
+                rows.iter_mut().zip(earlier).for_each(|(row, earlier)| *row |= earlier);
+            }
+            known.insert(version, rows);
+        }
+    }
+
+    /// Forgets the records before `offset`.
+    pub fn forget_before(&self, partition: &GroupPartition, offset: i64) {
+        let mut all = self.acknowledged.lock();
+        let Some(records) = all.get_mut(partition) else { return };
+        *records = records.split_off(&offset);
+        if records.is_empty() {
+            all.remove(partition);
+        }
+    }
+
+    /// Counts a member until the result is dropped.
+    pub fn track_member(&self) -> impl Send + use<> {
+        self.members.subscribe()
+    }
+
+    /// Waits until every member has committed and left its group.
+    pub async fn members_left(&self) {
+        self.members.closed().await;
+    }
+}
+
+impl Engine {
+    /// The state that this node's MQTT group members share.
+    pub fn mqtt_groups(&self) -> &MqttGroups {
+        &self.mqtt_groups
+    }
+
+    /// The subscription service through which `client` joins `group`. `filter` is its `$share/GROUP/TOPIC`.
+    ///
+    /// # Errors
+    /// As [`Self::mqtt_may_consume`], or [`Code::ManagedGroup`].
+    pub fn mqtt_subscriptions(
+        self: &Arc<Self>,
+        client: &MqttClient,
+        filter: &Filter,
+        group: &str,
+    ) -> Result<Subscriptions> {
+        self.mqtt_may_consume(client, filter)?;
+        let session = match client {
+            MqttClient::User(session) => session.clone(),
+            // A device has no user, and reads with an executor's session, which could join an integration's group.
+            _ if IntegrationId::of_group(group).is_some() => {
+                return Err(Error::with(Code::ManagedGroup, format_args!("group={group}")));
+            }
+            _ => self.executor_session(),
+        };
+        Ok(self.subscriptions(session, None))
+    }
+
+    /// Checks that `client` may still use the shared subscription `filter`. The subscription service checks a user's
+    /// privilege on the topic.
+    ///
+    /// # Errors
+    /// [`Code::MqttDenied`] for an anonymous client or a device without a grant, or as [`Self::mqtt_check_client`].
+    pub fn mqtt_may_consume(&self, client: &MqttClient, filter: &Filter) -> Result<()> {
+        self.mqtt_check_client(client)?;
+        match client {
+            MqttClient::User(_) => Ok(()),
+            MqttClient::Device(_) => self.mqtt_may_subscribe(client, filter),
+            MqttClient::Anonymous => {
+                Err(Error::with(Code::MqttDenied, "an anonymous client cannot join a consumer group")
+                    .hint("connect as a user with SUBSCRIBE on the topic"))
+            }
+        }
+    }
+}

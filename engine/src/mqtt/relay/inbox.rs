@@ -1,0 +1,46 @@
+//! Hands the batches of other nodes to the MQTT server, without duplicates.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::DnodeId;
+use tokio::time::Instant;
+
+use super::RelayReceiver;
+use super::outbox::Batch;
+
+pub(super) struct Inbox {
+    receiver: Arc<dyn RelayReceiver>,
+    /// Items from before this had no subscribers here. They are neither delivered nor missed.
+    attached: Instant,
+    senders: BTreeMap<DnodeId, Position>,
+}
+
+struct Position {
+    process: u64,
+    /// The sequence number of the next new item.
+    next: u64,
+}
+
+impl Inbox {
+    pub fn new(receiver: Arc<dyn RelayReceiver>, now: Instant) -> Self {
+        Self { receiver, attached: now, senders: BTreeMap::new() }
+    }
+
+    pub fn accept(&mut self, from: DnodeId, batch: Batch, now: Instant) {
+        let known = self.senders.get(&from).filter(|known| known.process == batch.process);
+        let expected = known.map_or(0, |known| known.next);
+        self.senders.insert(from, Position { process: batch.process, next: expected.max(batch.next()) });
+        let uptime = now.duration_since(self.attached);
+        if batch.first > expected && batch.dropped_age.is_some_and(|age| age <= uptime) {
+            tracing::warn!(%from, "MQTT messages of another node were lost, closing the QoS 1 subscribers");
+            self.receiver.gap();
+        }
+        let repeated = usize::try_from(expected.saturating_sub(batch.first)).unwrap_or(usize::MAX);
+        let new = batch.items.into_iter().skip(repeated).filter(|(age, _)| *age <= uptime);
+        let items: Vec<_> = new.map(|(_, item)| item).collect();
+        if !items.is_empty() {
+            self.receiver.receive(items);
+        }
+    }
+}
