@@ -104,7 +104,7 @@ impl State {
         let parts = &self.parts;
         let is_done = |topic: u64| {
             let mut revoked = parts.iter().filter(|(key, part)| key.topic == topic && part.revoked);
-            revoked.all(|(_, part)| !part.in_hands && part.committing.is_none())
+            revoked.all(|(_, part)| !part.in_hands && !part.is_held && part.committing.is_none())
         };
         let mut open = self.exceptions.hand_overs.iter_mut().filter(|(_, hand_over)| !hand_over.released);
         let (&topic, hand_over) = open.find(|(topic, _)| is_done(**topic))?;

@@ -11,6 +11,7 @@ mod membership;
 mod message;
 mod mirror;
 mod offsets;
+mod pipelining;
 mod relay;
 #[doc(hidden)]
 pub mod sim;

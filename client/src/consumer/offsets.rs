@@ -158,7 +158,7 @@ impl State {
         !self.settings.replay
     }
 
-    fn commit(&mut self, key: Key, epoch: u64, offset: i64, wire_offset: u64) -> Commit {
+    pub(super) fn commit(&mut self, key: Key, epoch: u64, offset: i64, wire_offset: u64) -> Commit {
         self.sequence += 1;
         if let Some(part) = self.parts.get_mut(&key) {
             part.committing = Some(offset);

@@ -186,6 +186,8 @@ pub(super) struct Part {
     pub(super) rows: u64,
     /// The application was handed something of it and has not polled since.
     pub(super) in_hands: bool,
+    /// Messages from earlier polls are still being processed, so a hand-over must wait.
+    pub(super) is_held: bool,
     /// While a message is being relayed, the position is committed only up to here.
     pub(super) commit_limit: Option<i64>,
     /// About to be another member's: nothing more is delivered.
@@ -213,6 +215,7 @@ impl Part {
             log: None,
             rows: 0,
             in_hands: false,
+            is_held: false,
             commit_limit: None,
             revoked: false,
             broken: None,

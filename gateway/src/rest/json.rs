@@ -52,7 +52,7 @@ impl Encoder {
     /// Appends rows whose arrays have the plain Arrow types of the columns.
     pub fn append(&mut self, arrays: &[ArrayRef]) -> Result<()> {
         let writers = arrays.iter().zip(&self.columns).map(|(array, column)| {
-            value_writer(array, column, self.format.zone)
+            value_writer(array, column.data_type, column.precision, self.format.zone)
                 .ok_or_else(|| Error::internal(format!("no JSON form for type={}", column.data_type)))
         });
         let writers = writers.collect::<Result<Vec<_>>>()?;
@@ -92,10 +92,15 @@ fn column_meta(column: &OutputColumn) -> Value {
 }
 
 /// Writes the value of one row, which is not NULL.
-type ValueWriter<'a> = Box<dyn Fn(usize, &mut Vec<u8>) -> io::Result<()> + 'a>;
+pub(crate) type ValueWriter<'a> = Box<dyn Fn(usize, &mut Vec<u8>) -> io::Result<()> + 'a>;
 
-fn value_writer<'a>(array: &'a ArrayRef, column: &OutputColumn, zone: Zone) -> Option<ValueWriter<'a>> {
-    Some(match column.data_type {
+pub(crate) fn value_writer<'a>(
+    array: &'a ArrayRef,
+    data_type: DataType,
+    precision: Precision,
+    zone: Zone,
+) -> Option<ValueWriter<'a>> {
+    Some(match data_type {
         DataType::Bool => {
             let array = array.as_boolean_opt()?;
             Box::new(|row, out| write!(out, "{}", array.value(row)))
@@ -111,7 +116,6 @@ fn value_writer<'a>(array: &'a ArrayRef, column: &OutputColumn, zone: Zone) -> O
         DataType::Float => primitive::<Float32Type>(array, |value, out| float(value, 1e-6, out))?,
         DataType::Double => primitive::<Float64Type>(array, |value, out| float(value, 1e-6, out))?,
         DataType::Timestamp => {
-            let precision = column.precision;
             let write = move |ticks, out: &mut Vec<u8>| {
                 write!(out, "\"{}\"", format_timestamp(ticks, precision, zone))
             };

@@ -1,7 +1,7 @@
 //! TDengine's REST API: one SQL statement for each request, with a JSON result.
 
 mod failure;
-mod json;
+pub(crate) mod json;
 mod result;
 
 use axum::extract::{Path, Request, State};
