@@ -28,6 +28,12 @@ pub struct ServeArgs {
     /// HTTP and WebSocket listen address, or `off` [default: 127.0.0.1:6041]
     #[arg(long, value_name = "ADDR")]
     pub http: Option<String>,
+    /// MQTT listen address, or `off`; the ready line gains mqtt=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub mqtt: Option<String>,
+    /// Listen address for MQTT over TLS, or `off`; needs --tls-cert; the ready line gains mqtts=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub mqtt_tls: Option<String>,
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -64,7 +70,7 @@ pub struct ServeArgs {
     /// Serve /metrics without credentials on a non-loopback address
     #[arg(long)]
     pub public_metrics: bool,
-    /// Certificate chain (PEM); with --tls-key, every port requires TLS
+    /// Certificate chain (PEM); with --tls-key, every port except --mqtt requires TLS
     #[arg(long, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
     /// Private key of the certificate (PEM)

@@ -6,21 +6,23 @@ use std::time::Duration;
 
 use engine::Engine;
 use engine::cluster::{ClusterSecret, Discovery, PeerGuard, PeerService};
+use futures::FutureExt as _;
 use model::{Code, Error, Result};
 use tokio::net::TcpListener;
 
 use super::config::Config;
+use super::mqtt::MqttListeners;
 use super::tls::Tls;
 use super::{accept, descriptors, rpc};
 
 /// A bound port.
 pub(super) struct Listener {
     pub address: SocketAddr,
-    socket: TcpListener,
+    pub socket: TcpListener,
 }
 
 impl Listener {
-    async fn bind(setting: &str, address: SocketAddr) -> Result<Self> {
+    pub async fn bind(setting: &str, address: SocketAddr) -> Result<Self> {
         let socket = TcpListener::bind(address).await.map_err(|e| {
             Error::text(Code::Io, format!("cannot listen: {setting}={address} cause={e}"))
                 .hint(format!("stop the process that uses this address, or choose another with --{setting}"))
@@ -34,6 +36,7 @@ impl Listener {
 pub(super) struct Listeners {
     pub grpc: Listener,
     pub http: Option<Listener>,
+    pub mqtt: MqttListeners,
     tls: Option<Tls>,
     settings: gateway::Settings,
 }
@@ -53,11 +56,12 @@ impl Listeners {
                 Err(error) => return Err(error),
             }
         }
+        let mqtt = MqttListeners::bind(&config.executor.mqtt, tls.as_ref()).await?;
         if http.is_some() {
             // Before the data directory opens, because its components look up their gauges once.
             gateway::install_metrics()?;
         }
-        Ok(Self { grpc, http, tls, settings: http_settings(config) })
+        Ok(Self { grpc, http, mqtt, tls, settings: http_settings(config) })
     }
 
     /// Listens briefly for a cluster that expects one of its nodes here, and returns the address of the peer that called.
@@ -66,17 +70,22 @@ impl Listeners {
         rpc::discover(Discovery::new(secret), tls, accept::incoming(&self.grpc.socket)).await
     }
 
-    /// Serves until the engine has shut down or a listener fails.
-    pub async fn serve(self, engine: Arc<Engine>, peers: Option<(PeerService, PeerGuard)>) -> Result<()> {
+    /// The future serves until the engine has shut down or a listener fails.
+    pub fn serve(
+        self,
+        engine: Arc<Engine>,
+        peers: Option<(PeerService, PeerGuard)>,
+    ) -> impl Future<Output = Result<()>> {
+        let mqtt = self.mqtt.start(&engine).map(Ok);
         let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
         let grpc = rpc::serve(Arc::clone(&engine), peers, grpc_tls, accept::incoming(self.grpc.socket));
-        let http = async {
+        let http = async move {
             if let Some(listener) = self.http {
                 gateway::serve(engine, self.settings, http_tls, accept::incoming(listener.socket)).await;
             }
             Ok(())
         };
-        tokio::try_join!(grpc, http).map(drop)
+        async { tokio::try_join!(grpc, http, mqtt).map(drop) }
     }
 }
 

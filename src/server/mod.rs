@@ -8,6 +8,7 @@ mod executor;
 pub mod held_clock;
 mod listeners;
 mod machine;
+mod mqtt;
 mod node;
 pub mod rpc;
 pub mod serve;
@@ -43,6 +44,8 @@ pub struct Server {
     engine: Arc<Engine>,
     grpc: SocketAddr,
     http: Option<SocketAddr>,
+    mqtt: Option<SocketAddr>,
+    mqtt_tls: Option<SocketAddr>,
     serving: JoinHandle<Result<()>>,
     cleanup: JoinHandle<()>,
     executor: Option<Executor>,
@@ -63,6 +66,7 @@ impl Server {
         // Bound first, so that a busy port leaves no data directory behind.
         let listeners = Listeners::bind(config).await?;
         let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
+        let [mqtt, mqtt_tls] = listeners.mqtt.addresses();
         let executor_password = secret.as_ref().map(ClusterSecret::executor_password);
         let mut cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
         if let Some(options) = &mut cluster
@@ -76,7 +80,8 @@ impl Server {
             );
             options.join.push(peer);
         }
-        let mut addresses = [Some(config.grpc.value), config.http.value].into_iter().flatten();
+        let addresses = [Some(config.grpc.value), config.http.value].into_iter().flatten();
+        let mut addresses = addresses.chain(config.executor.mqtt.addresses());
         let exposed = addresses.find(|address| !config.insecure.value && !is_loopback(*address));
         if let Some(address) = exposed
             && cluster.as_ref().is_none_or(|options| options.join.is_empty())
@@ -111,7 +116,7 @@ impl Server {
         }
         let cleaner = Arc::clone(&engine);
         let cleanup = tokio::spawn(async move { cleaner.clean_up_integrations().await });
-        let mut server = Self { node, engine, grpc, http, serving, cleanup, executor: None };
+        let mut server = Self { node, engine, grpc, http, mqtt, mqtt_tls, serving, cleanup, executor: None };
         if config.roles.value == Roles::All {
             match executor::start(&server.engine, &config.executor.settings) {
                 Ok(executor) => server.executor = Some(executor),
@@ -145,6 +150,18 @@ impl Server {
     #[must_use]
     pub fn http(&self) -> Option<SocketAddr> {
         self.http
+    }
+
+    /// The address of the plain MQTT listener, unless it is off.
+    #[must_use]
+    pub fn mqtt(&self) -> Option<SocketAddr> {
+        self.mqtt
+    }
+
+    /// The address of the MQTT listener with TLS, unless it is off.
+    #[must_use]
+    pub fn mqtt_tls(&self) -> Option<SocketAddr> {
+        self.mqtt_tls
     }
 
     /// Stops the executor, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then

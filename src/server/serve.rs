@@ -59,8 +59,11 @@ pub async fn run(args: ServeArgs) -> Result<()> {
         _ = interrupt.recv(), if secret.is_some() => return Ok(()),
     };
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
+    let optional = [("mqtt", server.mqtt()), ("mqtts", server.mqtt_tls())];
+    let mqtt = optional.map(|(name, address)| address.map(|at| format!(" {name}={at}")).unwrap_or_default());
     // Scripts wait for this line: from here on statements are answered.
-    let ready = writeln!(stdout, "ready grpc={} http={http}", server.grpc()).and_then(|()| stdout.flush());
+    let ready = writeln!(stdout, "ready grpc={} http={http}{}", server.grpc(), mqtt.concat())
+        .and_then(|()| stdout.flush());
     if let Err(error) = ready {
         tracing::warn!(%error, "cannot print the ready line");
     }
@@ -119,7 +122,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         advertise: args.advertise.clone(),
         cluster_secret_file: args.cluster_secret_file.clone(),
         roles: args.roles.clone(),
-        executor: toml::Table::new(),
+        executor: Layer::mqtt_addresses(args.mqtt.clone(), args.mqtt_tls.clone()),
     };
     layers.push((Origin::Flag, flags));
     Config::merge(layers)

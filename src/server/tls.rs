@@ -1,4 +1,4 @@
-//! The server's certificate, which both ports present.
+//! The server's certificate, which all ports present.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -8,7 +8,8 @@ use std::time::Duration;
 use client::pem;
 use model::{Code, Error, Result};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 use tonic::transport::{Identity, ServerTlsConfig};
 
 const GRPC_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -54,6 +55,34 @@ impl Tls {
             .identity(Identity::from_pem(cert_pem, key_pem))
             .timeout(GRPC_HANDSHAKE_TIMEOUT);
         Ok(Self { grpc, http: Arc::new(http).into() })
+    }
+
+    /// The acceptor of the MQTT port. With `client_ca`, a client may present a certificate that this file has issued.
+    pub fn mqtt(&self, client_ca: Option<&Path>) -> Result<TlsAcceptor> {
+        let http = self.http.config();
+        let provider = http.crypto_provider();
+        let verifier = match client_ca {
+            None => WebPkiClientVerifier::no_client_auth(),
+            Some(path) => {
+                let bad_ca = |cause: &dyn Display| {
+                    invalid("executor.mqtt.tls_client_ca", path, cause)
+                        .hint("name a PEM file with the issuers of the devices' certificates")
+                };
+                let mut roots = RootCertStore::empty();
+                let issuers = pem::read(path).and_then(|text| pem::certificates(&text));
+                for issuer in issuers.map_err(|e| bad_ca(&e))? {
+                    roots.add(issuer).map_err(|e| bad_ca(&e))?;
+                }
+                let builder = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(provider));
+                builder.allow_unauthenticated().build().map_err(|e| bad_ca(&e))?
+            }
+        };
+        let config = ServerConfig::builder_with_provider(Arc::clone(provider))
+            .with_safe_default_protocol_versions()
+            .map_err(Error::internal)?
+            .with_client_cert_verifier(verifier)
+            .with_cert_resolver(Arc::clone(&http.cert_resolver));
+        Ok(Arc::new(config).into())
     }
 }
 

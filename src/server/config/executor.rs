@@ -1,19 +1,26 @@
-//! The `[executor]` table. Its keys, types and defaults come from [`executor::Settings`].
+//! The `[executor]` table. Its keys, types and defaults come from [`executor::Settings`] and, for
+//! `[executor.mqtt]`, from [`ListenerKeys`] and [`MqttSettings`].
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use executor::Settings;
+use gateway::MqttSettings;
 use model::{Code, Error, Result};
+use serde::Deserialize as _;
+use toml::de::{DeTable, DeValue, ValueDeserializer};
 use toml::{Table, Value};
 
-use super::{Origin, Setting, print, quoted};
+use super::mqtt::{ListenerKeys, MqttConfig};
+use super::{Layer, Origin, Setting, print, quoted};
 
 /// The executor's settings, and the source of each.
 #[derive(Clone, Debug)]
 pub struct ExecutorConfig {
     /// In force.
     pub settings: Settings,
+    /// `[executor.mqtt]`.
+    pub mqtt: MqttConfig,
     /// By dotted key, such as `integrations.limit`.
     values: BTreeMap<String, Setting<Value>>,
 }
@@ -21,7 +28,7 @@ pub struct ExecutorConfig {
 impl ExecutorConfig {
     pub(super) fn defaults() -> Result<Self> {
         let values = default_values()?.into_iter().map(|(key, value)| (key, Setting::by_default(value)));
-        Ok(Self { settings: Settings::default(), values: values.collect() })
+        Ok(Self { settings: Settings::default(), mqtt: MqttConfig::default(), values: values.collect() })
     }
 
     /// Overrides the keys that `table` has.
@@ -29,7 +36,9 @@ impl ExecutorConfig {
         self.values.extend(flatten(table).into_iter().map(|(key, value)| (key, Setting { value, origin })));
         let mut merged = Table::new();
         self.values.iter().for_each(|(key, setting)| insert(&mut merged, key, setting.value.clone()));
-        self.settings = settings(merged).map_err(|cause| Error::with(Code::InvalidConfig, cause))?;
+        let (settings, listeners, mqtt) =
+            settings(merged).map_err(|cause| Error::with(Code::InvalidConfig, cause))?;
+        (self.settings, self.mqtt) = (settings, MqttConfig::new(listeners, mqtt)?);
         Ok(())
     }
 }
@@ -44,9 +53,10 @@ impl fmt::Display for ExecutorConfig {
     }
 }
 
-/// The keys that variables such as `TIDEMARK_EXECUTOR_INTEGRATIONS_LIMIT` set.
+/// The keys that variables such as `TIDEMARK_EXECUTOR_INTEGRATIONS_LIMIT` set. `TIDEMARK_MQTT` and
+/// `TIDEMARK_MQTT_TLS` stand for the flags.
 pub(super) fn from_environment(lookup: &impl Fn(&str) -> Option<String>) -> Result<Table> {
-    let mut table = Table::new();
+    let mut table = Layer::mqtt_addresses(lookup("TIDEMARK_MQTT"), lookup("TIDEMARK_MQTT_TLS"));
     for (key, default) in default_values()? {
         let name = format!("TIDEMARK_EXECUTOR_{}", key.replace('.', "_").to_ascii_uppercase());
         let value = match default {
@@ -66,12 +76,38 @@ pub(super) fn from_environment(lookup: &impl Fn(&str) -> Option<String>) -> Resu
     Ok(table)
 }
 
-fn settings(table: Table) -> Result<Settings, String> {
-    table.try_into().map_err(|error: toml::de::Error| error.message().to_owned())
+/// Checks the `[executor]` table of a file. Unlike those of [`settings`], its errors have a position in `text`.
+pub(super) fn check_file(text: &str) -> Result<(), toml::de::Error> {
+    let Some(mut executor) = DeTable::parse(text)?.into_inner().remove("executor") else { return Ok(()) };
+    if let DeValue::Table(table) = executor.get_mut()
+        && let Some(mut mqtt) = table.remove("mqtt")
+    {
+        ListenerKeys::deserialize(ValueDeserializer::from(mqtt.clone()))?;
+        if let DeValue::Table(table) = mqtt.get_mut() {
+            ListenerKeys::NAMES.into_iter().for_each(|key| drop(table.remove(key)));
+        }
+        MqttSettings::deserialize(ValueDeserializer::from(mqtt))?;
+    }
+    Settings::deserialize(ValueDeserializer::from(executor)).map(drop)
+}
+
+fn settings(mut table: Table) -> Result<(Settings, ListenerKeys, MqttSettings), String> {
+    let mqtt = table.remove("mqtt").unwrap_or_else(|| Table::new().into());
+    let typed = || {
+        let mut mqtt: Table = mqtt.try_into()?;
+        let listeners = mqtt.clone().try_into()?;
+        mqtt.retain(|key, _| !ListenerKeys::NAMES.contains(&key));
+        Ok((table.try_into()?, listeners, mqtt.try_into()?))
+    };
+    typed().map_err(|error: toml::de::Error| error.message().to_owned())
 }
 
 fn default_values() -> Result<Vec<(String, Value)>> {
-    Table::try_from(Settings::default()).map(flatten).map_err(Error::internal)
+    let mut mqtt = Table::try_from(ListenerKeys::default()).map_err(Error::internal)?;
+    mqtt.extend(Table::try_from(MqttSettings::default()).map_err(Error::internal)?);
+    let mut table = Table::try_from(Settings::default()).map_err(Error::internal)?;
+    table.insert("mqtt".to_owned(), mqtt.into());
+    Ok(flatten(table))
 }
 
 fn flatten(table: Table) -> Vec<(String, Value)> {
@@ -96,7 +132,7 @@ fn insert(table: &mut Table, key: &str, value: Value) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Config, Layer};
+    use super::super::Config;
     use super::*;
 
     fn load(file: &str, variables: &[(&str, &str)]) -> Result<Config> {
@@ -128,10 +164,41 @@ mod tests {
     }
 
     #[test]
+    fn mqtt_is_off_unless_an_address_is_given() {
+        assert_eq!(load("", &[]).unwrap().executor.mqtt, MqttConfig::default());
+        let file = "[executor.mqtt]\nbind = 'localhost:1'\nmax_levels = 9\n";
+        let config = load(file, &[("TIDEMARK_EXECUTOR_MQTT_MAX_CONNECTIONS", "7")]).unwrap();
+        let mqtt = &config.executor.mqtt;
+        assert_eq!(Vec::from_iter(mqtt.addresses()), ["127.0.0.1:1".parse().unwrap()]);
+        assert_eq!((mqtt.settings.max_levels, mqtt.settings.max_connections), (9, 7));
+        assert_eq!(&load(&config.to_string(), &[]).unwrap().executor.mqtt, mqtt);
+        for variable in ["TIDEMARK_MQTT", "TIDEMARK_EXECUTOR_MQTT_BIND"] {
+            let text = load(file, &[(variable, "off")]).unwrap().to_string();
+            assert!(text.contains("executor.mqtt.bind = \"off\"  # environment"), "{text}");
+        }
+    }
+
+    #[test]
+    fn anonymous_mqtt_beyond_loopback_needs_insecure() {
+        let file = "executor.mqtt = { bind = '0.0.0.0:1', anonymous = true }";
+        assert!(load(file, &[]).unwrap_err().help().contains("--insecure"));
+        load(file, &[("TIDEMARK_INSECURE", "1")]).unwrap();
+        load(file, &[("TIDEMARK_MQTT", "127.0.0.1:1")]).unwrap();
+    }
+
+    #[test]
     fn a_bad_value_is_named_with_its_place() {
         for (file, variable, expected) in [
             ("[executor.integrations]\nlimt = 3", None, "line=2"),
             ("\n\nexecutor.integrations.limit = 'many'", None, "line=3"),
+            ("[executor.mqtt]\nbind = 'off'\nmax_level = 3", None, "line=3"),
+            ("[executor.mqtt]\nbind = 1883", None, "line=2"),
+            ("executor.mqtt = 1", None, "line=1"),
+            ("executor.mqtt.bind = '1883'", None, "executor.mqtt.bind=1883"),
+            ("executor.mqtt.max_connections = 0", None, "max_connections"),
+            ("executor.mqtt.tls_bind = '127.0.0.1:1'", None, "needs a certificate"),
+            ("executor.mqtt.tls_client_ca = 'ca.pem'", None, "needs the TLS listener"),
+            ("roles = ['executor']", Some(("TIDEMARK_MQTT", "127.0.0.1:1")), "no MQTT listener"),
             ("executor.integrations.supported = 'FTP'", None, "supported"),
             (
                 "",

@@ -43,13 +43,6 @@ pub struct Layer {
     pub executor: toml::Table,
 }
 
-/// Parsed only for its errors, which name the line of a bad key in the `[executor]` table.
-#[derive(Deserialize)]
-struct TypedExecutor {
-    #[serde(rename = "executor")]
-    _settings: Option<executor::Settings>,
-}
-
 impl Layer {
     /// The layer of a TOML file.
     ///
@@ -57,7 +50,7 @@ impl Layer {
     /// [`Code::InvalidConfig`] naming file, line and cause; [`Code::Io`].
     pub fn from_file(path: &Path) -> Result<Self> {
         let text = read_file(path)?;
-        toml::from_str::<TypedExecutor>(&text).and_then(|_| toml::from_str(&text)).map_err(|e| {
+        super::executor::check_file(&text).and_then(|_| toml::from_str(&text)).map_err(|e| {
             let Place { line, column } = Place::of(&text, e.span().map_or(0, |span| span.start));
             let detail = format!("path={} line={line} column={column} cause={}", path.display(), e.message());
             let written = text.lines().nth((line as usize).saturating_sub(1)).unwrap_or_default();
@@ -114,6 +107,14 @@ impl Layer {
                 .transpose()?,
             executor: super::executor::from_environment(&lookup)?,
         })
+    }
+
+    /// The `[executor]` table that `--mqtt` and `--mqtt-tls` stand for.
+    pub(in crate::server) fn mqtt_addresses(bind: Option<String>, tls_bind: Option<String>) -> toml::Table {
+        let key = |(key, address): (&str, Option<String>)| Some((key.to_owned(), address?.into()));
+        let mqtt: toml::Table =
+            [("bind", bind), ("tls_bind", tls_bind)].into_iter().filter_map(key).collect();
+        toml::Table::from_iter([("mqtt".to_owned(), mqtt.into())])
     }
 }
 

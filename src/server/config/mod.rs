@@ -2,6 +2,7 @@
 
 mod executor;
 mod layer;
+mod mqtt;
 mod roles;
 
 use std::fmt;
@@ -17,6 +18,7 @@ use wal::ReadMode;
 pub use self::executor::ExecutorConfig;
 pub use self::layer::Layer;
 pub(super) use self::layer::read_file;
+pub use self::mqtt::MqttConfig;
 pub use self::roles::{Role, Roles};
 use super::machine;
 
@@ -195,6 +197,7 @@ impl Config {
         config.executor.settings.check()?;
         config.share_memory()?;
         config.check_listeners()?;
+        config.executor.mqtt.check(&config)?;
         Ok(config)
     }
 
