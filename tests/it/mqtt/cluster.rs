@@ -1,0 +1,104 @@
+//! MQTT clients on different nodes of a cluster.
+
+use super::Version::V5;
+use super::{Client, LISTEN, Login, Publish, Reply};
+use crate::support::{Cluster, ClusterOptions, query, wait_for};
+
+const SESSION_TAKEN_OVER: u8 = 0x8E;
+
+async fn start() -> Cluster {
+    Cluster::start_with(ClusterOptions {
+        args: LISTEN.map(str::to_owned).into(),
+        ..ClusterOptions::default()
+    })
+    .await
+}
+
+fn connect(cluster: &Cluster, node: u32) -> Client {
+    Client::connect(cluster.node(node), V5, &Login::root())
+}
+
+fn subscriber(cluster: &Cluster, node: u32, filter: &str, qos: u8) -> Client {
+    let mut client = connect(cluster, node);
+    assert_eq!(client.subscribe(filter, qos), qos);
+    client
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn publishes_takeovers_and_groups_span_the_nodes() {
+    let mut cluster = start().await;
+
+    // Every node gets each message once and in order.
+    let mut subscribers = [1, 2, 3].map(|node| subscriber(&cluster, node, "site/+", 1));
+    let mut publisher = connect(&cluster, 1);
+    let ids =
+        Vec::from_iter((0..300).map(|n| publisher.send_publish(&Publish::new("site/a", n.to_string()))));
+    ids.into_iter().for_each(|id| assert_eq!(publisher.next(), Reply::Puback { id, code: 0 }));
+    for subscriber in &mut subscribers {
+        (0..300).for_each(|n| assert_eq!(subscriber.receive().text(), n.to_string()));
+    }
+    let retained = Publish { retain: true, ..Publish::new("site/b", "kept") };
+    assert_eq!(connect(&cluster, 2).publish_with(&retained), Some(0));
+    subscribers.iter_mut().for_each(|subscriber| assert_eq!(subscriber.receive().text(), "kept"));
+    assert!(subscriber(&cluster, 3, "site/b", 1).receive().retain);
+
+    // A client id is taken over from another node.
+    let login = Login::root().with_id("roaming");
+    let mut older = Client::connect(cluster.node(2), V5, &login);
+    let mut newer = Client::connect(cluster.node(3), V5, &login);
+    assert_eq!(older.next(), Reply::Disconnect(SESSION_TAKEN_OVER));
+    newer.ping();
+
+    // A member on another node continues behind the acknowledged rows of a killed one.
+    cluster.node(1).sql(
+        "CREATE DATABASE db VGROUPS 1 REPLICA 3; CREATE TABLE db.t (ts TIMESTAMP, v INT); \
+         CREATE TOPIC t AS SELECT v FROM db.t; INSERT INTO db.t VALUES (NOW, 1)",
+    );
+    let connection = cluster.connect_to(1).await;
+    let mut member = subscriber(&cluster, 3, "$share/g/t", 1);
+    assert_eq!(member.receive().text(), r#"{"v":1}"#);
+    member.unsubscribe("$share/g/t");
+    wait_for("it has committed and left", || async { query(&connection, "SHOW CONSUMERS").await.is_empty() })
+        .await;
+    assert_eq!(member.subscribe("$share/g/t", 1), 1);
+    query(&connection, "INSERT INTO db.t VALUES (NOW + 1s, 2)").await;
+    assert_eq!(member.receive_unacknowledged().text(), r#"{"v":2}"#);
+    cluster.kill(3);
+    assert_eq!(subscriber(&cluster, 2, "$share/g/t", 1).receive().text(), r#"{"v":2}"#);
+
+    // A restarted node gets what is published from then on, and nothing older.
+    assert_eq!(publisher.publish("site/a", "while down"), Some(0));
+    cluster.restart(3);
+    let mut returned = subscriber(&cluster, 3, "site/a", 1);
+    assert_eq!(publisher.publish("site/a", "after"), Some(0));
+    assert_eq!(returned.receive().text(), "after");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn subscribers_get_the_messages_of_a_short_partition_and_are_closed_after_a_loss() {
+    let mut cluster = start().await;
+    let mut publisher = connect(&cluster, 1);
+    assert_eq!(publisher.publish("first", "creates the database"), Some(0));
+    let mut behind = subscriber(&cluster, 3, "news", 1);
+    let mut lossy = subscriber(&cluster, 3, "last", 0);
+    cluster.cut(1, 3);
+    publisher.send_publish(&Publish { qos: 0, ..Publish::new("news", "delayed") });
+    publisher.ping();
+    cluster.heal();
+    assert_eq!(behind.receive().text(), "delayed");
+
+    // More than the relay's queue holds, while only the other nodes can store it.
+    cluster.pause(3);
+    let bulk = Publish::new("bulk", [0; 60_000]);
+    let dropped = || super::metric(cluster.node(1), "mqtt_relay_dropped_total");
+    let mut sent = 0;
+    while sent < 100 || dropped() == 0.0 {
+        (0..50).for_each(|_| drop(publisher.send_publish(&bulk)));
+        (0..50).for_each(|_| assert!(matches!(publisher.next(), Reply::Puback { .. })));
+        sent += 50;
+    }
+    cluster.resume(3);
+    assert!(matches!(behind.next(), Reply::Disconnect(_)));
+    assert_eq!(publisher.publish("last", "goes on"), Some(0));
+    assert_eq!(lossy.receive().text(), "goes on");
+}
