@@ -229,7 +229,7 @@ async fn a_message_that_the_broker_refuses_fails_alone() {
     fixture.await_event("v4", "ERROR", "error", "the connection ended each time").await;
     for name in ["v4", "v5"] {
         fixture.await_count(name, "lag_versions", 0).await;
-        assert_eq!(logged_values(&broker, name), [3]);
+        assert_eq!(logged_values(&broker, name), [3], "{name}: {}", broker.log());
     }
 }
 

@@ -119,8 +119,14 @@ async fn serve(stream: TcpStream, tls: TlsAcceptor) -> io::Result<()> {
             (17, _) => b"\0\0\0\0\0\x01\0\x05PLAIN".to_vec(),
             (36, _) if request.ends_with(b"\0ann\0hunter2") => vec![0, 0, 255, 255, 0, 0, 0, 0],
             (36, _) => b"\0\x3a\0\x0dwrong hunter3\0\0\0\0".to_vec(),
-            _ => [&b"\0\0\0\x01\0\0\0\x01\0\x09127.0.0.1\0\0"[..], &port, b"\0\0\0\x01\0\0\0\x01t\0\0\0\0"]
-                .concat(),
+            // It is padded, because librdkafka sizes its parse buffer by the reply.
+            _ => [
+                &b"\0\0\0\x01\0\0\0\x01\0\x09127.0.0.1\0\0"[..],
+                &port,
+                b"\0\0\0\x01\0\0\0\x01t\0\0\0\0",
+                &[0; 200],
+            ]
+            .concat(),
         };
         let length = u32::try_from(body.len() + 4).unwrap().to_be_bytes();
         stream.write_all(&[&length, &request[4..8], &body].concat()).await?;

@@ -155,7 +155,7 @@ impl Session {
         self.in_flight.retain(|sent| {
             if sent.awaited.is_none() {
                 sent.queued.report(Ok(()));
-                self.suspects.acknowledged(sent.queued.request.key);
+                self.suspects.delivered(sent.queued.request.key);
                 self.link.progress_at = now;
             }
             sent.awaited.is_some()
@@ -231,13 +231,11 @@ impl Session {
     fn encode(&mut self, queued: &Queued, output: &mut Vec<u8>) -> Result<Option<(PacketType, u16)>, String> {
         let (link, message) = (&mut self.link, &queued.request.message);
         let key = queued.request.key;
-        if self.suspects.must_fail(key) {
+        if let Some(cause) = self.suspects.failure(key) {
             if !queued.has_seen_outage {
-                self.suspects.failed(key);
+                self.suspects.counted(key);
             }
-            return Err(
-                "the connection ended each time this message was sent; see the broker's log".to_owned()
-            );
+            return Err(cause);
         }
         if message.qos as u8 > link.limits.qos {
             return Err(format!(
@@ -268,7 +266,7 @@ impl Session {
     }
 
     fn acknowledge(&mut self, kind: PacketType, id: u16, refusal: Option<String>) -> Result<(), String> {
-        let name = || format!("{kind:?}").to_uppercase();
+        let name = || kind.as_str().to_uppercase();
         let awaiting =
             self.in_flight.iter_mut().enumerate().find(|(_, sent)| sent.awaited == Some((kind, id)));
         let Some((position, sent)) = awaiting else {
@@ -279,8 +277,17 @@ impl Session {
             self.link.control.extend(packet::pubrel(id));
             return Ok(());
         }
-        sent.queued.report(refusal.map_or(Ok(()), |reason| Err(format!("{} {reason}", name()))));
-        self.suspects.acknowledged(sent.queued.request.key);
+        let (key, cause) = (sent.queued.request.key, refusal.map(|reason| format!("{} {reason}", name())));
+        match &cause {
+            None => self.suspects.delivered(key),
+            Some(cause) => {
+                self.suspects.refused(key, cause.clone());
+                if !sent.queued.has_seen_outage {
+                    self.suspects.counted(key);
+                }
+            }
+        }
+        sent.queued.report(cause.map_or(Ok(()), Err));
         self.in_flight.remove(position);
         self.link.free_ids.push_back(id);
         self.link.qos_2_in_flight -= u16::from(kind != PacketType::Puback);

@@ -1,4 +1,7 @@
-//! Finds the messages that a broker refuses by closing the connection, as MQTT 3.1.1 requires of it.
+//! Remembers the messages at which a broker closes the connection, with or without first sending a reason code.
+//!
+//! The executor ignores the failures of an attempt with a disconnect. So such a message must fail in a later attempt
+//! without being sent, or it would be repeated for ever.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,39 +10,49 @@ const DISCONNECTS_MAX: u8 = 2;
 /// The most messages that are remembered. Those that were given up are never removed otherwise.
 const MESSAGES_MAX: usize = 1 << 16;
 
-/// Counts the disconnects of each unacknowledged message, across attempts.
 #[derive(Default)]
 pub(super) struct Suspects {
+    /// For each unacknowledged message, the disconnects that it may have caused.
     disconnects: BTreeMap<u64, u8>,
-    /// The messages whose failure the executor has counted. It ignores those of an attempt with a disconnect.
+    refusals: BTreeMap<u64, String>,
+    /// The messages whose failure the executor has counted.
     counted: BTreeSet<u64>,
+    /// A disconnect now is due to the refused message, and not to those in flight.
+    was_last_refused: bool,
 }
 
 impl Suspects {
     pub(super) fn disconnected(&mut self, in_flight: impl Iterator<Item = u64>) {
+        let blame = u8::from(!std::mem::take(&mut self.was_last_refused));
+        self.make_room();
         self.counted.clear();
-        if self.disconnects.len() >= MESSAGES_MAX {
-            self.disconnects.clear();
-        }
         for key in in_flight {
             let count = self.disconnects.entry(key).or_default();
-            *count = count.saturating_add(1);
+            *count = count.saturating_add(blame);
         }
     }
 
-    /// A retry after a counted failure is really sent, because the network may have been the cause.
+    /// A retry after a counted failure is really sent, because the cause may have passed.
     pub(super) fn enqueued(&mut self, key: u64) {
         if self.counted.remove(&key) {
             self.disconnects.remove(&key);
+            self.refusals.remove(&key);
         }
     }
 
-    pub(super) fn acknowledged(&mut self, key: u64) {
+    pub(super) fn delivered(&mut self, key: u64) {
         self.disconnects.remove(&key);
+        self.was_last_refused = false;
+    }
+
+    pub(super) fn refused(&mut self, key: u64, cause: String) {
+        self.make_room();
+        self.refusals.insert(key, cause);
+        self.was_last_refused = true;
     }
 
     /// It has failed in an attempt that has had no disconnect so far.
-    pub(super) fn failed(&mut self, key: u64) {
+    pub(super) fn counted(&mut self, key: u64) {
         self.counted.insert(key);
     }
 
@@ -51,7 +64,16 @@ impl Suspects {
         self.disconnects.get(&key) == Some(&DISCONNECTS_MAX)
     }
 
-    pub(super) fn must_fail(&self, key: u64) -> bool {
-        self.disconnects.get(&key) > Some(&DISCONNECTS_MAX)
+    /// Why the message fails without being sent.
+    pub(super) fn failure(&self, key: u64) -> Option<String> {
+        let is_fatal = self.disconnects.get(&key) > Some(&DISCONNECTS_MAX);
+        let fatal = "the connection ended each time this message was sent; see the broker's log";
+        self.refusals.get(&key).cloned().or_else(|| is_fatal.then(|| fatal.to_owned()))
+    }
+
+    fn make_room(&mut self) {
+        if self.disconnects.len() + self.refusals.len() >= MESSAGES_MAX {
+            *self = Self::default();
+        }
     }
 }

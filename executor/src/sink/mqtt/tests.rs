@@ -149,6 +149,23 @@ fn only_the_message_that_ends_connections_fails() {
 }
 
 #[test]
+fn a_disconnect_after_a_refusal_is_not_blamed_on_the_followers() {
+    let mut client = Client::new(Limits::DEFAULT);
+    let _first = client.attempt(&[("a", AtLeastOnce); 5]);
+    for first in 0..4 {
+        assert_eq!(client.published(), Vec::from_iter(first..5));
+        client.receive(&[0x40, 3, 0, 1, 0x87]).unwrap();
+        client.reconnect();
+    }
+    assert_eq!(client.published(), [4]);
+    let mut second = client.attempt(&[("a", AtLeastOnce)]);
+    assert!(client.published().is_empty());
+    assert!(second.try_recv().unwrap().1.unwrap_err().contains("0x87"));
+    let _third = client.attempt(&[("a", AtLeastOnce)]);
+    assert_eq!(client.published(), [0]);
+}
+
+#[test]
 fn a_silent_or_stalled_broker_ends_the_connection() {
     let mut client = Client::new(Limits::DEFAULT);
     let _reports = client.attempt(&[("a", AtLeastOnce)]);
