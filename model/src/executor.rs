@@ -20,6 +20,8 @@ pub struct Report {
     pub service_id: String,
     /// Random for each start of the process.
     pub incarnation: u64,
+    /// Where it runs. The executor leaves it empty, and the server that takes the report fills it in.
+    pub process: Process,
     /// The types that it accepts.
     pub types: Vec<SinkType>,
     /// Its integrations move to others after this long without a report.
@@ -34,6 +36,15 @@ pub struct Report {
     pub checked: Vec<(u64, Result<Vec<String>>)>,
     /// It is shutting down and takes no work. It is forgotten once `running` is empty.
     pub is_leaving: bool,
+}
+
+/// The process of an executor.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Process {
+    /// The endpoint of its dnode, or the IP address of a separate process.
+    pub address: String,
+    /// Its roles, separated by commas.
+    pub roles: String,
 }
 
 /// An integration on one executor.

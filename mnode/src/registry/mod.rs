@@ -10,7 +10,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use model::executor::{Orders, Report, Status};
+use model::executor::{Orders, Process, Report, Status};
 use model::integration::{IntegrationId, SinkType};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,10 @@ pub struct Executors {
 pub struct ExecutorRow {
     /// Its name.
     pub service_id: String,
+    /// Where it runs.
+    pub process: Process,
+    /// Numbers the registrations with this leader. It changes after a restart or a lapsed session.
+    pub epoch: u64,
     /// The types that it accepts.
     pub types: Vec<SinkType>,
     /// The time since its last report.
@@ -53,6 +57,7 @@ pub(crate) struct Registry {
     executors: BTreeMap<String, Executor>,
     checks: BTreeMap<u64, PendingCheck>,
     next_check: u64,
+    last_epoch: u64,
     /// Until then executors only keep what they run.
     settled_ms: u64,
 }
@@ -60,6 +65,8 @@ pub(crate) struct Registry {
 #[derive(Debug)]
 struct Executor {
     incarnation: u64,
+    epoch: u64,
+    process: Process,
     /// Refused while this incarnation lives, so that two processes with one service id do not take turns.
     replaced: VecDeque<u64>,
     types: Vec<SinkType>,
@@ -106,6 +113,7 @@ impl Registry {
             executors: BTreeMap::new(),
             checks: BTreeMap::new(),
             next_check: first_check,
+            last_epoch: 0,
             settled_ms: if is_replicated { SETTLE_MS } else { 0 },
         }
     }
@@ -115,8 +123,14 @@ impl Registry {
         self.expire(now_ms);
         self.admit(&report)?;
         let has_results = self.record_results(report.checked);
+        let before = self.executors.remove(&report.service_id);
+        let same = before.as_ref().filter(|before| before.incarnation == report.incarnation);
+        let epoch = same.map_or(self.last_epoch.saturating_add(1), |before| before.epoch);
+        self.last_epoch = self.last_epoch.max(epoch);
         let mut executor = Executor {
             incarnation: report.incarnation,
+            epoch,
+            process: report.process,
             replaced: VecDeque::new(),
             types: report.types,
             is_leaving: report.is_leaving,
@@ -126,7 +140,6 @@ impl Registry {
             granted: BTreeSet::new(),
             checking: report.checking.into_iter().collect(),
         };
-        let before = self.executors.remove(&report.service_id);
         let has_changed = before.as_ref().is_none_or(|before| executor.differs_from(before));
         if let Some(before) = before {
             executor.replaced = before.replaced;
@@ -173,7 +186,7 @@ impl Registry {
         }
         let mut orders = Orders { checks: self.checks_for(service_id, now_ms), ..Orders::default() };
         for integration in metadata.integrations().filter(|integration| integration.disabled_ms.is_none()) {
-            if self.place(metadata, integration, now_ms) == Ok(service_id) {
+            if self.place(metadata, integration, now_ms).is_ok_and(|owners| owners.contains(&service_id)) {
                 orders.assigned.push(integration.id);
                 if executor.running.get(&integration.id).is_none_or(|s| s.revision != integration.revision) {
                     orders.definitions.push((**integration).clone());
@@ -200,6 +213,8 @@ impl Registry {
         self.expire(now_ms);
         let executors = self.executors.iter().map(|(service_id, executor)| ExecutorRow {
             service_id: service_id.clone(),
+            process: executor.process.clone(),
+            epoch: executor.epoch,
             types: executor.types.clone(),
             heartbeat_age_ms: now_ms.saturating_sub(executor.reported_ms),
             running: executor.running.values().cloned().collect(),

@@ -1,8 +1,9 @@
-//! Chooses the executor of an integration.
+//! Chooses the executors of an integration.
 
 use std::fmt;
 
 use model::integration::{Integration, IntegrationId, SinkType};
+use model::mqtt::Filter;
 
 use super::Registry;
 use crate::state::Metadata;
@@ -12,6 +13,7 @@ use crate::state::Metadata;
 pub(super) enum Unassigned<'a> {
     OwnerDisabled { owner: &'a str },
     NoPrivilege { owner: &'a str, topic: &'a str },
+    NoMqttGrant { owner: &'a str, filter: &'a Filter },
     NoExecutor(SinkType),
     Settling,
     Stopping { service_id: &'a str },
@@ -24,6 +26,9 @@ impl fmt::Display for Unassigned<'_> {
             Self::NoPrivilege { owner, topic } => {
                 write!(f, "its owner {owner} lacks SUBSCRIBE on topic {topic}")
             }
+            Self::NoMqttGrant { owner, filter } => {
+                write!(f, "its owner {owner} lacks MQTT SUBSCRIBE on {filter}")
+            }
             Self::NoExecutor(sink) => write!(f, "no executor for type {sink}"),
             Self::Settling => f.write_str("the new mnode leader is waiting for the executors to report"),
             Self::Stopping { service_id } => write!(f, "waiting for executor {service_id} to stop it"),
@@ -32,25 +37,31 @@ impl fmt::Display for Unassigned<'_> {
 }
 
 impl Registry {
-    /// The service id of the executor that is to run an enabled integration now.
+    /// The service ids of the executors that are to run an enabled integration now. Only a spread one has several.
     pub(super) fn place<'a>(
         &'a self,
         metadata: &Metadata,
         integration: &'a Integration,
         now_ms: u64,
-    ) -> Result<&'a str, Unassigned<'a>> {
+    ) -> Result<Vec<&'a str>, Unassigned<'a>> {
         check_owner(metadata, integration)?;
-        let Integration { id, sink, .. } = *integration;
+        let Integration { id, sink, is_spread, .. } = *integration;
         let mut holders = self.executors.iter().filter(|(_, executor)| executor.holds(id));
-        if now_ms < self.settled_ms {
-            let keeper = holders.find(|(_, executor)| executor.accepts(sink));
-            return keeper.map(|(service_id, _)| service_id.as_str()).ok_or(Unassigned::Settling);
+        let is_settling = now_ms < self.settled_ms;
+        if is_settling || is_spread {
+            // The executors of a spread integration need not wait for each other: its consumer group moves the vgroups.
+            let owners = (self.executors.iter())
+                .filter(|(_, executor)| executor.accepts(sink) && (!is_settling || executor.holds(id)))
+                .map(|(service_id, _)| service_id.as_str());
+            let owners = Vec::from_iter(owners.take(if is_spread { usize::MAX } else { 1 }));
+            let reason = if is_settling { Unassigned::Settling } else { Unassigned::NoExecutor(sink) };
+            return if owners.is_empty() { Err(reason) } else { Ok(owners) };
         }
         let chosen = self.choose(id, sink).ok_or(Unassigned::NoExecutor(sink))?;
         if self.executors.get(chosen).is_some_and(|executor| executor.holds(id)) {
-            return Ok(chosen);
+            return Ok(vec![chosen]);
         }
-        holders.next().map_or(Ok(chosen), |(service_id, _)| Err(Unassigned::Stopping { service_id }))
+        holders.next().map_or(Ok(vec![chosen]), |(service_id, _)| Err(Unassigned::Stopping { service_id }))
     }
 
     /// Picks among the executors that accept `sink`, in the order of their service ids, by the hash of `id`.
@@ -66,6 +77,10 @@ fn check_owner<'a>(metadata: &Metadata, integration: &'a Integration) -> Result<
     let owner = integration.owner.as_str();
     if !metadata.user(owner).is_some_and(|user| user.enable) {
         return Err(Unassigned::OwnerDisabled { owner });
+    }
+    if !integration.filters.is_empty() {
+        let refused = integration.filters.iter().find(|filter| !metadata.may_subscribe_mqtt(owner, filter));
+        return refused.map_or(Ok(()), |filter| Err(Unassigned::NoMqttGrant { owner, filter }));
     }
     let privileges = metadata.privileges(owner);
     let may_read =

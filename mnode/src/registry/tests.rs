@@ -25,6 +25,7 @@ pub(crate) fn report(service_id: &str, running: &[IntegrationId]) -> Report {
     Report {
         service_id: service_id.into(),
         incarnation: 1,
+        process: Process::default(),
         types: vec![SinkType::Http],
         session_timeout_ms: SESSION_MS,
         wait_ms: 1_000,
@@ -36,7 +37,14 @@ pub(crate) fn report(service_id: &str, running: &[IntegrationId]) -> Report {
 }
 
 pub(crate) fn check(timeout_ms: u32) -> Check {
-    Check { sink: SinkType::Http, configuration: SecretJson("{}".into()), connect: false, timeout_ms }
+    Check {
+        sink: SinkType::Http,
+        configuration: SecretJson("{}".into()),
+        connect: false,
+        timeout_ms,
+        filters: Vec::new(),
+        mqtt_listeners: Vec::new(),
+    }
 }
 
 struct World {
@@ -125,6 +133,36 @@ fn the_new_owner_waits_until_the_old_one_has_stopped() {
     assert_eq!(world.reasons(), ["waiting for executor a to stop it"]);
     assert!(world.registry.report(report("a", &[]), 0).unwrap());
     assert_eq!(world.assigned("b", &[]), [ODD]);
+}
+
+#[test]
+fn a_spread_integration_runs_on_every_eligible_executor() {
+    let mut world = World::new(&[ODD]);
+    world.db.update(ROOT, 1, |i| i.is_spread = true).unwrap();
+    assert_eq!(
+        world.sync(Report { types: vec![SinkType::Kafka], ..report("k", &[]) }).unwrap().orders.assigned,
+        []
+    );
+    assert_eq!(world.reasons(), ["no executor for type HTTP"]);
+    assert_eq!([world.assigned("a", &[]), world.assigned("b", &[])], [[ODD], [ODD]]);
+
+    world.db.update(ROOT, 1, |i| i.is_spread = false).unwrap();
+    assert_eq!([world.assigned("a", &[ODD]), world.assigned("b", &[ODD])], [vec![], vec![ODD]]);
+
+    world.db.update(ROOT, 1, |i| i.is_spread = true).unwrap();
+    world.registry = Registry::new(true, 100);
+    let kept = [world.assigned("a", &[ODD]), world.assigned("b", &[ODD]), world.assigned("c", &[])];
+    assert_eq!(kept, [vec![ODD], vec![ODD], vec![]], "a new leader first keeps what is running");
+}
+
+#[test]
+fn the_epoch_changes_with_each_registration() {
+    let mut world = World::new(&[]);
+    let mut epoch = |incarnation, now_ms| {
+        world.registry.report(Report { incarnation, ..report("a", &[]) }, now_ms).unwrap();
+        world.registry.list(&world.db.metadata(), now_ms).executors[0].epoch
+    };
+    assert_eq!([epoch(1, 0), epoch(1, 1), epoch(2, 2), epoch(2, 60_000)], [1, 1, 2, 3]);
 }
 
 #[test]
