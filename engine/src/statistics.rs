@@ -5,6 +5,7 @@ use model::{Result, VgroupId};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
+use crate::integration::IntegrationStatistics;
 use crate::session::Session;
 use crate::system::{ClusterStatistics, STATUS_TIMEOUT};
 
@@ -26,6 +27,8 @@ pub struct Statistics {
     pub data_file_bytes: u64,
     /// One entry for each vgroup in which a group has a position.
     pub lags: Vec<ConsumerLag>,
+    /// The integrations' backlog and state.
+    pub integrations: IntegrationStatistics,
     /// `None` without a cluster.
     pub cluster: Option<ClusterStatistics>,
 }
@@ -82,6 +85,7 @@ impl Engine {
             totals.data_files += status.counts.files as u64;
             totals.data_file_bytes += status.counts.file_bytes;
         }
+        totals.integrations = self.integration_statistics(&metadata, session, &led).await;
         let user = session.map_or(ROOT, |session| &session.user);
         if !self.is_clustered() {
             totals.lags = self.lags(user, &led).await?;

@@ -70,7 +70,12 @@ impl Engine {
         let groups = Vec::from_iter(rows.iter().map(|row| {
             (
                 row.vgroup,
-                GroupPosition { topic: row.topic_id, group: row.group.clone(), position: row.position() },
+                GroupPosition {
+                    topic: row.topic_id,
+                    group: row.group.clone(),
+                    position: row.position(),
+                    wants_oldest: false,
+                },
             )
         }));
         let progress =

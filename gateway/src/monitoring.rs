@@ -1,6 +1,7 @@
 //! `/metrics` in the Prometheus text format. docs/operations.md describes each metric.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::extract::{MatchedPath, Request, State};
@@ -10,9 +11,10 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use engine::{ClusterStatistics, Statistics};
+use engine::{ClusterStatistics, IntegrationStatistics, Statistics};
 use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use model::integration::SinkType;
 use model::{Error, Result};
 use tokio::time::Instant;
 
@@ -92,7 +94,10 @@ async fn scrape(
     headers: HeaderMap,
 ) -> Response {
     match statistics(&gateway, peer, &headers).await {
-        Ok(statistics) => exposition(&render(statistics)),
+        Ok(statistics) => {
+            record_disabled(&statistics.integrations);
+            exposition(&render(statistics))
+        }
         Err(error) => refusal(status_of(&error), &error),
     }
 }
@@ -109,6 +114,19 @@ async fn statistics(gateway: &Gateway, Peer(peer): Peer, headers: &HeaderMap) ->
     }
     let session = gateway.engine.authenticate(Authorization::of(headers)?.credentials(), Some(peer)).await?;
     gateway.engine.statistics(Some(&session)).await
+}
+
+/// Uses the process's recorder, because the executor records the other states of this metric there.
+fn record_disabled(integrations: &IntegrationStatistics) {
+    // Once exported, the series must return to zero after the last integration is dropped.
+    static IS_EXPORTED: AtomicBool = AtomicBool::new(false);
+    if IS_EXPORTED.fetch_or(integrations.is_used, Ordering::Relaxed) || integrations.is_used {
+        for sink in SinkType::ALL {
+            let count = integrations.disabled.iter().filter(|disabled| **disabled == sink).count();
+            gauge!("tidemark_integration_state", "type" => sink.name(), "state" => "disabled")
+                .set(count as f64);
+        }
+    }
 }
 
 /// Uses a new recorder each time, so that the series of a dropped group disappears.
@@ -130,6 +148,11 @@ fn render(statistics: Statistics) -> String {
                 ("vgroup", lag.vgroup.to_string()),
             ];
             gauge!("tidemark_consumer_lag_versions", &labels).set(lag.versions as f64);
+        }
+        for (name, vgroup, backlog) in statistics.integrations.backlogs {
+            let labels = [("integration", label(name)), ("vgroup", vgroup.to_string())];
+            gauge!("tidemark_integration_lag_versions", &labels).set(backlog.versions as f64);
+            gauge!("tidemark_integration_oldest_seconds", &labels).set(backlog.oldest_ms as f64 / 1e3);
         }
         statistics.cluster.into_iter().for_each(record_cluster);
     });

@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 
 use model::integration::{Integration, SecretJson, SinkType};
+use model::mqtt::{Filter, MESSAGES_TOPIC};
 use model::{Error, Result};
+use query::ast::IntegrationSource;
 use serde_json::{Map, Value};
 
-use super::invalid;
+use super::{invalid, secrets};
 
 const NAME_BYTES_MAX: usize = 255;
-const TOPICS_MAX: usize = 256;
-/// The limit for the configuration, and for `additionalInfo`.
+/// The limit for topics, and for filters.
+const SOURCES_MAX: usize = 256;
+/// The limit for the configuration, for all filters together, and for `additionalInfo`.
 const JSON_BYTES_MAX: usize = 64 << 10;
 
 pub(super) type Object = Map<String, Value>;
@@ -20,21 +23,42 @@ pub(super) struct Definition {
     pub name: String,
     pub sink: SinkType,
     pub is_enabled: bool,
-    pub topics: Vec<String>,
+    pub source: IntegrationSource,
     pub configuration: Object,
     pub additional_info: String,
 }
 
 impl Definition {
+    /// Its secrets are masked, as in a definition that a client has read.
     pub fn of(integration: &Integration) -> Result<Self> {
+        let source = match integration.filters.as_slice() {
+            [] => IntegrationSource::Topics(integration.topics.clone()),
+            filters => IntegrationSource::Mqtt(filters.to_vec()),
+        };
         Ok(Self {
             name: integration.name.clone(),
             sink: integration.sink,
             is_enabled: integration.disabled_ms.is_none(),
-            topics: integration.topics.clone(),
-            configuration: configuration_of(integration)?,
+            source,
+            configuration: masked_configuration(integration)?,
             additional_info: integration.additional_info.clone(),
         })
+    }
+
+    /// The topics that its consumer group reads.
+    pub fn topics(&self) -> Vec<String> {
+        match &self.source {
+            IntegrationSource::Topics(topics) => topics.clone(),
+            IntegrationSource::Mqtt(_) => vec![MESSAGES_TOPIC.to_owned()],
+        }
+    }
+
+    /// Empty unless the source is MQTT.
+    pub fn filters(&self) -> &[Filter] {
+        match &self.source {
+            IntegrationSource::Topics(_) => &[],
+            IntegrationSource::Mqtt(filters) => filters,
+        }
     }
 
     /// Checks what needs neither the catalog nor an executor, and returns the configuration as it is stored.
@@ -45,19 +69,22 @@ impl Definition {
                 format_args!("expected 1 to {NAME_BYTES_MAX} bytes without control characters"),
             ));
         }
-        if self.topics.is_empty() || self.topics.len() > TOPICS_MAX {
-            return Err(invalid(
-                "configuration.topics",
-                format_args!("expected 1 to {TOPICS_MAX} topic names"),
-            ));
-        }
-        let mut seen = BTreeSet::new();
-        if let Some(topic) = self.topics.iter().find(|topic| !seen.insert(*topic)) {
-            return Err(invalid("configuration.topics", format_args!("topic={topic} is listed twice")));
+        match &self.source {
+            IntegrationSource::Topics(topics) => {
+                check_sources("configuration.topics", "topic", topics.iter().map(String::as_str))?;
+            }
+            IntegrationSource::Mqtt(filters) => {
+                check_sources("configuration.topicFilters", "filter", filters.iter().map(Filter::as_str))?;
+            }
         }
         self.starts_at_latest()?;
+        self.is_spread()?;
         let text = serde_json::to_string(&self.configuration).map_err(Error::internal)?;
-        for (path, bytes) in [("configuration", text.len()), ("additionalInfo", self.additional_info.len())] {
+        for (path, bytes) in [
+            ("configuration", text.len()),
+            ("configuration.topicFilters", self.filters().iter().map(|filter| filter.as_str().len()).sum()),
+            ("additionalInfo", self.additional_info.len()),
+        ] {
             if bytes > JSON_BYTES_MAX {
                 return Err(invalid(
                     path,
@@ -70,13 +97,40 @@ impl Definition {
 
     /// Whether `delivery.from` skips the rows that a new topic already has.
     pub fn starts_at_latest(&self) -> Result<bool> {
-        match self.configuration.get("delivery").and_then(|delivery| delivery.get("from")) {
-            None | Some(Value::Null) => Ok(true),
+        match self.delivery("from") {
+            None => Ok(true),
             Some(Value::String(from)) if from.eq_ignore_ascii_case("latest") => Ok(true),
             Some(Value::String(from)) if from.eq_ignore_ascii_case("earliest") => Ok(false),
             Some(_) => Err(invalid("delivery.from", "expected latest or earliest")),
         }
     }
+
+    pub fn is_spread(&self) -> Result<bool> {
+        let spread = self.delivery("spread").map_or(Some(false), Value::as_bool);
+        spread.ok_or_else(|| invalid("delivery.spread", "expected true or false"))
+    }
+
+    fn delivery(&self, key: &str) -> Option<&Value> {
+        self.configuration.get("delivery")?.get(key).filter(|value| !value.is_null())
+    }
+}
+
+fn check_sources<'a>(path: &str, kind: &str, names: impl ExactSizeIterator<Item = &'a str>) -> Result<()> {
+    if !(1..=SOURCES_MAX).contains(&names.len()) {
+        return Err(invalid(path, format_args!("expected 1 to {SOURCES_MAX} {kind}s")));
+    }
+    let mut seen = BTreeSet::new();
+    match names.into_iter().find(|name| !seen.insert(*name)) {
+        Some(name) => Err(invalid(path, format_args!("{kind}={name:.255} is listed twice"))),
+        None => Ok(()),
+    }
+}
+
+/// The stored configuration as users see it.
+pub(super) fn masked_configuration(integration: &Integration) -> Result<Object> {
+    let mut configuration = configuration_of(integration)?;
+    secrets::mask(&mut configuration);
+    Ok(configuration)
 }
 
 /// The stored configuration, with its secrets.

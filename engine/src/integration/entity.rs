@@ -1,12 +1,14 @@
 //! An integration as JSON, and the calls of the REST API that take or return it.
 
 use model::integration::{Integration, IntegrationId, SecretJson};
+use model::mqtt::Filter;
 use model::{Code, Error, Result};
-use serde_json::{Value, json};
+use query::ast::IntegrationSource;
+use serde_json::Value;
 
-use super::definition::{Definition, Object, configuration_of};
+use super::definition::{Definition, Object, masked_configuration};
+use super::invalid;
 use super::status::Condition;
-use super::{invalid, secrets};
 use crate::engine::Engine;
 use crate::session::Session;
 
@@ -101,14 +103,14 @@ impl Entity {
         let Some(Value::Object(mut configuration)) = members.remove("configuration") else {
             return Err(invalid("configuration", "an object is required"));
         };
-        let topics = take_topics(&mut configuration)?;
+        let source = take_source(&mut configuration)?;
         let additional_info = match members.remove("additionalInfo") {
             None => String::new(),
             Some(info @ Value::Object(_)) => info.to_string(),
             Some(_) => return Err(invalid("additionalInfo", "expected an object")),
         };
         let unknown = members.keys().take(16).map(|key| format!("unknown key {key:.64} is ignored"));
-        let definition = Definition { name, sink, is_enabled, topics, configuration, additional_info };
+        let definition = Definition { name, sink, is_enabled, source, configuration, additional_info };
         Ok(Self { id, definition, warnings: unknown.collect() })
     }
 }
@@ -121,14 +123,26 @@ fn id_of(entity: &Value) -> Result<Option<IntegrationId>> {
     entity.get("id").filter(|id| !id.is_null()).map(parse).transpose()
 }
 
-fn take_topics(configuration: &mut Object) -> Result<Vec<String>> {
-    if configuration.remove("topicFilters").is_some_and(|filters| !filters.is_null() && filters != json!([]))
-    {
-        return Err(invalid("configuration.topicFilters", "MQTT sources are not supported yet, use a topic")
-            .hint("list topics in configuration.topics"));
+fn take_source(configuration: &mut Object) -> Result<IntegrationSource> {
+    let mut take = |key: &str| {
+        let list =
+            serde_json::from_value::<Option<Vec<String>>>(configuration.remove(key).unwrap_or_default());
+        list.map(Option::unwrap_or_default)
+            .map_err(|_| invalid(&format!("configuration.{key}"), "expected an array of strings"))
+    };
+    let (topics, filters) = (take("topics")?, take("topicFilters")?);
+    if topics.is_empty() == filters.is_empty() {
+        return Err(invalid("configuration.topics", "exactly one of topics and topicFilters is required")
+            .hint("list Tidemark topics in topics, or MQTT filters in topicFilters"));
     }
-    let topics = configuration.remove("topics").and_then(|topics| serde_json::from_value(topics).ok());
-    topics.ok_or_else(|| invalid("configuration.topics", "an array of topic names is required"))
+    if filters.is_empty() {
+        return Ok(IntegrationSource::Topics(topics));
+    }
+    let filter = |(index, text): (usize, String)| {
+        Filter::try_from(text)
+            .map_err(|error| invalid(&format!("configuration.topicFilters[{index}]"), error.message()))
+    };
+    filters.into_iter().enumerate().map(filter).collect::<Result<_>>().map(IntegrationSource::Mqtt)
 }
 
 /// Parses the text of FROM JSON. The error gives only a position, because the text can hold passwords.
@@ -142,9 +156,11 @@ pub(super) fn parse_json(text: &SecretJson) -> Result<Value> {
 
 /// The JSON form, with secrets masked.
 pub(crate) fn to_entity(integration: &Integration, condition: &Condition<'_>) -> Result<Object> {
-    let mut configuration = configuration_of(integration)?;
-    secrets::mask(&mut configuration);
-    configuration.insert("topics".into(), integration.topics.clone().into());
+    let mut configuration = masked_configuration(integration)?;
+    match integration.filters.as_slice() {
+        [] => configuration.insert("topics".into(), integration.topics.clone().into()),
+        filters => configuration.insert("topicFilters".into(), filters.iter().map(Filter::as_str).collect()),
+    };
     let members = [
         ("id", Some(integration.id.to_string().into())),
         ("createdTime", Some(integration.created_ms.into())),
@@ -164,6 +180,8 @@ pub(crate) fn to_entity(integration: &Integration, condition: &Condition<'_>) ->
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn parse_with(key: &str, value: Value) -> Result<Entity> {
@@ -193,7 +211,11 @@ mod tests {
             ("additionalInfo", json!([]), "additionalInfo:"),
             ("configuration", json!({"topics": []}), "configuration.topics:"),
             ("configuration", json!({"topics": ["t", "t"]}), "configuration.topics:"),
-            ("configuration", json!({"topicFilters": ["a/#"]}), "MQTT sources are not supported"),
+            ("configuration", json!({"topicFilters": ["a", "a/#/b"]}), "configuration.topicFilters[1]:"),
+            ("configuration", json!({"topicFilters": ["a", "a"]}), "configuration.topicFilters:"),
+            ("configuration", json!({"topicFilters": "a"}), "configuration.topicFilters:"),
+            ("configuration", json!({"topics": ["t"], "topicFilters": ["a"]}), "exactly one"),
+            ("configuration", json!({"topics": ["t"], "delivery": {"spread": 1}}), "delivery.spread:"),
             ("configuration", json!({"topics": ["t"], "delivery": {"from": "now"}}), "delivery.from:"),
             (
                 "configuration",

@@ -1,6 +1,6 @@
 //! Executor sessions, and the calls that only they may make.
 
-use model::executor::{Event, Orders, Report};
+use model::executor::{Event, Orders, Process, Report};
 use model::integration::IntegrationId;
 use model::{Code, Error, Result};
 
@@ -12,6 +12,11 @@ impl Engine {
     /// SHOW CONNECTIONS. Only such a session may use an integration's consumer group.
     pub fn executor_session(&self) -> Session {
         self.auth.executor_session()
+    }
+
+    /// Describes an executor in this process.
+    pub fn executor_process(&self) -> Process {
+        Process { address: self.endpoint.clone(), roles: "mnode,vnode,gateway,executor".into() }
     }
 
     /// Lets other processes open an executor session by logging in as [`model::executor::EXECUTOR_USER`].

@@ -1,22 +1,17 @@
-//! An integration's positions in its vgroups: where it starts, SKIP, and its lag.
-
-use std::sync::Arc;
+//! An integration's positions in its vgroups: where it starts, and SKIP.
 
 use mnode::IntegrationChange;
 use model::integration::{Integration, StartOffset};
 use model::{Code, Error, Result, TopicId, Version, VgroupId};
-use tokio::time::timeout;
 
 use crate::engine::Engine;
-use crate::routing::{GroupPosition, GroupProgress};
 use crate::session::Session;
-use crate::system::STATUS_TIMEOUT;
 
 /// One vgroup of one topic.
-struct Partition<'a> {
+pub(super) struct Partition<'a> {
     name: &'a str,
-    topic: TopicId,
-    vgroup: VgroupId,
+    pub topic: TopicId,
+    pub vgroup: VgroupId,
 }
 
 impl Partition<'_> {
@@ -29,7 +24,7 @@ impl Partition<'_> {
     }
 
     /// The next version that `integration` delivers.
-    fn position(&self, integration: &Integration, committed: Option<Version>) -> Version {
+    pub fn position(&self, integration: &Integration, committed: Option<Version>) -> Version {
         let start = integration.start.iter().find(|offset| self.matches(offset));
         committed.max(start.map(|offset| Version(offset.version))).unwrap_or_default()
     }
@@ -97,44 +92,7 @@ impl Engine {
         self.change_integration(session, stored.id, update, "UPDATED").await.map(|()| true)
     }
 
-    /// The versions that each integration has yet to read. `None` if a vgroup is offline or the backlog was dropped.
-    pub(crate) async fn integration_lags(&self, integrations: &[Arc<Integration>]) -> Vec<Option<u64>> {
-        let mut lags =
-            Vec::from_iter(integrations.iter().map(|found| (!found.is_backlog_dropped).then_some(0_u64)));
-        let (mut partitions, mut groups) = (Vec::new(), Vec::new());
-        for (index, integration) in integrations.iter().enumerate() {
-            for partition in self.partitions(&integration.topics).unwrap_or_default() {
-                let group =
-                    GroupPosition { topic: partition.topic, group: integration.id.group(), position: None };
-                groups.push((partition.vgroup, group));
-                partitions.push((index, integration, partition));
-            }
-        }
-        let committed = self.group_progress(groups.clone()).await;
-        for (((_, group), (_, integration, partition)), progress) in
-            groups.iter_mut().zip(&partitions).zip(committed)
-        {
-            group.position =
-                Some(partition.position(integration, progress.ok().and_then(|known| known.committed)));
-        }
-        for ((index, ..), progress) in partitions.iter().zip(self.group_progress(groups).await) {
-            if let Some(sum) = lags.get_mut(*index) {
-                *sum = sum
-                    .zip(progress.ok().and_then(|known| known.lag))
-                    .map(|(sum, lag)| sum.saturating_add(lag));
-            }
-        }
-        lags
-    }
-
-    async fn group_progress(&self, groups: Vec<(VgroupId, GroupPosition)>) -> Vec<Result<GroupProgress>> {
-        let progress = self.router.scatter(groups, |vnode, groups| async move {
-            timeout(STATUS_TIMEOUT, vnode.progress(groups)).await.map_err(|_| Error::of(Code::NotLeader))?
-        });
-        progress.await
-    }
-
-    fn partitions<'a>(&self, topics: &'a [String]) -> Result<Vec<Partition<'a>>> {
+    pub(super) fn partitions<'a>(&self, topics: &'a [String]) -> Result<Vec<Partition<'a>>> {
         let catalog = self.cache.catalog();
         let mut partitions = Vec::new();
         for name in topics {

@@ -3,7 +3,9 @@
 use mnode::IntegrationChange;
 use model::executor::Check;
 use model::integration::{Integration, IntegrationId, SecretJson, SinkType};
+use model::mqtt::Filter;
 use model::{Clock as _, Code, Error, Result};
+use query::ast::IntegrationSource;
 
 use super::definition::{Definition, configuration_of};
 use super::secrets;
@@ -53,18 +55,29 @@ impl Engine {
             return Err(Error::with(Code::IntegrationLimit, format_args!("limit={limit}")));
         }
         let id = random_id();
-        let warnings = self.ask_executor(id, definition.sink, &configuration, connect).await?;
-        let skipped = if definition.starts_at_latest()? { definition.topics.as_slice() } else { &[] };
+        let warnings = self.ask_executor(session, id, &definition, &configuration, connect).await?;
+        if !definition.filters().is_empty() {
+            // A statement that is bound to fail must not leave the database behind.
+            if !if_not_exists && self.cache.metadata().integration(&definition.name).is_some() {
+                return Err(Error::with(Code::IntegrationExists, &definition.name));
+            }
+            self.ensure_mqtt_database().await?;
+        }
+        // The offsets are taken before the filters take effect, so they precede every message stored for the filters.
+        let topics = definition.topics();
+        let skipped = if definition.starts_at_latest()? { topics.as_slice() } else { &[] };
         let integration = Box::new(Integration {
             id,
             start: self.latest_offsets(skipped).await?,
+            filters: definition.filters().to_vec(),
+            is_spread: definition.is_spread()?,
             name: definition.name,
             sink: definition.sink,
             owner: session.user.to_string(),
             created_ms: self.now_ms(),
             disabled_ms: (!definition.is_enabled).then(|| self.now_ms()),
             revision: 0,
-            topics: definition.topics,
+            topics,
             is_backlog_dropped: false,
             configuration,
             additional_info: definition.additional_info,
@@ -74,7 +87,7 @@ impl Engine {
         Ok((id, warnings))
     }
 
-    /// Returns the executor's warnings. An unchanged configuration needs no executor, so that an integration can be
+    /// Returns the executor's warnings. Only a new configuration or filter needs one, so that an integration can be
     /// disabled while none is running.
     pub(super) async fn update_integration(
         &self,
@@ -85,21 +98,27 @@ impl Engine {
     ) -> Result<Vec<String>> {
         let configuration = self.admit_integration(session, Some(stored), &mut definition)?;
         let mut warnings = Vec::new();
-        if connect || configuration != stored.configuration {
-            warnings = self.ask_executor(stored.id, stored.sink, &configuration, connect).await?;
+        if connect || configuration != stored.configuration || definition.filters() != stored.filters {
+            warnings = self.ask_executor(session, stored.id, &definition, &configuration, connect).await?;
         }
+        if stored.filters.is_empty() && !definition.filters().is_empty() {
+            self.ensure_mqtt_database().await?;
+        }
+        let topics = definition.topics();
         let resumes_at_latest = stored.is_backlog_dropped && definition.is_enabled;
         let starts_at_latest = definition.starts_at_latest()?;
-        let mut skipped = definition.topics.clone();
+        let mut skipped = topics.clone();
         skipped.retain(|topic| resumes_at_latest || (starts_at_latest && !stored.topics.contains(topic)));
         let mut start = stored.start.clone();
-        start.retain(|offset| definition.topics.contains(&offset.topic) && !skipped.contains(&offset.topic));
+        start.retain(|offset| topics.contains(&offset.topic) && !skipped.contains(&offset.topic));
         start.extend(self.latest_offsets(&skipped).await?);
         let updated = Integration {
+            filters: definition.filters().to_vec(),
+            is_spread: definition.is_spread()?,
             name: definition.name,
             disabled_ms: (!definition.is_enabled)
                 .then(|| stored.disabled_ms.unwrap_or_else(|| self.now_ms())),
-            topics: definition.topics,
+            topics,
             start,
             is_backlog_dropped: stored.is_backlog_dropped && !resumes_at_latest,
             configuration,
@@ -120,7 +139,7 @@ impl Engine {
     ) -> Result<Vec<String>> {
         let configuration = self.admit_integration(session, stored, definition)?;
         let id = stored.map_or_else(random_id, |stored| stored.id);
-        self.ask_executor(id, definition.sink, &configuration, true).await
+        self.ask_executor(session, id, definition, &configuration, true).await
     }
 
     /// Applies a change and records it as the lifecycle event `event`.
@@ -152,35 +171,86 @@ impl Engine {
             self.require_create_integration(session)?;
         }
         let old = stored.map(configuration_of).transpose()?.unwrap_or_default();
-        secrets::unmask(&mut definition.configuration, &old)?;
-        let configuration = definition.validate()?;
-        let metadata = self.cache.metadata();
-        let privileges = metadata.privileges(&session.user);
-        for name in
-            definition.topics.iter().filter(|name| stored.is_none_or(|stored| !stored.topics.contains(name)))
+        let kept_secrets = secrets::unmask(&mut definition.configuration, &old)?;
+        if let Some(stored) = stored.filter(|stored| *stored.owner != *session.user)
+            && let Some(secret) = kept_secrets.first()
+            && let Some(key) = secrets::changed_destination(&definition.configuration, &old)
         {
-            if !privileges.may_subscribe(privileges.topic(name)?) {
-                return Err(Error::with(Code::NoPrivilege, format_args!("topic={name}"))
-                    .hint("ask the topic's owner or root to grant SUBSCRIBE"));
-            }
+            let detail =
+                format!("only the owner {} can change {key} and keep the secret {secret}", stored.owner);
+            return Err(
+                Error::with(Code::NoPrivilege, detail).hint("set or remove every secret in the same change")
+            );
         }
+        let configuration = definition.validate()?;
+        self.require_source(session, stored, &definition.source)?;
         Ok(configuration)
     }
 
+    /// Only added sources need a privilege, so that an owner who has lost one can still disable the integration.
+    fn require_source(
+        &self,
+        session: &Session,
+        stored: Option<&Integration>,
+        source: &IntegrationSource,
+    ) -> Result<()> {
+        let metadata = self.cache.metadata();
+        match source {
+            IntegrationSource::Topics(topics) => {
+                let privileges = metadata.privileges(&session.user);
+                let kept = stored.filter(|stored| stored.filters.is_empty());
+                for name in topics.iter().filter(|name| kept.is_none_or(|kept| !kept.topics.contains(name))) {
+                    if !privileges.may_subscribe(privileges.topic(name)?) {
+                        return Err(Error::with(Code::NoPrivilege, format_args!("topic={name}"))
+                            .hint("ask the topic's owner or root to grant SUBSCRIBE"));
+                    }
+                }
+            }
+            IntegrationSource::Mqtt(filters) => {
+                let mut added =
+                    filters.iter().filter(|filter| stored.is_none_or(|kept| !kept.filters.contains(filter)));
+                if let Some(filter) = added.find(|filter| !metadata.may_subscribe_mqtt(&session.user, filter))
+                {
+                    return Err(Error::with(Code::NoPrivilege, format_args!("filter={:?}", filter.as_str()))
+                        .hint("ask root to grant MQTT SUBSCRIBE on this filter"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Has an executor validate the definition, and returns the warnings.
     async fn ask_executor(
         &self,
+        session: &Session,
         id: IntegrationId,
-        sink: SinkType,
+        definition: &Definition,
         configuration: &SecretJson,
         connect: bool,
     ) -> Result<Vec<String>> {
-        let timeout_ms =
-            u32::try_from(self.limits.integrations.check_timeout.as_millis()).unwrap_or(u32::MAX);
-        let check = Check { sink, configuration: configuration.clone(), connect, timeout_ms };
-        tokio::select! {
-            warnings = self.mnode.check_integration(id, check) => warnings,
-            () = self.shutting_down() => Err(Error::of(Code::ShuttingDown)),
-        }
+        // A check can open connections, so it needs the privilege even if nothing is saved.
+        self.require_create_integration(session)?;
+        let (sink, filters) = (definition.sink, definition.filters());
+        let may_loop = sink == SinkType::Mqtt && !filters.is_empty();
+        let check = Check {
+            sink,
+            configuration: configuration.clone(),
+            filters: filters.to_vec(),
+            mqtt_listeners: if may_loop { self.mqtt_relay().listeners().await } else { Vec::new() },
+            connect,
+            timeout_ms: u32::try_from(self.limits.integrations.check_timeout.as_millis()).unwrap_or(u32::MAX),
+        };
+        let mut warnings = tokio::select! {
+            warnings = self.mnode.check_integration(id, check) => warnings?,
+            () = self.shutting_down() => return Err(Error::of(Code::ShuttingDown)),
+        };
+        let reserved = filters.iter().map(Filter::as_str).filter(|filter| filter.starts_with('$'));
+        warnings.extend(
+            reserved
+                .take(1)
+                .map(|filter| format!("filter {filter:.64} matches nothing: no topic starts with $")),
+        );
+        Ok(warnings)
     }
 
     pub(super) fn now_ms(&self) -> i64 {

@@ -1,5 +1,8 @@
 //! Masks the secrets of a configuration, and puts them back when a masked configuration is saved.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use model::Result;
 use serde_json::Value;
 
@@ -7,64 +10,122 @@ use super::definition::Object;
 use super::invalid;
 
 const MASK: &str = "***";
-/// Matched anywhere in a key, so that most misspelled keys stay hidden too.
-const SECRET_KEYS: [&str; 6] = ["password", "privatekey", "secret", "token", "authorization", "sasl"];
-const SECRET_HEADERS: [&str; 2] = ["cookie", "key"];
+/// Matched anywhere in a name, so that most misspelled keys stay hidden too.
+const SECRET_WORDS: [&str; 9] =
+    ["passw", "passphrase", "privatekey", "secret", "token", "authorization", "sasl", "ssl.key", "apikey"];
+/// Further words for the names of headers and URL parameters, which users choose freely.
+const SECRET_PARAMETER_WORDS: [&str; 7] = ["cookie", "key", "auth", "pass", "pwd", "signature", "credential"];
+/// Too short to match anywhere in a name.
+const SECRET_PARAMETERS: [&str; 4] = ["sig", "code", "jwt", "p"];
+/// The members of `clientConfiguration` that decide who can read what the sink sends.
+const DESTINATION: [&str; 7] =
+    ["restEndpointUrl", "host", "port", "ssl", "bootstrapServers", "otherProperties", "credentials/caCert"];
+
+/// What the keys on the way to a value say about it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Plain,
+    /// Its members are headers.
+    Headers,
+    /// Its members are columns, whose names do not make their templates secret.
+    Columns,
+    Secret,
+}
+
+impl Scope {
+    fn enter(self, key: &str) -> Self {
+        let key = key.to_ascii_lowercase();
+        match (self, key.as_str()) {
+            (Self::Columns | Self::Secret, _) => self,
+            (Self::Headers, _) if is_secret_parameter(&key) => Self::Secret,
+            _ if SECRET_WORDS.iter().any(|word| key.contains(word)) => Self::Secret,
+            (_, "headers" | "kafkaheaders") => Self::Headers,
+            (_, "columns") => Self::Columns,
+            _ => Self::Plain,
+        }
+    }
+}
+
+fn is_secret_parameter(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    SECRET_PARAMETERS.contains(&name.as_str())
+        || SECRET_WORDS.iter().chain(&SECRET_PARAMETER_WORDS).any(|word| name.contains(word))
+}
+
+/// A private key can also be part of a PEM text that is meant for certificates.
+fn has_private_key(value: &Value) -> bool {
+    value.as_str().is_some_and(|text| text.contains("PRIVATE KEY-----"))
+}
 
 /// Replaces each secret with `***`.
 pub(super) fn mask(configuration: &mut Object) {
-    configuration.iter_mut().for_each(|(key, value)| mask_member("", key, value));
+    configuration.iter_mut().for_each(|(key, value)| mask_value(Scope::Plain.enter(key), value));
 }
 
-fn mask_member(parent: &str, key: &str, value: &mut Value) {
+fn mask_value(scope: Scope, value: &mut Value) {
     match value {
         Value::Null => {}
-        _ if is_secret(parent, key) => *value = MASK.into(),
-        Value::Object(members) => members.iter_mut().for_each(|(name, value)| mask_member(key, name, value)),
-        Value::Array(items) => items.iter_mut().for_each(|item| mask_member(parent, key, item)),
+        Value::Object(members) => {
+            members.iter_mut().for_each(|(key, value)| mask_value(scope.enter(key), value))
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| mask_value(scope, item)),
+        _ if scope == Scope::Secret || has_private_key(value) => *value = MASK.into(),
         Value::String(text) => {
-            if let Some([scheme, _, rest]) = split_user_info(text) {
-                *text = format!("{scheme}://{MASK}@{rest}");
+            for (_, range) in url_secrets(text).into_iter().rev() {
+                text.replace_range(range, MASK);
             }
         }
         Value::Bool(_) | Value::Number(_) => {}
     }
 }
 
-/// Replaces each `***` that stands for a secret with the value at the same place in `stored`.
-pub(super) fn unmask(configuration: &mut Object, stored: &Object) -> Result<()> {
-    configuration.iter_mut().try_for_each(|(key, value)| unmask_member(key, "", key, value, stored.get(key)))
+/// Replaces each `***` that stands for a secret with the value at the same place in `stored`. Returns their paths.
+pub(super) fn unmask(configuration: &mut Object, stored: &Object) -> Result<Vec<String>> {
+    let mut kept = Vec::new();
+    for (key, value) in configuration {
+        unmask_value(key, Scope::Plain.enter(key), value, stored.get(key), &mut kept)?;
+    }
+    Ok(kept)
 }
 
-fn unmask_member(
+fn unmask_value(
     path: &str,
-    parent: &str,
-    key: &str,
+    scope: Scope,
     value: &mut Value,
     stored: Option<&Value>,
+    kept: &mut Vec<String>,
 ) -> Result<()> {
     let missing =
         || invalid(path, "*** keeps a stored secret, but there is none").hint("give the real value");
     match value {
-        Value::String(text) if text == MASK && is_secret(parent, key) => {
+        Value::String(text)
+            if text == MASK && (scope == Scope::Secret || stored.is_some_and(has_private_key)) =>
+        {
             *value = stored.filter(|stored| !stored.is_null()).ok_or_else(missing)?.clone();
+            kept.push(path.to_owned());
         }
         Value::String(text) => {
-            if let Some([scheme, MASK, rest]) = split_user_info(text) {
-                let [_, user_info, _] =
-                    stored.and_then(Value::as_str).and_then(split_user_info).ok_or_else(missing)?;
-                *text = format!("{scheme}://{user_info}@{rest}");
+            let stored = stored.and_then(Value::as_str).unwrap_or_default();
+            let known = url_secrets(stored);
+            for (place, range) in url_secrets(text).into_iter().rev() {
+                if text.get(range.clone()) == Some(MASK) {
+                    let found = known.iter().find(|(known, _)| *known == place);
+                    let secret =
+                        found.and_then(|(_, range)| stored.get(range.clone())).ok_or_else(missing)?;
+                    text.replace_range(range, secret);
+                    kept.push(path.to_owned());
+                }
             }
         }
         Value::Object(members) => {
-            for (name, value) in members {
-                let stored = stored.and_then(|stored| stored.get(name));
-                unmask_member(&format!("{path}.{name}"), key, name, value, stored)?;
+            for (key, value) in members {
+                let stored = stored.and_then(|stored| stored.get(key));
+                unmask_value(&format!("{path}.{key}"), scope.enter(key), value, stored, kept)?;
             }
         }
         Value::Array(items) => {
             for (index, item) in items.iter_mut().enumerate() {
-                unmask_member(path, parent, key, item, stored.and_then(|stored| stored.get(index)))?;
+                unmask_value(path, scope, item, stored.and_then(|stored| stored.get(index)), kept)?;
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
@@ -72,17 +133,56 @@ fn unmask_member(
     Ok(())
 }
 
-fn is_secret(parent: &str, key: &str) -> bool {
-    let key = key.to_ascii_lowercase();
-    let has = |word: &&str| key.contains(word);
-    SECRET_KEYS.iter().any(has) || (parent.eq_ignore_ascii_case("headers") && SECRET_HEADERS.iter().any(has))
+/// A key that differs between two configurations and can send their secrets to another receiver.
+pub(super) fn changed_destination(new: &Object, old: &Object) -> Option<String> {
+    let differs = |path: &&str| {
+        let [new, old] = [new, old].map(|side| side.get("clientConfiguration")?.pointer(&format!("/{path}")));
+        new != old
+    };
+    DESTINATION.into_iter().find(differs).map(|path| path.replace('/', "."))
 }
 
-/// The three parts of `scheme://user_info@rest`.
-fn split_user_info(url: &str) -> Option<[&str; 3]> {
-    let (scheme, after) = url.split_once("://")?;
-    let (user_info, _) = after.split(['/', '?', '#']).next()?.rsplit_once('@')?;
-    Some([scheme, user_info, after.get(user_info.len() + 1..)?])
+/// Which part of a URL holds a secret.
+#[derive(PartialEq, Eq)]
+enum UrlPlace {
+    UserInfo,
+    /// A query parameter's name, and how many earlier parameters have that name.
+    Parameter(String, usize),
+}
+
+/// The secret parts of a URL with their byte ranges, from left to right. Empty for any other text.
+fn url_secrets(url: &str) -> Vec<(UrlPlace, Range<usize>)> {
+    let mut found = Vec::new();
+    let Some((scheme, after)) = url.split_once("://") else { return found };
+    let authority = scheme.len() + "://".len();
+    if let Some(end) = after.split(['/', '?', '#']).next().and_then(|authority| authority.rfind('@')) {
+        found.push((UrlPlace::UserInfo, authority..authority + end));
+    }
+    let Some((before, query)) = after.split_once('?') else { return found };
+    let (mut start, mut counts) = (authority + before.len() + 1, BTreeMap::new());
+    for pair in query.split('&') {
+        if let Some((name, value)) = pair.split_once('=').filter(|(name, _)| is_secret_parameter(name)) {
+            let count = counts.entry(name).or_insert(0);
+            if !value.is_empty() && !is_placeholder(value) {
+                found.push((
+                    UrlPlace::Parameter(name.to_owned(), *count),
+                    start + name.len() + 1..start + pair.len(),
+                ));
+            }
+            *count += 1;
+        }
+        start += pair.len() + 1;
+    }
+    found
+}
+
+/// Whether `text` is exactly one template placeholder.
+fn is_placeholder(text: &str) -> bool {
+    [("${", '}'), ("$[", ']')].into_iter().any(|(open, close)| {
+        text.strip_prefix(open)
+            .and_then(|rest| rest.split_once(close))
+            .is_some_and(|(_, after)| after.is_empty())
+    })
 }
 
 #[cfg(test)]
@@ -97,7 +197,11 @@ mod tests {
 
     fn stored() -> Object {
         client(json!({
-            "restEndpointUrl": "https://ann:s3@cr3t@sink.test/a@b?c",
+            "restEndpointUrl": "https://ann:s3@cr3t@sink.test/a@b?c&api_key=s3&key=${table}&sig=é&zone=7&sig=s3",
+            "otherProperties": {"ssl.keystore.key": "s3", "ssl.key.pem": "s3", "sasl.username": "s3", "linger.ms": 5},
+            "kafkaHeaders": {"api-key": "s3", "line": "7"},
+            "columns": {"token": "$[token]"},
+            "cert": "-----BEGIN EC PRIVATE KEY-----",
             "credentials": {"username": "ann", "password": "s3", "privateKey": "s3", "privateKeyPassword": 53, "token": "s3"},
             "headers": {"AUTHORIZATION": "s3", "Cookie": "s3", "X-Api-Key": "s3", "X-Line": "7"},
             "key": "plain",
@@ -110,7 +214,11 @@ mod tests {
         let mut shown = stored();
         mask(&mut shown);
         let expected = client(json!({
-            "restEndpointUrl": "https://***@sink.test/a@b?c",
+            "restEndpointUrl": "https://***@sink.test/a@b?c&api_key=***&key=${table}&sig=***&zone=7&sig=***",
+            "otherProperties": {"ssl.keystore.key": "***", "ssl.key.pem": "***", "sasl.username": "***", "linger.ms": 5},
+            "kafkaHeaders": {"api-key": "***", "line": "7"},
+            "columns": {"token": "$[token]"},
+            "cert": "***",
             "credentials": {"username": "ann", "password": "***", "privateKey": "***", "privateKeyPassword": "***", "token": "***"},
             "headers": {"AUTHORIZATION": "***", "Cookie": "***", "X-Api-Key": "***", "X-Line": "7"},
             "key": "plain",
@@ -131,9 +239,11 @@ mod tests {
     fn new_values_replace_stored_ones() {
         let changed =
             |url| client(json!({"restEndpointUrl": url, "credentials": {"password": "new"}, "key": "***"}));
-        let mut given = changed("http://***@other.test");
-        unmask(&mut given, &stored()).unwrap();
-        assert_eq!(given, changed("http://ann:s3@cr3t@other.test"));
+        let mut given = changed("http://***@other.test?sig=new&sig=***");
+        assert_eq!(unmask(&mut given, &stored()).unwrap(), ["clientConfiguration.restEndpointUrl"; 2]);
+        assert_eq!(given, changed("http://ann:s3@cr3t@other.test?sig=new&sig=s3"));
+        assert_eq!(changed_destination(&given, &stored()).unwrap(), "restEndpointUrl");
+        assert_eq!(changed_destination(&stored(), &stored()), None);
     }
 
     #[test]
@@ -141,6 +251,7 @@ mod tests {
         for (given, path) in [
             (json!({"credentials": {"password": "***"}}), "clientConfiguration.credentials.password"),
             (json!({"restEndpointUrl": "http://***@sink.test"}), "clientConfiguration.restEndpointUrl"),
+            (json!({"restEndpointUrl": "http://sink.test?token=***"}), "clientConfiguration.restEndpointUrl"),
         ] {
             let error = unmask(&mut client(given), &Object::new()).unwrap_err();
             assert!(error.message().contains(path), "{error}");

@@ -7,14 +7,16 @@ use model::{Error, Result};
 use query::ast::IntegrationSetting;
 use serde_json::Value;
 
-use super::definition::{Object, configuration_of};
-use super::{invalid, secrets};
+use super::definition::{Object, masked_configuration};
+use super::invalid;
 
 const CLIENT: &str = "clientConfiguration";
-const DELIVERY_KEYS: [&str; 9] = [
+const DELIVERY_KEYS: [&str; 11] = [
     "ackStrategy",
     "retries",
     "pauseBetweenRetriesSec",
+    "maxPauseBetweenRetriesSec",
+    "packMaxMessages",
     "packProcessingTimeoutMs",
     "pollIntervalMs",
     "ordering",
@@ -22,6 +24,8 @@ const DELIVERY_KEYS: [&str; 9] = [
     "granularity",
     "from",
 ];
+/// The objects in `clientConfiguration` whose members' names may contain dots.
+const MAPS: [&str; 4] = ["headers", "kafkaHeaders", "otherProperties", "columns"];
 const KEY_LEVELS_MAX: usize = 8;
 
 /// Sets each key, and leaves the others as they are.
@@ -69,13 +73,13 @@ fn remove(object: &mut Object, path: &[&str]) -> Option<()> {
 }
 
 fn path_of(key: &str) -> Result<Vec<&str>> {
-    // The names of headers and of metadata may contain dots.
     let path = match key.split_once('.') {
-        Some(("headers", name)) => vec![CLIENT, "headers", name],
+        // Reaches a sink's key that has the name of a delivery key, such as Kafka's `retries`.
+        Some((CLIENT, name)) => client_path(name),
         Some((group @ ("metadata" | "delivery"), name)) => vec![group, name],
         None if key == "metadata" => vec![key],
         None if DELIVERY_KEYS.contains(&key) => vec!["delivery", key],
-        _ => [CLIENT].into_iter().chain(key.split('.')).collect(),
+        _ => client_path(key),
     };
     if path.contains(&"") || path.len() > KEY_LEVELS_MAX + 1 {
         return Err(invalid(
@@ -86,11 +90,16 @@ fn path_of(key: &str) -> Result<Vec<&str>> {
     Ok(path)
 }
 
+fn client_path(key: &str) -> Vec<&str> {
+    match key.split_once('.') {
+        Some((map, name)) if MAPS.contains(&map) => vec![CLIENT, map, name],
+        _ => [CLIENT].into_iter().chain(key.split('.')).collect(),
+    }
+}
+
 /// The keys and values of an integration's WITH clause, with secrets masked.
 pub(crate) fn to_settings(integration: &Integration) -> Result<Vec<(String, Value)>> {
-    let mut configuration = configuration_of(integration)?;
-    secrets::mask(&mut configuration);
-    Ok(flatten(configuration))
+    masked_configuration(integration).map(flatten)
 }
 
 fn flatten(mut configuration: Object) -> Vec<(String, Value)> {
@@ -98,7 +107,8 @@ fn flatten(mut configuration: Object) -> Vec<(String, Value)> {
     for group in [CLIENT, "delivery", "metadata"] {
         let Some(Value::Object(members)) = configuration.remove(group) else { continue };
         for (name, value) in members {
-            let is_bare = group == CLIENT || (group == "delivery" && DELIVERY_KEYS.contains(&name.as_str()));
+            let is_bare = name != "delivery"
+                && path_of(&name).is_ok_and(|path| path.first() == Some(&group) && path.len() > 1);
             push_leaves(if is_bare { name } else { format!("{group}.{name}") }, value, &mut settings);
         }
     }
@@ -162,6 +172,20 @@ mod tests {
     #[test]
     fn flattened_keys_rebuild_the_configuration() {
         assert_eq!(with(Object::new(), &flatten(example())).unwrap(), example());
+    }
+
+    #[test]
+    fn map_members_keep_their_dots_and_a_prefix_reaches_the_sinks_own_key() {
+        let keys =
+            ["otherProperties.linger.ms", "kafkaHeaders.a.b", "columns.x.y", "clientConfiguration.retries"];
+        let pairs =
+            Vec::from_iter(keys.into_iter().chain(["retries", "packMaxMessages"]).map(|key| (key, json!(1))));
+        let configuration = with(Object::new(), &pairs).unwrap();
+        let client = json!({"otherProperties": {"linger.ms": 1}, "kafkaHeaders": {"a.b": 1}, "columns": {"x.y": 1}, "retries": 1});
+        let expected =
+            json!({"clientConfiguration": client, "delivery": {"retries": 1, "packMaxMessages": 1}});
+        assert_eq!(Value::from(configuration.clone()), expected);
+        assert_eq!(with(Object::new(), &flatten(configuration.clone())).unwrap(), configuration);
     }
 
     #[test]

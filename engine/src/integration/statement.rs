@@ -64,7 +64,7 @@ impl Engine {
     }
 
     async fn create_from_sql(&self, session: &Session, create: CreateIntegration) -> Result<Vec<String>> {
-        let CreateIntegration { if_not_exists, name, sink, topics, disabled, check, settings } = create;
+        let CreateIntegration { if_not_exists, name, sink, source, disabled, check, settings } = create;
         if if_not_exists && self.own_integration(session, &name).is_ok() {
             return Ok(unchanged(&name, "exists"));
         }
@@ -74,7 +74,7 @@ impl Engine {
             name,
             sink,
             is_enabled: !disabled,
-            topics,
+            source,
             configuration,
             additional_info: String::new(),
         };
@@ -105,7 +105,7 @@ fn altered(mut definition: Definition, change: AlterIntegration) -> Result<Defin
     match change {
         AlterIntegration::Set(settings) => settings::set(&mut definition.configuration, &settings)?,
         AlterIntegration::Unset(keys) => settings::unset(&mut definition.configuration, &keys)?,
-        AlterIntegration::Topics(topics) => definition.topics = topics,
+        AlterIntegration::Source(source) => definition.source = source,
         AlterIntegration::Rename(name) => definition.name = name,
     }
     Ok(definition)

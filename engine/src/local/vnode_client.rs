@@ -122,12 +122,19 @@ impl VnodeClient for LocalVnode {
 
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
         let vnode = self.current().await?;
-        let progress = |GroupPosition { topic, group, position }| {
+        let mut progress = Vec::with_capacity(groups.len());
+        for GroupPosition { topic, group, position, wants_oldest } in groups {
             let GroupOffsets { committed, start, .. } = vnode.offsets(topic, &group);
-            let behind = vnode.behind(topic, &group, position.or(committed).or(start));
-            GroupProgress { committed, lag: behind.lag, skipped: behind.skipped }
-        };
-        Ok(groups.into_iter().map(progress).collect())
+            let position = position.or(committed).or(start);
+            let behind = vnode.behind(topic, &group, position);
+            let oldest_ns = match position.filter(|_| wants_oldest && behind.lag > Some(0)) {
+                // Retention may have deleted the record meanwhile. The lag is still valid then.
+                Some(position) => vnode.oldest_unread_ns(topic, &group, position).await.unwrap_or_default(),
+                None => None,
+            };
+            progress.push(GroupProgress { committed, lag: behind.lag, skipped: behind.skipped, oldest_ns });
+        }
+        Ok(progress)
     }
 
     async fn topic_sources(&self, topics: &[TopicId]) -> Result<Vec<TopicSource>> {

@@ -124,6 +124,8 @@ pub struct GroupPosition {
     pub group: String,
     /// The position that its consumer last reported. Without one, lag counts from the committed offset.
     pub position: Option<Version>,
+    /// Whether to fill in [`GroupProgress::oldest_ns`], which reads the WAL.
+    pub wants_oldest: bool,
 }
 
 /// A consumer group's progress in one vgroup.
@@ -135,6 +137,8 @@ pub struct GroupProgress {
     pub lag: Option<u64>,
     /// Versions lost to retention or truncation.
     pub skipped: u64,
+    /// When the oldest of the versions left to read was written, if that was asked for.
+    pub oldest_ns: Option<i64>,
 }
 
 /// The table that a topic reads, as one vgroup has it.

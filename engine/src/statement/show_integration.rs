@@ -62,6 +62,8 @@ impl Engine {
 
 fn create_sql(integration: &Integration) -> Result<String> {
     let topics = Vec::from_iter(integration.topics.iter().map(|topic| backticked(topic))).join(", ");
+    let filters = Vec::from_iter(integration.filters.iter().map(|filter| quoted(filter.as_str()))).join(", ");
+    let source = if filters.is_empty() { format!("TOPIC {topics}") } else { format!("MQTT ({filters})") };
     let (name, sink) = (backticked(&integration.name), integration.sink);
     let disabled = if integration.disabled_ms.is_some() { " DISABLED" } else { "" };
     let setting = |(key, value): (String, Value)| {
@@ -74,5 +76,5 @@ fn create_sql(integration: &Integration) -> Result<String> {
     };
     let settings = Vec::from_iter(to_settings(integration)?.into_iter().map(setting)).join(", ");
     let with = if settings.is_empty() { settings } else { format!(" WITH ({settings})") };
-    Ok(format!("CREATE INTEGRATION {name} TYPE {sink} FROM TOPIC {topics}{disabled}{with}"))
+    Ok(format!("CREATE INTEGRATION {name} TYPE {sink} FROM {source}{disabled}{with}"))
 }

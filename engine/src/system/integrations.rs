@@ -1,6 +1,10 @@
 //! The rows of SHOW INTEGRATIONS and SHOW EXECUTORS.
 
+use std::collections::BTreeMap;
+
+use mnode::ROOT;
 use model::Result;
+use model::integration::{Integration, IntegrationId};
 use query::source::Relation;
 
 use super::table::{Cell, Kind, SystemTable};
@@ -24,16 +28,18 @@ impl Engine {
             ("source", Kind::Text),
             ("executors", Kind::Text),
             ("lag_versions", Kind::Big),
+            ("oldest_ms", Kind::Big),
             ("processed", Kind::Big),
             ("errors", Kind::Big),
             ("retries", Kind::Big),
             ("disabled_since", Kind::Time),
             ("backlog_expires", Kind::Time),
+            ("owner", Kind::Text),
         ]);
         let integrations = self.own_integrations(session);
-        let lags = self.integration_lags(&integrations).await;
+        let backlogs = self.integration_backlogs(&integrations).await;
         let executors = self.mnode.executors().await?;
-        for (integration, lag) in integrations.iter().zip(lags) {
+        for (integration, backlog) in integrations.iter().zip(backlogs) {
             let condition = Condition::of(integration, Some(&executors));
             table.push([
                 integration.name.as_str().into(),
@@ -43,14 +49,16 @@ impl Engine {
                 condition.state().into(),
                 condition.health().into(),
                 condition.reason().or(integration.is_backlog_dropped.then_some("backlog dropped")).into(),
-                integration.topics.join(", ").into(),
-                condition.executor.into(),
-                lag.into(),
-                condition.status.map(|status| status.processed).into(),
-                condition.status.map(|status| status.errors).into(),
-                condition.status.map(|status| status.retries).into(),
+                source(integration).into(),
+                condition.executors().into(),
+                backlog.map(|backlog| backlog.versions).into(),
+                backlog.map(|backlog| backlog.oldest_ms).into(),
+                condition.total(|status| status.processed).into(),
+                condition.total(|status| status.errors).into(),
+                condition.total(|status| status.retries).into(),
                 integration.disabled_ms.map(Cell::TimeMs).into(),
                 self.backlog_expires_ms(integration).map(Cell::TimeMs).into(),
+                integration.owner.as_str().into(),
             ]);
         }
         table.relation(INTEGRATIONS)
@@ -60,18 +68,51 @@ impl Engine {
         self.require_create_integration(session)?;
         let mut table = SystemTable::new(&[
             ("service_id", Kind::Text),
+            ("address", Kind::Text),
+            ("roles", Kind::Text),
             ("types", Kind::Text),
             ("integrations", Kind::Int),
+            ("partitions", Kind::Int),
             ("heartbeat_age_ms", Kind::Big),
+            ("epoch", Kind::Big),
         ]);
+        let partitions = self.partition_counts().await?;
         for row in self.mnode.executors().await?.executors {
+            let partitions = partitions.get(&row.service_id).copied().unwrap_or(0);
             table.push([
                 row.service_id.into(),
+                row.process.address.into(),
+                row.process.roles.into(),
                 Vec::from_iter(row.types.iter().map(|sink| sink.name())).join(",").into(),
                 row.running.len().into(),
+                partitions.into(),
                 row.heartbeat_age_ms.into(),
+                row.epoch.into(),
             ]);
         }
         table.relation(EXECUTORS)
     }
+
+    /// How many vgroups of integrations' topics each executor reads. Its consumers have its service id as client id.
+    async fn partition_counts(&self) -> Result<BTreeMap<String, usize>> {
+        let metadata = self.cache.metadata();
+        let is_managed = |group: &str| {
+            IntegrationId::of_group(group).is_some_and(|id| metadata.integration_by_id(id).is_some())
+        };
+        let consumers = self.mnode.consumers(ROOT).await?.into_iter().filter(|row| is_managed(&row.group));
+        let service_ids = BTreeMap::from_iter(consumers.map(|row| (row.id, row.client_id)));
+        let mut counts = BTreeMap::new();
+        for row in self.mnode.subscriptions(ROOT).await? {
+            if let Some(service_id) = row.consumer.and_then(|consumer| service_ids.get(&consumer)) {
+                *counts.entry(service_id.clone()).or_default() += 1;
+            }
+        }
+        Ok(counts)
+    }
+}
+
+/// The topics, or `MQTT` and the filters.
+fn source(integration: &Integration) -> String {
+    let filters = Vec::from_iter(integration.filters.iter().map(|filter| filter.as_str()));
+    if filters.is_empty() { integration.topics.join(", ") } else { format!("MQTT {}", filters.join(", ")) }
 }

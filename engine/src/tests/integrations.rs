@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::executor::{EXECUTOR_USER, Event, EventKind, Report};
+use model::executor::{EXECUTOR_USER, Event, EventKind, Process, Report};
 use model::integration::{IntegrationId, SinkType};
 use model::{Code, Origin};
 use serde_json::json;
@@ -16,6 +16,7 @@ fn report(checked: Vec<u64>) -> Report {
     Report {
         service_id: "e".into(),
         incarnation: 1,
+        process: Process::default(),
         types: vec![SinkType::Http],
         session_timeout_ms: 60_000,
         wait_ms: 1_000,
@@ -45,7 +46,8 @@ async fn with_integration() -> (Fixture, IntegrationId) {
 }
 
 async fn lag(fixture: &Fixture) -> Option<u64> {
-    fixture.engine.integration_lags(&fixture.engine.own_integrations(&fixture.root)).await[0]
+    let integrations = fixture.engine.own_integrations(&fixture.root);
+    fixture.engine.integration_backlogs(&integrations).await[0].map(|backlog| backlog.versions)
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use model::VgroupId;
 use model::integration::{SecretJson, SinkType};
+use model::mqtt::Filter;
 
 /// A statement that changes or checks an integration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,14 +62,23 @@ pub struct CreateIntegration {
     pub name: String,
     /// TYPE
     pub sink: SinkType,
-    /// FROM TOPIC
-    pub topics: Vec<String>,
+    /// FROM
+    pub source: IntegrationSource,
     /// DISABLED
     pub disabled: bool,
     /// CHECK
     pub check: bool,
     /// WITH
     pub settings: Vec<IntegrationSetting>,
+}
+
+/// What an integration reads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum IntegrationSource {
+    /// FROM TOPIC
+    Topics(Vec<String>),
+    /// FROM MQTT
+    Mqtt(Vec<Filter>),
 }
 
 /// A change of ALTER INTEGRATION.
@@ -78,8 +88,8 @@ pub enum AlterIntegration {
     Set(Vec<IntegrationSetting>),
     /// UNSET
     Unset(Vec<String>),
-    /// FROM TOPIC
-    Topics(Vec<String>),
+    /// FROM
+    Source(IntegrationSource),
     /// RENAME TO
     Rename(String),
 }

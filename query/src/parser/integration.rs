@@ -1,12 +1,14 @@
 //! Statements on integrations. Their text can hold passwords, so errors do not quote it.
 
 use model::integration::{SecretJson, SinkType};
+use model::mqtt::Filter;
 use model::{Code, Error, Place, Result, VgroupId};
 use serde_json::{Number, Value};
 
 use super::{NEAR_BYTES_MAX, NameKind, Parser, check_name, clip};
 use crate::ast::{
-    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationStatement, ShowIntegration,
+    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationSource, IntegrationStatement,
+    ShowIntegration,
 };
 use crate::lexer::{Token, TokenKind};
 
@@ -100,12 +102,12 @@ impl Parser<'_> {
         let token = self.expect(TokenKind::Word).map_err(usage)?;
         let sink = self.text_of(token).parse::<SinkType>().map_err(|error| self.placed_at(error, token))?;
         self.expect_word("FROM").map_err(usage)?;
-        let topics = self.integration_topics()?;
+        let source = self.integration_source()?;
         let disabled = self.take_word("DISABLED");
         let check = self.take_word("CHECK");
         let settings = if self.take_word("WITH") { self.integration_settings()? } else { Vec::new() };
         let check = check || self.take_word("CHECK");
-        Ok(CreateIntegration { if_not_exists, name, sink, topics, disabled, check, settings })
+        Ok(CreateIntegration { if_not_exists, name, sink, source, disabled, check, settings })
     }
 
     fn alter_integration(&mut self) -> Result<IntegrationStatement> {
@@ -115,7 +117,7 @@ impl Parser<'_> {
         } else if self.take_word("UNSET") {
             AlterIntegration::Unset(self.list_of("write UNSET ('key', ..)", Self::string)?)
         } else if self.take_word("FROM") {
-            AlterIntegration::Topics(self.integration_topics()?)
+            AlterIntegration::Source(self.integration_source()?)
         } else if self.take_words(&["RENAME", "TO"]) {
             AlterIntegration::Rename(self.integration_name()?)
         } else if self.take_word("SKIP") {
@@ -124,7 +126,7 @@ impl Parser<'_> {
         } else if self.at_word("TYPE") {
             return Err(self.placed_at(Error::of(Code::IntegrationType), self.peek()));
         } else {
-            return Err(self.unexpected().hint("write SET (..), UNSET (..), FROM TOPIC, RENAME TO or SKIP"));
+            return Err(self.unexpected().hint("write SET (..), UNSET (..), FROM, RENAME TO or SKIP"));
         };
         Ok(IntegrationStatement::Alter { name, change, check: self.take_word("CHECK") })
     }
@@ -160,14 +162,18 @@ impl Parser<'_> {
     }
 
     /// What follows FROM.
-    fn integration_topics(&mut self) -> Result<Vec<String>> {
-        if self.at_word("MQTT") {
-            let error =
-                Error::with(Code::IntegrationConfig, "MQTT sources are not supported yet, use a topic");
-            return Err(self.placed_at(error.hint("write FROM TOPIC name"), self.peek()));
+    fn integration_source(&mut self) -> Result<IntegrationSource> {
+        let usage = |error: Error| error.hint("write FROM TOPIC name, or FROM MQTT ('filter', ..)");
+        if !self.take_word("MQTT") {
+            self.expect_word("TOPIC").map_err(usage)?;
+            return self
+                .comma_separated(|parser| parser.name(NameKind::Topic))
+                .map(IntegrationSource::Topics);
         }
-        self.expect_word("TOPIC").map_err(|error| error.hint("write FROM TOPIC name"))?;
-        self.comma_separated(|parser| parser.name(NameKind::Topic))
+        let texts =
+            self.list_of("write FROM MQTT ('filter', ..)", |parser| Ok((parser.peek(), parser.string()?)))?;
+        let filter = |(token, text)| Filter::try_from(text).map_err(|error| self.placed_at(error, token));
+        texts.into_iter().map(filter).collect::<Result<_>>().map(IntegrationSource::Mqtt)
     }
 
     fn integration_settings(&mut self) -> Result<Vec<IntegrationSetting>> {

@@ -40,7 +40,8 @@ struct EngineHost {
 #[async_trait]
 impl Host for EngineHost {
     async fn sync(&self, report: Report) -> Result<Orders> {
-        self.engine.executor_sync(&self.session, report).await
+        let process = self.engine.executor_process();
+        self.engine.executor_sync(&self.session, Report { process, ..report }).await
     }
 
     async fn record(&self, events: Vec<Event>) -> Result<()> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engine::Engine;
+use model::executor::{Process, Report};
 use model::{Code, Error, Result};
 use proto::executor::{Body, executor_server};
 use proto::status::to_status;
@@ -20,7 +21,15 @@ pub(super) struct ExecutorService(pub Arc<Engine>);
 impl executor_server::Executor for ExecutorService {
     async fn sync(&self, request: Request<Body>) -> Reply<Body> {
         let session = session(&self.0, &request)?;
-        reply(async { encode(&self.0.executor_sync(&session, decode(request.get_ref())?).await?) }.await)
+        let address = request.remote_addr().map(|peer| peer.ip().to_string()).unwrap_or_default();
+        let synced = async {
+            let report = Report {
+                process: Process { address, roles: "executor".into() },
+                ..decode(request.get_ref())?
+            };
+            encode(&self.0.executor_sync(&session, report).await?)
+        };
+        reply(synced.await)
     }
 
     async fn record(&self, request: Request<Body>) -> Reply<Body> {

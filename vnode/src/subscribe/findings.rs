@@ -139,7 +139,7 @@ impl Findings {
     }
 
     /// Where a group at `position` has something to read at the earliest.
-    pub(super) fn unread_from(&self, key: &GroupKey, position: Version) -> Version {
+    pub(crate) fn unread_from(&self, key: &GroupKey, position: Version) -> Version {
         self.of(key).unread_from(position)
     }
 

@@ -18,7 +18,7 @@ use query::source::{
 };
 use raft::{Group, GroupOptions};
 use tokio::sync::watch;
-use wal::{Disk, Watermark};
+use wal::{Disk, Kind, Watermark};
 
 use crate::background::{Compactor, LastCacheLoader, Maintenance};
 use crate::blocking::blocking;
@@ -39,6 +39,8 @@ use crate::subscribe::{Behind, Findings, SubscribeRequest, Subscription, TopicCa
 
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
+/// How many commits and other internal records [`Vnode::oldest_unread_ns`] reads past.
+const SKIPPED_RECORDS_MAX: usize = 10_000;
 
 /// One replica of a partition of a database. Only the leader accepts changes; any other replica answers
 /// [`Code::NotLeader`](model::Code::NotLeader). Lookups and scans read the local state, so call
@@ -455,6 +457,32 @@ impl Vnode {
         let shown_end = self.shown_end();
         let log = self.replica.group.log();
         self.findings.behind(&key, position, log.first_version(), shown_end, |range| log.count_records(range))
+    }
+
+    /// When the oldest record was written that a group at `position` has yet to read. `None` if there is none.
+    ///
+    /// # Errors
+    /// If the WAL cannot be read.
+    pub async fn oldest_unread_ns(
+        &self,
+        topic: TopicId,
+        group: &str,
+        position: Version,
+    ) -> Result<Option<i64>> {
+        let log = self.replica.group.log();
+        let first = self.findings.unread_from(&(topic, group.to_owned()), position).max(log.first_version());
+        let (mut reader, end) = (log.reader(first), self.shown_end());
+        blocking(move || {
+            // The group's own commit often comes first, and can be much older than the next row.
+            for _ in 0..SKIPPED_RECORDS_MAX {
+                match reader.next().map_err(Error::internal)?.filter(|record| record.version < end) {
+                    Some(record) if !matches!(record.kind, Kind::Data | Kind::Meta | Kind::Delete) => {}
+                    found => return Ok(found.map(|record| record.time_ns)),
+                }
+            }
+            Ok(reader.next_identity().map_err(Error::internal)?.map(|record| record.time_ns))
+        })
+        .await
     }
 
     /// Whether this vnode has the table that a topic reads. Also true for topics over many tables and for unknown

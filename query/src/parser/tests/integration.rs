@@ -3,8 +3,8 @@ use model::{Code, VgroupId};
 
 use super::{error, parse, refused};
 use crate::ast::{
-    AlterIntegration as Alter, CreateIntegration, IntegrationSetting, IntegrationStatement as Parsed, Show,
-    ShowIntegration, Statement,
+    AlterIntegration as Alter, CreateIntegration, IntegrationSetting, IntegrationSource as Source,
+    IntegrationStatement as Parsed, Show, ShowIntegration, Statement,
 };
 
 fn integration(sql: &str) -> Parsed {
@@ -26,7 +26,7 @@ fn create_takes_every_clause() {
         if_not_exists: true,
         name: "Night Shift".into(),
         sink: SinkType::Http,
-        topics: vec!["a".into(), "B".into()],
+        source: Source::Topics(vec!["a".into(), "B".into()]),
         disabled: true,
         check: true,
         settings: vec![
@@ -48,7 +48,11 @@ fn changes_name_their_integration() {
     for (sql, expected) in [
         ("ALTER INTEGRATION h SET ('a' = 1) CHECK", alter(Alter::Set(vec![setting("a", "1")]), true)),
         ("ALTER INTEGRATION h UNSET ('a', 'b')", alter(Alter::Unset(vec!["a".into(), "b".into()]), false)),
-        ("ALTER INTEGRATION h FROM TOPIC t", alter(Alter::Topics(vec!["t".into()]), false)),
+        ("ALTER INTEGRATION h FROM TOPIC t", alter(Alter::Source(Source::Topics(vec!["t".into()])), false)),
+        (
+            "ALTER INTEGRATION h FROM MQTT ('A/+', '#')",
+            alter(Alter::Source(Source::Mqtt(vec!["A/+".parse().unwrap(), "#".parse().unwrap()])), false),
+        ),
         ("ALTER INTEGRATION h RENAME TO 'G'", alter(Alter::Rename("G".into()), false)),
         ("ALTER INTEGRATION h SKIP TO LATEST", skip(None, None)),
         ("ALTER INTEGRATION h SKIP VGROUP 2 TO VERSION 9", skip(Some(VgroupId(2)), Some(9))),
@@ -94,7 +98,9 @@ fn bad_statements_get_a_code_a_place_and_a_hint() {
     let long_name = format!("DROP INTEGRATION '{}'", "n".repeat(256));
     for (sql, code) in [
         ("CREATE INTEGRATION h TYPE FTP FROM TOPIC t", Code::IntegrationConfig),
-        ("CREATE INTEGRATION h TYPE HTTP FROM MQTT ('a/#')", Code::IntegrationConfig),
+        ("CREATE INTEGRATION h TYPE HTTP FROM MQTT ('a/#/b')", Code::MqttTopic),
+        ("CREATE INTEGRATION h TYPE KAFKA FROM MQTT ()", Code::Syntax),
+        ("CREATE INTEGRATION h TYPE MQTT FROM MQTT 'a'", Code::Syntax),
         ("CREATE INTEGRATION h FROM TOPIC t", Code::Syntax),
         ("ALTER INTEGRATION h TYPE KAFKA", Code::IntegrationType),
         ("ALTER INTEGRATION h SET ('a' = 1e999)", Code::Syntax),
