@@ -27,7 +27,11 @@ fn ok(server: &Server, args: &[&str]) -> String {
     stdout
 }
 
-fn send_file(server: &Server, command: &[&str], content: impl AsRef<[u8]>) -> (i32, String, String) {
+pub(super) fn send_file(
+    server: &Server,
+    command: &[&str],
+    content: impl AsRef<[u8]>,
+) -> (i32, String, String) {
     let path = server.scratch().join("in.json");
     std::fs::write(&path, content).unwrap();
     texts(server.run("integration", &[command, &["-f", path.to_str().unwrap()]].concat()))

@@ -3,7 +3,7 @@
 use client::Code;
 
 use super::receiver::{Answer, Receiver};
-use super::{Fixture, Session, create_statement};
+use super::{Fixture, Session, create_statement, sink_keys};
 use crate::rights::people::{PASSWORD, connect_as};
 use crate::support::consumer;
 
@@ -34,6 +34,23 @@ async fn a_bad_configuration_is_refused_naming_the_key() {
             error.code() == Code::IntegrationConfig && error.message().contains(named),
             "{keys}: {error}"
         );
+    }
+    for (sink, key, value) in [
+        ("MQTT", "qos", "3"),
+        ("MQTT", "spread", "'yes'"),
+        ("KAFKA", "acks", "'2'"),
+        ("KAFKA", "compression", "'br'"),
+        ("KAFKA", "clientConfiguration.retries", "-1"),
+        ("KAFKA", "otherProperties.no.such.property", "'1'"),
+        ("POSTGRESQL", "columns.a.b", "'${'"),
+        ("POSTGRESQL", "packMaxMessages", "0"),
+    ] {
+        let keys = sink_keys(sink, receiver.address().port());
+        let sql = format!(
+            "CREATE INTEGRATION hook TYPE {sink} FROM TOPIC readings WITH ({keys}, '{key}' = {value})"
+        );
+        let error = fixture.error(&sql).await;
+        assert!(error.code() == Code::IntegrationConfig && error.message().contains(key), "{key}: {error}");
     }
     let no_topic = create_statement("hook", &url, "").replace("readings", "missing");
     assert_eq!(fixture.error(&no_topic).await.code(), Code::TopicNotExist);
@@ -83,6 +100,7 @@ async fn statements_that_conflict_with_an_integration_are_refused() {
     for (sql, code) in [
         (create("third").as_str(), Code::IntegrationLimit),
         ("ALTER INTEGRATION off RENAME TO hook", Code::IntegrationExists),
+        ("ALTER INTEGRATION hook TYPE KAFKA", Code::IntegrationType),
         ("RESTART INTEGRATION off", Code::IntegrationDisabled),
         ("DROP INTEGRATION missing", Code::IntegrationNotExist),
         (&format!("DROP CONSUMER GROUP `{group}` ON readings"), Code::ManagedGroup),
@@ -135,33 +153,15 @@ async fn an_integration_needs_its_owners_privileges() {
     root.run("GRANT SUBSCRIBE ON readings TO ann").await;
     receiver.await_values(0..10).await;
     assert!(root.error("DROP USER ann").await.message().contains("anns"));
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn secrets_reach_only_the_receiver() {
-    let (fixture, receiver) = (Fixture::start().await, Receiver::start());
-    receiver.answer(|request| Answer::Status(if request.value() == 0 { 500 } else { 200 }));
-    let keys =
-        "'credentials.type' = 'bearer', 'credentials.token' = 'hush-1', 'headers.X-Api-Key' = 'hush-2'";
-    fixture.create("hook", &receiver, keys).await;
-    fixture.run("ALTER INTEGRATION hook SET ('credentials.token' = '***', 'requestMethod' = 'PUT')").await;
-    fixture.write(0..2).await;
-    fixture.await_count("hook", "lag_versions", 0).await;
-    let request = receiver.accepted().remove(0);
-    assert_eq!(
-        (&*request.headers["authorization"], &*request.headers["x-api-key"]),
-        ("Bearer hush-1", "hush-2")
-    );
-
-    let mut output = fixture.server.sql(
-        "SHOW INTEGRATIONS; SHOW CREATE INTEGRATION hook; SHOW CREATE INTEGRATION hook AS JSON; \
-         SHOW INTEGRATION hook EVENTS; SHOW DEAD LETTERS FROM hook",
-    );
-    assert!(output.contains("***"), "{output}");
-    for bad in ["'credentials.token' 'hush-3'", "'headers.X-Api-Key' = 'hush-4\\n'"] {
-        let error = fixture.error(&format!("ALTER INTEGRATION hook SET ({bad})")).await;
-        output += &format!("{error} {}", error.help());
+    // Without CREATE INTEGRATION, the owner can only stop it.
+    root.run("REVOKE CREATE INTEGRATION FROM ann").await;
+    let other = Receiver::start();
+    let alter = format!("ALTER INTEGRATION anns SET ('restEndpointUrl' = '{}') CHECK", other.url());
+    for sql in [&alter, "CHECK INTEGRATION anns"] {
+        assert_eq!(ann.error(sql).await.code(), Code::NoPrivilege, "{sql}");
     }
-    output += &fixture.server.log();
-    assert!(!output.contains("hush"), "{output}");
+    assert!(other.requests().is_empty());
+    ann.run("DISABLE INTEGRATION anns").await;
+    ann.run("DROP INTEGRATION anns").await;
 }

@@ -1,7 +1,10 @@
 //! Disabling, changing and dropping an integration, and restarts of the server.
 
+use tokio::time::Instant;
+
 use super::receiver::{Answer, OK, Receiver};
-use super::{Fixture, RETRY_FOR_EVER, create_statement};
+use super::{Fixture, RETRY_FOR_EVER, create_statement, sink_keys};
+use crate::mqtt::metric;
 use crate::support::{connect, number, wait_for};
 
 async fn disable(fixture: &Fixture) {
@@ -23,6 +26,39 @@ async fn rows_written_while_disabled_arrive_after_enable() {
     fixture.run("ENABLE INTEGRATION hook").await;
     receiver.await_values(0..320).await;
     assert_eq!(receiver.values(), Vec::from_iter(0..320));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_and_gauges_follow_the_state_and_the_backlog() {
+    let (fixture, receiver) = (Fixture::start().await, Receiver::start());
+    fixture.create("hook", &receiver, "").await;
+    fixture.await_event("hook", "LC_EVENT", "event", "STARTED").await;
+    let events = fixture.column::<String>("SHOW INTEGRATION hook EVENTS TYPE LC_EVENT", "event").await;
+    assert_eq!(events, ["STARTED", "CREATED"]);
+    let vgroups = fixture.column::<i64>("SHOW d.VGROUPS", "vgroup_id").await;
+    let sum = |name| -> f64 {
+        let series = |vgroup| format!("integration_{name}{{integration=\"hook\",vgroup=\"{vgroup}\"}}");
+        vgroups.iter().map(|vgroup| metric(&fixture.server, &series(vgroup))).sum()
+    };
+    let disabled = || metric(&fixture.server, r#"integration_state{type="HTTP",state="disabled"}"#);
+    fixture.write(0..10).await;
+    fixture.await_count("hook", "lag_versions", 0).await;
+
+    disable(&fixture).await;
+    let before = Instant::now();
+    fixture.write(10..11).await;
+    wait_for("the row has an age", || async { sum("oldest_seconds") > 0.0 }).await;
+    let oldest_ms = fixture.shown::<i64>("hook", "oldest_ms").await.unwrap();
+    assert!(oldest_ms <= before.elapsed().as_millis() as i64 + 1, "the earlier commit does not count");
+    assert!(sum("lag_versions") >= 1.0 && disabled() == 1.0);
+
+    fixture.run("ENABLE INTEGRATION hook").await;
+    fixture.await_count("hook", "lag_versions", 0).await;
+    assert_eq!([sum("lag_versions"), sum("oldest_seconds"), disabled()], [0.0; 3]);
+    disable(&fixture).await;
+    assert_eq!(disabled(), 1.0);
+    fixture.run("DROP INTEGRATION hook").await;
+    assert_eq!(disabled(), 0.0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,10 +129,14 @@ async fn a_dropped_integration_leaves_no_offsets_to_its_namesake() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_server_resumes_delivery_and_keeps_disabled_integrations_off() {
+async fn a_killed_server_resumes_delivery_and_keeps_each_state() {
     let (mut fixture, receiver, unused) = (Fixture::start().await, Receiver::start(), Receiver::start());
     fixture.create("hook", &receiver, RETRY_FOR_EVER).await;
     fixture.run(&create_statement("off", &unused.url(), "").replace(" WITH", " DISABLED WITH")).await;
+    let closed = Receiver::closed();
+    let keys = sink_keys("MQTT", closed.address().port());
+    fixture.run(&format!("CREATE INTEGRATION down TYPE MQTT FROM TOPIC readings WITH ({keys})")).await;
+    fixture.await_shown("down", "state", "Failed").await;
     fixture.stall_halfway(&receiver).await;
     fixture.server.kill_and_restart_on_the_same_port();
     receiver.answer(|_| OK);
@@ -104,6 +144,7 @@ async fn a_killed_server_resumes_delivery_and_keeps_disabled_integrations_off() 
     assert!(receiver.values().len() <= 400 + 2 * 70, "each vgroup repeats at most a pack and a WAL record");
     fixture.await_shown("hook", "state", "Active").await;
     fixture.await_shown("off", "state", "Disabled").await;
+    fixture.await_shown("down", "state", "Failed").await;
     assert!(unused.requests().is_empty());
 }
 

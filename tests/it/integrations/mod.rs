@@ -1,12 +1,21 @@
-//! Integrations that forward topics to HTTP receivers on loopback.
+//! Integrations that forward topics and MQTT messages to sinks on loopback.
 
 mod cli;
 mod definition;
 mod delivery;
 mod executors;
+#[cfg(target_os = "linux")]
+mod kafka_sink;
 mod lifecycle;
+#[cfg(target_os = "linux")]
+mod mqtt_sink;
+mod mqtt_source;
+mod postgresql_sink;
 mod receiver;
 mod rest;
+mod secrets;
+mod sources;
+mod split;
 
 use std::ops::{Deref, Range};
 
@@ -147,4 +156,16 @@ fn create_statement(name: &str, url: &str, keys: &str) -> String {
     format!(
         "CREATE INTEGRATION {name} TYPE HTTP FROM TOPIC readings WITH ('restEndpointUrl' = '{url}'{comma}{keys})"
     )
+}
+
+/// The keys that a sink of this type needs to read a topic, for this port of 127.0.0.1.
+fn sink_keys(sink: &str, port: u16) -> String {
+    let address = format!("'host' = '127.0.0.1', 'port' = {port}");
+    let login = "'credentials.type' = 'basic', 'credentials.username' = 'u', 'credentials.password' = 'hush'";
+    match sink {
+        "HTTP" => format!("'restEndpointUrl' = 'http://127.0.0.1:{port}/'"),
+        "MQTT" => format!("{address}, 'clientId' = 'c', 'useMsgTopicName' = false, 'topicName' = 'out'"),
+        "KAFKA" => format!("'bootstrapServers' = '127.0.0.1:{port}', 'topic' = 'out'"),
+        _ => format!("{address}, 'database' = 'd', 'table' = 'out', {login}"),
+    }
 }

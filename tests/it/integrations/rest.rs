@@ -9,7 +9,7 @@ use super::Fixture;
 use super::receiver::{Answer, Receiver};
 use crate::support::wait_for;
 
-const ROOT: &str = "Basic cm9vdDp0YW9zZGF0YQ==";
+pub(super) const ROOT: &str = "Basic cm9vdDp0YW9zZGF0YQ==";
 const UNKNOWN: &str = "/api/integration/abababab-abab-4bab-abab-abababababab";
 
 /// Sends `request`, such as `GET /ping`, and returns the status and the body.
