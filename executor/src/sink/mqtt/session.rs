@@ -288,6 +288,7 @@ impl Session {
             }
         }
         sent.queued.report(cause.map_or(Ok(()), Err));
+        self.suspects.answered();
         self.in_flight.remove(position);
         self.link.free_ids.push_back(id);
         self.link.qos_2_in_flight -= u16::from(kind != PacketType::Puback);

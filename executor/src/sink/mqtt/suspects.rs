@@ -17,13 +17,13 @@ pub(super) struct Suspects {
     refusals: BTreeMap<u64, String>,
     /// The messages whose failure the executor has counted.
     counted: BTreeSet<u64>,
-    /// A disconnect now is due to the refused message, and not to those in flight.
-    was_last_refused: bool,
+    /// Whether this connection has answered a message. Its end may then be due to that one, and is not counted.
+    has_answered: bool,
 }
 
 impl Suspects {
     pub(super) fn disconnected(&mut self, in_flight: impl Iterator<Item = u64>) {
-        let blame = u8::from(!std::mem::take(&mut self.was_last_refused));
+        let blame = u8::from(!std::mem::take(&mut self.has_answered));
         self.make_room();
         self.counted.clear();
         for key in in_flight {
@@ -42,13 +42,15 @@ impl Suspects {
 
     pub(super) fn delivered(&mut self, key: u64) {
         self.disconnects.remove(&key);
-        self.was_last_refused = false;
+    }
+
+    pub(super) fn answered(&mut self) {
+        self.has_answered = true;
     }
 
     pub(super) fn refused(&mut self, key: u64, cause: String) {
         self.make_room();
         self.refusals.insert(key, cause);
-        self.was_last_refused = true;
     }
 
     /// It has failed in an attempt that has had no disconnect so far.

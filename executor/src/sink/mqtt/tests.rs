@@ -133,8 +133,11 @@ fn only_the_message_that_ends_connections_fails() {
     }
     assert_eq!(client.published(), [0]);
     client.receive(&[0x40, 2, 0, 1]).unwrap();
-    assert_eq!(client.published(), [1]);
-    client.reconnect();
+    // The first of these disconnects could still be due to message 0.
+    for _ in 0..2 {
+        assert_eq!(client.published(), [1]);
+        client.reconnect();
+    }
     assert_eq!(client.published(), [2]);
     client.receive(&[0x40, 2, 0, 1]).unwrap();
     let results =
