@@ -86,7 +86,7 @@ impl<'a> Row<'a> {
         (self.row < values.len() && values.is_valid(self.row)).then(|| values.value(self.row))
     }
 
-    pub(super) fn first_timestamp(&self) -> Option<i64> {
+    pub(crate) fn first_timestamp(&self) -> Option<i64> {
         let columns = self.columns().iter().enumerate();
         columns.filter(|(_, column)| column.data_type == DataType::Timestamp).find_map(|(index, _)| {
             if let Value::Timestamp(ticks) = self.value(index) { Some(ticks) } else { None }
