@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use client::Message;
 use metrics::{Histogram, counter, histogram};
-use model::executor::EventKind;
+use model::executor::{Event, EventKind};
 use model::integration::{IntegrationId, SinkType};
 use model::{Code, Error, Result};
 use tokio::time::{Instant, timeout};
@@ -50,6 +50,12 @@ impl Forwarder {
             splitter: Splitter::new(integration.filters.clone(), is_per_block),
             send_seconds: histogram!("tidemark_integration_send_seconds", &labels),
         }
+    }
+
+    /// Returns once the events are stored. No rate limit applies.
+    async fn record(&self, events: Vec<Event>) -> Result<()> {
+        let recorded = timeout(RECORD_TIMEOUT, self.context.host.record(events)).await;
+        recorded.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")))
     }
 
     fn export(&self, counters: &Counters) {
@@ -110,9 +116,21 @@ impl Handler for Forwarder {
             };
             self.context.events.event(self.id, kind)
         };
-        let recorded = timeout(RECORD_TIMEOUT, self.context.host.record(letters.iter().map(event).collect()));
-        let recorded = recorded.await.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")));
-        recorded.map_err(|error| error.about("recording dead letters"))
+        self.record(letters.iter().map(event).collect())
+            .await
+            .map_err(|error| error.about("recording dead letters"))
+    }
+
+    fn take_loss(&self, partition: &PartitionId) -> Option<Error> {
+        let loss = self.sink.take_loss(partition);
+        loss.inspect(
+            |error| tracing::warn!(integration = %self.id, %error, "integration cannot retry some rows"),
+        )
+    }
+
+    async fn record_loss(&self, loss: &Error) -> Result<()> {
+        let event = self.context.events.event(self.id, EventKind::Error { error: loss.to_string() });
+        self.record(vec![event]).await.map_err(|error| error.about("recording an ERROR event"))
     }
 
     fn attempted(&self, attempt: &Attempt) {

@@ -62,6 +62,11 @@ pub(super) async fn run<H: Handler>(
             return Ok(PackEnd::Abandoned);
         }
     }
+    if let Some(loss) = managed.handler.take_loss(&id)
+        && !persist(&managed, &id, || managed.handler.record_loss(&loss)).await
+    {
+        return Ok(PackEnd::Abandoned);
+    }
     // The packs inside one WAL record have the same offset.
     let is_committed = committed == Some(outcome.offset)
         || persist(&managed, &id, || commit(&consumer, &id, outcome.offset)).await;

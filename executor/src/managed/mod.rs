@@ -78,6 +78,10 @@ pub(crate) trait Handler: Send + Sync + 'static {
     async fn process(&self, items: &[Self::Item], results: &Results);
     /// Stores items that were given up. It is called until it succeeds.
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Self::Item, GivenUp)]) -> Result<()>;
+    /// Describes items that failed in an earlier pack and can no longer be delivered.
+    fn take_loss(&self, partition: &PartitionId) -> Option<Error>;
+    /// Stores such a loss. It is called until it succeeds.
+    async fn record_loss(&self, loss: &Error) -> Result<()>;
     /// An attempt has ended.
     fn attempted(&self, attempt: &Attempt);
     /// Retention has deleted undelivered records.

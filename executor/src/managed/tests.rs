@@ -169,6 +169,14 @@ impl Handler for FakeSink {
         Ok(())
     }
 
+    fn take_loss(&self, _: &PartitionId) -> Option<Error> {
+        None
+    }
+
+    async fn record_loss(&self, _: &Error) -> Result<()> {
+        Ok(())
+    }
+
     fn attempted(&self, _: &Attempt) {}
 
     fn backlog_lost(&self, _: Error) {}

@@ -25,6 +25,7 @@ use self::postgresql::{PostgresqlConfig, PostgresqlSink};
 use crate::Settings;
 use crate::config::{Delivery, Fields, Metadata};
 use crate::item::Item;
+use crate::managed::PartitionId;
 pub(crate) use crate::pack::{Batching, Results};
 
 /// A client of an external system.
@@ -45,6 +46,12 @@ pub(crate) trait Sink: Send + Sync {
     ///
     /// Dropping the future cancels it. Items without a result have then timed out.
     async fn send(&self, items: &[Item], results: &Results);
+
+    /// Describes messages of `partition` that failed earlier and can no longer be delivered. It is called before each
+    /// commit, and its result becomes an ERROR event.
+    fn take_loss(&self, _partition: &PartitionId) -> Option<Error> {
+        None
+    }
 
     /// The connection check. Returns warnings. It is called instead of [`Self::start`].
     async fn check(&self) -> Result<Vec<String>>;

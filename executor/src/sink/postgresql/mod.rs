@@ -2,7 +2,7 @@
 //!
 //! A transaction locks its partition, reads the stored position, inserts the rows that are new and stores the next
 //! position. Any attempt can therefore be repeated, by any executor. This relies on two things from the managed consumer:
-//! a pack holds whole WAL records, and its dead letters are recorded before the next pack starts.
+//! a pack holds whole WAL records, and its dead letters and losses are recorded before the next pack starts.
 
 mod config;
 mod connection;
@@ -34,6 +34,7 @@ use self::writer::{Remaining, Session, Writer};
 use super::address_guard::AddressGuard;
 use super::{Batching, OpenContext, Results, Sink};
 use crate::item::{Content, Item};
+use crate::managed::PartitionId;
 use crate::template::Renderer;
 
 /// Connections per integration and executor. Further partitions wait for one.
@@ -74,6 +75,7 @@ impl PostgresqlSink {
             creates_table: config.creates_table,
             mapping: Mapping { columns: config.columns.clone(), renderer },
             offsets,
+            losses: Mutex::default(),
         };
         let database = Database {
             connector,
@@ -107,6 +109,10 @@ impl Sink for PostgresqlSink {
         if let Err(error) = within(self.attempt_timeout, self.database.write(rows, results)).await {
             results.set_rest(&Err(self.database.report(error)));
         }
+    }
+
+    fn take_loss(&self, partition: &PartitionId) -> Option<Error> {
+        self.database.writer.losses.lock().remove(partition)
     }
 
     async fn check(&self) -> Result<Vec<String>> {

@@ -7,34 +7,38 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The numbers that describe one pending row in the offset table.
-const PENDING_NUMBERS: usize = 4;
+const PENDING_NUMBERS: usize = 5;
+/// The key of a row whose topic does not show both its table and a timestamp.
+pub(super) const NO_KEY: u64 = 0;
 
 /// The stored progress of one vgroup of one topic.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
     /// The rows of earlier records are inserted, pending, skipped or given up.
     next_version: u64,
-    pending: BTreeMap<u64, PendingRows>,
+    pending: BTreeMap<u64, BTreeSet<RowId>>,
 }
 
-/// Identifies a row across deliveries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Identifies a row of a record across deliveries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RowId {
-    pub(super) version: u64,
+    /// A hash of its values.
+    pub(super) fingerprint: u64,
     /// How many rows the topic shows of the record.
     pub(super) record_rows: u64,
     /// Its index among those.
     pub(super) row: u64,
-    /// A hash of its values, which finds it again if `record_rows` has changed.
-    pub(super) fingerprint: u64,
+    /// A hash of its table and timestamp, or [`NO_KEY`].
+    pub(super) key: u64,
 }
 
-/// The pending rows of one record.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct PendingRows {
-    /// The fingerprint of each `(record_rows, row)`.
-    by_index: BTreeMap<(u64, u64), u64>,
-    by_fingerprint: BTreeSet<(u64, (u64, u64))>,
+/// What the delivery of some rows of one record has to do.
+#[derive(Debug)]
+pub(super) struct Due {
+    /// For each row, whether it has yet to be inserted.
+    pub(super) rows: Vec<bool>,
+    /// How many pending rows cannot be found in the record, although all of it was delivered.
+    pub(super) lost: usize,
 }
 
 impl Position {
@@ -42,56 +46,55 @@ impl Position {
     pub(super) fn decode(next_version: i64, pending: &[i64]) -> Self {
         let mut position = Self { next_version: u64::try_from(next_version).unwrap_or(0), ..Self::default() };
         for numbers in pending.as_chunks::<PENDING_NUMBERS>().0 {
-            let [version, record_rows, row, fingerprint] = numbers.map(i64::cast_unsigned);
-            position.add_pending(RowId { version, record_rows, row, fingerprint });
+            let [version, record_rows, row, fingerprint, key] = numbers.map(i64::cast_unsigned);
+            position.add_pending(version, RowId { fingerprint, record_rows, row, key });
         }
         position
     }
 
     /// The columns `next_version` and `pending`.
     pub(super) fn encode(&self) -> (i64, Vec<i64>) {
-        let pending = self.pending.iter().flat_map(|(&version, rows)| {
-            let numbers = move |(&(record_rows, row), &fingerprint)| [version, record_rows, row, fingerprint];
-            rows.by_index.iter().flat_map(numbers)
+        let pending = self.pending.iter().flat_map(|(&version, ids)| {
+            ids.iter().flat_map(move |id| [version, id.record_rows, id.row, id.fingerprint, id.key])
         });
         (self.next_version.cast_signed(), pending.map(u64::cast_signed).collect())
     }
 
-    /// Whether a row of the record `version` has yet to be inserted. If it was pending, it no longer is.
-    pub(super) fn take(&mut self, version: u64, id: impl FnOnce() -> RowId) -> bool {
-        version >= self.next_version || self.pending.get_mut(&version).is_some_and(|rows| rows.take(id()))
+    /// Takes delivered rows of the record `version`. Those that were pending no longer are. Lost rows stay pending, so that
+    /// a repeat of the delivery reports them again.
+    pub(super) fn take(&mut self, version: u64, ids: impl ExactSizeIterator<Item = RowId>) -> Due {
+        let Some(pending) = self.pending.get_mut(&version) else {
+            return Due { rows: vec![version >= self.next_version; ids.len()], lost: 0 };
+        };
+        let ids: Vec<_> = ids.collect();
+        let mut rows: Vec<_> = ids.iter().map(|id| pending.remove(id)).collect();
+        // The record has other rows now. Equal rows are interchangeable, so any of them will do.
+        for (id, is_due) in ids.iter().zip(&mut rows).filter(|(_, is_due)| !**is_due) {
+            let equal = pending.range(RowId { fingerprint: id.fingerprint, ..RowId::default() }..).next();
+            let equal = equal.copied().filter(|other| other.fingerprint == id.fingerprint);
+            *is_due = equal.is_some_and(|equal| pending.remove(&equal));
+        }
+        // The record has other values now. The index alone could point to a row that is inserted already.
+        let place = |id: &RowId| (id.record_rows, id.row, id.key);
+        let places: BTreeMap<_, _> =
+            pending.iter().filter(|id| id.key != NO_KEY).map(|id| (place(id), *id)).collect();
+        for (id, is_due) in ids.iter().zip(&mut rows).filter(|(_, is_due)| !**is_due) {
+            *is_due = places.get(&place(id)).is_some_and(|same| pending.remove(same));
+        }
+        let is_whole = ids.first().is_some_and(|id| id.record_rows == ids.len() as u64);
+        Due { rows, lost: if is_whole { pending.len() } else { 0 } }
     }
 
     /// Notes a row that is covered but not inserted.
-    pub(super) fn add_pending(&mut self, id: RowId) {
-        let (rows, index) = (self.pending.entry(id.version).or_default(), (id.record_rows, id.row));
-        rows.by_index.insert(index, id.fingerprint);
-        rows.by_fingerprint.insert((id.fingerprint, index));
+    pub(super) fn add_pending(&mut self, version: u64, id: RowId) {
+        self.pending.entry(version).or_default().insert(id);
     }
 
     /// Covers the records up to `last`. Pending rows before `first` are forgotten: delivery has moved past them, so they
-    /// are dead letters or were skipped.
+    /// are dead letters, were skipped or reported, or are no longer in the topic.
     pub(super) fn cover(&mut self, first: u64, last: u64) {
         self.next_version = self.next_version.max(last.saturating_add(1));
         self.pending = self.pending.split_off(&first);
-    }
-}
-
-impl PendingRows {
-    fn take(&mut self, id: RowId) -> bool {
-        let own = (id.record_rows, id.row);
-        let equal = (id.fingerprint, (0, 0))..=(id.fingerprint, (u64::MAX, u64::MAX));
-        let index = if self.by_index.contains_key(&own) {
-            Some(own)
-        } else {
-            // Equal rows are interchangeable, so any of them will do.
-            let mut indexes = self.by_fingerprint.range(equal).map(|(_, index)| *index);
-            indexes.find(|(record_rows, _)| *record_rows != id.record_rows)
-        };
-        let Some((index, fingerprint)) = index.and_then(|index| self.by_index.remove_entry(&index)) else {
-            return false;
-        };
-        self.by_fingerprint.remove(&(fingerprint, index))
     }
 }
 
@@ -106,45 +109,73 @@ pub(super) fn hash(bytes: &[u8]) -> u64 {
 mod tests {
     use super::*;
 
-    /// Delivers a record whose rows have these fingerprints, and returns those that are inserted.
-    fn deliver(position: &mut Position, version: u64, rows: &[u64], refused: &[u64]) -> Vec<u64> {
+    /// The rows of a record with these fingerprints. The last digit is the key.
+    fn ids(rows: &[u64]) -> Vec<RowId> {
         let record_rows = rows.len() as u64;
-        let ids = (0..).zip(rows).map(|(row, &fingerprint)| RowId { version, record_rows, row, fingerprint });
-        let due: Vec<_> = ids.filter(|id| position.take(version, || *id)).collect();
-        let (pending, inserted): (Vec<_>, _) =
-            due.into_iter().partition(|id| refused.contains(&id.fingerprint));
-        pending.into_iter().for_each(|id| position.add_pending(id));
+        let id = |(row, &fingerprint)| RowId { fingerprint, record_rows, row, key: fingerprint % 10 };
+        (0..).zip(rows).map(id).collect()
+    }
+
+    /// Delivers a record, and returns the rows that are inserted and the number of lost ones.
+    fn deliver(position: &mut Position, version: u64, rows: &[u64], refused: &[u64]) -> (Vec<u64>, usize) {
+        let due = position.take(version, ids(rows).into_iter());
+        let due_ids = ids(rows).into_iter().zip(due.rows).filter_map(|(id, is_due)| is_due.then_some(id));
+        let (pending, inserted): (Vec<_>, _) = due_ids.partition(|id| refused.contains(&id.fingerprint));
+        pending.into_iter().for_each(|id| position.add_pending(version, id));
         position.cover(version, version);
         let (next_version, pending) = position.encode();
         *position = Position::decode(next_version, &pending);
-        inserted.iter().map(|id| id.fingerprint).collect()
+        (inserted.iter().map(|id| id.fingerprint).collect(), due.lost)
     }
 
     #[test]
     fn a_refused_row_is_inserted_by_its_retry_and_only_once() {
         let mut position = Position::default();
-        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[u64::MAX]), [1, 3]);
-        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[u64::MAX]), [0; 0]);
-        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[]), [u64::MAX]);
-        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[]), [0; 0]);
+        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[u64::MAX]), (vec![1, 3], 0));
+        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[u64::MAX]), (vec![], 0));
+        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[]), (vec![u64::MAX], 0));
+        assert_eq!(deliver(&mut position, 7, &[1, u64::MAX, 3], &[]), (vec![], 0));
     }
 
     #[test]
     fn a_late_delivery_inserts_nothing_and_keeps_the_pending_rows() {
         let mut position = Position::default();
         deliver(&mut position, 7, &[1, 2], &[2]);
-        assert_eq!(deliver(&mut position, 9, &[3, 4], &[4]), [3]);
-        assert_eq!(deliver(&mut position, 7, &[1, 2], &[]), [0; 0]);
-        assert_eq!(position.encode(), (10, vec![9, 2, 1, 4]));
+        assert_eq!(deliver(&mut position, 9, &[3, 14], &[14]), (vec![3], 0));
+        assert_eq!(deliver(&mut position, 7, &[1, 2], &[]), (vec![], 0));
+        assert_eq!(position.encode(), (10, vec![9, 2, 1, 14, 4]));
     }
 
     #[test]
     fn pending_rows_are_found_after_the_record_has_changed() {
         let mut position = Position::default();
         deliver(&mut position, 7, &[1, 2, 3, 4], &[3]);
-        assert_eq!(deliver(&mut position, 7, &[3, 4, 3], &[]), [3], "a table was dropped");
+        assert_eq!(deliver(&mut position, 7, &[3, 4, 3], &[]), (vec![3], 0), "a table was dropped");
         deliver(&mut position, 8, &[1, 2, 3], &[2]);
-        assert_eq!(deliver(&mut position, 8, &[11, 12, 13], &[]), [12], "the topic has other columns");
+        assert_eq!(deliver(&mut position, 8, &[11, 12, 13], &[]), (vec![12], 0), "other columns");
+        deliver(&mut position, 9, &[1, 2, 3], &[2]);
+        assert_eq!(deliver(&mut position, 9, &[4, 1, 2], &[]), (vec![2], 0), "another filter");
+    }
+
+    #[test]
+    fn a_pending_row_that_cannot_be_found_is_reported_by_every_delivery() {
+        let cases: [(&[u64], &[u64]); 3] =
+            [(&[1, 2, 3], &[12, 13]), (&[1, 2, 3], &[12, 13, 14]), (&[10, 20, 30], &[40, 50, 60])];
+        for (before, after) in cases {
+            let mut position = Position::default();
+            deliver(&mut position, 7, before, &before[1..2]);
+            for _ in 0..2 {
+                assert_eq!(deliver(&mut position, 7, after, &[]), (vec![], 1), "{after:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_part_of_a_record_loses_no_row() {
+        let mut position = Position::default();
+        deliver(&mut position, 7, &[1, 2, 3], &[2, 3]);
+        let due = position.take(7, ids(&[1, 2, 3]).into_iter().skip(2));
+        assert_eq!((due.rows, due.lost), (vec![true], 0));
     }
 
     #[test]

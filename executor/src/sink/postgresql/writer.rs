@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use model::{Result, Value};
+use model::{Error, Result, Value};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::connection::{Connection, describe};
+use super::connection::{Connection, describe, failure};
 use super::copy;
 use super::encode::{Encoded, encode};
 use super::mapping::Mapping;
 use super::offsets::{self, Offsets, Partition};
-use super::position::{RowId, hash};
+use super::position::{NO_KEY, Position, RowId, hash};
 use super::table::{self, Columns};
 use crate::item::Item;
+use crate::managed::PartitionId;
 use crate::sink::Results;
 
 /// How long a session relies on what it has read about the table's columns.
@@ -27,6 +29,8 @@ pub(super) struct Writer {
     pub(super) creates_table: bool,
     pub(super) mapping: Mapping,
     pub(super) offsets: Offsets,
+    /// What [`crate::sink::Sink::take_loss`] has yet to return.
+    pub(super) losses: Mutex<BTreeMap<PartitionId, Error>>,
 }
 
 /// A connection that is ready for writing. After an error or a cancelled call it must be dropped.
@@ -83,8 +87,7 @@ impl Writer {
         // Encoding comes first, because it may have to alter the table.
         let mut encoded = self.encode(session, remaining).await?;
         let mut position = self.offsets.begin(&mut session.connection, partition).await?;
-        let (due, done): (Remaining<'_>, Remaining<'_>) =
-            remaining.iter().partition(|(_, item)| position.take(item.position().version, || row_id(item)));
+        let (due, done) = self.take_due(&mut position, partition, remaining);
         if !done.is_empty() {
             encoded = encode(due.iter().copied(), &self.mapping, &self.table, &session.columns);
         }
@@ -95,7 +98,7 @@ impl Writer {
         })
         .await?;
         for (_, item) in due.iter().filter(|(index, _)| !matches!(outcomes.get(index), Some(Ok(())))) {
-            position.add_pending(row_id(item));
+            position.add_pending(item.position().version, row_id(item));
         }
         position.cover(first_version, last.version);
         self.offsets.commit(&mut session.connection, partition, &position).await?;
@@ -104,6 +107,35 @@ impl Writer {
         done.into_iter().for_each(|(index, _)| results.set(index, Ok(())));
         outcomes.into_iter().for_each(|(index, result)| results.set(index, result));
         Ok(())
+    }
+
+    /// Returns the items that have yet to be inserted, and the others. Notes the pending rows that cannot be found.
+    fn take_due<'a>(
+        &self,
+        position: &mut Position,
+        Partition { topic, vgroup }: Partition<'_>,
+        items: &Remaining<'a>,
+    ) -> (Remaining<'a>, Remaining<'a>) {
+        let (mut due, mut done, mut lost) = (Vec::with_capacity(items.len()), Vec::new(), Vec::new());
+        for record in items.chunk_by(|(_, a), (_, b)| a.position().version == b.position().version) {
+            let Some(version) = record.first().map(|(_, item)| item.position().version) else { continue };
+            let taken = position.take(version, record.iter().map(|(_, item)| row_id(item)));
+            for (item, is_due) in record.iter().zip(taken.rows) {
+                if is_due { due.push(*item) } else { done.push(*item) }
+            }
+            lost.extend((taken.lost > 0).then_some((version, taken.lost)));
+        }
+        if let (Some((first, _)), Some((last, _))) = (lost.first(), lost.last()) {
+            let rows: usize = lost.iter().map(|(_, rows)| rows).sum();
+            let error = failure(format_args!(
+                "rows that awaited a retry have changed or left the topic, and are not written: rows={rows} \
+                 topic={topic} vgroup={vgroup} first_version={first} last_version={last}"
+            ))
+            .hint("compare the table with the topic's query, and insert the missing rows");
+            // A pack's first transaction sees all of its records, and later ones may not.
+            self.losses.lock().entry(PartitionId { topic: topic.to_owned(), vgroup }).or_insert(error);
+        }
+        (due, done)
     }
 
     async fn encode(&self, session: &mut Session, items: &Remaining<'_>) -> Result<Encoded> {
@@ -145,11 +177,12 @@ fn row_id(item: &Item) -> RowId {
             Value::Bytes(value) => write!(text, ",{}", hash(&value)),
         };
     }
-    let position = item.position();
+    let timestamp = item.rows().next().and_then(|row| row.first_timestamp());
+    let key = item.originator().zip(timestamp).map(|(table, ticks)| format!("{table},{ticks}"));
     RowId {
-        version: position.version,
+        key: key.map_or(NO_KEY, |key| hash(key.as_bytes())),
         record_rows: item.record_rows() as u64,
-        row: position.index as u64,
+        row: item.position().index as u64,
         fingerprint: hash(text.as_bytes()),
     }
 }
