@@ -1,6 +1,7 @@
 //! The PostgreSQL sink against a real server: configuration, types and refused rows.
 
 mod failures;
+mod retries;
 
 use client::Code;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -8,7 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use super::{Fixture, Session};
 use crate::support::mosquitto::mosquitto_pub;
 use crate::support::postgres::Postgres;
-use crate::support::wait_for;
+use crate::support::{number, wait_for};
 
 const PASSWORD: &str = "correct-horse";
 
@@ -34,6 +35,15 @@ async fn await_exactly(session: &Session, postgres: &Postgres, rows: i64) {
     session.await_count("pg", "lag_versions", 0).await;
     assert_eq!(postgres.rows("SELECT count(*), max(v) + 1 FROM readings").await, [format!("{rows}|{rows}")]);
     assert_eq!(session.column::<String>("SHOW DEAD LETTERS FROM pg", "error").await, [""; 0]);
+}
+
+/// Splits the first ready vgroup of `d`, and waits until its children have replaced it.
+async fn split(session: &Session) {
+    let ready = "FROM information_schema.ins_vgroups WHERE db_name = 'd' AND `state` = 'ready'";
+    let (first, count) = (format!("SELECT min(vgroup_id) {ready}"), format!("SELECT count(*) {ready}"));
+    let before = number(&session.0, &count).await;
+    session.run(&format!("SPLIT VGROUP {}", number(&session.0, &first).await)).await;
+    wait_for("the split is done", || async { number(&session.0, &count).await == before + 1 }).await;
 }
 
 async fn await_reason(session: &Session, name: &str, text: &str) {
@@ -137,19 +147,19 @@ async fn a_refused_row_fails_only_itself_and_its_retry_is_no_duplicate() {
 
     // SKIP moves past a row that is always refused. The constraint is deferred.
     postgres.run("ALTER TABLE readings ADD UNIQUE (v) DEFERRABLE INITIALLY DEFERRED").await;
-    fixture.run("INSERT INTO d.t9 VALUES (1, 5, 'again') (2, 200, 'new')").await;
+    fixture.run("INSERT INTO d.t9 VALUES (1700000001001, 5, 'again') (1700000001002, 200, 'new')").await;
     await_reason(&fixture, "pg", "SQLSTATE 23505").await;
     fixture.run("ALTER INTEGRATION pg SKIP TO LATEST").await;
-    fixture.run("INSERT INTO d.t9 VALUES (3, 201, 'new')").await;
+    fixture.run("INSERT INTO d.t9 VALUES (1700000001003, 201, 'new')").await;
     await_exactly(&fixture, &postgres, 202).await;
     assert_eq!(postgres.rows("SELECT max(cardinality(pending)) FROM tidemark_offsets").await, ["0"]);
 
     // With a limit, refused rows become dead letters. So do rows with a column that the table lacks.
     fixture.run("ALTER INTEGRATION pg SET ('retries' = 1)").await;
     fixture.run("ALTER STABLE d.m ADD COLUMN extra INT").await;
-    fixture
-        .run("INSERT INTO d.t9 (ts, v) VALUES (4, 6) (5, 202) d.t9 (ts, v, extra) VALUES (6, 999, 1)")
-        .await;
+    let insert = "INSERT INTO d.t9 (ts, v) VALUES (1700000001004, 6) (1700000001005, 202) \
+        d.t9 (ts, v, extra) VALUES (1700000001006, 999, 1)";
+    fixture.run(insert).await;
     let dead_letters = || fixture.column::<String>("SHOW DEAD LETTERS FROM pg", "error");
     wait_for("two dead letters", || async { dead_letters().await.len() == 2 }).await;
     let errors = dead_letters().await.concat();

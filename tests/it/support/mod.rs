@@ -5,8 +5,12 @@ mod clients;
 #[cfg(target_os = "linux")]
 mod cluster;
 mod data;
+#[cfg(target_os = "linux")]
+pub mod mosquitto;
 pub mod one_table;
 mod polling;
+#[cfg(target_os = "linux")]
+pub mod postgres;
 #[cfg(target_os = "linux")]
 mod proxy;
 mod sdk;

@@ -9,9 +9,9 @@ use tokio::sync::watch;
 
 use super::super::executors::{Executor, await_executors, without_executor};
 use super::super::{Fixture, Session};
-use super::{await_exactly, await_reason, create};
+use super::{await_exactly, await_reason, create, split};
 use crate::support::postgres::Postgres;
-use crate::support::{connect, number, wait_for};
+use crate::support::{connect, wait_for};
 
 /// The packs are smaller than the WAL records. The table has no key that could hide a duplicate.
 const KEYS: &str = "'table' = 'readings', 'createTable' = true, 'packMaxMessages' = 7";
@@ -28,6 +28,8 @@ enum Fault {
     HangInCopy,
     /// A connection hangs until the fault changes.
     Hanging,
+    /// The hanging connection breaks, and its reply is lost.
+    CutHanging,
 }
 
 /// A loopback proxy in front of PostgreSQL.
@@ -83,6 +85,9 @@ async fn forward(mut client: TcpStream, port: u16, fault: Arc<watch::Sender<Faul
                     || (has(b"G\0\0\0") && claim(Fault::HangInCopy, Fault::Hanging))
                 {
                     let _ = fault.subscribe().wait_for(|now| *now != Fault::Hanging).await;
+                    if *fault.borrow() == Fault::CutHanging {
+                        return Ok(());
+                    }
                 }
                 client.write_all(reply).await?;
             }
@@ -106,7 +111,7 @@ async fn lost_replies_and_kills_of_postgresql_and_the_server() {
     for (fault, start) in [(Fault::HangAfterCommit, 200), (Fault::HangInCopy, 300)] {
         proxy.hit(fault, &fixture, start..start + 100).await;
         postgres.kill();
-        proxy.fault.send_replace(Fault::None);
+        proxy.fault.send_replace(Fault::CutHanging);
         fixture.await_shown("pg", "state", "Pending").await;
         postgres.start_again().await;
         await_exactly(&fixture, &postgres, start + 100).await;
@@ -162,18 +167,17 @@ async fn a_split_while_the_integration_is_spread() {
     fixture.write(0..100).await;
     await_exactly(&fixture, &postgres, 100).await;
 
-    let vgroups = "SELECT min(vgroup_id) FROM information_schema.ins_vgroups WHERE db_name = 'd'";
-    let split = format!("SPLIT VGROUP {}", number(&fixture.0, vgroups).await);
-    tokio::join!(fixture.run(&split), async {
+    tokio::join!(split(&fixture), async {
         for start in (100..1000).step_by(100) {
             proxy.hit(Fault::CutAfterCommit, &fixture, start..start + 100).await;
         }
     });
-    wait_for("the split is done", || async {
-        fixture.column::<i64>("SHOW d.VGROUPS", "vgroup_id").await.len() == 3
-    })
-    .await;
     fixture.write(1000..1100).await;
     fixture.run("RESTART INTEGRATION pg").await;
     await_exactly(&fixture, &postgres, 1100).await;
+    assert_eq!(
+        postgres.rows("SELECT count(*) FROM tidemark_offsets").await,
+        ["4"],
+        "each child has a position"
+    );
 }
