@@ -10,6 +10,7 @@ mod lifecycle;
 #[cfg(target_os = "linux")]
 mod mqtt_sink;
 mod mqtt_source;
+#[cfg(target_os = "linux")]
 mod postgresql_sink;
 mod receiver;
 mod rest;
