@@ -39,6 +39,7 @@ mod statistics;
 mod stream_registry;
 mod subscription;
 mod system;
+mod system_stable;
 mod topic_status;
 mod write;
 

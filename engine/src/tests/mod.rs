@@ -9,6 +9,7 @@ mod schemaless;
 mod sessions;
 mod split;
 mod split_consumers;
+mod system_stable;
 mod tokens;
 
 use std::sync::Arc;

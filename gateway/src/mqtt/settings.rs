@@ -44,6 +44,8 @@ pub struct MqttSettings {
     pub max_keep_alive_sec: u16,
     /// The most topics with a retained message.
     pub retained_max: usize,
+    /// The most topics that are stored in `_mqtt`.
+    pub topics_max: usize,
     /// The most subscriptions of one connection.
     pub subscriptions_per_client: usize,
     /// The time for the TLS handshake and CONNECT.
@@ -87,6 +89,7 @@ impl Default for MqttSettings {
             topic_alias_max: 10,
             max_keep_alive_sec: 600,
             retained_max: 100_000,
+            topics_max: 1_000_000,
             subscriptions_per_client: 100,
             connect_timeout_ms: 10_000,
             timeout_ms: 10_000,
@@ -111,6 +114,7 @@ impl MqttSettings {
             ("receive_maximum", self.receive_maximum.into(), 1..=65_535),
             ("topic_alias_max", self.topic_alias_max.into(), 0..=1_000),
             ("max_keep_alive_sec", self.max_keep_alive_sec.into(), 1..=65_535),
+            ("topics_max", self.topics_max as u64, 1..=1_000_000_000),
             ("subscriptions_per_client", self.subscriptions_per_client as u64, 0..=100_000),
             ("connect_timeout_ms", self.connect_timeout_ms.into(), 1..=3_600_000),
             ("timeout_ms", self.timeout_ms.into(), 1..=3_600_000),
@@ -137,6 +141,7 @@ impl MqttSettings {
             integers_as_bigint: self.numbers == MqttNumbers::Auto,
             max_string_bytes: self.max_string_bytes,
             retained_max: self.retained_max,
+            topics_max: self.topics_max,
         }
     }
 
@@ -168,6 +173,7 @@ mod tests {
         default().check().unwrap();
         for (key, settings) in [
             ("receive_maximum=0", MqttSettings { receive_maximum: 0, ..default() }),
+            ("topics_max=0", MqttSettings { topics_max: 0, ..default() }),
             ("max_packet_bytes", MqttSettings { max_packet_bytes: u32::MAX, ..default() }),
             ("client_rate", MqttSettings { client_rate: "10".into(), ..default() }),
         ] {

@@ -5,23 +5,58 @@ mod writer;
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use model::DataType::{BigInt, Bool, Timestamp, Varchar};
 use model::{Clock as _, Result, Zone};
 use query::parser::parse;
 
 pub use self::reader::{EventFilter, EventPage};
 pub(crate) use self::reader::{dead_letters_query, events_query};
 use crate::engine::Engine;
+use crate::system_stable::SystemStable;
 
 const DATABASE: &str = "_executor";
 const EVENTS: &str = "events";
 const DEAD_LETTERS: &str = "dead_letters";
 
-const SERVER_BYTES_MAX: usize = 255;
-const EVENT_BYTES_MAX: usize = 32;
-const TOPIC_BYTES_MAX: usize = 192;
+const SERVER_BYTES_MAX: u16 = 255;
+const EVENT_BYTES_MAX: u16 = 32;
+const TOPIC_BYTES_MAX: u16 = 192;
 /// With the longest message, this nearly fills a row.
-const ERROR_BYTES_MAX: usize = 4_800;
-const MESSAGE_BYTES_MAX: usize = 60_000;
+const ERROR_BYTES_MAX: u16 = 4_800;
+const MESSAGE_BYTES_MAX: u16 = 60_000;
+
+const STABLES: [SystemStable; 2] = [
+    SystemStable {
+        database: DATABASE,
+        name: EVENTS,
+        columns: &[
+            ("ts", Timestamp),
+            ("type", Varchar(8)),
+            ("server", Varchar(SERVER_BYTES_MAX)),
+            ("event", Varchar(EVENT_BYTES_MAX)),
+            ("success", Bool),
+            ("error", Varchar(ERROR_BYTES_MAX)),
+            ("method", Varchar(16)),
+            ("messages_processed", BigInt),
+            ("errors_occurred", BigInt),
+        ],
+        tag: ("integration", Varchar(36)),
+    },
+    SystemStable {
+        database: DATABASE,
+        name: DEAD_LETTERS,
+        columns: &[
+            ("ts", Timestamp),
+            ("topic", Varchar(TOPIC_BYTES_MAX)),
+            ("vgroup", BigInt),
+            ("version", BigInt),
+            ("attempts", BigInt),
+            ("error", Varchar(ERROR_BYTES_MAX)),
+            ("message", Varchar(MESSAGE_BYTES_MAX)),
+        ],
+        tag: ("integration", Varchar(36)),
+    },
+];
 
 /// The distance between two timestamps of one node. The remainder is its id, so that nodes do not overwrite each
 /// other's rows.
@@ -43,39 +78,28 @@ impl Engine {
         step.saturating_mul(TIME_STEP_NS).saturating_add(i64::from(self.cluster.id().0) % TIME_STEP_NS)
     }
 
-    /// Creates the database and its super tables, unless they exist.
+    /// Creates the database and its super tables, unless they exist. Fails if one of them is not the server's.
     pub(crate) async fn ensure_event_tables(&self) -> Result<()> {
-        if self.has_event_tables() {
+        if self.has_event_tables()? {
             return Ok(());
         }
         let _creating = self.event_log.creating.lock().await;
         let replica = self.system_database_replicas();
-        let (session, cx) = (self.executor_session(), self.context(Some(DATABASE.into()), Zone::UTC));
-        for sql in [
-            format!(
-                "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
-            ),
-            format!(
-                "CREATE STABLE IF NOT EXISTS {EVENTS} (ts TIMESTAMP, `type` VARCHAR(8), \
-                 `server` VARCHAR({SERVER_BYTES_MAX}), `event` VARCHAR({EVENT_BYTES_MAX}), success BOOL, \
-                 `error` VARCHAR({ERROR_BYTES_MAX}), method VARCHAR(16), messages_processed BIGINT, \
-                 errors_occurred BIGINT) TAGS (integration VARCHAR(36))"
-            ),
-            format!(
-                "CREATE STABLE IF NOT EXISTS {DEAD_LETTERS} (ts TIMESTAMP, `topic` VARCHAR({TOPIC_BYTES_MAX}), \
-                 `vgroup` BIGINT, `version` BIGINT, attempts BIGINT, \
-                 `error` VARCHAR({ERROR_BYTES_MAX}), message VARCHAR({MESSAGE_BYTES_MAX})) \
-                 TAGS (integration VARCHAR(36))"
-            ),
-        ] {
+        let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
+        let database = format!(
+            "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 1 PRECISION 'ns' DURATION 1d KEEP 30d REPLICA {replica}"
+        );
+        for sql in [vec![database], STABLES.map(|stable| stable.create_statement()).into()].concat() {
             Box::pin(self.define(&session, &cx, parse(&sql)?)).await?;
+            // A user may have taken the name first.
+            self.has_event_tables()?;
         }
         Ok(())
     }
 
     /// Dead letters hold users' rows, so they are kept for less time than the database's KEEP.
     pub(super) async fn expire_dead_letters(&self) -> Result<()> {
-        if self.has_event_tables() {
+        if self.has_event_tables()? {
             let (session, cx) = (self.executor_session(), self.context(Some(DATABASE.into()), Zone::UTC));
             Box::pin(self.execute(&session, &cx, &format!("DELETE FROM {DEAD_LETTERS} WHERE ts < NOW - 7d")))
                 .await?;
@@ -83,8 +107,9 @@ impl Engine {
         Ok(())
     }
 
-    fn has_event_tables(&self) -> bool {
-        let catalog = self.cache.catalog();
-        [EVENTS, DEAD_LETTERS].iter().all(|name| catalog.stable(DATABASE, name).is_ok())
+    /// Fails if the database or one of its super tables is not the server's.
+    fn has_event_tables(&self) -> Result<bool> {
+        let metadata = self.metadata();
+        STABLES.iter().try_fold(true, |has_all, stable| Ok(stable.find(&metadata)?.is_some() && has_all))
     }
 }

@@ -83,7 +83,7 @@ impl Engine {
 
     async fn count_events(&self, id: IntegrationId, filter: &EventFilter) -> Result<u64> {
         let query = select(&format!("COUNT(*) FROM {DATABASE}.{EVENTS}"), id, filter, "")?;
-        if !self.has_event_tables() {
+        if !self.has_event_tables()? {
             return Ok(0);
         }
         let batches = self.read_events(query).await?;

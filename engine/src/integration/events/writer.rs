@@ -19,7 +19,7 @@ use crate::engine::Engine;
 /// Rows in one write. With the longest messages, that is about 4 MB.
 const BATCH_ROWS: usize = 64;
 /// How long a statement waits for its event to be stored.
-const LIFECYCLE_TIMEOUT: Duration = Duration::from_secs(5);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Column = (&'static str, ArrayRef);
 
@@ -54,12 +54,30 @@ impl Engine {
     ) {
         let kind = EventKind::Lifecycle { event: event.to_owned(), error: None };
         let events = [(time_ns, Event { integration: id, server: self.endpoint.clone(), kind })];
-        let stored = tokio::time::timeout(LIFECYCLE_TIMEOUT, Box::pin(self.store_events(&events))).await;
-        if let Err(error) =
-            stored.unwrap_or_else(|_| Err(Error::text(Code::Overloaded, "the write timed out")))
-        {
+        if let Err(error) = self.store_events_in_time(&events).await {
             tracing::warn!(integration = %id, event, %error, "cannot record a lifecycle event");
         }
+    }
+
+    /// Logs an error and records it as an event of each integration.
+    pub(crate) async fn record_error(&self, ids: &[IntegrationId], error: &Error) {
+        let mut events = Vec::new();
+        for &integration in ids {
+            tracing::warn!(%integration, %error, "integration error");
+            let kind = EventKind::Error { error: error.to_string() };
+            events.push((
+                self.next_event_time_ns(),
+                Event { integration, server: self.endpoint.clone(), kind },
+            ));
+        }
+        if let Err(error) = self.store_events_in_time(&events).await {
+            tracing::warn!(%error, "cannot record error events");
+        }
+    }
+
+    async fn store_events_in_time(&self, events: &[(i64, Event)]) -> Result<()> {
+        let stored = tokio::time::timeout(RECORD_TIMEOUT, Box::pin(self.store_events(events))).await;
+        stored.unwrap_or_else(|_| Err(Error::text(Code::Overloaded, "the write timed out")))
     }
 
     /// Stores each event at its time in nanoseconds.
@@ -123,11 +141,11 @@ impl<'a> Row<'a> {
 
 fn event_columns(rows: &[Row<'_>]) -> Vec<Column> {
     vec![
-        ("type", texts(rows, usize::MAX, |row| row.kind)),
+        ("type", texts(rows, u16::MAX, |row| row.kind)),
         ("server", texts(rows, SERVER_BYTES_MAX, |row| Some(row.server))),
         ("event", texts(rows, EVENT_BYTES_MAX, |row| row.event)),
         ("success", Arc::new(BooleanArray::from_iter(rows.iter().map(|row| row.success)))),
-        ("method", texts(rows, usize::MAX, |row| row.method)),
+        ("method", texts(rows, u16::MAX, |row| row.method)),
         ("messages_processed", numbers(rows, |row| row.processed)),
         ("errors_occurred", numbers(rows, |row| row.errors)),
     ]
@@ -144,8 +162,8 @@ fn dead_letter_columns(rows: &[Row<'_>]) -> Vec<Column> {
 }
 
 /// Cuts longer values, because one of them would fail the whole write.
-fn texts<'a>(rows: &[Row<'a>], bytes_max: usize, cell: impl Fn(&Row<'a>) -> Option<&'a str>) -> ArrayRef {
-    let cut = |text: &'a str| text.get(..text.floor_char_boundary(bytes_max));
+fn texts<'a>(rows: &[Row<'a>], bytes_max: u16, cell: impl Fn(&Row<'a>) -> Option<&'a str>) -> ArrayRef {
+    let cut = |text: &'a str| text.get(..text.floor_char_boundary(bytes_max.into()));
     Arc::new(StringArray::from_iter(rows.iter().map(|row| cell(row).and_then(cut))))
 }
 

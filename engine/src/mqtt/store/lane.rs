@@ -12,6 +12,7 @@ use super::bind::Bound;
 use super::blocks;
 use super::receipt::Ticket;
 use super::tables::{Table, name_taken};
+use super::topic_limit::Reservation;
 use crate::engine::Engine;
 
 /// A write takes no further job once it has this size.
@@ -34,6 +35,7 @@ struct State {
 pub(super) struct Job {
     pub table: Arc<Table>,
     pub bound: Bound,
+    pub _reservation: Option<Reservation>,
     pub ticket: Ticket,
     pub memory: OwnedSemaphorePermit,
 }

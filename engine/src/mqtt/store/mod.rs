@@ -18,6 +18,7 @@ mod retained;
 mod routes;
 mod system;
 mod tables;
+mod topic_limit;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ pub use self::receipt::Stored;
 use self::retained::RetainedTopics;
 use self::routes::{Routes, Target};
 use self::tables::Tables;
+use self::topic_limit::TopicLimit;
 use crate::engine::Engine;
 
 /// The most rows that one message may hold.
@@ -57,6 +59,8 @@ pub struct MqttStoreSettings {
     pub max_string_bytes: usize,
     /// The most topics with a retained message.
     pub retained_max: usize,
+    /// The most child tables in `_mqtt`. A topic has one in `messages`, and one in `retained`.
+    pub topics_max: usize,
 }
 
 /// Stores the messages of all MQTT connections of a node. It runs no task while nothing is queued.
@@ -69,14 +73,15 @@ struct Store {
     routes: Mutex<Option<Arc<Routes>>>,
     tables: Tables,
     retained: RetainedTopics,
+    topic_limit: TopicLimit,
 }
 
 impl MqttStore {
     /// Creates nothing until the first message arrives.
     #[must_use]
     pub fn new(engine: Arc<Engine>, settings: MqttStoreSettings) -> Self {
-        let (routes, tables, retained) = Default::default();
-        Self(Arc::new(Store { engine, settings, routes, tables, retained }))
+        let (routes, tables, retained, topic_limit) = Default::default();
+        Self(Arc::new(Store { engine, settings, routes, tables, retained, topic_limit }))
     }
 
     /// Queues authorized messages in order, and keeps or clears retained messages. Waits while a queue is full or a
@@ -109,9 +114,11 @@ impl Store {
         // A retained message of the device API would reach other devices.
         let is_retained = message.retain && !super::is_device_api(&message.topic);
         let properties = if is_logged || is_retained { system::check_sizes(message)? } else { None };
-        if is_logged && !routes.has_message_topic {
-            Box::pin(self.engine.ensure_mqtt_database()).await?;
-        }
+        let messages = match &routes.messages {
+            _ if !is_logged => None,
+            Ok(Some(messages)) => Some(messages.clone()),
+            _ => Some(Box::pin(self.engine.ensure_mqtt_database()).await?),
+        };
         let mut bound = match (target, device) {
             (Target::Telemetry, Some(device)) => self.bind_telemetry(device, message).await?,
             (Target::Attributes, Some(device)) => {
@@ -123,9 +130,7 @@ impl Store {
             }
             _ => Vec::new(),
         };
-        if is_logged {
-            bound.push(self.bind_logged(message, properties.as_deref())?);
-        }
+        bound.extend(messages.map(|messages| self.bind_logged(messages, message, properties.as_deref())));
         let mut tables = Vec::with_capacity(bound.len() + usize::from(is_retained));
         for rows in &bound {
             tables.push(self.table(rows).await?);

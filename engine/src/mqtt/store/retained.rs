@@ -15,10 +15,9 @@ use query::ast::ObjectName;
 use tokio::sync::Mutex;
 
 use super::bind::Bound;
-use super::system::table_name;
+use super::system::{RETAINED, table_name};
 use super::{MqttStore, Store};
 
-const RETAINED: &str = "retained";
 /// The timestamp of every row: 2200-01-01, which KEEP does not reach.
 const ROW_TIME_NS: i64 = 7_258_118_400 * NS_PER_SECOND;
 const NS_PER_SECOND: i64 = 1_000_000_000;
@@ -47,9 +46,9 @@ impl MqttStore {
     /// # Errors
     /// [`Code::MqttLimit`] if they take more than 64 MiB, or the reason why `_mqtt` cannot be read.
     pub async fn retained(&self, filter: &Filter) -> Result<Vec<Arc<Message>>> {
-        match self.0.engine.cache.catalog().stable(DATABASE, RETAINED) {
-            Ok(_) => Box::pin(self.0.read_retained(filter)).await,
-            Err(_) => Ok(Vec::new()),
+        match self.0.routes().retained.clone()? {
+            Some(_) => Box::pin(self.0.read_retained(filter)).await,
+            None => Ok(Vec::new()),
         }
     }
 }
@@ -62,21 +61,21 @@ impl Store {
         properties: Option<&str>,
     ) -> Result<Option<Bound>> {
         let is_cleared = message.payload.is_empty();
-        if self.engine.cache.catalog().stable(DATABASE, RETAINED).is_err() {
-            if is_cleared {
-                return Ok(None);
+        let retained = match self.routes().retained.clone()? {
+            Some(retained) => retained,
+            None if is_cleared => return Ok(None),
+            None => {
+                let _turn = self.engine.schemaless.ddl_turn(DATABASE).await;
+                self.engine.ensure_mqtt_stable(&RETAINED).await?
             }
-            let _turn = self.engine.schemaless.ddl_turn(DATABASE).await;
-            self.engine.ensure_mqtt_stable(RETAINED, "received TIMESTAMP, expires TIMESTAMP").await?;
-        }
+        };
         let expires_ns = match message.properties.expiry_sec {
             _ if is_cleared => 0,
             Some(seconds) => message.received_ns.saturating_add(i64::from(seconds) * NS_PER_SECOND),
             None => ROW_TIME_NS,
         };
-        let extra =
-            [("received", Value::Timestamp(message.received_ns)), ("expires", Value::Timestamp(expires_ns))];
-        let bound = self.bind_system(RETAINED, message, properties, Some(ROW_TIME_NS), extra)?;
+        let extra = [message.received_ns, expires_ns].map(Value::Timestamp);
+        let bound = self.bind_system(retained, message, properties, Some(ROW_TIME_NS), extra);
         let mut count = self.retained.0.lock().await;
         if is_cleared {
             count.tables.remove(&bound.child.name);
@@ -111,7 +110,7 @@ impl Store {
     async fn recount(&self, count: &mut Count, now_ns: i64) -> Result<()> {
         let mut tables = count.tables.clone();
         tables.retain(|_, kept_until_ns| *kept_until_ns > now_ns);
-        let stable = ObjectName::new(Some(DATABASE), RETAINED);
+        let stable = ObjectName::new(Some(DATABASE), RETAINED.name);
         let mut rows =
             self.select("SELECT tbname FROM t WHERE expires > ?", stable, vec![Value::Int(now_ns)]).await?;
         while let Some(batch) = rows.next().await {
@@ -129,10 +128,10 @@ impl Store {
             "SELECT `topic`, `payload`, `qos`, client_id, `props`, received FROM t WHERE expires > ?"
                 .to_owned();
         let mut values = vec![Value::Int(self.engine.clock.now_ns())];
-        let mut table = RETAINED.to_owned();
+        let mut table = RETAINED.name.to_owned();
         match filter.as_str().split_once(['+', '#']).map(|(prefix, _)| prefix.strip_suffix('/')) {
             None => {
-                table = table_name(RETAINED, filter.as_str());
+                table = table_name(RETAINED.name, filter.as_str());
                 if self.engine.find(DATABASE, &table).await?.is_none() {
                     return Ok(Vec::new());
                 }

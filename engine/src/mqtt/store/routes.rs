@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use mnode::Metadata;
+use model::Result;
 
 use super::mapping::Mapping;
 use super::system;
 use crate::mqtt::{FilterTrie, is_device_api};
+use crate::system_stable::CheckedStable;
 
 /// The mappings and integration filters of one version of the metadata.
 pub(super) struct Routes {
@@ -15,8 +17,10 @@ pub(super) struct Routes {
     mappings: Vec<Mapping>,
     mapping_indexes: FilterTrie<usize>,
     integrations: FilterTrie<()>,
-    /// Whether `_mqtt.messages` and its topic exist.
-    pub has_message_topic: bool,
+    /// `None` until `_mqtt.messages` and its topic exist. An error if they are not the server's.
+    pub messages: Result<Option<CheckedStable>>,
+    /// The same for `_mqtt.retained`.
+    pub retained: Result<Option<CheckedStable>>,
 }
 
 /// Where a message is stored besides `_mqtt`.
@@ -39,8 +43,8 @@ impl Routes {
         for integration in metadata.integrations().filter(|integration| !integration.is_backlog_dropped) {
             integration.filters.iter().for_each(|filter| integrations.insert(filter, ()));
         }
-        let has_message_topic = system::has_message_topic(metadata.catalog());
-        Self { metadata, mappings, mapping_indexes, integrations, has_message_topic }
+        let (messages, retained) = (system::find_messages(&metadata), system::RETAINED.find(&metadata));
+        Self { metadata, mappings, mapping_indexes, integrations, messages, retained }
     }
 
     pub fn is_for(&self, metadata: &Arc<Metadata>) -> bool {

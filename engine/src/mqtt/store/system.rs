@@ -1,11 +1,11 @@
 //! The database `_mqtt`, which is created at first use, and the rows of its super table `messages`.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
 
-use mnode::Catalog;
+use mnode::Metadata;
+use model::DataType::{Bool, Timestamp, TinyInt, Varbinary, Varchar};
 use model::mqtt::{DATABASE, MESSAGES_TOPIC, Message, Properties};
-use model::{Clock as _, Code, ColumnDef, DataType, Error, Result, VARCHAR_TAG_BYTES_MAX, Value, Zone};
+use model::{Clock as _, Code, Error, Result, VARCHAR_TAG_BYTES_MAX, Value, Zone};
 use query::ast::{Expr, ObjectName, SetExpr, Statement, TableRef};
 use query::engine::QueryStream;
 use query::parser::parse_prepared;
@@ -16,54 +16,91 @@ use super::bind::{Bound, ChildRows, Row};
 use super::{Store, check_size};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-
-const MESSAGES: &str = "messages";
+use crate::system_stable::{CheckedStable, SystemStable};
 
 // Together these nearly fill a row.
-const PAYLOAD_BYTES_MAX: usize = 60_000;
-const PROPERTIES_BYTES_MAX: usize = 4_096;
-const CLIENT_ID_BYTES_MAX: usize = 1_024;
-const NODE_BYTES_MAX: usize = 255;
+const PAYLOAD_BYTES_MAX: u16 = 60_000;
+const PROPERTIES_BYTES_MAX: u16 = 4_096;
+const CLIENT_ID_BYTES_MAX: u16 = 1_024;
+const NODE_BYTES_MAX: u16 = 255;
+
+const MESSAGES: SystemStable = SystemStable {
+    database: DATABASE,
+    name: "messages",
+    columns: &columns([("retain", Bool), ("node", Varchar(NODE_BYTES_MAX))]),
+    tag: ("topic", Varchar(VARCHAR_TAG_BYTES_MAX)),
+};
+pub(super) const RETAINED: SystemStable = SystemStable {
+    name: "retained",
+    columns: &columns([("received", Timestamp), ("expires", Timestamp)]),
+    ..MESSAGES
+};
+/// The query of [`MESSAGES_TOPIC`].
+const QUERY: &str =
+    "SELECT ts, `payload`, `qos`, `retain`, client_id, `node`, `props`, `topic` FROM _mqtt.messages";
+
+/// The columns that [`Store::bind_system`] fills.
+const fn columns(extra: [(&str, model::DataType); 2]) -> [(&str, model::DataType); 7] {
+    let [first, second] = extra;
+    [
+        ("ts", Timestamp),
+        ("payload", Varbinary(PAYLOAD_BYTES_MAX)),
+        ("qos", TinyInt),
+        ("client_id", Varchar(CLIENT_ID_BYTES_MAX)),
+        ("props", Varchar(PROPERTIES_BYTES_MAX)),
+        first,
+        second,
+    ]
+}
 
 impl Engine {
-    /// Creates whatever is missing of the database, `messages` and [`MESSAGES_TOPIC`].
-    pub(crate) async fn ensure_mqtt_database(&self) -> Result<()> {
-        if has_message_topic(&self.cache.catalog()) {
-            return Ok(());
+    /// Creates whatever is missing of the database, `messages` and [`MESSAGES_TOPIC`], and returns `messages`. Fails if
+    /// one of them is not the server's.
+    pub(crate) async fn ensure_mqtt_database(&self) -> Result<CheckedStable> {
+        if let Some(messages) = find_messages(&self.metadata())? {
+            return Ok(messages);
         }
         let _turn = self.schemaless.ddl_turn(DATABASE).await;
-        let query = format!(
-            "SELECT ts, `payload`, `qos`, `retain`, client_id, `node`, `props`, `topic` FROM {DATABASE}.{MESSAGES}"
-        );
-        self.ensure_mqtt_stable(MESSAGES, &format!("`retain` BOOL, `node` VARCHAR({NODE_BYTES_MAX})"))
-            .await?;
+        self.ensure_mqtt_stable(&MESSAGES).await?;
         if self.cache.catalog().topic(MESSAGES_TOPIC).is_err() {
-            self.run_as_system(&format!("CREATE TOPIC IF NOT EXISTS {MESSAGES_TOPIC} AS {query}")).await?;
+            self.run_as_system(&format!("CREATE TOPIC IF NOT EXISTS {MESSAGES_TOPIC} AS {QUERY}")).await?;
         }
-        if !has_message_topic(&self.cache.catalog()) {
+        if find_messages(&self.metadata())?.is_none() {
             // The topic has outlived the super table that it was created on.
-            self.run_as_system(&format!("RELOAD TOPIC {MESSAGES_TOPIC} AS {query}")).await?;
+            Box::pin(self.report_dropped_messages()).await;
+            self.run_as_system(&format!("RELOAD TOPIC {MESSAGES_TOPIC} AS {QUERY}")).await?;
         }
-        Ok(())
+        find_messages(&self.metadata())?.ok_or_else(dropped_meanwhile)
     }
 
-    /// Creates the database and a super table for messages, with further `columns`. The caller holds the DDL turn.
-    pub(super) async fn ensure_mqtt_stable(&self, name: &str, columns: &str) -> Result<()> {
-        if self.cache.catalog().stable(DATABASE, name).is_ok() {
-            return Ok(());
+    /// Creates the database and one of its super tables. The caller holds the DDL turn.
+    pub(super) async fn ensure_mqtt_stable(&self, stable: &SystemStable) -> Result<CheckedStable> {
+        if self.cache.catalog().database(DATABASE).is_err() {
+            self.run_as_system(&format!(
+                "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 10 PRECISION 'ns' DURATION 1d KEEP 7d BUFFER 32 \
+                 WAL_RETENTION_PERIOD 604800 WAL_RETENTION_SIZE 1024000 REPLICA {}",
+                self.system_database_replicas()
+            ))
+            .await?;
         }
-        self.run_as_system(&format!(
-            "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 10 PRECISION 'ns' DURATION 1d KEEP 7d BUFFER 32 \
-             WAL_RETENTION_PERIOD 604800 WAL_RETENTION_SIZE 1024000 REPLICA {}",
-            self.system_database_replicas()
-        ))
-        .await?;
-        self.run_as_system(&format!(
-            "CREATE STABLE IF NOT EXISTS {DATABASE}.{name} (ts TIMESTAMP, `payload` VARBINARY({PAYLOAD_BYTES_MAX}), \
-             `qos` TINYINT, client_id VARCHAR({CLIENT_ID_BYTES_MAX}), `props` VARCHAR({PROPERTIES_BYTES_MAX}), \
-             {columns}) TAGS (`topic` VARCHAR({VARCHAR_TAG_BYTES_MAX}))"
-        ))
-        .await
+        if stable.find(&self.metadata())?.is_none() {
+            self.run_as_system(&stable.create_statement()).await?;
+        }
+        stable.find(&self.metadata())?.ok_or_else(dropped_meanwhile)
+    }
+
+    /// A topic skips the rows of dropped tables, so its integrations would not notice the loss.
+    async fn report_dropped_messages(&self) {
+        let text =
+            format!("{DATABASE}.messages was dropped, along with any messages that were not delivered yet");
+        let error =
+            Error::text(Code::BacklogLost, text).hint("before dropping it, wait until lag_versions is 0");
+        let metadata = self.metadata();
+        let readers = metadata.integrations().filter(|integration| {
+            !integration.is_backlog_dropped && integration.topics.iter().any(|topic| topic == MESSAGES_TOPIC)
+        });
+        let ids = Vec::from_iter(readers.map(|integration| integration.id));
+        self.record_error(&ids, &error).await;
     }
 
     async fn run_as_system(&self, sql: &str) -> Result<()> {
@@ -72,25 +109,47 @@ impl Engine {
     }
 }
 
-/// Whether `messages` exists and [`MESSAGES_TOPIC`] reads it.
-pub(super) fn has_message_topic(catalog: &Catalog) -> bool {
-    let (Ok(stable), Ok(topic)) = (catalog.stable(DATABASE, MESSAGES), catalog.topic(MESSAGES_TOPIC)) else {
-        return false;
+/// `messages`, if it exists and [`MESSAGES_TOPIC`] reads it. Fails if either is not the server's.
+pub(super) fn find_messages(metadata: &Metadata) -> Result<Option<CheckedStable>> {
+    let messages = MESSAGES.find(metadata)?;
+    let Ok(topic) = metadata.catalog().topic(MESSAGES_TOPIC) else { return Ok(None) };
+    let refusal = |problem: &str| {
+        Error::text(Code::TopicExists, format!("the server needs the topic {MESSAGES_TOPIC}, but {problem}"))
     };
-    serde_json::from_str::<TopicDefinition>(&topic.definition)
-        .is_ok_and(|definition| definition.relation == stable.uid)
+    let drop_it = format!("run DROP TOPIC {MESSAGES_TOPIC}; the server creates it again");
+    if !metadata.privileges(&topic.creator).is_super() {
+        return Err(refusal(&format!("its owner {} is not a super user", topic.creator)).hint(drop_it));
+    }
+    let is_own = |definition: &TopicDefinition| {
+        topic.database_name == DATABASE && definition.sql.trim_end_matches([';', ' ']).ends_with(QUERY)
+    };
+    let Some(definition) = serde_json::from_str(&topic.definition).ok().filter(is_own) else {
+        let hint =
+            format!("{drop_it}. If integrations read it, run RELOAD TOPIC {MESSAGES_TOPIC} AS {QUERY}");
+        return Err(refusal("it has another query").hint(hint));
+    };
+    // A column that was dropped and added again has a new id.
+    Ok(messages.filter(|CheckedStable { stable, .. }| {
+        let exists =
+            |id| stable.schema.columns.iter().chain(&stable.schema.tags).any(|column| column.id == id);
+        definition.relation == stable.uid && definition.columns.iter().all(|column| exists(column.id))
+    }))
+}
+
+fn dropped_meanwhile() -> Error {
+    Error::with(Code::Conflict, format_args!("{DATABASE} was changed while the server set it up"))
 }
 
 /// Checks that a message fits into a row of `_mqtt`, and returns its properties as JSON unless it has none.
 pub(super) fn check_sizes(message: &Message) -> Result<Option<String>> {
-    check_size("payload_bytes", message.payload.len(), PAYLOAD_BYTES_MAX)?;
+    check_size("payload_bytes", message.payload.len(), PAYLOAD_BYTES_MAX.into())?;
     check_size("topic_bytes", message.topic.len(), VARCHAR_TAG_BYTES_MAX.into())?;
-    check_size("client_id_bytes", message.client_id.len(), CLIENT_ID_BYTES_MAX)?;
+    check_size("client_id_bytes", message.client_id.len(), CLIENT_ID_BYTES_MAX.into())?;
     if message.properties == Properties::default() {
         return Ok(None);
     }
     let json = serde_json::to_string(&message.properties).map_err(Error::internal)?;
-    check_size("properties_bytes", json.len(), PROPERTIES_BYTES_MAX).map(|()| Some(json))
+    check_size("properties_bytes", json.len(), PROPERTIES_BYTES_MAX.into()).map(|()| Some(json))
 }
 
 /// The child table of a topic. The hash is cryptographic, so that no client can write into another topic's table.
@@ -105,49 +164,40 @@ pub(super) fn table_name(stable: &str, topic: &str) -> String {
 
 impl Store {
     /// The row of a message in `messages`.
-    pub(super) fn bind_logged(&self, message: &Message, properties: Option<&str>) -> Result<Bound> {
+    pub(super) fn bind_logged(
+        &self,
+        messages: CheckedStable,
+        message: &Message,
+        properties: Option<&str>,
+    ) -> Bound {
         let node = &self.engine.endpoint;
-        let node = node.get(..node.floor_char_boundary(NODE_BYTES_MAX)).unwrap_or_default();
-        let extra = [("retain", Value::Bool(message.retain)), ("node", Value::Text(node.to_owned()))];
-        self.bind_system(MESSAGES, message, properties, None, extra)
+        let node = node.get(..node.floor_char_boundary(NODE_BYTES_MAX.into())).unwrap_or_default();
+        let extra = [Value::Bool(message.retain), Value::Text(node.to_owned())];
+        self.bind_system(messages, message, properties, None, extra)
     }
 
-    /// The row of a message in a super table from [`Engine::ensure_mqtt_stable`].
+    /// The row of a message in a super table with [`columns`].
     pub(super) fn bind_system(
         &self,
-        stable_name: &str,
+        CheckedStable { database, stable }: CheckedStable,
         message: &Message,
         properties: Option<&str>,
         tick: Option<i64>,
-        extra: [(&str, Value); 2],
-    ) -> Result<Bound> {
-        let catalog = self.engine.cache.catalog();
-        let database = catalog.database(DATABASE)?;
-        let stable = database.stable(stable_name)?;
+        extra: [Value; 2],
+    ) -> Bound {
         let common = [
-            ("payload", Value::Bytes(message.payload.clone())),
-            ("qos", Value::Int(message.qos.into())),
-            ("client_id", Value::Text(message.client_id.as_ref().to_owned())),
-            ("props", properties.map_or(Value::Null, |json| Value::Text(json.to_owned()))),
+            Value::Bytes(message.payload.clone()),
+            Value::Int(message.qos.into()),
+            Value::Text(message.client_id.as_ref().to_owned()),
+            properties.map_or(Value::Null, |json| Value::Text(json.to_owned())),
         ];
-        let mut cells = Vec::with_capacity(common.len() + extra.len());
-        for (name, value) in common.into_iter().chain(extra) {
-            cells.push((position(stable_name, &stable.schema.columns, name, &value)?, value));
-        }
-        cells.sort_unstable_by_key(|(position, _)| *position);
-        let topic = Value::Text(message.topic.clone());
-        let mut tags = vec![Value::Null; position(stable_name, &stable.schema.tags, "topic", &topic)?];
-        tags.push(topic);
-        Ok(Bound {
-            database: Arc::clone(&database.info),
-            stable: Arc::clone(stable),
-            checked_ns: self.engine.clock.now_ns(),
-            child: ChildRows {
-                name: table_name(stable_name, &message.topic),
-                tags,
-                rows: vec![Row { tick, cells }],
-            },
-        })
+        let cells = (1..).zip(common.into_iter().chain(extra)).collect();
+        let child = ChildRows {
+            name: table_name(&stable.name, &message.topic),
+            tags: vec![Value::Text(message.topic.clone())],
+            rows: vec![Row { tick, cells }],
+        };
+        Bound { database, stable, checked_ns: self.engine.clock.now_ns(), child }
     }
 
     /// Runs a query as the system. It reads `table` in place of the table in its text.
@@ -169,20 +219,4 @@ impl Store {
             _ => Err(Error::internal("a query returned no result")),
         }
     }
-}
-
-/// The position of the column for `value`. A user may have altered the super table.
-fn position(stable: &str, columns: &[ColumnDef], name: &str, value: &Value) -> Result<usize> {
-    let holds_value = |data_type: DataType| match value {
-        Value::Bool(_) => data_type == DataType::Bool,
-        Value::Int(_) => data_type.is_integer(),
-        Value::Timestamp(_) => data_type == DataType::Timestamp,
-        Value::Bytes(bytes) => data_type.is_binary() && data_type.fits_bytes(bytes),
-        Value::Text(text) => data_type.is_string() && data_type.fits(text),
-        _ => true,
-    };
-    columns.iter().position(|column| column.name == name && holds_value(column.data_type)).ok_or_else(|| {
-        Error::with(Code::InvalidColumn, format_args!("{name} of {DATABASE}.{stable} was dropped or changed"))
-            .hint("drop the super table; the server creates it again")
-    })
 }

@@ -20,6 +20,7 @@ use tokio::sync::Semaphore;
 use super::bind::{Bound, Row};
 use super::lane::{Job, Lane};
 use super::receipt::Ticket;
+use super::topic_limit::Reservation;
 use super::{Store, bad_payload};
 
 /// A publisher waits rather than get a timestamp further ahead of the clock.
@@ -71,6 +72,14 @@ struct Share {
 }
 
 impl Table {
+    pub fn has_owner(&self, stable: TableUid) -> bool {
+        self.owner.load(Ordering::Relaxed) == stable.0
+    }
+
+    pub fn set_owner(&self, stable: TableUid) {
+        self.owner.store(stable.0, Ordering::Relaxed);
+    }
+
     /// Makes the next write look the table up again.
     pub fn forget_owner(&self) {
         self.owner.store(0, Ordering::Relaxed);
@@ -93,20 +102,24 @@ impl Table {
 }
 
 impl Store {
-    /// The table of the rows, after checking that its name is not another table's.
-    pub(super) async fn table(&self, bound: &Bound) -> Result<Arc<Table>> {
-        let table = self.cached_table(bound)?;
-        // In `_mqtt`, names are hashes and timestamps do not run ahead.
-        if table.owner.load(Ordering::Relaxed) != bound.stable.uid.0 && bound.database.name != DATABASE {
-            Box::pin(self.inspect(bound, &table)).await?;
+    /// The table of the rows, after checking that its name is not another table's, or that `_mqtt` has room for it.
+    pub(super) async fn table(&self, bound: &Bound) -> Result<(Arc<Table>, Option<Reservation>)> {
+        let (table, mut reservation) = (self.cached_table(bound)?, None);
+        if !table.has_owner(bound.stable.uid) {
+            // In `_mqtt`, names are hashes and timestamps do not run ahead.
+            if bound.database.name == DATABASE {
+                reservation = Box::pin(self.admit_topic(bound, &table)).await?;
+            } else {
+                Box::pin(self.inspect(bound, &table)).await?;
+            }
         }
-        Ok(table)
+        Ok((table, reservation))
     }
 
     /// Waits for room in the queue, then assigns the missing timestamps and queues the rows.
     pub(super) async fn queue(
         &self,
-        table: Arc<Table>,
+        (table, reservation): (Arc<Table>, Option<Reservation>),
         bound: Bound,
         received_ns: i64,
         ticket: Ticket,
@@ -125,8 +138,14 @@ impl Store {
         let bytes = size_of::<Job>() + bound.child.bytes();
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUE_BYTES_MAX);
         let lane = Arc::clone(&table.lane);
-        let memory = Arc::clone(&lane.memory).acquire_many_owned(permits).await.map_err(Error::internal)?;
-        let job = Job { table, bound, ticket, memory };
+        let memory = match Arc::clone(&lane.memory).try_acquire_many_owned(permits) {
+            Ok(memory) => memory,
+            Err(_) => {
+                metrics::counter!("tidemark_mqtt_queue_waits_total").increment(1);
+                Arc::clone(&lane.memory).acquire_many_owned(permits).await.map_err(Error::internal)?
+            }
+        };
+        let job = Job { table, bound, _reservation: reservation, ticket, memory };
         lane.push(&self.engine, job, |job| job.table.assign(&mut job.bound.child.rows, received, share));
         Ok(())
     }
@@ -186,7 +205,7 @@ impl Store {
             let [first, last] = [started_ns, horizon_ns].map(|ns| precision.ticks_from_ns(ns));
             table.last_tick.fetch_max(self.last_stored(bound, first, last).await?, Ordering::Relaxed);
         }
-        table.owner.store(bound.stable.uid.0, Ordering::Relaxed);
+        table.set_owner(bound.stable.uid);
         Ok(())
     }
 
