@@ -168,7 +168,7 @@ impl Connection {
                     if self.state.may_log(&self.peer) {
                         tracing::warn!(
                             client = self.peer.name,
-                            reason = refusal.text,
+                            reason = refusal.details(),
                             "MQTT subscription refused"
                         );
                     }
@@ -219,7 +219,7 @@ impl Connection {
                 .increment(1);
             let is_routine = matches!(refusal.reason, Reason::ShuttingDown | Reason::KeepAliveTimeout);
             if !is_routine && state.may_log(&peer) {
-                let (client, reason) = (&peer.name, &refusal.text);
+                let (client, reason) = (&peer.name, refusal.details());
                 tracing::warn!(client, peer = %peer.address, reason, "MQTT connection closed");
             }
         }

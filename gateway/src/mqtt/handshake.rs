@@ -70,7 +70,11 @@ pub(super) async fn handshake(state: Arc<State>, accepted: Accepted) -> Option<B
         Err(refusal) => {
             let reason = refusal.reason.label();
             metrics::counter!("tidemark_mqtt_refused_connections_total", "reason" => reason).increment(1);
-            tracing::debug!(peer = %address, reason = refusal.text, "MQTT connection refused");
+            if refusal.reason == Reason::Unavailable && state.may_log_about(&address.ip().to_string()) {
+                tracing::warn!(peer = %address, reason = refusal.details(), "MQTT login failed");
+            } else {
+                tracing::debug!(peer = %address, reason = refusal.details(), "MQTT connection refused");
+            }
             output.refuse(&refusal);
             socket.close(output.bytes).await;
             None

@@ -80,18 +80,22 @@ impl State {
         counter!("tidemark_mqtt_refused_messages_total", "reason" => refusal.reason.label()).increment(1);
         if self.may_log(peer) {
             let topic = topic.get(..topic.floor_char_boundary(TOPIC_BYTES_LOGGED));
-            let (client, reason) = (&peer.name, &refusal.text);
+            let (client, reason) = (&peer.name, refusal.details());
             tracing::warn!(client, peer = %peer.address, topic, reason, "MQTT message refused");
         }
     }
 
     pub fn may_log(&self, peer: &Peer) -> bool {
-        self.log_limit.lock().allows(&peer.name, Instant::now())
+        self.may_log_about(&peer.name)
+    }
+
+    pub fn may_log_about(&self, client: &str) -> bool {
+        self.log_limit.lock().allows(client, Instant::now())
     }
 
     /// The error of an operation that took longer than `timeout_ms`.
     pub fn timed_out(&self) -> Error {
         let text = format!("the database did not answer in time: timeout_ms={}", self.settings.timeout_ms);
-        Error::text(Code::Overloaded, text).hint("try again; a message may have been stored")
+        Error::text(Code::Overloaded, text).hint("check the load and the disks, or raise timeout_ms")
     }
 }

@@ -118,12 +118,18 @@ pub(super) enum Reason {
 impl Reason {
     /// A refusal that explains itself with `text`.
     pub fn because(self, text: impl Into<String>) -> Refusal {
-        Refusal { reason: self, text: text.into() }
+        Refusal { reason: self, text: text.into(), withheld: None }
     }
 
-    /// A refusal that explains itself with the code, message and hint of `error`.
+    /// A refusal that explains itself with the code, message and hint of `error`. For a failure of the server, the client
+    /// gets only the code and its generic text, because the message can name files, nodes and users.
     pub fn of(self, error: &Error) -> Refusal {
-        self.because(error.to_string())
+        if !matches!(self, Self::Failed | Self::Unavailable) {
+            return self.because(error.to_string());
+        }
+        let code = error.code();
+        let text = format!("error[{:#06x}]: {}", code.number(), code.message());
+        Refusal { reason: self, text, withheld: Some(error.to_string().into()) }
     }
 
     /// The value of the label `reason` in metrics.
@@ -153,5 +159,15 @@ impl Reason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub reason: Reason,
-    pub text: String,
+    /// The reason string for the client.
+    text: String,
+    /// The whole error, if the client gets only a part.
+    withheld: Option<Box<str>>,
+}
+
+impl Refusal {
+    /// The explanation for the log.
+    pub fn details(&self) -> &str {
+        self.withheld.as_deref().unwrap_or(&self.text)
+    }
 }
