@@ -12,7 +12,7 @@ mod mqtt_sink;
 mod mqtt_source;
 #[cfg(target_os = "linux")]
 mod postgresql_sink;
-mod receiver;
+pub(crate) mod receiver;
 mod rest;
 mod secrets;
 mod sources;

@@ -93,7 +93,7 @@ async fn subscribers_get_the_messages_of_a_short_partition_and_are_closed_after_
     let dropped = || super::metric(cluster.node(1), "mqtt_relay_dropped_total");
     let mut sent = 0;
     while sent < 100 || dropped() == 0.0 {
-        (0..50).for_each(|_| drop(publisher.send_publish(&bulk)));
+        (0..50).for_each(|_| _ = publisher.send_publish(&bulk));
         (0..50).for_each(|_| assert!(matches!(publisher.next(), Reply::Puback { .. })));
         sent += 50;
     }

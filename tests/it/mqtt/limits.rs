@@ -7,7 +7,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use super::{Client, Login, Publish, Reply, Version, metric, start_with, stored_messages};
 use crate::support::PATIENCE;
 
-fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
+pub(super) fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !is_done() {
         assert!(started.elapsed() < PATIENCE, "timed out: {what}");
@@ -21,11 +21,21 @@ fn a_full_disk_fails_publishes_until_there_is_room() {
     let server = start_with("timeout_ms = 3000");
     let [mut v3, mut v5, mut subscriber] = [Version::V311, Version::V5, Version::V5]
         .map(|version| Client::connect(&server, version, &Login::root()));
-    wait_until("the first write", || v5.publish("a", "before") == Some(0));
+    // The log has one line a minute for each client, so a slow start must not use up that of `v5`.
+    let mut first = Client::connect(&server, Version::V5, &Login::root().with_id("first"));
+    wait_until("the first write", || first.publish("a", "before") == Some(0));
     subscriber.subscribe("a", 1);
 
     server.limit_file_bytes_now(Some(0));
     assert_eq!(v5.publish("a", "refused"), Some(0x83));
+    // The device learns the code, and only the log names the file.
+    let (number, _) = v5.reason.strip_prefix("error[0x").unwrap().split_once(']').unwrap();
+    let code = model::Code::from_number(u16::from_str_radix(number, 16).unwrap()).unwrap();
+    assert_eq!(v5.reason, format!("error[0x{number}]: {}", code.message()));
+    let data_dir = server.data_dir().display().to_string();
+    wait_until("the details are logged", || {
+        server.log().lines().any(|line| line.contains("MQTT message refused") && line.contains(&data_dir))
+    });
     assert_eq!(v3.publish("a", "refused"), None);
 
     server.limit_file_bytes_now(None);

@@ -9,6 +9,8 @@ mod protocol;
 mod retained;
 mod scripted;
 mod shared;
+mod storage;
+mod system_objects;
 mod telemetry;
 mod tls;
 

@@ -1,0 +1,104 @@
+//! The store behind the listener: durability, a full queue and the limit on topics.
+
+use std::collections::BTreeSet;
+
+use super::Version::{V5, V311};
+use super::limits::wait_until;
+use super::telemetry::{publish_all, rows};
+use super::{Client, Login, Publish, Reply, metric, start, start_with, stored_messages};
+use crate::support::Server;
+
+fn root(server: &Server) -> Client {
+    Client::connect(server, V5, &Login::root())
+}
+
+/// M2
+#[test]
+fn acknowledged_messages_are_fsynced_and_survive_a_kill_at_wal_level_2() {
+    let mut server = start();
+    assert_eq!(root(&server).publish("first", "creates the database"), Some(0));
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1 WAL_LEVEL 2 WAL_FSYNC_PERIOD 0; \
+         ALTER DATABASE _mqtt WAL_LEVEL 2 WAL_FSYNC_PERIOD 0; CREATE MQTT DEVICE 'a' TOKEN 'token-of-a' INTO d.s",
+    );
+    let logged = "SELECT `payload` FROM _mqtt.messages WHERE `topic` = 'free' ORDER BY ts";
+    for (version, login, topic, query) in [
+        (V311, Login::token("token-of-a"), "v2/t", "SELECT CAST(n AS INT) FROM d.a ORDER BY ts"),
+        (V5, Login::root(), "free", logged),
+    ] {
+        let mut client = Client::connect(&server, version, &login);
+        let payload = |n: usize| if topic == "free" { n.to_string() } else { format!(r#"{{"n":{n}}}"#) };
+        // A kill keeps the page cache, so only this count tells the levels apart.
+        let fsyncs = metric(&server, "wal_fsync_duration_seconds_count");
+        (0..50).for_each(|n| assert_eq!(client.publish(topic, payload(n)), Some(0)));
+        assert!(metric(&server, "wal_fsync_duration_seconds_count") >= fsyncs + 50.0, "{topic}");
+
+        (50..900).for_each(|n| _ = client.send_publish(&Publish::new(topic, payload(n))));
+        (50..100).for_each(|_| assert!(matches!(client.next(), Reply::Puback { code: 0, .. })));
+        server.kill();
+        let late = std::iter::repeat_with(|| client.next());
+        let acknowledged =
+            100 + late.take_while(|reply| matches!(reply, Reply::Puback { code: 0, .. })).count();
+        server.start_again();
+        let stored = rows(&server, query);
+        assert!(stored.len() >= acknowledged, "{topic}: {} of {acknowledged} rows", stored.len());
+        let hex = |n: usize| String::from_iter(n.to_string().bytes().map(|byte| format!("{byte:02X}")));
+        let shown = |n: usize| if topic == "free" { format!("\\x{}", hex(n)) } else { n.to_string() };
+        assert_eq!(stored, Vec::from_iter((0..stored.len()).map(shown)), "{topic}");
+    }
+}
+
+#[test]
+fn publishers_wait_while_the_queue_is_full() {
+    const CLIENTS: u64 = 16;
+    const MESSAGES: usize = 80;
+    let server = start_with("timeout_ms = 600000");
+    assert_eq!(root(&server).publish("bulk", "creates the database"), Some(0));
+    server.sql("ALTER DATABASE _mqtt WAL_LEVEL 2 WAL_FSYNC_PERIOD 0");
+    let connect = |n| Client::connect(&server, [V311, V5][n as usize % 2], &Login::root());
+    let mut clients = Vec::from_iter((0..CLIENTS).map(connect));
+    let mut sent = 1;
+    // Each round sends more than twice the queue's size to one vgroup.
+    for round in 0.. {
+        if metric(&server, "mqtt_queue_waits_total") > 0.0 {
+            break;
+        }
+        assert!(round < 5, "the queue never filled");
+        std::thread::scope(|scope| {
+            for client in &mut clients {
+                let messages = vec![Publish::new("bulk", vec![b'x'; 60_000]); MESSAGES];
+                scope.spawn(|| assert_eq!(publish_all(client, messages), [0; MESSAGES], "{}", client.reason));
+            }
+        });
+        sent += CLIENTS * MESSAGES as u64;
+    }
+    assert_eq!(stored_messages(&server), sent);
+    clients.iter_mut().for_each(Client::ping);
+}
+
+#[test]
+fn new_topics_are_refused_at_the_limit_and_known_ones_are_not() {
+    let mut server = start_with("topics_max = 3");
+    let publish = |client: &mut Client, topics: &[&str]| {
+        publish_all(client, topics.iter().map(|topic| Publish::new(topic, "m")))
+    };
+    let mut client = root(&server);
+    assert_eq!(publish(&mut client, &["a", "b", "a", "c", "d", "b", "e"]), [0, 0, 0, 0, 0x97, 0, 0x97]);
+    for part in ["0x7147", "topics_max=3", "raise topics_max"] {
+        assert!(client.reason.contains(part), "{}", client.reason);
+    }
+    // A retained message needs a table of its own.
+    assert_eq!(client.publish_with(&Publish { retain: true, ..Publish::new("a", "m") }), Some(0x97));
+    assert_eq!(stored_messages(&server), 5);
+
+    server.kill();
+    server.start_again();
+    let mut client = root(&server);
+    assert_eq!(publish(&mut client, &["d", "a", "b"]), [0x97, 0, 0]);
+    let tables = rows(&server, "SELECT tbname FROM _mqtt.messages WHERE `topic` = 'c'");
+    server.sql(&format!("DROP TABLE _mqtt.{}", tables[0]));
+    wait_until("the dropped table has made room", || client.publish("d", "m") == Some(0));
+    assert_eq!(publish(&mut client, &["c", "e", "d"]), [0x97, 0x97, 0]);
+    let topics = BTreeSet::from_iter(rows(&server, "SELECT `topic` FROM _mqtt.messages"));
+    assert_eq!(Vec::from_iter(topics), ["a", "b", "d"]);
+}
