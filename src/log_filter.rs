@@ -5,10 +5,11 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 /// Crates that may be named without a level.
-const CRATES: [&str; 17] = [
+const CRATES: [&str; 18] = [
     "tidemark",
     "client",
     "engine",
+    "executor",
     "gateway",
     "mnode",
     "model",

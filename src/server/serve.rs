@@ -132,6 +132,8 @@ fn log_to_stderr(filter: EnvFilter) -> Result<()> {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
+        // The report of a failed write would go to stderr too, and panic.
+        .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal())
         .try_init()
         .map_err(Error::internal)

@@ -1,9 +1,13 @@
 //! C069: a disk without room, as a file-size limit shows it: writes fail one by one, what was acknowledged stays, and with room
 //! again writes are taken again, without a restart where the log can go on in another file.
 
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
 use client::{Code, Connection};
 
-use crate::support::{ByHand, PATIENCE, Server, connect, consumer, query};
+use crate::support::{ByHand, PATIENCE, Server, connect, consumer, query, tidemark};
 
 /// 1 MiB, in 512-byte blocks.
 const LIMIT_BLOCKS: u32 = 2_048;
@@ -155,4 +159,27 @@ async fn a_vgroup_with_room_again_is_off_line_to_nobody() {
     let mut first = ByHand::log_in(&server, 1, "g").await;
     first.assigned(1).await;
     first.beside(2, "g").assigned(1).await;
+}
+
+#[test]
+fn a_log_file_on_a_full_disk_does_not_stop_the_server() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = tidemark()
+        .args(["serve", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data-dir"])
+        .arg(dir.path())
+        .stdout(Stdio::piped())
+        .stderr(File::options().write(true).open("/dev/full").unwrap())
+        .spawn()
+        .unwrap();
+    let mut ready = String::new();
+    let _ = BufReader::new(server.stdout.as_mut().unwrap()).read_line(&mut ready);
+    let created = ready.split(' ').find_map(|word| word.strip_prefix("grpc=")).map(|address| {
+        tidemark()
+            .args(["sql", "-h", address, "-s", "CREATE DATABASE d"])
+            .output()
+            .map(|done| done.status.success())
+    });
+    server.kill().unwrap();
+    server.wait().unwrap();
+    assert!(matches!(created, Some(Ok(true))), "{ready:?} {created:?}");
 }
