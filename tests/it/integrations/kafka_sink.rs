@@ -1,4 +1,4 @@
-//! The Kafka sink, against librdkafka's mock cluster. The extended suite adds Apache Kafka.
+//! The Kafka sink, against librdkafka's mock cluster. The extended suite adds broker processes.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -122,9 +122,18 @@ async fn rows_arrive_once_and_in_order_with_every_codec_and_a_small_buffer() {
 }
 
 #[tokio::test]
-#[ignore = "extended suite: tests/clients/kafka/run starts the broker"]
+#[ignore = "extended suite: tests/clients/kafka/tansu starts the broker"]
+async fn a_broker_process_accepts_every_codec() {
+    let broker = std::env::var("KAFKA_PLAINTEXT").expect("tests/clients/kafka/tansu sets it");
+    for acks in ["all", "1"] {
+        deliver_with_every_codec(acks, &broker, &format!("'acks' = '{acks}'"), &broker).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "extended suite: tests/clients/kafka/apache starts the broker"]
 async fn apache_kafka_accepts_every_codec_over_sasl_ssl() {
-    let variable = |name| std::env::var(name).expect("tests/clients/kafka/run sets it");
+    let variable = |name| std::env::var(name).expect("tests/clients/kafka/apache sets it");
     for (mechanism, module) in [("PLAIN", "plain.Plain"), ("SCRAM-SHA-512", "scram.Scram")] {
         let keys = format!(
             "'otherProperties.security.protocol' = 'SASL_SSL', 'otherProperties.sasl.mechanism' = '{mechanism}', \
