@@ -40,17 +40,20 @@ impl Schema {
         }
     }
 
+    /// The current, voltage and phase in a meter's row.
+    pub fn meter_values(row: u64) -> (f32, i32, f32) {
+        (part(row, 1_000), i32::try_from(row % 44).unwrap_or(0) + 198, part(row, 10_000))
+    }
+
     fn arrays(self, first: u64, rows: u64) -> Vec<ArrayRef> {
         let numbers = || first..first + rows;
         let ts: ArrayRef = Arc::new(TimestampMillisecondArray::from_iter_values(numbers().map(instant)));
         match self {
             Self::Meters => vec![
                 ts,
-                Arc::new(Float32Array::from_iter_values(numbers().map(|n| part(n, 1_000)))),
-                Arc::new(Int32Array::from_iter_values(
-                    numbers().map(|n| i32::try_from(n % 44).unwrap_or(0) + 198),
-                )),
-                Arc::new(Float32Array::from_iter_values(numbers().map(|n| part(n, 10_000)))),
+                Arc::new(Float32Array::from_iter_values(numbers().map(|n| Self::meter_values(n).0))),
+                Arc::new(Int32Array::from_iter_values(numbers().map(|n| Self::meter_values(n).1))),
+                Arc::new(Float32Array::from_iter_values(numbers().map(|n| Self::meter_values(n).2))),
             ],
             Self::Wide => {
                 // A step that has no factor in common with 1,000 comes by each of 0.0, 0.1, .. 99.9 equally often.

@@ -23,7 +23,8 @@ use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
 use crate::workload::{
-    Bench, acked, cluster, filter, idle, join, latency, publish, rebalance, storage, stream,
+    Bench, acked, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance, sinks,
+    storage, stream,
 };
 
 /// That of `tidemark` itself. The clients of all peers are in this process, and allocate from it.
@@ -89,6 +90,16 @@ enum Row {
     Storage,
     /// Three nodes: replicated writes against NATS, the cost of replicas, failover, and idle CPU.
     Cluster,
+    /// QoS 1 publishes of 100 clients, against mosquitto.
+    Mqtt,
+    /// 10,000 idle MQTT connections, against mosquitto.
+    MqttIdle,
+    /// A backlog forwarded to each kind of sink, against its client library.
+    Sinks,
+    /// Writes beside an integration whose sink never answers, against writes without it.
+    HangingSink,
+    /// All of those four.
+    Integrations,
     /// Every row.
     All,
     /// The bare gRPC server, as a process of its own.
@@ -97,6 +108,7 @@ enum Row {
 }
 
 const STORAGE: [Row; 4] = [Row::Meters, Row::Hosts, Row::TimeOrder, Row::Children];
+const INTEGRATIONS: [Row; 4] = [Row::Mqtt, Row::MqttIdle, Row::Sinks, Row::HangingSink];
 const QUEUE: [Row; 8] =
     [Row::Stream, Row::Acked, Row::Filter, Row::Publish, Row::Latency, Row::Idle, Row::Rebalance, Row::Join];
 
@@ -122,7 +134,8 @@ async fn run(args: Args) -> Result<()> {
     let bench = Bench { tidemark, rounds, percent, vgroups, databases };
     let rows = match row {
         Row::ServeReference => return peer::reference::serve().await,
-        Row::All => [&QUEUE[..], &STORAGE, &[Row::Cluster]].concat(),
+        Row::All => [&QUEUE[..], &STORAGE, &[Row::Cluster], &INTEGRATIONS].concat(),
+        Row::Integrations => INTEGRATIONS.to_vec(),
         Row::Storage => STORAGE.to_vec(),
         row => vec![row],
     };
@@ -149,7 +162,11 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::TimeOrder => storage::by_time(bench).await?,
         Row::Children => vec![storage::create_children(bench).await?],
         Row::Cluster => cluster::run(bench).await?,
-        Row::All | Row::Storage | Row::ServeReference => Vec::new(),
+        Row::Mqtt => mqtt::ingest(bench).await?,
+        Row::MqttIdle => vec![mqtt::idle(bench).await?],
+        Row::Sinks => sinks::run(bench).await?,
+        Row::HangingSink => hanging_sink::run(bench).await?,
+        Row::All | Row::Storage | Row::Integrations | Row::ServeReference => Vec::new(),
     };
     lines.iter().try_for_each(print_line)
 }

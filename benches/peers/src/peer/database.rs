@@ -106,13 +106,13 @@ impl Database {
 }
 
 /// A port that was free a moment ago.
-fn free_port() -> Result<u16> {
+pub(super) fn free_port() -> Result<u16> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(Error::io("cannot listen"))?;
     Ok(listener.local_addr().map_err(Error::io("no address"))?.port())
 }
 
 /// Waits until somebody listens.
-async fn listening(name: &'static str, port: u16) -> Result<()> {
+pub(super) async fn listening(name: &'static str, port: u16) -> Result<()> {
     let started = now();
     while tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_err() {
         if started.elapsed() > START {
@@ -124,7 +124,7 @@ async fn listening(name: &'static str, port: u16) -> Result<()> {
 }
 
 /// PostgreSQL with the memory that such a machine's operator would give it.
-async fn postgres(folder: &Path) -> Result<(Process, u16)> {
+pub(super) async fn postgres(folder: &Path) -> Result<(Process, u16)> {
     let packages = "postgresql-15 postgresql-client-15 libpq5";
     let script = format!("apt-get download {packages} && for p in *.deb; do dpkg -x $p .; done && rm *.deb");
     let server = fetched("usr/lib/postgresql/15/bin/postgres", &script)?;
@@ -190,6 +190,6 @@ async fn influxdb(folder: &Path) -> Result<(Process, u16)> {
 }
 
 /// A file for what a server has to say.
-fn log(folder: &Path) -> Result<File> {
+pub(super) fn log(folder: &Path) -> Result<File> {
     File::options().create(true).append(true).open(folder.join("log")).map_err(Error::io("cannot make a log"))
 }

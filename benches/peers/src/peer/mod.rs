@@ -5,8 +5,11 @@ pub mod cluster;
 pub mod database;
 mod debian;
 pub mod driver;
+pub mod mosquitto;
+pub mod mqtt_client;
 pub mod nats;
 pub mod reference;
+pub mod sink;
 pub mod tidemark;
 
 use tempfile::TempDir;

@@ -22,6 +22,7 @@ pub struct Tidemark {
     /// Its process.
     pub process: Process,
     pub(super) address: String,
+    mqtt_address: Option<String>,
     // Behind the process: removed when that is gone.
     folder: TempDir,
 }
@@ -30,6 +31,15 @@ impl Tidemark {
     /// Starts it in an empty folder, on a port that the system chooses.
     pub fn start(binary: &Path) -> Result<Self> {
         Self::start_with(binary, |_| {})
+    }
+
+    /// Starts it with an MQTT listener, and returns that listener's address too.
+    pub fn start_with_mqtt(binary: &Path) -> Result<(Self, String)> {
+        let server = Self::start_with(binary, |command| {
+            command.args(["--mqtt", "127.0.0.1:0"]);
+        })?;
+        let address = server.mqtt_address.clone();
+        Ok((server, address.ok_or_else(|| Error::Odd("the ready line has no mqtt=".into()))?))
     }
 
     /// Like [`Self::start`], with further arguments or variables.
@@ -44,7 +54,8 @@ impl Tidemark {
         let (process, line) = Process::spawn_until_line(command.stderr(log))?;
         let address = line.strip_prefix("ready grpc=").and_then(|rest| rest.split(' ').next());
         let address = address.ok_or_else(|| Error::Odd(format!("no ready line of tidemark: {line}")))?;
-        Ok(Self { address: address.to_owned(), process, folder })
+        let mqtt_address = line.split(' ').find_map(|word| word.strip_prefix("mqtt=")).map(str::to_owned);
+        Ok(Self { address: address.to_owned(), mqtt_address, process, folder })
     }
 
     /// Bytes that its shards take on disk.

@@ -5,11 +5,14 @@ pub mod acked;
 pub mod backlog;
 pub mod cluster;
 pub mod filter;
+pub mod hanging_sink;
 pub mod idle;
 pub mod join;
 pub mod latency;
+pub mod mqtt;
 pub mod publish;
 pub mod rebalance;
+pub mod sinks;
 pub mod storage;
 pub mod stream;
 

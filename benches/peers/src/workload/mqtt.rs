@@ -1,0 +1,158 @@
+//! The MQTT listener against mosquitto: QoS 1 ingest, and the memory of idle connections.
+
+use std::time::Duration;
+
+use client::Connection;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use rustix::process::{Resource, getrlimit, setrlimit};
+use tokio::task::JoinSet;
+
+use super::Bench;
+use crate::error::{Error, Result};
+use crate::figures::{Cost, Line, Meter, float, note};
+use crate::peer::mosquitto::Mosquitto;
+use crate::peer::mqtt_client::MqttClient;
+use crate::peer::tidemark::{DATABASE, STABLE, Tidemark, run};
+use crate::process::Process;
+
+const CLIENTS: u64 = 100;
+/// Unacknowledged messages per client, with the messages that each client sends. 20 is the default of libmosquitto.
+const WINDOWS: [(u64, u64); 2] = [(1, 2_000), (20, 8_000)];
+const TELEMETRY: &str = "v1/devices/me/telemetry";
+const IDLE_CONNECTIONS: u64 = 10_000;
+const IDLE_AIM_MIB: f64 = 300.0;
+const CONNECTING_AT_ONCE: usize = 64;
+/// Lets the allocator return what connecting left behind.
+const IDLE_WAIT: Duration = Duration::from_secs(5);
+
+/// Tidemark stores each message, and mosquitto relays it to one subscriber.
+pub async fn ingest(bench: &Bench) -> Result<Vec<Line>> {
+    let mut lines = Vec::new();
+    for (in_flight, messages) in WINDOWS {
+        let load = Load { in_flight, messages: bench.amount(messages) };
+        let total = load.messages * CLIENTS;
+        let (mut telemetry, mut raw, mut theirs) = (Vec::new(), Vec::new(), Vec::new());
+        for round in 0..bench.rounds {
+            telemetry.push(load.store(bench, true).await?);
+            raw.push(load.store(bench, false).await?);
+            theirs.push(load.relay().await?);
+            note(&format!("round {round}: {:?} {:?} {:?}", telemetry.last(), raw.last(), theirs.last()));
+        }
+        for (target, ours) in [("telemetry into a super table", telemetry), ("into `_mqtt.messages`", raw)] {
+            let ratio = Cost::speed(&ours, &theirs);
+            lines.push(Line {
+                work: format!("QoS 1 from {CLIENTS} clients, {in_flight} in flight each, {target}"),
+                ours: Cost::median(&ours).of_writes(total),
+                reference: format!("mosquitto to one subscriber: {}", Cost::median(&theirs).of_writes(total)),
+                ratio: format!("{ratio:.2}"),
+                aim: ">= 1",
+                met: ratio >= 1.0,
+            });
+        }
+    }
+    Ok(lines)
+}
+
+/// What each client sends.
+#[derive(Clone, Copy)]
+struct Load {
+    in_flight: u64,
+    messages: u64,
+}
+
+impl Load {
+    async fn store(self, bench: &Bench, is_telemetry: bool) -> Result<Cost> {
+        let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark)?;
+        let connection = server.connect().await?;
+        create_devices(&connection, bench.vgroups, CLIENTS).await?;
+        let clients = connect(&address, CLIENTS).await?;
+        // The first message creates the tables.
+        let clients = Self { messages: 1, ..self }.publish(clients, is_telemetry).await?;
+        let meter = Meter::start(&server.process)?;
+        self.publish(clients, is_telemetry).await?;
+        let cost = meter.stop()?;
+        let table = if is_telemetry { format!("{DATABASE}.{STABLE}") } else { "_mqtt.messages".to_owned() };
+        let rows = connection.sql(&format!("SELECT COUNT(*) FROM {table}")).await?.rows().await?;
+        let stored: Option<u64> = rows.iter().next().map(|row| row.get(0)).transpose()?;
+        if stored != Some((self.messages + 1) * CLIENTS) {
+            return Err(Error::Odd(format!("{table} has {stored:?} rows")));
+        }
+        Ok(cost)
+    }
+
+    async fn relay(self) -> Result<Cost> {
+        let broker = Mosquitto::start().await?;
+        let mut subscriber = MqttClient::connect(&broker.address(), "subscriber", "subscriber").await?;
+        subscriber.subscribe("#").await?;
+        let clients = connect(&broker.address(), CLIENTS).await?;
+        let meter = Meter::start(&broker.process)?;
+        let receiving = tokio::spawn(async move { subscriber.receive(self.messages * CLIENTS).await });
+        self.publish(clients, false).await?;
+        receiving.await??;
+        meter.stop()
+    }
+
+    async fn publish(self, clients: Vec<MqttClient>, is_telemetry: bool) -> Result<Vec<MqttClient>> {
+        let mut tasks = JoinSet::new();
+        for (number, mut client) in clients.into_iter().enumerate() {
+            let topic = if is_telemetry { TELEMETRY.to_owned() } else { format!("meters/d{number}") };
+            let payloads = (0..self.messages).map(|n| {
+                format!(r#"{{"current":{}.25,"voltage":{},"phase":0.{}}}"#, n % 17, 198 + n % 44, n % 1_000)
+            });
+            tasks.spawn(
+                async move { client.publish(&topic, payloads, self.in_flight).await.map(|()| client) },
+            );
+        }
+        tasks.join_all().await.into_iter().collect()
+    }
+}
+
+/// The whole memory of a server that holds idle connections.
+pub async fn idle(bench: &Bench) -> Result<Line> {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit).map_err(Error::peer("the limit on open files"))?;
+    let count = bench.amount(IDLE_CONNECTIONS);
+
+    let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark)?;
+    create_devices(&server.connect().await?, bench.vgroups, count).await?;
+    let ours = idle_mib(&server.process, &address, count).await?;
+    let broker = Mosquitto::start().await?;
+    let theirs = idle_mib(&broker.process, &broker.address(), count).await?;
+    Ok(Line {
+        work: format!("{count} idle MQTT connections, each of its own device"),
+        ours: format!("{ours:.0} MiB (RssAnon of the whole server)"),
+        reference: format!("mosquitto: {theirs:.0} MiB"),
+        ratio: format!("{:.1} of its memory", ours / theirs),
+        aim: "< 300 MiB",
+        met: ours < IDLE_AIM_MIB,
+    })
+}
+
+async fn idle_mib(server: &Process, address: &str, count: u64) -> Result<f64> {
+    let _clients = connect(address, count).await?;
+    tokio::time::sleep(IDLE_WAIT).await;
+    Ok(server.anon_bytes()? / float(1 << 20))
+}
+
+async fn create_devices(connection: &Connection, vgroups: u32, count: u64) -> Result<()> {
+    run(connection, &format!("CREATE DATABASE {DATABASE} VGROUPS {vgroups}")).await?;
+    for n in 0..count {
+        let into = format!("{DATABASE}.{STABLE}");
+        run(connection, &format!("CREATE MQTT DEVICE 'd{n}' TOKEN '{}' INTO {into}", token(n))).await?;
+        if n < CLIENTS {
+            run(connection, &format!("GRANT MQTT PUBLISH 'meters/#' TO DEVICE 'd{n}'")).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn connect(address: &str, count: u64) -> Result<Vec<MqttClient>> {
+    let connecting = stream::iter(0..count)
+        .map(|n| async move { MqttClient::connect(address, &format!("d{n}"), &token(n)).await });
+    connecting.buffered(CONNECTING_AT_ONCE).try_collect().await
+}
+
+fn token(device: u64) -> String {
+    format!("benchmark-token-{device}")
+}
