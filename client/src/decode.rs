@@ -24,13 +24,15 @@ pub struct Column {
 pub(crate) struct Layout {
     pub(crate) columns: Arc<[Column]>,
     pub(crate) schema: SchemaRef,
+    /// The super table of a topic's rows, if the server has named one.
+    pub(crate) stable: Option<Arc<str>>,
 }
 
 impl Layout {
     pub(crate) fn new(columns: Vec<Column>) -> Self {
         let field = |c: &Column| Field::new(&c.name, c.data_type.arrow(c.precision), true);
         let fields: Vec<_> = columns.iter().map(field).collect();
-        Self { columns: columns.into(), schema: Arc::new(Schema::new(fields)) }
+        Self { columns: columns.into(), schema: Arc::new(Schema::new(fields)), stable: None }
     }
 
     pub(crate) fn from_wire(columns: Vec<v1::ResultColumn>) -> Result<Self> {

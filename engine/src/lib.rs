@@ -56,7 +56,7 @@ pub use integration::{Backlog, EventFilter, EventPage, IntegrationStatistics};
 pub use mnode::MqttDevice;
 pub use mqtt::groups::{AcknowledgedRows, GroupPartition, MqttGroups};
 pub use mqtt::relay::{MqttRelay, RelayReceiver, Relayed};
-pub use mqtt::{FilterTrie, MqttStore, MqttStoreSettings, Stored, MqttClient, MqttLogin, is_device_api};
+pub use mqtt::{FilterTrie, MqttClient, MqttLogin, MqttStore, MqttStoreSettings, Stored, is_device_api};
 pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
 pub use session::{Session, StatementContext};

@@ -19,7 +19,8 @@ pub fn parse(text: &str) -> Result<Vec<Piece>, &'static str> {
     let (mut pieces, mut literal, mut rest) = (Vec::new(), String::new(), text);
     while let Some((before, after)) = rest.split_once('$') {
         literal.push_str(before);
-        let (inner, close, piece): (_, _, fn(String) -> Piece) = if let Some(inner) = after.strip_prefix('{') {
+        let (inner, close, piece): (_, _, fn(String) -> Piece) = if let Some(inner) = after.strip_prefix('{')
+        {
             (inner, '}', Piece::Variable)
         } else if let Some(inner) = after.strip_prefix('[') {
             (inner, ']', Piece::Field)

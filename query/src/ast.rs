@@ -16,7 +16,8 @@ use model::{
 
 pub use cluster::{ClusterStatement, DnodeName, DropMode};
 pub use integration::{
-    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationSource, IntegrationStatement, ShowIntegration,
+    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationSource, IntegrationStatement,
+    ShowIntegration,
 };
 pub use mqtt::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,

@@ -230,6 +230,12 @@ impl Block {
         self.of.names.get(self.name.clone()).filter(|name| !name.is_empty())
     }
 
+    /// Returns the name of the table's super table, or `None` for a normal table and in a query topic.
+    #[must_use]
+    pub fn stable(&self) -> Option<&str> {
+        self.of.layout.stable.as_deref()
+    }
+
     /// Returns the column names and types.
     #[must_use]
     pub fn columns(&self) -> &[Column] {

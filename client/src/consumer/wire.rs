@@ -42,7 +42,8 @@ impl Decoder {
         let event = response.event.ok_or_else(|| Error::with(Code::InvalidMessage, "an empty event"))?;
         Ok(Some(News::Vgroup(match event {
             Wire::Schema(schema) => {
-                self.schemas.insert(schema.id, Layout::from_wire(schema.columns)?);
+                let stable = (!schema.stable.is_empty()).then(|| schema.stable.into());
+                self.schemas.insert(schema.id, Layout { stable, ..Layout::from_wire(schema.columns)? });
                 return Ok(None);
             }
             Wire::Heartbeat(answer) => return Ok(Some(News::Denied(answer.denied_topics))),

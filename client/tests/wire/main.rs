@@ -180,6 +180,7 @@ impl Subscription for Fake {
             let schema = v1::StreamSchema {
                 id: 1,
                 columns: vec![v1::ResultColumn { name: "v".into(), r#type: 4, length: 4, precision: 0 }],
+                stable: String::new(),
             };
             let mut announced = false;
             let (mut credit, mut reading) = (0_u32, None::<(u64, u64)>);

@@ -43,7 +43,8 @@ impl Announced {
                     length: data_type.wire_length(),
                     precision,
                 });
-                (id, Some(v1::StreamSchema { id, columns: columns.collect() }))
+                let stable = schema.stable.clone().unwrap_or_default();
+                (id, Some(v1::StreamSchema { id, columns: columns.collect(), stable }))
             }
         };
         self.last = Some((Arc::clone(schema), number));
@@ -59,8 +60,9 @@ mod tests {
 
     #[test]
     fn equal_schemas_are_announced_once() {
-        let schema = || Arc::new(BlockSchema { columns: vec![("ts".into(), DataType::Timestamp)] });
-        let other = Arc::new(BlockSchema { columns: vec![("v".into(), DataType::Int)] });
+        let schema =
+            || Arc::new(BlockSchema { columns: vec![("ts".into(), DataType::Timestamp)], stable: None });
+        let other = Arc::new(BlockSchema { columns: vec![("v".into(), DataType::Int)], stable: None });
         let mut announced = Announced::new(Arc::default());
         let (first, announcement) = announced.number(&schema(), 1);
         assert_eq!(announcement.map(|n| (n.id, n.columns[0].precision)), Some((first, 1)));

@@ -118,6 +118,7 @@ impl Encoder {
         write(event_type, out);
         write(position.topic, key("topic", out));
         write(item.database(), key("db", out));
+        write(&item.stable(), key("stable", out));
         write(&item.table(), key("table", out));
         write(&position.vgroup, key("vgroup", out));
         write(&position.version, key("version", out));

@@ -46,8 +46,8 @@ fn message(payload: &[u8]) -> Message {
 fn envelopes_of_a_row_a_block_and_an_event() {
     assert_eq!(
         envelope(ENVELOPE, &reading(Some("a"))),
-        json!({"eventType": "ROW", "topic": "readings", "db": "power", "table": "d1", "vgroup": 2, "version": 7,
-            "ts": 1000, "precision": "ms", "row": {"ts": 1000, "site": "a"}, "metadata": {"line": "7"}})
+        json!({"eventType": "ROW", "topic": "readings", "db": "power", "stable": null, "table": "d1", "vgroup": 2,
+            "version": 7, "ts": 1000, "precision": "ms", "row": {"ts": 1000, "site": "a"}, "metadata": {"line": "7"}})
     );
     let block = envelope(ENVELOPE, &block(&[None, Some("b")]));
     assert_eq!(block["eventType"], "ROWS");

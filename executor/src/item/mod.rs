@@ -107,6 +107,10 @@ impl Item {
         self.originator().filter(|_| self.kind != Kind::Mqtt)
     }
 
+    pub(crate) fn stable(&self) -> Option<&str> {
+        self.batch.layout.stable.as_deref()
+    }
+
     pub(crate) fn database(&self) -> &str {
         &self.batch.source.database
     }

@@ -15,6 +15,7 @@ pub(super) struct Layout {
     pub columns: Vec<Column>,
     /// Each column's name as a JSON string.
     keys: Vec<String>,
+    pub stable: Option<String>,
 }
 
 /// Rows in columnar form.
@@ -34,7 +35,7 @@ pub(crate) struct Row<'a> {
 impl Layout {
     pub(super) fn new(columns: Vec<Column>) -> Self {
         let keys = columns.iter().map(|column| serde_json::Value::from(&*column.name).to_string()).collect();
-        Self { columns, keys }
+        Self { columns, keys, stable: None }
     }
 }
 

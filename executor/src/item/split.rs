@@ -67,8 +67,10 @@ impl Splitter {
 
     fn batch(&self, source: &Arc<Source>, block: &Block) -> Arc<Batch> {
         let mut layout = self.layout.lock();
-        if layout.columns != block.columns() {
-            *layout = Arc::new(Layout::new(block.columns().to_vec()));
+        if layout.columns != block.columns() || layout.stable.as_deref() != block.stable() {
+            let mut new = Layout::new(block.columns().to_vec());
+            new.stable = block.stable().map(str::to_owned);
+            *layout = Arc::new(new);
         }
         let arrays = block.shared_batch().0.columns().to_vec();
         Arc::new(Batch { source: Arc::clone(source), layout: Arc::clone(&layout), arrays })

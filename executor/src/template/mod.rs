@@ -85,7 +85,7 @@ impl Template {
         self.0.iter().any(|piece| match piece {
             Piece::Literal(_) => false,
             Piece::Variable(name) if context.is_mqtt_source() => is_mqtt_variable(name),
-            Piece::Variable(name) => name == "table",
+            Piece::Variable(name) => name == "stable" || name == "table",
             Piece::Field(_) => true,
         })
     }
@@ -95,7 +95,7 @@ fn is_known(name: &str, context: &Context<'_>) -> bool {
     let is_origin = if context.is_mqtt_source() {
         is_mqtt_variable(name)
     } else {
-        ["topic", "db", "table"].contains(&name)
+        ["topic", "db", "stable", "table"].contains(&name)
     };
     is_origin || ["*", INTEGRATION_NAME].contains(&name) || context.metadata.contains_key(name)
 }

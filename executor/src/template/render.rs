@@ -138,6 +138,7 @@ fn origin<'a>(item: &'a Item, name: &str) -> Option<&'a str> {
         (Some(message), _) => message.topic.split('/').nth(topic_level(name)?),
         (None, "topic") => Some(item.position().topic),
         (None, "db") => Some(item.database()),
+        (None, "stable") => item.stable(),
         (None, "table") => item.table(),
         (None, _) => None,
     }

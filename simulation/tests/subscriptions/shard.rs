@@ -105,7 +105,11 @@ impl Stream {
             });
             self.schemas += 1;
             let id = self.schemas;
-            self.push(Event::Schema(v1::StreamSchema { id, columns: columns.collect() }));
+            self.push(Event::Schema(v1::StreamSchema {
+                id,
+                columns: columns.collect(),
+                stable: String::new(),
+            }));
             blocks.push(v1::RowBlock {
                 tables: block.tables.names.clone(),
                 name_bytes: block.tables.name_bytes.clone(),

@@ -41,7 +41,8 @@ async fn a_request_holds_an_envelope_a_bare_row_or_a_batch() {
     assert_eq!((envelope.method.as_str(), envelope.target.as_str()), ("POST", "/hook"));
     assert_eq!(envelope.headers["content-type"], "application/json");
     let expected = json!({
-        "eventType": "ROW", "topic": "readings", "db": "d", "table": "t3", "ts": 1_700_000_000_003_i64,
+        "eventType": "ROW", "topic": "readings", "db": "d", "stable": "m", "table": "t3",
+        "ts": 1_700_000_000_003_i64,
         "row": {"ts": 1_700_000_000_003_i64, "v": 3, "site": "north"},
         "metadata": {"integrationName": "envelope", "plant": "A"},
     });

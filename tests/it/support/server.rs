@@ -56,9 +56,21 @@ impl Server {
         let dir = Arc::new(tempfile::tempdir().expect("a temporary folder"));
         let args: Vec<_> = args.iter().map(|&a| a.to_owned()).collect();
         let log = Log::default();
-        let Spawned { child, grpc, http, listeners, said } = spawn(&dir.path().join("data"), &args, None, secret, &log)?;
+        let Spawned { child, grpc, http, listeners, said } =
+            spawn(&dir.path().join("data"), &args, None, secret, &log)?;
         let secret = secret.map(str::to_owned);
-        Ok(Self { child, grpc, http, listeners, said: Mutex::new(said), dir, args, ulimit: None, secret, log })
+        Ok(Self {
+            child,
+            grpc,
+            http,
+            listeners,
+            said: Mutex::new(said),
+            dir,
+            args,
+            ulimit: None,
+            secret,
+            log,
+        })
     }
 
     /// Replaces the arguments and the cluster secret from the next start on.

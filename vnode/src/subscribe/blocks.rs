@@ -90,7 +90,8 @@ impl Evaluator<'_> {
         let columns = columns.ok_or_else(|| {
             Error::internal(format!("WAL record refers to an unknown column: owner={}", block.owner))
         })?;
-        let shape = Arc::new(BlockSchema { columns });
+        let stable = state.stable_info(block.owner).map(|stable| stable.name.clone());
+        let shape = Arc::new(BlockSchema { columns, stable });
         self.shapes.insert(key, Arc::clone(&shape));
         Ok(shape)
     }

@@ -96,7 +96,10 @@ impl Compiled {
                 let topic = CompiledTopic::compile(read(definition)?)?;
                 let columns =
                     topic.columns().iter().map(|column| (column.name.clone(), column.data_type)).collect();
-                Source::Query(Box::new(QueryTopic { topic, schema: Arc::new(BlockSchema { columns }) }))
+                Source::Query(Box::new(QueryTopic {
+                    topic,
+                    schema: Arc::new(BlockSchema { columns, stable: None }),
+                }))
             }
         };
         Ok(Self { definition_version: definition.definition_version, meta: definition.meta, source })

@@ -215,6 +215,8 @@ pub enum Values {
 pub struct BlockSchema {
     /// In order.
     pub columns: Vec<(String, DataType)>,
+    /// The super table of the rows. `None` for a normal table and in a query topic.
+    pub stable: Option<String>,
 }
 
 impl Block {
