@@ -17,6 +17,8 @@ const SECRET_WORDS: [&str; 9] =
 const SECRET_PARAMETER_WORDS: [&str; 7] = ["cookie", "key", "auth", "pass", "pwd", "signature", "credential"];
 /// Too short to match anywhere in a name.
 const SECRET_PARAMETERS: [&str; 4] = ["sig", "code", "jwt", "p"];
+/// Any other member of `credentials` is a secret, or a misspelled one.
+const PUBLIC_CREDENTIALS: [&str; 4] = ["type", "username", "cert", "cacert"];
 /// The members of `clientConfiguration` that decide who can read what the sink sends.
 const DESTINATION: [&str; 7] =
     ["restEndpointUrl", "host", "port", "ssl", "bootstrapServers", "otherProperties", "credentials/caCert"];
@@ -29,6 +31,7 @@ enum Scope {
     Headers,
     /// Its members are columns, whose names do not make their templates secret.
     Columns,
+    Credentials,
     Secret,
 }
 
@@ -37,10 +40,12 @@ impl Scope {
         let key = key.to_ascii_lowercase();
         match (self, key.as_str()) {
             (Self::Columns | Self::Secret, _) => self,
+            (Self::Credentials, key) if !PUBLIC_CREDENTIALS.contains(&key) => Self::Secret,
             (Self::Headers, _) if is_secret_parameter(&key) => Self::Secret,
             _ if SECRET_WORDS.iter().any(|word| key.contains(word)) => Self::Secret,
             (_, "headers" | "kafkaheaders") => Self::Headers,
             (_, "columns") => Self::Columns,
+            (_, "credentials") => Self::Credentials,
             _ => Self::Plain,
         }
     }
@@ -225,6 +230,16 @@ mod tests {
             "other": [{"sasl.jaas.config": "***"}, "http://sink.test/a@b"],
         }));
         assert_eq!(shown, expected);
+    }
+
+    #[test]
+    fn a_misspelled_credential_is_masked() {
+        let mut shown = client(json!({"credentials": {"type": "basic", "pasword": "s3", "caCert": "pem"}}));
+        mask(&mut shown);
+        assert_eq!(
+            shown,
+            client(json!({"credentials": {"type": "basic", "pasword": "***", "caCert": "pem"}}))
+        );
     }
 
     #[test]
