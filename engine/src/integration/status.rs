@@ -73,7 +73,8 @@ impl<'a> Condition<'a> {
     }
 
     pub fn health(&self) -> &'static str {
-        if self.reports.iter().any(|(_, status)| status.is_degraded) { "degraded" } else { "ok" }
+        let is_degraded = self.reports.iter().any(|(_, status)| status.is_degraded || status.error.is_some());
+        if is_degraded { "degraded" } else { "ok" }
     }
 
     /// Why it is not running, has failed or is degraded.

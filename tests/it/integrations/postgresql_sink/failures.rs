@@ -113,6 +113,7 @@ async fn lost_replies_and_kills_of_postgresql_and_the_server() {
         postgres.kill();
         proxy.fault.send_replace(Fault::CutHanging);
         fixture.await_shown("pg", "state", "Pending").await;
+        fixture.await_shown("pg", "health", "degraded").await;
         postgres.start_again().await;
         await_exactly(&fixture, &postgres, start + 100).await;
     }
