@@ -44,6 +44,15 @@ fn device(server: &Server, name: &str, into: &str) -> Client {
     Client::connect(server, V5, &Login::token(&format!("{name}-token")))
 }
 
+#[test]
+fn an_integer_that_a_double_would_round_gets_a_bigint_column() {
+    let server = start();
+    let mut client = device(&server, "pump", "d.s");
+    let message = Publish::new(TELEMETRY, r#"{"big": -9007199254740993}"#);
+    assert_eq!(publish_all(&mut client, [message]), [0]);
+    assert_eq!(rows(&server, "SELECT big FROM d.pump"), ["-9007199254740993"]);
+}
+
 /// M1
 #[test]
 fn each_shape_of_telemetry_is_stored_with_each_version_and_qos() {

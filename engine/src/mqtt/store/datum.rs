@@ -11,6 +11,8 @@ use super::MqttStoreSettings;
 
 /// A DOUBLE holds every integer of this many digits.
 const DOUBLE_DIGITS: usize = 15;
+/// A DOUBLE holds every integer up to this one.
+const DOUBLE_INTEGER_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
 
 /// What one message holds for one child table.
 pub(super) struct Series<'a> {
@@ -81,6 +83,11 @@ impl<'a> Datum<'a> {
             (Self::Bool(_) | Self::Untyped(_), Some("true" | "false")) => DataType::Bool,
             (_, Some(number)) if number.parse::<serde_json::Number>().is_err() => text,
             (_, Some(number)) if settings.integers_as_bigint && number.parse::<i64>().is_ok() => {
+                DataType::BigInt
+            }
+            (Self::Number(_), Some(number))
+                if number.parse::<i64>().is_ok_and(|integer| integer.unsigned_abs() > DOUBLE_INTEGER_MAX) =>
+            {
                 DataType::BigInt
             }
             // A string of many digits is an identifier, which a DOUBLE would round.
