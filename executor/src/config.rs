@@ -92,6 +92,7 @@ impl Delivery {
     fn parse(fields: &mut Fields, sink: SinkType, settings: &Settings) -> Result<Self> {
         let defaults = &settings.integration_msg;
         let is_retried = fields.choice("ackStrategy", &[("SKIP_ALL", false), ("RETRY_ALL", true)])?;
+        let lacks_strategy = is_retried.is_none() && fields.has("retries");
         let retry = Retry::parse(fields, settings)?;
         let timeout_ms = fields.integer("packProcessingTimeoutMs", 1..=DAY_MS)?;
         let pack_messages_max = fields.integer("packMaxMessages", 1..=PACK_MESSAGES_MAX)?;
@@ -102,6 +103,9 @@ impl Delivery {
         fields.choice("from", &[("latest", ()), ("earliest", ())])?;
         let is_retried = is_retried
             .unwrap_or(sink == SinkType::Postgresql || defaults.ack_strategy == AckStrategy::RetryAll);
+        if lacks_strategy && !is_retried {
+            fields.warn("retries", "has no effect unless ackStrategy is RETRY_ALL");
+        }
         Ok(Self {
             retry: is_retried.then_some(retry),
             pack_timeout: Duration::from_millis(

@@ -34,6 +34,11 @@ impl Fields {
         self.members.is_empty()
     }
 
+    /// Whether a member is present and has not been read yet.
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.members.contains_key(key)
+    }
+
     /// The error for a member. `problem` continues a sentence that starts with the member's path.
     pub(crate) fn invalid(&self, key: &str, problem: impl Display) -> Error {
         Error::with(Code::IntegrationConfig, format_args!("{}.{key} {problem}", self.path))

@@ -60,6 +60,15 @@ fn delivery_keys_override_the_settings() {
 }
 
 #[test]
+fn retries_without_a_strategy_that_retries_are_a_warning() {
+    let config = parse(json!({"delivery": {"retries": 0}})).unwrap();
+    assert_eq!(
+        config.warnings,
+        ["configuration.delivery.retries has no effect unless ackStrategy is RETRY_ALL"]
+    );
+}
+
+#[test]
 fn unknown_keys_and_variables_are_warnings() {
     let config = parse(json!({"extra": SECRET, "metadata": {"line": 7}, "clientConfiguration": {
         "payloadContentType": "JSON", "sendBinaryOnParseFailure": true, "unused": null,
