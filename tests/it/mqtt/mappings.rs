@@ -29,7 +29,7 @@ fn the_first_matching_mapping_turns_each_format_into_rows() {
         Publish::new("site/a.b/meter/7", reading(T0, 0)),
         Publish::new("site/north/meter/7", format!("[{},{}]", reading(T0 + 2, 7), reading(T0 + 1, 6))),
         Publish::new("site/1/door", " 21\n"),
-        Publish::new("csv", "x,1,\"a,\"\"b\"\"\"\r\n\ny,2,\nx,3,c\n"),
+        Publish::new("csv", "\u{feff}x,1,\"a,\"\"b\"\"\"\r\n\ny,2,\nx,3,c\n"),
         Publish::new("csv", "x,4,\"open"),
         Publish::new("csv", "y,5\nx,text"),
     ];

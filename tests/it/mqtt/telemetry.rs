@@ -53,6 +53,15 @@ fn an_integer_that_a_double_would_round_gets_a_bigint_column() {
     assert_eq!(rows(&server, "SELECT big FROM d.pump"), ["-9007199254740993"]);
 }
 
+#[test]
+fn an_identifier_is_not_rounded_into_a_double_column() {
+    let server = start();
+    let mut client = device(&server, "pump", "d.s");
+    let messages = ["\u{feff}{\"id\": \"12345\"}", r#"{"id": "89014103211118510720"}"#];
+    assert_eq!(publish_all(&mut client, messages.map(|payload| Publish::new(TELEMETRY, payload))), [0, 0x99]);
+    assert_eq!(rows(&server, "SELECT CAST(id AS INT) FROM d.pump"), ["12345"]);
+}
+
 /// M1
 #[test]
 fn each_shape_of_telemetry_is_stored_with_each_version_and_qos() {

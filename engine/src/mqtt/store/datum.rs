@@ -90,12 +90,7 @@ impl<'a> Datum<'a> {
             {
                 DataType::BigInt
             }
-            // A string of many digits is an identifier, which a DOUBLE would round.
-            (Self::Text(_) | Self::Untyped(_), Some(digits))
-                if digits.len() > DOUBLE_DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit()) =>
-            {
-                text
-            }
+            (Self::Text(_) | Self::Untyped(_), Some(digits)) if is_identifier(digits) => text,
             _ => DataType::Double,
         }
     }
@@ -115,6 +110,7 @@ impl<'a> Datum<'a> {
             (DataType::Geometry(_) | DataType::Json, _) => parse(Raw::Quoted(self.text()?)),
             (DataType::Timestamp, _) => self.ticks(precision).map(Value::Timestamp),
             (DataType::Bool, _) => self.scalar(settings)?.parse().ok().map(Value::Bool),
+            (DataType::Float | DataType::Double, Self::Text(text)) if is_identifier(text) => None,
             _ => {
                 let text = self.scalar(settings)?;
                 let number = DecimalText::parse(text)?;
@@ -144,4 +140,9 @@ impl<'a> Datum<'a> {
             _ => self.text(),
         }
     }
+}
+
+/// A string of many digits is an identifier, which a DOUBLE would round.
+fn is_identifier(text: &str) -> bool {
+    text.len() > DOUBLE_DIGITS && text.bytes().all(|byte| byte.is_ascii_digit())
 }

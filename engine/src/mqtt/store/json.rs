@@ -10,12 +10,17 @@ const DEPTH_MAX: usize = 32;
 
 pub(super) fn parse(payload: &[u8]) -> Result<Json> {
     // The parser stops at a depth of 128, which also bounds the recursion below.
-    let document =
-        serde_json::from_slice(payload).map_err(|error| bad_payload(format_args!("not JSON: {error}")))?;
+    let document = serde_json::from_slice(without_bom(payload))
+        .map_err(|error| bad_payload(format_args!("not JSON: {error}")))?;
     if depth(&document) > DEPTH_MAX {
         return Err(bad_payload(format_args!("JSON is nested deeper than {DEPTH_MAX} levels")));
     }
     Ok(document)
+}
+
+/// Some Windows programs start UTF-8 text with a byte order mark.
+pub(super) fn without_bom(payload: &[u8]) -> &[u8] {
+    payload.strip_prefix("\u{feff}".as_bytes()).unwrap_or(payload)
 }
 
 fn depth(value: &Json) -> usize {

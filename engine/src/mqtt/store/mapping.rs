@@ -49,16 +49,18 @@ impl Mapping {
     }
 
     pub fn parse<'a>(&self, payload: &'a [u8]) -> Result<Payload<'a>> {
-        let records = match self.definition.format {
-            MqttFormat::Json => match json::parse(payload)? {
-                Json::Array(items) if items.iter().all(Json::is_object) => {
-                    items.into_iter().map(Record::Json).collect()
-                }
-                document => vec![Record::Json(document)],
-            },
-            MqttFormat::Text => vec![Record::Text(payload)],
-            MqttFormat::Csv => csv(str::from_utf8(payload).map_err(|_| bad_payload("CSV is not UTF-8"))?)?,
-        };
+        let records =
+            match self.definition.format {
+                MqttFormat::Json => match json::parse(payload)? {
+                    Json::Array(items) if items.iter().all(Json::is_object) => {
+                        items.into_iter().map(Record::Json).collect()
+                    }
+                    document => vec![Record::Json(document)],
+                },
+                MqttFormat::Text => vec![Record::Text(payload)],
+                MqttFormat::Csv => csv(str::from_utf8(json::without_bom(payload))
+                    .map_err(|_| bad_payload("CSV is not UTF-8"))?)?,
+            };
         check_size("rows", records.len(), MESSAGE_ROWS_MAX)?;
         Ok(Payload(records))
     }
