@@ -12,6 +12,9 @@ use super::mapping::{Cell, Mapping};
 use super::table::{Columns, MissingColumns};
 use crate::item::Item;
 
+const MISSING_COLUMN_HINT: &str = "add the column, or choose the columns with columns.NAME; createTable adds it unless its \
+                                   name is longer than 63 bytes or that of a system column";
+
 /// The rows of one transaction.
 #[derive(Default)]
 pub(super) struct Encoded {
@@ -88,7 +91,7 @@ impl<'a> OpenRun<'a> {
                 None if cell.is_optional => continue,
                 None => {
                     return Err(failure(format_args!("table {table} has no column {column}"))
-                        .hint("add the column, set createTable, or choose the columns with columns.NAME"));
+                        .hint(MISSING_COLUMN_HINT));
                 }
             }
             self.data.push('\t');
