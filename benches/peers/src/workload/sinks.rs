@@ -14,15 +14,13 @@ use crate::peer::tidemark::{self, DATABASE, STABLE, Tidemark, Topic};
 const AIM: f64 = 0.7;
 const TABLES: u64 = 100;
 const ROWS_PER_WRITE: u64 = 10;
-/// The pack size and the `ordering` of each run. The library has one pack's worth in flight, in any order.
-const DELIVERIES: [(usize, &str); 3] = [(50, "originator"), (50, "none"), (2_000, "originator")];
 /// Each sink with the rows of its backlog, which take a few seconds.
 const SINKS: [(Kind, u64); 4] =
-    [(Kind::Http, 100_000), (Kind::Mqtt, 300_000), (Kind::Kafka, 300_000), (Kind::Postgresql, 300_000)];
+    [(Kind::Http, 100_000), (Kind::Mqtt, 300_000), (Kind::Kafka, 300_000), (Kind::Postgresql, 1_000_000)];
 const POLL: Duration = Duration::from_millis(20);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Measures every sink at the default pack size and a large one.
+/// Measures every sink with its default settings and with others.
 pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     let mut lines = Vec::new();
     for (kind, rows) in SINKS {
@@ -34,9 +32,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         let load = Load { schema: Schema::Meters, tables: TABLES, writes, rows: ROWS_PER_WRITE };
         load.write(&server.writer(16).await?, 0).await?;
         let (readings, sink) = (readings(&load), Sink::start(kind).await?);
-        // The other sinks keep the order on their connection, at no cost.
-        let is_measured = |(_, ordering): &(usize, &str)| *ordering != "none" || matches!(kind, Kind::Http);
-        for delivery @ (pack, ordering) in DELIVERIES.into_iter().filter(is_measured) {
+        for &delivery @ (pack, ordering) in deliveries(kind) {
             let (mut ours, mut theirs) = (Vec::new(), Vec::new());
             for round in 0..bench.rounds {
                 ours.push(forward(&server, &connection, &sink, delivery, load.total_rows()).await?);
@@ -58,6 +54,16 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
         }
     }
     Ok(lines)
+}
+
+/// The pack size and the `ordering` of each run, the defaults first. The library has one pack's worth in flight, in any order.
+const fn deliveries(kind: Kind) -> &'static [(usize, &'static str)] {
+    match kind {
+        // Only HTTP keeps a table's order by waiting for each response.
+        Kind::Http => &[(50, "originator"), (50, "none"), (2_000, "originator")],
+        Kind::Mqtt | Kind::Kafka => &[(50, "originator"), (2_000, "originator")],
+        Kind::Postgresql => &[(10_000, "originator"), (2_000, "originator")],
+    }
 }
 
 /// The time from `ENABLE` until the last offset is committed.
