@@ -7,7 +7,9 @@
 //! This crate does no I/O. Framing and checksums belong to the owner of each file.
 
 mod convert;
+mod integration;
 mod macros;
+mod mqtt;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod v1;

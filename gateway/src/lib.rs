@@ -15,7 +15,9 @@ mod flight;
 mod http;
 mod influxdb;
 mod ingest;
+mod integrations;
 mod monitoring;
+mod mqtt;
 mod opentsdb;
 mod prometheus;
 mod rest;
@@ -25,5 +27,6 @@ mod ws;
 
 pub use flight::FlightSqlServer;
 pub use monitoring::install_metrics;
-pub use routes::serve;
+pub use mqtt::{MqttNumbers, MqttServer, MqttSettings};
+pub use routes::{serve, serve_metrics};
 pub use state::Settings;

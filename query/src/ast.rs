@@ -4,6 +4,8 @@
 //! parser writes columns directly (see [`crate::insert`]).
 
 mod cluster;
+mod integration;
+mod mqtt;
 
 use std::fmt;
 
@@ -13,6 +15,13 @@ use model::{
 };
 
 pub use cluster::{ClusterStatement, DnodeName, DropMode};
+pub use integration::{
+    AlterIntegration, CreateIntegration, IntegrationSetting, IntegrationSource, IntegrationStatement,
+    ShowIntegration,
+};
+pub use mqtt::{
+    CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
+};
 
 /// `[db.]name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -235,6 +244,10 @@ pub enum Statement {
     },
     /// A statement on dnodes, mnodes or the placement of vgroups.
     Cluster(ClusterStatement),
+    /// A statement that changes or checks an integration.
+    Integration(IntegrationStatement),
+    /// A statement that changes MQTT devices, mappings or grants.
+    Mqtt(Box<MqttStatement>),
     /// RESET QUERY CACHE: succeeds and does nothing.
     ResetQueryCache,
     /// ALTER ALL DNODES 'name' 'value'; the value is empty where none was given.
@@ -273,6 +286,8 @@ pub enum Right {
         /// WRITE
         write: bool,
     },
+    /// CREATE INTEGRATION
+    CreateIntegration,
 }
 
 /// A column or tag in DDL.
@@ -491,6 +506,8 @@ pub enum Show {
     Vgroups {
         database: Option<String>,
     },
+    Integration(ShowIntegration),
+    Mqtt(ShowMqtt),
     Topics,
     Consumers,
     Subscriptions,

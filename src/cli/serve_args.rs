@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::connect::ConnectArgs;
+use crate::server::config::Role;
 
 /// `tidemark serve`. Flags override `TIDEMARK_*` variables, which override the configuration file.
 #[derive(Debug, Default, Args)]
@@ -27,6 +28,12 @@ pub struct ServeArgs {
     /// HTTP and WebSocket listen address, or `off` [default: 127.0.0.1:6041]
     #[arg(long, value_name = "ADDR")]
     pub http: Option<String>,
+    /// MQTT listen address, or `off`; the ready line gains mqtt=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub mqtt: Option<String>,
+    /// Listen address for MQTT over TLS, or `off`; needs --tls-cert; the ready line gains mqtts=ADDR [default: off]
+    #[arg(long, value_name = "ADDR")]
+    pub mqtt_tls: Option<String>,
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -63,7 +70,7 @@ pub struct ServeArgs {
     /// Serve /metrics without credentials on a non-loopback address
     #[arg(long)]
     pub public_metrics: bool,
-    /// Certificate chain (PEM); with --tls-key, every port requires TLS
+    /// Certificate chain (PEM); with --tls-key, every port except --mqtt requires TLS
     #[arg(long, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
     /// Private key of the certificate (PEM)
@@ -87,21 +94,14 @@ pub struct ServeArgs {
     /// Print the effective settings with their sources and exit
     #[arg(long)]
     pub print_config: bool,
-    /// Roles of this node; only `all` is supported
+    /// Roles of this process, separated by commas [default: all]
     #[arg(long, value_name = "ROLES", value_enum, value_delimiter = ',')]
-    pub roles: Vec<Role>,
+    pub roles: Option<Vec<Role>>,
 }
 
 fn parse_bytes(text: &str) -> Result<usize, String> {
     text.parse()
         .map_err(|_| format!("`{text}` is not a number of bytes: use an integer such as {}", 8_u64 << 30))
-}
-
-/// The role of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Role {
-    /// Store metadata and data, and serve clients
-    All,
 }
 
 /// `tidemark demo`.

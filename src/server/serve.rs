@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use super::Server;
-use super::config::{Config, Layer, Origin};
+use super::config::{Config, Layer, Origin, Roles};
 use super::held_clock::HeldClock;
 use crate::cli::ServeArgs;
 
@@ -34,6 +34,10 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     }
     log_to_stderr(filter)?;
     ignore_file_size_signal();
+    let secret = super::cluster::secret(&config, std::env::var_os(super::cluster::SECRET_VARIABLE))?;
+    if config.roles.value == Roles::Executor {
+        return super::executor::standalone::run(&config, secret).await;
+    }
     let mut terminate = signal(SignalKind::terminate()).map_err(Error::internal)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Error::internal)?;
     let query_memory_bytes = config.query_memory_bytes.value;
@@ -43,11 +47,11 @@ pub async fn run(args: ServeArgs) -> Result<()> {
         result_idle_timeout: Duration::from_millis(config.result_idle_timeout_ms.value),
         session_idle_timeout: Duration::from_millis(config.session_idle_timeout_ms.value),
         blocking_threads: super::descriptors::blocking_threads(),
+        integrations: super::executor::limits(&config.executor.settings),
     };
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
     engine::local::permissions::restrict_new_files();
-    let secret = super::cluster::secret(&config, std::env::var_os(super::cluster::SECRET_VARIABLE))?;
     let mut server = tokio::select! {
         server = Server::start(&config, secret.clone(), &limits, clock) => server?,
         // Joining can take half a minute, and may be interrupted at any point.
@@ -55,8 +59,11 @@ pub async fn run(args: ServeArgs) -> Result<()> {
         _ = interrupt.recv(), if secret.is_some() => return Ok(()),
     };
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
+    let optional = [("mqtt", server.mqtt()), ("mqtts", server.mqtt_tls())];
+    let mqtt = optional.map(|(name, address)| address.map(|at| format!(" {name}={at}")).unwrap_or_default());
     // Scripts wait for this line: from here on statements are answered.
-    let ready = writeln!(stdout, "ready grpc={} http={http}", server.grpc()).and_then(|()| stdout.flush());
+    let ready = writeln!(stdout, "ready grpc={} http={http}{}", server.grpc(), mqtt.concat())
+        .and_then(|()| stdout.flush());
     if let Err(error) = ready {
         tracing::warn!(%error, "cannot print the ready line");
     }
@@ -114,6 +121,8 @@ fn load(args: &ServeArgs) -> Result<Config> {
         join: args.join.clone(),
         advertise: args.advertise.clone(),
         cluster_secret_file: args.cluster_secret_file.clone(),
+        roles: args.roles.clone(),
+        executor: Layer::mqtt_addresses(args.mqtt.clone(), args.mqtt_tls.clone()),
     };
     layers.push((Origin::Flag, flags));
     Config::merge(layers)
@@ -123,6 +132,8 @@ fn log_to_stderr(filter: EnvFilter) -> Result<()> {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
+        // The report of a failed write would go to stderr too, and panic.
+        .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal())
         .try_init()
         .map_err(Error::internal)

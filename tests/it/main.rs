@@ -26,11 +26,15 @@ mod full_disk;
 mod gateway;
 mod hand_over;
 mod import;
+#[cfg(target_os = "linux")]
+mod integrations;
 mod last_cache;
 mod lifecycle;
 mod lines;
 #[cfg(target_os = "linux")]
 mod memory;
+#[cfg(target_os = "linux")]
+mod mqtt;
 mod offline;
 mod open_files;
 mod oracle_tmq;

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Raise it when a message between peers changes. Nodes with different versions refuse each other.
-pub(super) const PROTOCOL_VERSION: u32 = 1;
+pub(super) const PROTOCOL_VERSION: u32 = 2;
 
 /// The receiver of a peer call. The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +19,7 @@ pub(crate) enum Service {
     Control = 4,
     Vnode = 5,
     Mnode = 6,
+    Mqtt = 7,
 }
 
 /// The callee's side of a [`Service`]. A call's future is dropped when the caller goes away.

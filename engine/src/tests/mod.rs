@@ -1,12 +1,15 @@
 //! The engine without a socket, over vnode clients that behave like remote ones.
 
 mod consumer;
+mod integrations;
+mod mqtt_catalog;
 mod recording;
 mod routing;
 mod schemaless;
 mod sessions;
 mod split;
 mod split_consumers;
+mod system_stable;
 mod tokens;
 
 use std::sync::Arc;
@@ -19,7 +22,7 @@ use recording::RecordingRouter;
 
 use crate::local::LocalNode;
 use crate::local::data_dir::DataDir;
-use crate::{Components, Engine, Limits, Outcome, Session};
+use crate::{Components, Engine, IntegrationLimits, Limits, Outcome, Session};
 
 const PASSWORD: &str = "Secret_123";
 
@@ -41,6 +44,7 @@ impl Fixture {
             result_idle_timeout: Duration::from_secs(600),
             session_idle_timeout: Duration::from_secs(3_600),
             blocking_threads: 4,
+            integrations: IntegrationLimits::default(),
         };
         let node = LocalNode::open(
             DataDir::open(dir.path()).unwrap(),

@@ -47,7 +47,7 @@ pub enum IntentKind {
     Stable(StableDdl),
     /// CREATE, RELOAD, DROP TOPIC.
     Topic(TopicDdl),
-    /// DROP CONSUMER GROUP.
+    /// DROP CONSUMER GROUP, or the removal of an integration's group.
     DropGroup {
         /// Which.
         key: GroupKey,
@@ -85,6 +85,15 @@ impl IntentKind {
             Self::SplitVgroup { children, .. } => children,
             Self::ReplaceVgroup { vgroup, .. } => std::slice::from_ref(vgroup),
             _ => &[],
+        }
+    }
+
+    /// Whether it only deletes what is no longer in use, so that other statements need not wait for it.
+    fn is_cleanup(&self, state: &MnodeState) -> bool {
+        match self {
+            Self::DropVgroups { .. } => true,
+            Self::DropGroup { key } => state.is_managed_group(&key.group),
+            _ => false,
         }
     }
 
@@ -174,11 +183,7 @@ impl MnodeState {
 
     /// 0x03D3 while another statement is under way on this database.
     pub(super) fn check_free(&self, database: DatabaseId) -> Result<()> {
-        if self
-            .intents
-            .values()
-            .any(|i| i.database == database && !matches!(i.kind, IntentKind::DropVgroups { .. }))
-        {
+        if self.intents.values().any(|i| i.database == database && !i.kind.is_cleanup(self)) {
             return Err(Error::of(Code::Conflict));
         }
         Ok(())

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::integration::{Integration, IntegrationId};
+use model::mqtt::Filter;
 use model::{DnodeId, Version, VgroupId};
 
 use super::privileges::Privileges;
-use super::{Catalog, Dnode, MnodeState, Placement, Token, User, settings};
+use super::{Catalog, Dnode, MnodeState, MqttCatalog, Placement, Token, User, settings};
 
-/// An immutable snapshot of the catalog, the users, their tokens, the settings, the dnodes and the placement.
+/// An immutable snapshot of the catalog, the integrations, the MQTT catalog, the users, their tokens, the settings, the
+/// dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -20,6 +23,8 @@ pub struct Metadata {
     dnodes: BTreeMap<DnodeId, Dnode>,
     placements: BTreeMap<VgroupId, Placement>,
     next_vgroup: VgroupId,
+    integrations: Vec<Arc<Integration>>,
+    mqtt: Arc<MqttCatalog>,
 }
 
 impl Metadata {
@@ -40,6 +45,8 @@ impl Metadata {
             dnodes: state.cluster.dnodes.clone(),
             placements: state.placements(),
             next_vgroup: VgroupId(state.counters.vgroup),
+            integrations: state.integrations.clone(),
+            mqtt: Arc::clone(&state.mqtt),
         }
     }
 
@@ -87,6 +94,35 @@ impl Metadata {
     #[must_use]
     pub const fn catalog(&self) -> &Arc<Catalog> {
         &self.catalog
+    }
+
+    /// All integrations in order of creation.
+    pub fn integrations(&self) -> impl Iterator<Item = &Arc<Integration>> {
+        self.integrations.iter()
+    }
+
+    /// The integration called `name` (exact case).
+    #[must_use]
+    pub fn integration(&self, name: &str) -> Option<&Arc<Integration>> {
+        self.integrations().find(|integration| integration.name == name)
+    }
+
+    /// The integration with this id.
+    #[must_use]
+    pub fn integration_by_id(&self, id: IntegrationId) -> Option<&Arc<Integration>> {
+        self.integrations().find(|integration| integration.id == id)
+    }
+
+    /// MQTT devices, mappings and grants. The `Arc` changes only when they do.
+    #[must_use]
+    pub const fn mqtt(&self) -> &Arc<MqttCatalog> {
+        &self.mqtt
+    }
+
+    /// Whether an integration of `user` may forward the MQTT messages that `filter` matches.
+    #[must_use]
+    pub fn may_subscribe_mqtt(&self, user: &str, filter: &Filter) -> bool {
+        self.privileges(user).may_subscribe_mqtt(&self.mqtt, filter)
     }
 
     /// All users in name order, without their password hashes.

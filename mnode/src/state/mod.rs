@@ -9,8 +9,10 @@ mod consumer;
 mod databases;
 mod format;
 mod group;
+mod integrations;
 mod intent;
 mod metadata;
+mod mqtt;
 mod privileges;
 mod rights;
 pub mod settings;
@@ -26,6 +28,7 @@ mod users;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::integration::{Integration, IntegrationId};
 use model::{ConsumerId, Error, Result, Version};
 
 pub use catalog::{Catalog, Database};
@@ -38,8 +41,15 @@ pub use command::{Command, Rebalance};
 pub use consumer::{Consumer, ConsumerState};
 pub(crate) use format::Snapshot;
 pub use group::{Group, GroupKey, Owner, Pending, Place, ReportedOffset, Settled};
+pub use integrations::IntegrationChange;
+#[cfg(test)]
+pub(crate) use integrations::tests as integration_tests;
 pub use intent::{Intent, IntentKind};
 pub use metadata::Metadata;
+pub use mqtt::{
+    MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
+    MqttMapping,
+};
 pub use privileges::Privileges;
 pub use subscribe::GROUPS_MAX;
 pub use tokens::{Token, TokenOptions, TokenSpec};
@@ -52,9 +62,9 @@ pub enum Event {
     Refused(Error),
     /// Nothing had to be changed: IF NOT EXISTS, IF EXISTS, unsubscribe of an unknown consumer.
     Unchanged,
-    /// The catalog, the dnodes or the placement changed.
+    /// The catalog, the integrations, the dnodes or the placement changed.
     Catalog,
-    /// Users, their privileges or their tokens changed.
+    /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
     /// Settings changed.
     Settings,
@@ -115,6 +125,11 @@ pub struct MnodeState {
     cluster: Cluster,
     /// Stored, so that nodes that started from different snapshots agree on it.
     metadata_version: Version,
+    /// In order of creation.
+    integrations: Vec<Arc<Integration>>,
+    /// The most recently dropped ones, oldest first. Their consumer groups cannot be created again.
+    dropped_integrations: Vec<IntegrationId>,
+    mqtt: Arc<MqttCatalog>,
 }
 
 impl Default for MnodeState {
@@ -132,6 +147,9 @@ impl Default for MnodeState {
             consumers: BTreeMap::new(),
             cluster: Cluster::default(),
             metadata_version: Version(0),
+            integrations: Vec::new(),
+            dropped_integrations: Vec::new(),
+            mqtt: Arc::default(),
         }
     }
 }
@@ -211,6 +229,8 @@ impl MnodeState {
             Command::Rebalance(rebalance) => self.check_rebalance(rebalance),
             Command::Activate { key, epoch, .. } => self.check_activate(key, *epoch),
             Command::Cluster(command) => self.check_cluster(command),
+            Command::Integration { by, change } => self.check_integration(by, change),
+            Command::Mqtt { by, change } => self.check_mqtt(by, change),
             Command::Replicated(command) => self.check(command),
         }
     }
@@ -269,6 +289,8 @@ impl MnodeState {
             Command::Rebalance(rebalance) => self.apply_rebalance(rebalance),
             Command::Activate { key, settled, .. } => self.apply_activate(key, settled, time_ns),
             Command::Cluster(command) => self.apply_cluster(command, time_ns),
+            Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
+            Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

@@ -5,6 +5,8 @@ mod ddl;
 mod errors;
 mod expressions;
 mod fuzz;
+mod integration;
+mod mqtt;
 mod oracle;
 mod queries;
 
