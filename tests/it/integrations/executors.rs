@@ -307,6 +307,7 @@ async fn a_killed_vnode_leader_loses_nothing() {
     let leader = cluster.leader(vgroup as u32).await;
     cluster.kill(leader);
     receiver.answer(|_| OK);
-    session.write(400..500).await;
+    // The first session may have been on the killed node, and the SDK does not repeat a statement.
+    Session(cluster.connect().await).write(400..500).await;
     receiver.await_values(0..500).await;
 }

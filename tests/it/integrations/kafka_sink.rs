@@ -59,6 +59,11 @@ async fn assert_refused(fixture: &Fixture, sql: &str, code: Code, text: &str) {
 
 /// All records of a topic. Those of one partition are in order.
 fn records(servers: &str, topic: &str) -> Vec<OwnedMessage> {
+    records_at_least(servers, topic, 0)
+}
+
+/// Reads at least `minimum` records. Tansu gives the first offset of the last batch as a partition's end.
+fn records_at_least(servers: &str, topic: &str, minimum: i64) -> Vec<OwnedMessage> {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", servers).set("group.id", "reader").set("enable.auto.commit", "false");
     let consumer: BaseConsumer = config.set("fetch.wait.max.ms", "10").create().unwrap();
@@ -68,7 +73,7 @@ fn records(servers: &str, topic: &str) -> Vec<OwnedMessage> {
         count += consumer.fetch_watermarks(topic, partition, PATIENCE).unwrap().1;
     }
     consumer.assign(&partitions).unwrap();
-    (0..count).map(|_| consumer.poll(PATIENCE).unwrap().unwrap().detach()).collect()
+    (0..count.max(minimum)).map(|_| consumer.poll(PATIENCE).unwrap().unwrap().detach()).collect()
 }
 
 fn body(record: &OwnedMessage) -> Value {
@@ -103,7 +108,7 @@ async fn deliver_with_every_codec(prefix: &str, writer: &str, keys: &str, reader
     fixture.write(0..1000).await;
     for codec in CODECS {
         await_delivered(&fixture, &format!("k_{codec}"), 1000).await;
-        let records = records(reader, &format!("{prefix}.{codec}"));
+        let records = records_at_least(reader, &format!("{prefix}.{codec}"), 1000);
         assert_eq!(records.len(), 1000);
         assert_by_table(&records, 1000, TABLES);
     }
