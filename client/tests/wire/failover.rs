@@ -208,6 +208,16 @@ async fn a_query_runs_again_until_a_row_has_been_returned() {
 
 #[tokio::test]
 async fn a_request_that_goaway_declines_goes_to_the_next_node() {
+    for _ in 0..50 {
+        if let Some(statements) = insert_declined_by_goaway().await {
+            return assert_eq!(statements, [2]);
+        }
+    }
+    panic!("the request never reached the node that declines it");
+}
+
+/// The nodes that ran the statement. `None` if the client did not reconnect to the killed node, which is a race.
+async fn insert_declined_by_goaway() -> Option<Vec<u32>> {
     const HEADERS: u8 = 1;
     const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
     /// No stream was accepted, and there is no error.
@@ -216,6 +226,7 @@ async fn a_request_that_goaway_declines_goes_to_the_next_node() {
     let connection = nodes.connect(2).await;
     nodes.kill(1).await;
     let listener = tokio::net::TcpListener::bind(&nodes.addresses[0]).await.unwrap();
+    let is_declined = std::cell::Cell::new(false);
     let decline = async {
         let (mut socket, _) = listener.accept().await.unwrap();
         socket.read_exact(&mut [0; 24]).await.unwrap();
@@ -229,11 +240,17 @@ async fn a_request_that_goaway_declines_goes_to_the_next_node() {
                 .unwrap();
         }
         socket.write_all(&GOAWAY).await.unwrap();
-        socket
+        is_declined.set(true);
+        std::future::pending::<()>().await;
     };
-    let (result, _socket) = tokio::join!(values(&connection, "INSERT"), decline);
-    result.unwrap();
-    assert_eq!(nodes.disk.lock().statements, [2]);
+    let result = tokio::select! {
+        result = values(&connection, "INSERT") => result,
+        () = decline => unreachable!(),
+    };
+    is_declined.get().then(|| {
+        result.unwrap();
+        nodes.disk.lock().statements.clone()
+    })
 }
 
 #[tokio::test]
