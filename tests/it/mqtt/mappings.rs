@@ -59,6 +59,37 @@ fn the_first_matching_mapping_turns_each_format_into_rows() {
     assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.lines WHERE v = 9"), ["39"]);
 }
 
+#[test]
+fn csv_keeps_its_lines_and_refuses_misplaced_quotes_and_too_many_rows() {
+    let server = start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; CREATE STABLE d.s (ts TIMESTAMP, cell NCHAR(16), line NCHAR(16)) TAGS (k INT); \
+         CREATE MQTT MAPPING m FOR 'csv' INTO d.s TABLE 't' COLUMNS (cell = '$[1]', line = '$[*]') FORMAT CSV",
+    );
+    let mut client = root(&server);
+    assert_eq!(
+        client.publish("csv", "\r\n1,a\"b\r\n\r\n2,\"c\nd\",\r3\n\"\",东"),
+        Some(0),
+        "{}",
+        client.reason
+    );
+    let too_many = "1\n".repeat(20_000);
+    for (payload, reason) in [
+        (b"1,a\n2,\"open\n".as_slice(), "misplaced quote in CSV: record=2"),
+        (b"1,\"a\"b", "misplaced quote in CSV: record=1"),
+        (b"\"a\"\"", "misplaced quote in CSV: record=1"),
+        (b"1,\xFF", "CSV is not UTF-8"),
+        // The parser stops at the limit.
+        (too_many.as_bytes(), "rows=10001 limit=10000"),
+    ] {
+        assert_eq!(client.publish("csv", payload), BAD_PAYLOAD, "{reason}");
+        assert!(client.reason.contains(reason), "{}", client.reason);
+    }
+    let printed = |sql| rows(&server, sql).join("\n");
+    assert_eq!(printed("SELECT cell FROM d.t WHERE cell IS NOT NULL"), "\"a\"\"b\"\n\"c\nd\"\n东");
+    assert_eq!(printed("SELECT line FROM d.t"), "\"1,a\"\"b\"\n\"2,\"\"c\nd\"\",\"\n3\n\"\"\"\"\",东\"");
+}
+
 /// C154
 #[test]
 fn only_binary_columns_take_any_bytes() {

@@ -19,7 +19,7 @@ pub(super) fn parse(payload: &[u8]) -> Result<Json> {
 }
 
 /// Some Windows programs start UTF-8 text with a byte order mark.
-pub(super) fn without_bom(payload: &[u8]) -> &[u8] {
+fn without_bom(payload: &[u8]) -> &[u8] {
     payload.strip_prefix("\u{feff}".as_bytes()).unwrap_or(payload)
 }
 

@@ -1,12 +1,12 @@
 //! Applies the templates of a mapping to a message.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
+use csv::{ReaderBuilder, StringRecord};
 use mnode::{MqttFormat, MqttMapping};
-use model::Result;
 use model::mqtt::Message;
 use model::template::{self, Piece};
+use model::{Error, Result};
 use serde_json::Value as Json;
 
 use super::datum::{Datum, Point, Series};
@@ -27,7 +27,7 @@ pub(super) struct Payload<'a>(Vec<Record<'a>>);
 enum Record<'a> {
     Json(Json),
     Text(&'a [u8]),
-    Csv { line: &'a str, cells: Vec<Cow<'a, str>> },
+    Csv { line: &'a str, cells: StringRecord },
 }
 
 impl Mapping {
@@ -49,18 +49,16 @@ impl Mapping {
     }
 
     pub fn parse<'a>(&self, payload: &'a [u8]) -> Result<Payload<'a>> {
-        let records =
-            match self.definition.format {
-                MqttFormat::Json => match json::parse(payload)? {
-                    Json::Array(items) if items.iter().all(Json::is_object) => {
-                        items.into_iter().map(Record::Json).collect()
-                    }
-                    document => vec![Record::Json(document)],
-                },
-                MqttFormat::Text => vec![Record::Text(payload)],
-                MqttFormat::Csv => csv(str::from_utf8(json::without_bom(payload))
-                    .map_err(|_| bad_payload("CSV is not UTF-8"))?)?,
-            };
+        let records = match self.definition.format {
+            MqttFormat::Json => match json::parse(payload)? {
+                Json::Array(items) if items.iter().all(Json::is_object) => {
+                    items.into_iter().map(Record::Json).collect()
+                }
+                document => vec![Record::Json(document)],
+            },
+            MqttFormat::Text => vec![Record::Text(payload)],
+            MqttFormat::Csv => csv_records(payload)?,
+        };
         check_size("rows", records.len(), MESSAGE_ROWS_MAX)?;
         Ok(Payload(records))
     }
@@ -174,51 +172,41 @@ impl Record<'_> {
             (Self::Csv { line, .. }, "*") => Some(Datum::Untyped((*line).into())),
             (Self::Csv { cells, .. }, _) => {
                 let cell = cells.get(path.parse::<usize>().ok()?).filter(|cell| !cell.is_empty())?;
-                Some(Datum::Untyped(Cow::Borrowed(cell)))
+                Some(Datum::Untyped(cell.into()))
             }
         }
     }
 }
 
-/// Splits text into records by RFC 4180. Empty lines are skipped.
-fn csv(text: &str) -> Result<Vec<Record<'_>>> {
-    let (mut records, mut rest) = (Vec::new(), text);
-    loop {
-        let start = rest.trim_start_matches(['\r', '\n']);
-        if start.is_empty() {
-            return Ok(records);
+/// Splits a payload into records by RFC 4180. Empty lines are skipped.
+fn csv_records(payload: &[u8]) -> Result<Vec<Record<'_>>> {
+    let text = str::from_utf8(payload).map_err(|_| bad_payload("CSV is not UTF-8"))?;
+    let text = text.trim_start_matches('\u{feff}');
+    let mut reader = ReaderBuilder::new().has_headers(false).flexible(true).from_reader(text.as_bytes());
+    let (mut records, mut cells, mut start) = (Vec::new(), StringRecord::new(), 0);
+    while reader.read_record(&mut cells).map_err(Error::internal)? {
+        let number = records.len() + 1;
+        // Checked here, because a record takes far more memory than a short line.
+        check_size("rows", number, MESSAGE_ROWS_MAX)?;
+        let end = usize::try_from(reader.position().byte()).map_err(Error::internal)?;
+        let line = text.get(start..end).unwrap_or_default().trim_matches(['\r', '\n']);
+        if !is_well_quoted(line, &cells) {
+            return Err(bad_payload(format_args!("misplaced quote in CSV: record={number}")));
         }
-        let mut cells = Vec::new();
-        rest = start;
-        loop {
-            let malformed =
-                || bad_payload(format_args!("misplaced quote in CSV: record={}", records.len() + 1));
-            let (cell, after) = csv_cell(rest).ok_or_else(malformed)?;
-            cells.push(cell);
-            rest = after.strip_prefix(',').unwrap_or(after);
-            if rest.len() == after.len() {
-                break;
-            }
-        }
-        records.push(Record::Csv { line: start.strip_suffix(rest).unwrap_or(start), cells });
+        records.push(Record::Csv { line, cells: cells.iter().collect() });
+        start = end;
     }
+    Ok(records)
 }
 
-/// The first cell and the text after it.
-fn csv_cell(text: &str) -> Option<(Cow<'_, str>, &str)> {
-    const ENDS: [char; 3] = [',', '\r', '\n'];
-    let Some(mut rest) = text.strip_prefix('"') else {
-        let (cell, after) = text.split_at_checked(text.find(ENDS).unwrap_or(text.len()))?;
-        return Some((cell.into(), after));
-    };
-    let mut cell = String::new();
-    loop {
-        let (part, after) = rest.split_once('"')?;
-        cell.push_str(part);
-        let Some(after) = after.strip_prefix('"') else {
-            return (after.is_empty() || after.starts_with(ENDS)).then(|| (cell.into(), after));
+/// Whether `line` spells `cells`. The reader also accepts an unclosed quote, and text after a closing quote.
+fn is_well_quoted(line: &str, cells: &StringRecord) -> bool {
+    let rest = cells.iter().try_fold(line, |rest, cell| {
+        let after = match rest.strip_prefix('"') {
+            Some(quoted) => quoted.strip_prefix(&cell.replace('"', "\"\""))?.strip_prefix('"')?,
+            None => rest.strip_prefix(cell)?,
         };
-        cell.push('"');
-        rest = after;
-    }
+        Some(after.strip_prefix(',').unwrap_or(after))
+    });
+    rest == Some("")
 }
