@@ -155,14 +155,18 @@ impl Engine {
         }
         let found = self.lookup_tables(&names).await?;
         let mut drops = Vec::with_capacity(tables.len());
-        for ((table, (database, name)), found) in tables.iter().zip(names).zip(found) {
+        for ((table, (database, name)), found) in tables.iter().zip(names).zip(&found) {
             if found.is_some() {
                 drops.push((database, DropTable { name: name.to_owned(), if_exists: table.if_exists }));
             } else if !table.if_exists {
                 return Err(self.no_such_table(cx.database_of(&table.name)?, &table.name).await);
             }
         }
-        self.define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables).await
+        let outcome =
+            self.define_parts(session, drops, |table| &table.name, TableDdl::Drop, Retry::DropTables).await;
+        // Also after an error, because some vgroups may have dropped their tables.
+        Box::pin(self.report_dropped_mqtt_tables(&Vec::from_iter(found.into_iter().flatten()))).await;
+        outcome
     }
 }
 

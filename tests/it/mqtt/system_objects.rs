@@ -151,3 +151,28 @@ fn an_integration_resumes_after_its_messages_are_dropped_and_reports_the_loss() 
     delivered("while disabled");
     assert_eq!(losses(), 2);
 }
+
+#[test]
+fn dropping_a_topics_table_is_reported_to_the_integrations_that_read_it() {
+    let (server, receiver) = (start(), Receiver::start());
+    server.sql(&create_hook(&receiver, ""));
+    server.sql(&format!(
+        "CREATE INTEGRATION whole TYPE HTTP FROM TOPIC _mqtt_messages DISABLED WITH ('restEndpointUrl' = '{}'); \
+         DISABLE INTEGRATION hook",
+        receiver.url()
+    ));
+    let mut client = root(&server);
+    for topic in ["t", "other"] {
+        assert_eq!(client.publish_with(&Publish { retain: true, ..Publish::new(topic, "m") }), Some(0));
+    }
+    for (stable, topic, expected) in
+        [("retained", "t", [0, 0]), ("messages", "other", [0, 1]), ("messages", "t", [1, 2])]
+    {
+        let table = rows(&server, &format!("SELECT tbname FROM _mqtt.{stable} WHERE `topic` = '{topic}'"));
+        server.sql(&format!("DROP TABLE _mqtt.{}", table[0]));
+        let losses = ["hook", "whole"].map(|name| {
+            server.sql(&format!("SHOW INTEGRATION {name} EVENTS TYPE ERROR")).matches("0x710b").count()
+        });
+        assert_eq!(losses, expected, "{stable} {topic}");
+    }
+}

@@ -1,11 +1,12 @@
 //! The database `_mqtt`, which is created at first use, and the rows of its super table `messages`.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 use mnode::Metadata;
 use model::DataType::{Bool, Timestamp, TinyInt, Varbinary, Varchar};
-use model::mqtt::{DATABASE, MESSAGES_TOPIC, Message, Properties};
-use model::{Clock as _, Code, Error, Result, VARCHAR_TAG_BYTES_MAX, Value, Zone};
+use model::mqtt::{DATABASE, Filter, MESSAGES_TOPIC, Message, Properties};
+use model::{Clock as _, Code, Error, Result, TableInfo, TableKind, VARCHAR_TAG_BYTES_MAX, Value, Zone};
 use query::ast::{Expr, ObjectName, SetExpr, Statement, TableRef};
 use query::engine::QueryStream;
 use query::parser::parse_prepared;
@@ -67,7 +68,7 @@ impl Engine {
         }
         if find_messages(&self.metadata())?.is_none() {
             // The topic has outlived the super table that it was created on.
-            Box::pin(self.report_dropped_messages()).await;
+            Box::pin(self.report_dropped_messages(&format!("{DATABASE}.messages"), |_| true)).await;
             self.run_as_system(&format!("RELOAD TOPIC {MESSAGES_TOPIC} AS {QUERY}")).await?;
         }
         find_messages(&self.metadata())?.ok_or_else(dropped_meanwhile)
@@ -89,15 +90,33 @@ impl Engine {
         stable.find(&self.metadata())?.ok_or_else(dropped_meanwhile)
     }
 
-    /// A topic skips the rows of dropped tables, so its integrations would not notice the loss.
-    async fn report_dropped_messages(&self) {
-        let text =
-            format!("{DATABASE}.messages was dropped, along with any messages that were not delivered yet");
+    /// Reports the loss to the integrations that read any of `dropped`, if those are child tables of `messages`.
+    pub(crate) async fn report_dropped_mqtt_tables(&self, dropped: &[Arc<TableInfo>]) {
+        let Ok(Some(CheckedStable { stable, .. })) = MESSAGES.find(&self.metadata()) else { return };
+        let topics = Vec::from_iter(dropped.iter().filter_map(|table| match &table.kind {
+            TableKind::Child { stable: owner, tags } if *owner == stable.uid => tags.first(),
+            _ => None,
+        }));
+        let is_affected = |filters: &[Filter]| {
+            topics.iter().any(|topic| {
+                filters.is_empty()
+                    || matches!(topic, Value::Text(topic) if filters.iter().any(|filter| filter.matches(topic)))
+            })
+        };
+        self.report_dropped_messages(&format!("a child table of {DATABASE}.messages"), is_affected).await;
+    }
+
+    /// A topic skips the rows of dropped tables, so its integrations would not notice the loss. `is_affected` gets an
+    /// integration's filters, which are empty if it reads the whole topic.
+    async fn report_dropped_messages(&self, table: &str, is_affected: impl Fn(&[Filter]) -> bool) {
+        let text = format!("{table} was dropped, along with any messages that were not delivered yet");
         let error =
             Error::text(Code::BacklogLost, text).hint("before dropping it, wait until lag_versions is 0");
         let metadata = self.metadata();
         let readers = metadata.integrations().filter(|integration| {
-            !integration.is_backlog_dropped && integration.topics.iter().any(|topic| topic == MESSAGES_TOPIC)
+            !integration.is_backlog_dropped
+                && integration.topics.iter().any(|topic| topic == MESSAGES_TOPIC)
+                && is_affected(&integration.filters)
         });
         let ids = Vec::from_iter(readers.map(|integration| integration.id));
         self.record_error(&ids, &error).await;
