@@ -40,11 +40,10 @@ pub struct MqttGroups {
 }
 
 impl MqttGroups {
-    /// The acknowledged rows of the records from version `first` up to, but not including, `next`.
-    pub fn acknowledged(&self, partition: &GroupPartition, first: i64, next: i64) -> AcknowledgedRows {
+    /// The acknowledged rows of the records from version `first` on.
+    pub fn acknowledged_from(&self, partition: &GroupPartition, first: i64) -> AcknowledgedRows {
         let all = self.acknowledged.lock();
-        let records =
-            all.get(partition).into_iter().flat_map(|records| records.range(first..next.max(first)));
+        let records = all.get(partition).into_iter().flat_map(|records| records.range(first..));
         records.map(|(version, rows)| (*version, rows.clone())).collect()
     }
 

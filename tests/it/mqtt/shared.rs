@@ -1,11 +1,11 @@
 //! Shared subscriptions as members of consumer groups, and subscriptions to shared attributes.
 
 use std::ops::Range;
-use std::time::Duration;
+use std::sync::Arc;
 
 use client::Connection;
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
+use tokio::sync::{RwLock, mpsc};
 
 use super::Version::{V5, V311};
 use super::{Client, Login, Received, Reply};
@@ -73,25 +73,37 @@ async fn members_of_both_qos_come_and_go_and_no_row_is_repeated() {
     let (server, connection) = start(4).await;
     let (sender, mut rows) = mpsc::channel(10_000);
     let mut members = Vec::new();
-    // Each member joins while the others have rows in flight.
+    let acknowledgements = Arc::new(RwLock::new(()));
+    // Each member joins while the others have rows in flight: they acknowledge nothing until the group lists it.
     for (turn, qos) in (0..).zip([1, 1, 0]) {
+        let mut client = Client::connect(&server, V5, &Login::root());
+        assert_eq!(client.subscribe(STOP, 0), 0);
+        let paused = acknowledgements.write().await;
         for first in (turn * 200..(turn + 1) * 200).step_by(20) {
             insert(&connection, first..first + 20).await;
         }
-        let (mut client, sender) = (join(&server, qos), sender.clone());
+        let (sender, acknowledgements) = (sender.clone(), Arc::clone(&acknowledgements));
         members.push(std::thread::spawn(move || {
+            assert_eq!(client.subscribe(SHARE, qos), qos);
             loop {
                 let received = client.receive_unacknowledged();
                 if received.topic == STOP {
                     return client.disconnect();
                 }
-                std::thread::sleep(Duration::from_millis(1));
+                drop(acknowledgements.blocking_read());
                 client.acknowledge(&received);
                 sender.blocking_send((turn, row_number(&received))).unwrap();
             }
         }));
+        let count = members.len();
+        wait_for("it is listed", || async { query(&connection, "SHOW CONSUMERS").await.len() == count })
+            .await;
+        drop(paused);
+        wait_for("each member owns a vgroup", || async {
+            shares(&connection, "g").await.keys().flatten().count() == count
+        })
+        .await;
     }
-    wait_for("three owners", || async { shares(&connection, "g").await.keys().flatten().count() == 3 }).await;
     insert(&connection, 600..800).await;
     let mut seen = Vec::new();
     while seen.len() < 800 {
@@ -153,6 +165,24 @@ async fn only_unacknowledged_rows_go_to_the_next_member() {
     server.start_again();
     insert(&connect(&server).await, 30..31).await;
     assert_eq!(receive(&mut join(&server, 1), 1), [30]);
+}
+
+#[tokio::test]
+async fn a_new_group_gets_the_rows_that_a_dropped_one_had_acknowledged() {
+    let (server, connection) = start(1).await;
+    // The first record exceeds the client's window, so the group commits before it polls the second.
+    insert(&connection, 0..1_500).await;
+    insert(&connection, 1_500..1_510).await;
+    let mut first = join(&server, 1);
+    receive(&mut first, 1_509);
+    first.receive_unacknowledged();
+    first.ping();
+    first.disconnect();
+    await_no_members(&connection).await;
+
+    server.sql("DROP CONSUMER GROUP g ON t");
+    insert(&connection, 1_510..1_520).await;
+    assert_eq!(receive(&mut join(&server, 1), 1_510), Vec::from_iter(0..1_510));
 }
 
 #[tokio::test]

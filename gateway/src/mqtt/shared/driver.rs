@@ -131,7 +131,8 @@ impl Driver {
             let group = self.group();
             tracing::warn!(group, topic, vgroup, from, to, "an MQTT group member passed a gap in the WAL");
         }
-        let mut earlier = groups.acknowledged(&partition, message.begin(), message.next());
+        // Includes later records: a new group has committed by the time it reaches them, and would pass the check below.
+        let mut earlier = groups.acknowledged_from(&partition, message.begin());
         if !earlier.is_empty()
             && self.consumer.committed(topic, vgroup).await.is_err_and(|e| e.code() == Code::NoCommitted)
         {
