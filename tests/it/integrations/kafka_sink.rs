@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
-use std::time::Duration;
 
 use model::Code;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
@@ -195,9 +194,16 @@ async fn c196_cut_connections_keep_the_order_of_each_key() {
         let row =
             |v: i64| format!(" d.t{} USING d.m TAGS (0) VALUES ({}, {v}, '')", v % 20, 1_700_000_000_000 + v);
         fixture.run(&format!("INSERT INTO{}", String::from_iter((start..start + 5000).map(row)))).await;
+        // A cut tests nothing until the producers have recovered from the previous one.
+        for name in ["idempotent", "plain"] {
+            wait_for("the earlier rows are delivered", || async {
+                fixture.shown::<i64>(name, "processed").await >= Some(start)
+            })
+            .await;
+        }
         let broker = start as i32 / 5000 % 3 + 1;
+        // It has closed the broker's connections when it returns.
         cluster.broker_down(broker).unwrap();
-        tokio::time::sleep(Duration::from_millis(100)).await;
         cluster.broker_up(broker).unwrap();
     }
     for (name, topic) in [("idempotent", "t"), ("plain", "u")] {
