@@ -40,7 +40,7 @@ pub struct Engine {
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
     pub(crate) event_log: EventLog,
-    pub(crate) mqtt_groups: MqttGroups,
+    pub(crate) mqtt_groups: Arc<MqttGroups>,
     mqtt_relay: Arc<MqttRelay>,
     requests: RequestBudget,
     shutdown: watch::Sender<bool>,
@@ -75,7 +75,7 @@ impl Engine {
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
             event_log: EventLog::default(),
-            mqtt_groups: MqttGroups::default(),
+            mqtt_groups: Arc::default(),
             mqtt_relay,
             shutdown: watch::Sender::new(false),
         }))

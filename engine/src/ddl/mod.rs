@@ -40,6 +40,15 @@ impl Engine {
                 tokens::check_credential_change(session, name)?;
                 self.change_metadata(session, metadata_change(statement)?).await
             }
+            Statement::DropConsumerGroup { ref group, .. } => {
+                let group = group.clone();
+                let outcome = self.change_metadata(session, metadata_change(statement)?).await;
+                // A drop that failed in another way may have removed the offsets of some vgroups.
+                if !outcome.as_ref().is_err_and(|error| error.code() == model::Code::NoPrivilege) {
+                    self.forget_mqtt_group(group);
+                }
+                outcome
+            }
             _ => self.change_metadata(session, metadata_change(statement)?).await,
         }
     }

@@ -9,7 +9,7 @@ use model::{Code, Error, Result, TopicId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::{Engine, MqttClient, Subscriptions};
+use crate::{Engine, MqttClient, Relayed, Subscriptions};
 
 /// Beyond this, some progress is forgotten, and its rows are delivered again.
 const PARTITIONS_MAX: usize = 16_384;
@@ -75,6 +75,11 @@ impl MqttGroups {
         }
     }
 
+    /// Forgets the groups with this name, or with `None` all groups. That can only repeat rows.
+    pub fn forget_group(&self, group: Option<&str>) {
+        self.acknowledged.lock().retain(|partition, _| group.is_some_and(|group| partition.group != group));
+    }
+
     /// Counts a member until the result is dropped.
     pub fn track_member(&self) -> impl Send + use<> {
         self.members.subscribe()
@@ -88,8 +93,14 @@ impl MqttGroups {
 
 impl Engine {
     /// The state that this node's MQTT group members share.
-    pub fn mqtt_groups(&self) -> &MqttGroups {
+    pub fn mqtt_groups(&self) -> &Arc<MqttGroups> {
         &self.mqtt_groups
+    }
+
+    /// Keeps a new group with this name from skipping the rows that the dropped one has acknowledged, on any node.
+    pub(crate) fn forget_mqtt_group(&self, group: String) {
+        self.mqtt_groups.forget_group(Some(&group));
+        self.mqtt_relay().send(Relayed::GroupDropped(group));
     }
 
     /// The subscription service through which `client` joins `group`. `filter` is its `$share/GROUP/TOPIC`.

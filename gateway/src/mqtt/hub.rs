@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use engine::{FilterTrie, RelayReceiver, Relayed};
+use engine::{FilterTrie, MqttGroups, RelayReceiver, Relayed};
 use model::mqtt::{Filter, Message};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::oneshot;
@@ -24,6 +24,7 @@ pub(super) struct ClientKey {
 pub(super) struct Hub {
     subscriptions: RwLock<Subscriptions>,
     clients: Mutex<Clients>,
+    groups: Arc<MqttGroups>,
 }
 
 #[derive(Default)]
@@ -72,6 +73,10 @@ pub(super) enum Successor {
 }
 
 impl Hub {
+    pub fn new(groups: Arc<MqttGroups>) -> Self {
+        Self { groups, ..Self::default() }
+    }
+
     /// Registers a connection and closes the one that had its key. The channel closes once that one has finished.
     pub fn register(
         self: &Arc<Self>,
@@ -165,12 +170,14 @@ impl RelayReceiver for Hub {
                 Relayed::Connected { client_id: id, owner, at_ns } => {
                     self.connected_elsewhere(&ClientKey { owner, id }, at_ns);
                 }
+                Relayed::GroupDropped(group) => self.groups.forget_group(Some(&group)),
             }
         }
         self.publish(messages.iter(), None);
     }
 
     fn gap(&self) {
+        self.groups.forget_group(None);
         for (mailbox, _) in self.subscriptions.read().reliable.values() {
             mailbox.close(Reason::Failed.because("messages from another node were lost: connect again"));
         }

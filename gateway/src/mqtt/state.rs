@@ -19,8 +19,6 @@ use super::session::Now;
 use super::settings::MqttSettings;
 use super::throttle::{FailedLogins, LogLimit};
 
-const TOPIC_BYTES_LOGGED: usize = 200;
-
 pub(super) struct State {
     pub engine: Arc<Engine>,
     pub settings: Arc<MqttSettings>,
@@ -46,7 +44,7 @@ pub(super) struct Peer {
 impl State {
     pub fn new(engine: Arc<Engine>, settings: MqttSettings) -> Self {
         let store = MqttStore::new(Arc::clone(&engine), settings.store());
-        let hub = Arc::new(Hub::default());
+        let hub = Arc::new(Hub::new(Arc::clone(engine.mqtt_groups())));
         engine.mqtt_relay().attach(Arc::clone(&hub) as _);
         Self {
             engine,
@@ -79,7 +77,6 @@ impl State {
     pub fn refused(&self, peer: &Peer, topic: &str, refusal: &Refusal) {
         counter!("tidemark_mqtt_refused_messages_total", "reason" => refusal.reason.label()).increment(1);
         if self.may_log(peer) {
-            let topic = topic.get(..topic.floor_char_boundary(TOPIC_BYTES_LOGGED));
             let (client, reason) = (&peer.name, refusal.details());
             tracing::warn!(client, peer = %peer.address, topic, reason, "MQTT message refused");
         }

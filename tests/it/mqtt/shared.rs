@@ -9,7 +9,7 @@ use tokio::sync::{RwLock, mpsc};
 
 use super::Version::{V5, V311};
 use super::{Client, Login, Received, Reply};
-use crate::support::{PATIENCE, Server, connect, number, query, shares, wait_for};
+use crate::support::{PATIENCE, Server, connect, consumer, number, query, shares, wait_for};
 
 const SHARE: &str = "$share/g/t";
 /// An ordinary MQTT topic that ends a member's thread.
@@ -183,6 +183,30 @@ async fn a_new_group_gets_the_rows_that_a_dropped_one_had_acknowledged() {
     server.sql("DROP CONSUMER GROUP g ON t");
     insert(&connection, 1_510..1_520).await;
     assert_eq!(receive(&mut join(&server, 1), 1_510), Vec::from_iter(0..1_510));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_group_is_forgotten_also_if_another_client_commits_first() {
+    let (server, connection) = start(1).await;
+    insert(&connection, 0..10).await;
+    let mut first = join(&server, 1);
+    let acknowledged = receive(&mut first, 9);
+    let last = row_number(&first.receive_unacknowledged());
+    first.ping();
+    first.disconnect();
+    await_no_members(&connection).await;
+
+    server.sql("DROP CONSUMER GROUP g ON t");
+    let other =
+        consumer(&connection, "g", &[("auto.offset.reset", "earliest"), ("enable.auto.commit", "false")]);
+    other.subscribe(["t".to_owned()]).await.unwrap();
+    let message = other.poll(PATIENCE).await.unwrap().unwrap();
+    other.commit_offset_sync("t", message.vgroup(), message.row_versions().next().unwrap()).await.unwrap();
+    other.close().await.unwrap();
+
+    let mut second = join(&server, 1);
+    let row = row_number(&second.receive());
+    assert!(acknowledged.contains(&row), "the new group began at row {row}; only {last} was unacknowledged");
 }
 
 #[tokio::test]

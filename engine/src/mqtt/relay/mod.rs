@@ -47,6 +47,8 @@ pub enum Relayed {
         /// When it connected, in nanoseconds since the epoch.
         at_ns: i64,
     },
+    /// A consumer group with this name was dropped.
+    GroupDropped(String),
 }
 
 /// A node's MQTT server, as the relay sees it. Neither method may block.

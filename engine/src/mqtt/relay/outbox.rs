@@ -128,6 +128,7 @@ impl Outbox {
 fn size(item: &Relayed) -> usize {
     let variable = match item {
         Relayed::Connected { client_id, owner, .. } => client_id.len() + owner.len(),
+        Relayed::GroupDropped(group) => group.len(),
         Relayed::Publish(message) => {
             let properties = &message.properties;
             let pair = |(name, value): &(String, String)| size_of::<[String; 2]>() + name.len() + value.len();

@@ -17,6 +17,7 @@ impl RelayReceiver for Seen {
         self.0.lock().extend(items.iter().map(|item| match item {
             Relayed::Publish(message) => message.received_ns,
             Relayed::Connected { at_ns, .. } => *at_ns,
+            Relayed::GroupDropped(_) => unreachable!("no test sends it"),
         }));
     }
 

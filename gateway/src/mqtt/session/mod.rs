@@ -60,6 +60,15 @@ pub(super) struct Effects {
     pub acknowledged: Vec<u16>,
 }
 
+impl Effects {
+    /// Keeps only the start of the topic, because an alias lets a packet of a few bytes name a long one.
+    fn refuse(&mut self, topic: &str, refusal: &Refusal) {
+        const TOPIC_BYTES_LOGGED: usize = 200;
+        let start = topic.get(..topic.floor_char_boundary(TOPIC_BYTES_LOGGED)).unwrap_or_default();
+        self.refused.push((start.to_owned(), refusal.clone()));
+    }
+}
+
 /// A packet that the caller has to answer before it calls [`Session::advance`] again.
 #[derive(Debug)]
 pub(super) enum Request {
@@ -226,7 +235,7 @@ impl Session {
             return Ok(Step::Answer(ack, None));
         }
         if let Err(refusal) = self.admit(&message.topic, now, may_publish) {
-            effects.refused.push((message.topic, refusal.clone()));
+            effects.refuse(&message.topic, &refusal);
             return if self.closes(ack, &refusal) {
                 Err(refusal)
             } else {
@@ -310,7 +319,7 @@ impl Session {
     pub fn answer(&mut self, ack: Ack, topic: &str, result: &Result<()>, effects: &mut Effects) {
         let refusal = result.as_ref().err().map(refusal_of);
         if let Some(refusal) = &refusal {
-            effects.refused.push((topic.to_owned(), refusal.clone()));
+            effects.refuse(topic, &refusal);
             self.forget(ack, refusal);
             if self.closes(ack, refusal) {
                 self.abort(refusal.clone());
