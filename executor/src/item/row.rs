@@ -47,6 +47,9 @@ impl Batch {
     /// The approximate size of the values in `rows`.
     pub(super) fn bytes(&self, rows: Range<usize>) -> usize {
         let of_array = |array: &ArrayRef| {
+            if array.data_type().is_primitive() {
+                return rows.len() * size_of::<u64>();
+            }
             let offsets = array.as_string_opt::<i32>().map(|texts| texts.value_offsets());
             let offsets =
                 offsets.or_else(|| array.as_binary_opt::<i32>().map(|values| values.value_offsets()));

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use client::Message;
-use metrics::{Histogram, counter, histogram};
+use metrics::{Counter, Histogram, counter, histogram};
 use model::executor::{Event, EventKind};
-use model::integration::{IntegrationId, SinkType};
+use model::integration::IntegrationId;
 use model::{Code, Error, Result};
 use tokio::time::{Instant, timeout};
 
@@ -26,9 +26,7 @@ pub(super) struct Forwarder {
     context: Arc<Context>,
     monitor: Arc<Monitor>,
     id: IntegrationId,
-    /// The integration's name as a metric label.
-    label: String,
-    sink_type: SinkType,
+    exported: Vec<Exported>,
     sink: Arc<dyn Sink>,
     splitter: Splitter,
     send_seconds: Histogram,
@@ -44,8 +42,7 @@ impl Forwarder {
             context: Arc::clone(context),
             monitor: Arc::clone(monitor),
             id: integration.id,
-            label,
-            sink_type: integration.sink,
+            exported: exported(&label, integration.sink.name()),
             sink,
             splitter: Splitter::new(integration.filters.clone(), is_per_block),
             send_seconds: histogram!("tidemark_integration_send_seconds", &labels),
@@ -57,33 +54,31 @@ impl Forwarder {
         let recorded = timeout(RECORD_TIMEOUT, self.context.host.record(events)).await;
         recorded.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")))
     }
+}
 
-    fn export(&self, counters: &Counters) {
-        let sink = self.sink_type.name();
-        for (outcome, count) in [
-            ("total", counters.total()),
-            ("successful", counters.successful),
-            ("tmp_failed", counters.tmp_failed),
-            ("tmp_timeout", counters.tmp_timeout),
-            ("failed", counters.failed),
-            ("timeout", counters.timeout),
-        ] {
-            let name = self.label.clone();
-            counter!("tidemark_integration_messages_total", "integration" => name, "type" => sink, "outcome" => outcome)
-                .increment(count);
-        }
-        for (outcome, count) in
-            [("successful", counters.successful_iterations), ("failed", counters.failed_iterations)]
-        {
-            let name = self.label.clone();
-            counter!("tidemark_integration_iterations_total", "integration" => name, "outcome" => outcome)
-                .increment(count);
-        }
-        for (state, count) in [("success", counters.successful), ("failed", counters.given_up())] {
-            counter!("tidemark_integration_events_total", "name" => "msg_uplink", "state" => state, "type" => sink)
-                .increment(count);
-        }
-    }
+/// A counter of `/metrics`, and what an attempt adds to it.
+type Exported = (Counter, fn(&Counters) -> u64);
+
+/// Registers the counters once, because looking them up costs more than a small pack's bookkeeping.
+fn exported(label: &str, sink: &'static str) -> Vec<Exported> {
+    let messages = |outcome: &'static str| {
+        let name = label.to_owned();
+        counter!("tidemark_integration_messages_total", "integration" => name, "type" => sink, "outcome" => outcome)
+    };
+    let iterations = |outcome: &'static str| counter!("tidemark_integration_iterations_total", "integration" => label.to_owned(), "outcome" => outcome);
+    let events = |state: &'static str| counter!("tidemark_integration_events_total", "name" => "msg_uplink", "state" => state, "type" => sink);
+    vec![
+        (messages("total"), |counters| counters.total()),
+        (messages("successful"), |counters| counters.successful),
+        (messages("tmp_failed"), |counters| counters.tmp_failed),
+        (messages("tmp_timeout"), |counters| counters.tmp_timeout),
+        (messages("failed"), |counters| counters.failed),
+        (messages("timeout"), |counters| counters.timeout),
+        (iterations("successful"), |counters| counters.successful_iterations),
+        (iterations("failed"), |counters| counters.failed_iterations),
+        (events("success"), |counters| counters.successful),
+        (events("failed"), |counters| counters.given_up()),
+    ]
 }
 
 #[async_trait]
@@ -134,7 +129,8 @@ impl Handler for Forwarder {
     }
 
     fn attempted(&self, attempt: &Attempt) {
-        self.export(&Counters::of(attempt));
+        let counters = Counters::of(attempt);
+        self.exported.iter().for_each(|(counter, added)| counter.increment(added(&counters)));
         self.monitor.attempted(attempt);
     }
 

@@ -88,7 +88,7 @@ impl<I: Work> Partition<I> {
         if self.is_running {
             return None;
         }
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let (mut items, mut bytes) = (Vec::with_capacity(self.items.min(self.limits.pack_items_max)), 0);
         while let Some(version) = self.next_version() {
             let is_in_record = Some(version) == self.last_version;
             let is_full = items.len() >= self.limits.pack_items_max || bytes >= self.limits.pack_bytes_max;

@@ -63,7 +63,7 @@ enum State {
     /// It waits for the next attempt, and holds back its followers.
     Failed,
     Delivered,
-    GivenUp(Error),
+    GivenUp(Box<Error>),
 }
 
 #[derive(Debug)]
@@ -163,7 +163,7 @@ impl Pack {
             let (Some(slot), Some(result)) = (self.slots.get_mut(index), result) else { continue };
             slot.state = match &result {
                 Ok(()) => State::Delivered,
-                Err(error) if is_last => State::GivenUp(error.clone()),
+                Err(error) if is_last => State::GivenUp(error.clone().into()),
                 Err(_) => State::Failed,
             };
             self.attempt.delivered += u64::from(result.is_ok());
@@ -205,7 +205,7 @@ impl Pack {
             self.attempt.timed_out += u64::from(timeout.is_some());
             self.attempt.errors.extend(timeout.cloned());
             match timeout {
-                Some(error) if is_last => slot.state = State::GivenUp(error.clone()),
+                Some(error) if is_last => slot.state = State::GivenUp(error.clone().into()),
                 _ if is_open => slot.state = State::Waiting,
                 _ => {}
             }
@@ -223,7 +223,9 @@ impl Pack {
     /// The messages that were given up, in order.
     pub(crate) fn given_up(&self) -> impl Iterator<Item = GivenUp> {
         self.slots.iter().enumerate().filter_map(|(index, slot)| match &slot.state {
-            State::GivenUp(error) => Some(GivenUp { index, attempts: slot.attempts, error: error.clone() }),
+            State::GivenUp(error) => {
+                Some(GivenUp { index, attempts: slot.attempts, error: (**error).clone() })
+            }
             _ => None,
         })
     }

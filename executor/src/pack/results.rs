@@ -21,6 +21,16 @@ impl Results {
         }
     }
 
+    /// Sets the results of many messages to success.
+    pub(crate) fn set_delivered(&self, indexes: impl Iterator<Item = usize>) {
+        let mut slots = self.0.lock();
+        for index in indexes {
+            if let Some(slot) = slots.get_mut(index) {
+                *slot = Some(Ok(()));
+            }
+        }
+    }
+
     /// Sets the result of every message that has none.
     pub(crate) fn set_rest(&self, result: &Result<()>) {
         self.0.lock().iter_mut().filter(|slot| slot.is_none()).for_each(|slot| *slot = Some(result.clone()));

@@ -180,6 +180,20 @@ async fn thousands_of_refused_rows_in_one_write_do_not_hold_up_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn values_are_converted_after_a_column_changes_its_type() {
+    let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
+    postgres.run("CREATE TABLE readings (ts timestamptz, v int, site text)").await;
+    create(&fixture, "pg", "TOPIC readings", postgres.port(), "'table' = 'readings'").await;
+    // Both types have four bytes, so PostgreSQL would accept the binary form of one as the other.
+    for (round, column_type) in (0..).zip(["int", "real", "int", "real"]) {
+        postgres.run(&format!("ALTER TABLE readings ALTER v TYPE {column_type}")).await;
+        fixture.write(round * 10..round * 10 + 10).await;
+        fixture.await_count("pg", "lag_versions", 0).await;
+    }
+    await_exactly(&fixture, &postgres, 40).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn bad_keys_and_failed_checks_are_explained_and_save_nothing() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     let statement = |password: &str, keys: &str| {

@@ -13,6 +13,7 @@ use tokio_postgres::Statement;
 use tokio_postgres::error::{DbError, Severity, SqlState};
 
 use super::connection::{Connection, describe};
+use super::copy_binary::{HEADER, TRAILER};
 
 /// After this long, the transaction commits what it has and leaves the rest to the next one. That keeps a search among
 /// many refused rows from being lost to a timeout, or taken for a frozen executor.
@@ -22,6 +23,7 @@ const TRANSACTION_TIME: Duration = Duration::from_secs(1);
 pub(super) struct Run {
     /// The COPY statement.
     pub(super) sql: String,
+    pub(super) is_binary: bool,
     pub(super) data: Bytes,
     /// The index of each row's item, and its line in `data`.
     pub(super) rows: Vec<(usize, Range<usize>)>,
@@ -34,7 +36,7 @@ pub(super) struct Run {
 pub(super) async fn insert(
     connection: &mut Connection,
     runs: &[Run],
-    mut report: impl FnMut(usize, Result<()>) + Send,
+    mut report: impl FnMut(usize, &Result<()>) + Send,
 ) -> Result<()> {
     let deadline = Instant::now() + TRANSACTION_TIME;
     let mut savepoint = "SAVEPOINT copy";
@@ -44,8 +46,9 @@ pub(super) async fn insert(
         let mut parts = vec![run.rows.as_slice()];
         while let Some(rows) = parts.pop() {
             let (Some((_, first)), Some((_, last))) = (rows.first(), rows.last()) else { continue };
-            let result =
-                copy(connection, savepoint, &statement, run.data.slice(first.start..last.end)).await?;
+            let (header, trailer) = if run.is_binary { (HEADER, TRAILER) } else { Default::default() };
+            let data = [header.into(), run.data.slice(first.start..last.end), trailer.into()];
+            let result = copy(connection, savepoint, &statement, data).await?;
             savepoint = "RELEASE copy; SAVEPOINT copy";
             if result.is_err() {
                 connection.client.batch_execute("ROLLBACK TO copy").await.map_err(describe)?;
@@ -55,7 +58,7 @@ pub(super) async fn insert(
                     continue;
                 }
             }
-            rows.iter().for_each(|(index, _)| report(*index, result.clone()));
+            rows.iter().for_each(|(index, _)| report(*index, &result));
             if Instant::now() >= deadline {
                 return Ok(());
             }
@@ -69,13 +72,15 @@ async fn copy(
     connection: &Connection,
     savepoint: &str,
     statement: &Statement,
-    data: Bytes,
+    data: [Bytes; 3],
 ) -> Result<Result<()>> {
     let client = &connection.client;
     let ((), sink) =
         try_join(client.batch_execute(savepoint), client.copy_in(statement)).await.map_err(describe)?;
     let mut sink = pin!(sink);
-    sink.feed(data).await.map_err(describe)?;
+    for part in data {
+        sink.feed(part).await.map_err(describe)?;
+    }
     match sink.finish().await {
         Ok(_) => Ok(Ok(())),
         Err(error) if error.as_db_error().is_some_and(is_about_row) => {

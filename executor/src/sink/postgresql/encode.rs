@@ -6,10 +6,10 @@ use model::{Error, Result};
 
 use super::connection::failure;
 use super::copy::Run;
-use super::copy_text::{Target, push_value};
 use super::identifier::quote;
 use super::mapping::{Cell, Mapping};
-use super::table::{Columns, MissingColumns};
+use super::table::{ColumnType, Columns, MissingColumns};
+use super::{copy_binary, copy_text};
 use crate::item::Item;
 
 const MISSING_COLUMN_HINT: &str = "add the column, or choose the columns with columns.NAME; createTable adds it unless its \
@@ -27,8 +27,10 @@ pub(super) struct Encoded {
 /// A run in the making.
 struct OpenRun<'a> {
     /// The column of each cell, and its type if the table has it.
-    shape: Vec<(&'a str, Option<Target>)>,
-    data: String,
+    shape: Vec<(&'a str, Option<ColumnType>)>,
+    /// A run starts in the binary format. A row that needs text starts a text run, which lasts until the shape changes.
+    is_binary: bool,
+    data: Vec<u8>,
     rows: Vec<(usize, Range<usize>)>,
 }
 
@@ -39,7 +41,7 @@ pub(super) fn encode<'a>(
     table: &str,
     columns: &Columns,
 ) -> Encoded {
-    let (mut encoded, mut cells) = (Encoded::default(), Vec::new());
+    let (mut encoded, mut cells, mut line) = (Encoded::default(), Vec::new(), String::new());
     let mut run = OpenRun::new(&[], columns);
     for (index, item) in items {
         let pushed = mapping.cells(item, &mut cells).and_then(|()| {
@@ -47,7 +49,14 @@ pub(super) fn encode<'a>(
                 encoded.runs.extend(std::mem::replace(&mut run, OpenRun::new(&cells, columns)).close(table));
                 encoded.note_missing(&cells, columns);
             }
-            run.push(index, &cells, table)
+            if run.is_binary {
+                if run.push_binary(index, &cells).is_some() {
+                    return Ok(());
+                }
+                let text = OpenRun { is_binary: false, ..OpenRun::new(&cells, columns) };
+                encoded.runs.extend(std::mem::replace(&mut run, text).close(table));
+            }
+            run.push_text(index, &cells, table, &mut line)
         });
         encoded.failed.extend(pushed.err().map(|error| (index, error)));
     }
@@ -68,22 +77,35 @@ impl Encoded {
 impl<'a> OpenRun<'a> {
     fn new(cells: &[Cell<'a>], columns: &Columns) -> Self {
         let shape = cells.iter().map(|cell| (cell.column, columns.get(cell.column).copied())).collect();
-        Self { shape, data: String::new(), rows: Vec::new() }
+        Self { shape, is_binary: true, data: Vec::new(), rows: Vec::new() }
     }
 
-    fn push(&mut self, index: usize, cells: &[Cell<'_>], table: &str) -> Result<()> {
+    /// Returns `None` if the row needs the text format, which also reports what is wrong with a row.
+    fn push_binary(&mut self, index: usize, cells: &[Cell<'_>]) -> Option<()> {
         let start = self.data.len();
-        self.push_line(cells, table).inspect_err(|_| self.data.truncate(start))?;
-        self.rows.push((index, start..self.data.len()));
-        Ok(())
+        let fields = self.shape.iter().filter(|(_, column_type)| column_type.is_some()).count();
+        self.data.extend(i16::try_from(fields).ok().filter(|fields| *fields > 0)?.to_be_bytes());
+        let pushed =
+            cells.iter().zip(&self.shape).try_for_each(|(cell, (_, column_type))| match column_type {
+                Some(column) => {
+                    copy_binary::push_value(&mut self.data, &cell.value, cell.precision, column.binary)
+                }
+                None => cell.is_optional.then_some(()),
+            });
+        match pushed {
+            Some(()) => self.rows.push((index, start..self.data.len())),
+            None => self.data.truncate(start),
+        }
+        pushed
     }
 
-    fn push_line(&mut self, cells: &[Cell<'_>], table: &str) -> Result<()> {
-        let start = self.data.len();
-        for (cell, &(column, target)) in cells.iter().zip(&self.shape) {
-            match target {
-                Some(target) => {
-                    push_value(&mut self.data, &cell.value, cell.precision, target).map_err(|problem| {
+    /// `line` is scratch space.
+    fn push_text(&mut self, index: usize, cells: &[Cell<'_>], table: &str, line: &mut String) -> Result<()> {
+        line.clear();
+        for (cell, &(column, column_type)) in cells.iter().zip(&self.shape) {
+            match column_type {
+                Some(ColumnType { text, .. }) => {
+                    copy_text::push_value(line, &cell.value, cell.precision, text).map_err(|problem| {
                         failure(format_args!("the value for column {column} {problem}"))
                             .hint("use a column of type bytea")
                     })?
@@ -94,20 +116,25 @@ impl<'a> OpenRun<'a> {
                         .hint(MISSING_COLUMN_HINT));
                 }
             }
-            self.data.push('\t');
+            line.push('\t');
         }
-        if self.data.len() == start {
+        if line.pop().is_none() {
             return Err(failure("the message has no value for any column").hint("correct the templates"));
         }
-        self.data.pop();
-        self.data.push('\n');
+        line.push('\n');
+        let start = self.data.len();
+        self.data.extend_from_slice(line.as_bytes());
+        self.rows.push((index, start..self.data.len()));
         Ok(())
     }
 
     fn close(self, table: &str) -> Option<Run> {
+        let Self { shape, is_binary, data, rows } = self;
         // The table has these columns, so their names are valid.
-        let names = self.shape.iter().filter_map(|(column, target)| target.and_then(|_| quote(column).ok()));
-        let sql = format!("COPY {table} ({}) FROM STDIN", names.collect::<Vec<_>>().join(", "));
-        (!self.rows.is_empty()).then(|| Run { sql, data: self.data.into(), rows: self.rows })
+        let names =
+            shape.iter().filter_map(|(column, column_type)| column_type.and_then(|_| quote(column).ok()));
+        let format = if is_binary { " BINARY" } else { "" };
+        let sql = format!("COPY {table} ({}) FROM STDIN{format}", names.collect::<Vec<_>>().join(", "));
+        (!rows.is_empty()).then(|| Run { sql, is_binary, data: data.into(), rows })
     }
 }

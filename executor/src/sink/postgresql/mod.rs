@@ -7,6 +7,7 @@
 mod config;
 mod connection;
 mod copy;
+mod copy_binary;
 mod copy_text;
 mod encode;
 mod identifier;

@@ -6,6 +6,7 @@ use model::Result;
 use tokio_postgres::error::SqlState;
 
 use super::connection::{Connection, describe, failure};
+use super::copy_binary::BinaryType;
 use super::copy_text::Target;
 use super::identifier::quote;
 
@@ -13,7 +14,14 @@ use super::identifier::quote;
 const CREATE_LOCK: i64 = 0x7469_6465_6d61_726b;
 
 /// The columns of the target table.
-pub(super) type Columns = BTreeMap<String, Target>;
+pub(super) type Columns = BTreeMap<String, ColumnType>;
+
+/// How a column takes values in each format of COPY.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ColumnType {
+    pub(super) text: Target,
+    pub(super) binary: Option<BinaryType>,
+}
 
 /// The types that columns would get if they were added, in the order of the rows' values.
 pub(super) type MissingColumns = Vec<(String, &'static str)>;
@@ -48,7 +56,8 @@ pub(super) async fn verify(connection: &Connection, table: &str) -> Result<()> {
 /// Describing a query needs no SELECT privilege, and resolves domains to their base types.
 pub(super) async fn columns(connection: &Connection, table: &str) -> Result<Columns> {
     let query = connection.client.prepare(&format!("SELECT * FROM {table}")).await.map_err(describe)?;
-    Ok(query.columns().iter().map(|column| (column.name().to_owned(), Target::of(column.type_()))).collect())
+    let of = |sql_type| ColumnType { text: Target::of(sql_type), binary: BinaryType::of(sql_type) };
+    Ok(query.columns().iter().map(|column| (column.name().to_owned(), of(column.type_()))).collect())
 }
 
 /// Leaves out the columns that a table cannot have, such as `xmin`. Only the rows that need them then fail.

@@ -87,25 +87,36 @@ impl Writer {
         // Encoding comes first, because it may have to alter the table.
         let mut encoded = self.encode(session, remaining).await?;
         let mut position = self.offsets.begin(&mut session.connection, partition).await?;
-        let (due, done) = self.take_due(&mut position, partition, remaining);
+        let (mut due, done) = self.take_due(&mut position, partition, remaining);
         if !done.is_empty() {
             encoded = encode(due.iter().copied(), &self.mapping, &self.table, &session.columns);
         }
-        let mut outcomes: BTreeMap<_, _> =
-            encoded.failed.into_iter().map(|(index, error)| (index, Err(error))).collect();
-        copy::insert(&mut session.connection, &encoded.runs, |index, result| {
-            drop(outcomes.insert(index, result))
+        let mut failed = BTreeMap::from_iter(encoded.failed);
+        // In ascending order.
+        let mut inserted = Vec::with_capacity(due.len());
+        copy::insert(&mut session.connection, &encoded.runs, |index, result| match result {
+            Ok(()) => inserted.push(index),
+            Err(error) => drop(failed.insert(index, error.clone())),
         })
         .await?;
-        for (_, item) in due.iter().filter(|(index, _)| !matches!(outcomes.get(index), Some(Ok(())))) {
+        // PostgreSQL reads binary values as the column's present type. COPY has locked the table, so that is settled now.
+        if encoded.runs.iter().any(|run| run.is_binary)
+            && table::columns(&session.connection, &self.table).await? != session.columns
+        {
+            return Err(failure(format_args!("the columns of {} changed during the write", self.table)));
+        }
+        let mut next_inserted = inserted.iter().peekable();
+        due.retain(|(index, _)| next_inserted.next_if_eq(&index).is_none());
+        for (_, item) in &due {
             position.add_pending(item.position().version, row_id(item));
         }
         position.cover(first_version, last.version);
         self.offsets.commit(&mut session.connection, partition, &position).await?;
 
-        *remaining = due.into_iter().filter(|(index, _)| !outcomes.contains_key(index)).collect();
-        done.into_iter().for_each(|(index, _)| results.set(index, Ok(())));
-        outcomes.into_iter().for_each(|(index, result)| results.set(index, result));
+        due.retain(|(index, _)| !failed.contains_key(index));
+        *remaining = due;
+        results.set_delivered(done.into_iter().map(|(index, _)| index).chain(inserted));
+        failed.into_iter().for_each(|(index, error)| results.set(index, Err(error)));
         Ok(())
     }
 
