@@ -48,6 +48,7 @@ pub use propose::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
     NewChildren, OwnerChange, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
 };
+pub use record::WriteId;
 pub use state::KeepVersion;
 pub use status::{GroupOffsets, VnodeCounts, VnodePositions};
 pub use store::VnodeMemory;

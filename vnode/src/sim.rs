@@ -94,7 +94,7 @@ impl SimVnode {
     /// What is wrong with them.
     pub fn write(&mut self, request: WriteRequest) -> Result<Ticket> {
         let context = self.context();
-        let shaped = write::shape(&self.state, &context, &request)?;
+        let shaped = write::shape(&self.state, &context, None, &request)?;
         let mut resolved = {
             let state = self.state.read();
             self.overlay.settle(&state);

@@ -13,6 +13,7 @@ use proto::write::{TableName, TableRun, WriteBlock};
 use serde::{Deserialize, Serialize};
 
 use crate::propose::{NewChildren, WriteRequest};
+use crate::record::WriteId;
 use crate::subscribe::{Batch, BatchKind, Block, BlockSchema, Range, Read, RecordRun, Tables, Values};
 
 /// A frame aligns its buffers relative to its start, so it stays valid at any multiple of this.
@@ -20,6 +21,7 @@ const FRAME_ALIGNMENT: usize = 64;
 
 #[derive(Serialize, Deserialize)]
 struct WriteHeader<R> {
+    id: WriteId,
     blocks: Vec<WriteBlockHeader<R>>,
     replicated: bool,
     as_of_ns: Option<i64>,
@@ -37,17 +39,18 @@ struct WriteBlockHeader<R> {
 type OwnedRun = (String, Option<Vec<Value>>, u32);
 
 impl WriteRequest {
-    /// Encodes the request for another dnode.
+    /// Encodes the request and its id for another dnode.
     ///
     /// # Errors
     /// A block has no columns, columns of different lengths, or an unsupported type.
-    pub fn encode(&self) -> Result<Bytes> {
+    pub fn encode(&self, id: WriteId) -> Result<Bytes> {
         let blocks = self.blocks.iter().map(|block| WriteBlockHeader {
             stable: block.stable,
             columns: block.columns.iter().map(|(id, _)| *id).collect(),
             runs: block.runs.iter().map(|run| (&run.table.name, &run.table.create_tags, run.end)).collect(),
         });
         let mut out = encode_header(&WriteHeader {
+            id,
             blocks: blocks.collect(),
             replicated: self.replicated,
             as_of_ns: self.as_of_ns,
@@ -66,7 +69,7 @@ impl WriteRequest {
     ///
     /// # Errors
     /// The message is malformed.
-    pub fn decode(bytes: Bytes) -> Result<Self> {
+    pub fn decode(bytes: Bytes) -> Result<(WriteId, Self)> {
         let (header, mut position): (WriteHeader<OwnedRun>, _) = decode_header(&bytes)?;
         let mut blocks = Vec::with_capacity(header.blocks.len());
         for WriteBlockHeader { stable, columns, runs } in header.blocks {
@@ -81,8 +84,8 @@ impl WriteRequest {
             blocks.push(WriteBlock { stable, columns, runs: runs.into_iter().map(run).collect() });
         }
         check_end(&bytes, position)?;
-        let WriteHeader { replicated, as_of_ns, new_children, .. } = header;
-        Ok(Self { blocks, replicated, as_of_ns, new_children })
+        let WriteHeader { id, replicated, as_of_ns, new_children, .. } = header;
+        Ok((id, Self { blocks, replicated, as_of_ns, new_children }))
     }
 }
 

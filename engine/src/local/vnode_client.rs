@@ -8,7 +8,9 @@ use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, SubscribeRequest, Subscription};
-use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, Vnode, WriteRequest};
+use vnode::{
+    CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, Vnode, WriteId, WriteRequest,
+};
 
 use crate::routing::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
@@ -20,9 +22,14 @@ use crate::routing::{
 pub(crate) struct LocalVnode(pub Arc<Vnode>);
 
 impl LocalVnode {
-    /// Queues a write only if this replica leads in `term`.
-    pub(crate) async fn begin_write_in(&self, term: u64, request: &WriteRequest) -> Result<PendingWrite> {
-        self.0.begin_write_in(term, request).await.map(counted)
+    /// Queues a write only if this replica leads in `term`, and only once for each `id`.
+    pub(crate) async fn begin_write_in(
+        &self,
+        term: u64,
+        id: WriteId,
+        request: &WriteRequest,
+    ) -> Result<PendingWrite> {
+        self.0.begin_write_in(term, id, request).await.map(counted)
     }
 
     /// The vnode, once it has applied every acknowledged change.

@@ -57,12 +57,19 @@ async fn receive(consumer: &Consumer, count: usize) -> Vec<i64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pipelined_writes_keep_their_order_through_a_failover_and_a_split() {
+async fn pipelined_writes_land_once_and_in_order_through_a_failover_and_a_split() {
     let (mut cluster, vgroup) = one_vgroup().await;
     let leader = cluster.leader(vgroup).await;
     let connection = cluster.connect_to(leader % 3 + 1).await;
+    query(&connection, &format!("CREATE TOPIC t AS SELECT v FROM d.s WHERE ts > {FIRST_MS}")).await;
     let writer = connection.writer("d", "s").await.unwrap();
-    write(&writer, 1..100).await;
+    write(&writer, 1..50).await;
+    writer.flush().await.unwrap();
+    // With a steady flow, the kill is likely to find writes that are replicated and not yet acknowledged.
+    for round in 50..100 {
+        write(&writer, round..round + 1).await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
     cluster.kill(leader);
     write(&writer, 100..200).await;
     writer.flush().await.unwrap();
@@ -83,6 +90,17 @@ async fn pipelined_writes_keep_their_order_through_a_failover_and_a_split() {
     split.await.unwrap();
     writer.flush().await.unwrap();
     assert_written(&connection, next).await;
+
+    // The writer's own node stayed up, so only that node has resent. A second copy would displace the last round.
+    write(&writer, next..next + 1).await;
+    writer.flush().await.unwrap();
+    let consumer = consumer(&connection, "g", &[("auto.offset.reset", "earliest")]);
+    consumer.subscribe(["t"]).await.unwrap();
+    let expected = Vec::from_iter((1..=next).flat_map(|round| [round; TABLES as usize]));
+    let mut delivered = receive(&consumer, expected.len()).await;
+    delivered.sort_unstable();
+    assert_eq!(delivered, expected);
+    consumer.close().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

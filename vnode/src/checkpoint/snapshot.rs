@@ -6,7 +6,9 @@ use std::sync::Arc;
 use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 
 use crate::record::TopicDefinition;
-use crate::state::{Dirty, GroupKey, GroupState, KeepVersion, Packed, SplitState, StableEntry, VnodeState};
+use crate::state::{
+    Dirty, GroupKey, GroupState, KeepVersion, Packed, Producers, SplitState, StableEntry, VnodeState,
+};
 use crate::store::Manifest;
 
 /// Small and written with every checkpoint.
@@ -72,6 +74,8 @@ pub(crate) struct Snapshot {
     pub(crate) marks: Option<Marks>,
     /// The default leaves that of the checkpoint before.
     pub(crate) split: SplitState,
+    /// The default leaves those of the checkpoint before.
+    pub(crate) producers: Producers,
     pub(crate) tables: ChangedTables,
     pub(crate) stables: Changes<TableUid, StableEntry>,
     pub(crate) schemas: Changes<(TableUid, SchemaVersion), Arc<TableSchema>>,
@@ -94,6 +98,7 @@ impl Snapshot {
         Self {
             marks: Some(Marks { shown_end: state.shown_end(), keep: state.keep_version() }),
             split: state.split.clone(),
+            producers: state.producers.clone(),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),
             schemas: dirty.schemas.iter().map(schema).collect(),

@@ -10,7 +10,7 @@ use redb::{
 use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
-use crate::state::{Groups, KeepVersion, SplitState, Stables, Tables, Topics};
+use crate::state::{Groups, KeepVersion, Producers, SplitState, Stables, Tables, Topics};
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
 
@@ -27,6 +27,7 @@ const SHOWN_END_KEY: &str = "shown_end";
 const HEADER_KEY: &str = "header";
 const KEEP_KEY: &str = "keep";
 const SPLIT_KEY: &str = "split";
+const PRODUCERS_KEY: &str = "producers";
 
 /// Everything in a checkpoint, decoded.
 #[derive(Debug)]
@@ -36,6 +37,7 @@ pub(crate) struct Contents {
     pub(super) shown_end: Option<Version>,
     pub(super) keep: Option<KeepVersion>,
     pub(super) split: SplitState,
+    pub(super) producers: Producers,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
     pub(super) topics: Topics,
@@ -85,6 +87,7 @@ impl Reader {
             shown_end: self.shown_end,
             keep,
             split: self.header_entry(SPLIT_KEY)?.unwrap_or_default(),
+            producers: self.header_entry(PRODUCERS_KEY)?.unwrap_or_default(),
             stables,
             tables,
             topics,
@@ -129,6 +132,9 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     put(&write, HEADER, [(HEADER_KEY, Some(header))])?;
     if snapshot.split != SplitState::default() {
         put(&write, HEADER, [(SPLIT_KEY, Some(&snapshot.split))])?;
+    }
+    if snapshot.producers != Producers::default() {
+        put(&write, HEADER, [(PRODUCERS_KEY, Some(&snapshot.producers))])?;
     }
     put(&write, STABLES, stables.iter().map(|(uid, entry)| (uid.0, entry.as_ref())))?;
     put(&write, SCHEMAS, schemas.iter().map(|((uid, at), schema)| ((uid.0, at.0), schema.as_deref())))?;

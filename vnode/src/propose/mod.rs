@@ -9,6 +9,8 @@
 //!
 //! Only a leader that has applied its own first entry proposes, and what is in flight belongs to one term. An answer
 //! that writes no record is given after a read barrier, because a deposed leader's state may be stale.
+//!
+//! A write with an id is appended at most once, and never after a later write of its producer (`resend`).
 
 mod check;
 pub(crate) mod control;
@@ -17,6 +19,7 @@ pub(crate) mod delete;
 mod join;
 mod overlay;
 mod request;
+mod resend;
 mod rows;
 pub(crate) mod schema_diff;
 mod shell;

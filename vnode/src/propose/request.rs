@@ -28,6 +28,13 @@ pub struct WriteRequest {
     pub new_children: NewChildren,
 }
 
+impl WriteRequest {
+    /// The rows in all blocks, if the request is valid.
+    pub(crate) fn rows(&self) -> u64 {
+        self.blocks.iter().filter_map(|block| block.runs.last()).map(|run| u64::from(run.end)).sum()
+    }
+}
+
 /// Options for the child tables that a write creates.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct NewChildren {

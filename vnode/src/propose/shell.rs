@@ -15,11 +15,12 @@ use parking_lot::RwLock;
 use raft::{Group, Pending};
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 
+use super::resend::{self, IdsInFlight};
 use super::write::{self, SchemaBlocks, ShapedWrite};
 use super::{Checked, Context, Joined, Overlay, ResolvedWrite, WriteRequest};
 use crate::flush_trigger::FlushTrigger;
-use crate::record::OffsetRecord;
-use crate::state::VnodeState;
+use crate::record::{OffsetRecord, WriteId};
+use crate::state::{VnodeState, WriteStatus};
 
 /// How long an exclusive change waits for what is in flight. Far longer than any disk takes; then the caller may retry.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
@@ -61,6 +62,7 @@ struct Order {
     /// The term that the other fields belong to; `None` before the first request.
     term: Option<u64>,
     overlay: Overlay,
+    ids: IdsInFlight,
     schemas: SchemaBlocks,
     /// The value of [`VnodeState::own_records`] once everything that was queued in this term is applied.
     queued: u64,
@@ -105,6 +107,8 @@ pub(crate) enum Flight {
     Alone(Queued),
     /// In a record with others.
     Joined(oneshot::Receiver<Result<Version>>),
+    /// A resend of the write in the applied record of this version.
+    Applied(Version),
 }
 
 /// A queued record.
@@ -150,6 +154,7 @@ impl Doubts {
 impl Flight {
     pub(crate) async fn landed(self) -> Result<Version> {
         match self {
+            Self::Applied(version) => Ok(version),
             Self::Alone(queued) => queued.landed().await,
             // Whoever was to answer went with the server's last tasks.
             Self::Joined(answer) => answer.await.unwrap_or_else(|_| Err(Error::of(Code::ShuttingDown))),
@@ -219,26 +224,63 @@ impl Proposer {
     /// Queues rows: from when this answers their place in the log is fixed. The part of the check that looks at every
     /// value runs beside other writes.
     ///
-    /// With a `term`, the write is queued in that term or not at all.
+    /// With a `term`, the write is queued in that term or not at all. With an `id`, it is queued at most once.
     pub(crate) async fn write(
         self: &Arc<Self>,
         term: Option<u64>,
+        id: Option<WriteId>,
         request: &WriteRequest,
-    ) -> Result<(Flight, u64)> {
+    ) -> Result<Flight> {
         let context = self.context(term.map_or_else(|| self.serving_term(), Ok)?);
-        let shaped = match write::shape(&self.state, &context, request) {
-            Ok(shaped) => shaped,
-            Err(error) => return self.confirmed(context.term, Err(error)).await,
+        let shaped = match write::shape(&self.state, &context, id, request) {
+            Err(error) if id.is_none() => return self.confirmed(context.term, Err(error)).await,
+            // The first attempt may have been applied before a DROP, an ALTER or the seal made the write invalid.
+            shaped => shaped,
         };
-        let affected_rows = shaped.rows();
-        Ok((self.queue_write(term, shaped).await?, affected_rows))
-    }
-
-    async fn queue_write(self: &Arc<Self>, term: Option<u64>, shaped: ShapedWrite<'_>) -> Result<Flight> {
-        let mut order = self.lock().await?;
+        let order = self.lock().await?;
         if term.is_some() && term != order.term {
             return Err(self.not_leader());
         }
+        let (order, status) = match id {
+            Some(id) => self.status_of(order, id).await?,
+            None => (order, WriteStatus::New),
+        };
+        match (status, shaped) {
+            // An applied record is committed, so this answer needs no read barrier.
+            (WriteStatus::Applied(version), _) => Ok(Flight::Applied(version)),
+            (WriteStatus::Forgotten, _) => Err(resend::forgotten(self.vgroup)),
+            (_, Ok(shaped)) => self.queue_write(order, status, shaped).await,
+            (_, Err(error)) => {
+                drop(order);
+                self.confirmed(context.term, Err(error)).await
+            }
+        }
+    }
+
+    /// Looks a write up in the applied state, after waiting for the proposals in flight if they could change the answer.
+    async fn status_of(self: &Arc<Self>, mut order: Guard, id: WriteId) -> Result<(Guard, WriteStatus)> {
+        let (status, applied) = {
+            let state = self.state.read();
+            (state.producers.status(id), state.own_records())
+        };
+        if applied >= order.queued && order.waiting.joined.is_empty() {
+            order.ids.clear();
+        }
+        if status != WriteStatus::New || !order.ids.covers(id) {
+            return Ok((order, status));
+        }
+        let mut order = self.drain(order).await?;
+        order.ids.clear();
+        let status = self.state.read().producers.status(id);
+        Ok((order, status))
+    }
+
+    async fn queue_write(
+        self: &Arc<Self>,
+        mut order: Guard,
+        status: WriteStatus,
+        shaped: ShapedWrite<'_>,
+    ) -> Result<Flight> {
         let bytes = shaped.bytes();
         if bytes >= ALONE_BYTES {
             // Before it is resolved: it may rest on tables that those which wait make, or fail to.
@@ -251,13 +293,18 @@ impl Proposer {
             let Order { overlay, schemas, .. } = &mut *order;
             (write::resolve(&state, overlay, schemas, &context, shaped), state.own_records())
         };
+        // A skipped write is validated first, because that usually finds the error of its first attempt.
         let resolved = match resolved {
+            Ok(_) if status == WriteStatus::Skipped => return Err(resend::skipped(self.vgroup)),
             Ok(resolved) => resolved,
             Err(error) => {
                 drop(order);
                 return self.confirmed(context.term, Err(error)).await;
             }
         };
+        if let Some(id) = resolved.record.id {
+            order.ids.add(id);
+        }
         let is_busy = order.queued.saturating_sub(applied) >= RECORDS_IN_FLIGHT;
         if bytes >= ALONE_BYTES || (!is_busy && order.waiting.joined.is_empty()) {
             return self.queue_alone(order, resolved).await.map(Flight::Alone);
@@ -573,6 +620,7 @@ impl Proposer {
     fn reset(&self, order: &mut Order, refusal: &Error) {
         order.waiting.take().refuse(refusal);
         order.overlay.clear();
+        order.ids.clear();
         let state = self.state.read();
         order.queued = state.own_records();
         order.received_ns = order.received_ns.max(state.received_ns());
@@ -583,7 +631,12 @@ impl Proposer {
 
     /// Takes the order once everything that was queued is applied.
     async fn lock_drained(self: &Arc<Self>) -> Result<Guard> {
-        let order = self.send_waiting(self.lock().await?).await?;
+        self.drain(self.lock().await?).await
+    }
+
+    /// Waits until everything that was accepted is applied.
+    async fn drain(self: &Arc<Self>, order: Guard) -> Result<Guard> {
+        let order = self.send_waiting(order).await?;
         self.until_applied(order.term, order.queued).await?;
         if !self.doubts.are_there() {
             return Ok(order);

@@ -15,7 +15,7 @@ use super::rows::{self, bad};
 use super::{Context, NewChildren, Overlay, WriteRequest, no_stable, tags};
 use crate::block::{BlockRun, RowBlock};
 use crate::record::schema::{StoredSchema, key as schema_key};
-use crate::record::{NewTable, NewTableKind, WriteRecord};
+use crate::record::{NewTable, NewTableKind, WriteId, WriteRecord};
 use crate::state::VnodeState;
 
 /// Longest table name in bytes.
@@ -24,7 +24,9 @@ pub(super) const NAME_BYTES_MAX: usize = 192;
 /// A write whose values are in order.
 pub(crate) struct ShapedWrite<'a> {
     blocks: Vec<ShapedBlock<'a>>,
+    rows: u64,
     replicated: bool,
+    id: Option<WriteId>,
     new_children: &'a NewChildren,
 }
 
@@ -49,10 +51,6 @@ pub(crate) struct ResolvedWrite {
 }
 
 impl ShapedWrite<'_> {
-    pub(crate) fn rows(&self) -> u64 {
-        self.blocks.iter().filter_map(|block| block.runs.last()).map(|run| u64::from(run.end)).sum()
-    }
-
     /// Bytes that its rows take.
     pub(crate) fn bytes(&self) -> usize {
         let columns = self.blocks.iter().flat_map(|block| &block.columns);
@@ -88,6 +86,7 @@ impl SchemaBlocks {
 pub(crate) fn shape<'a>(
     state: &RwLock<VnodeState>,
     context: &Context,
+    id: Option<WriteId>,
     request: &'a WriteRequest,
 ) -> Result<ShapedWrite<'a>> {
     context.check_not_sealed(&state.read())?;
@@ -97,7 +96,13 @@ pub(crate) fn shape<'a>(
     let as_of_ns = request.as_of_ns.unwrap_or(context.now_ns);
     let shape = |block| shape_block(state, context, as_of_ns, block);
     let blocks = request.blocks.iter().map(shape).collect::<Result<_>>()?;
-    Ok(ShapedWrite { blocks, replicated: request.replicated, new_children: &request.new_children })
+    Ok(ShapedWrite {
+        blocks,
+        rows: request.rows(),
+        replicated: request.replicated,
+        id,
+        new_children: &request.new_children,
+    })
 }
 
 fn owner_of(
@@ -161,7 +166,6 @@ pub(crate) fn resolve(
     for block in &mut shaped.blocks {
         block.refresh(state, context)?;
     }
-    let affected_rows = shaped.rows();
     let new_children = shaped.new_children;
     let mut resolver =
         Resolver { state, overlay, context, new_children, made: HashMap::new(), creates: Vec::new() };
@@ -176,8 +180,9 @@ pub(crate) fn resolve(
     let children = resolver.made.into_iter().collect();
     let record = WriteRecord {
         received_ns: context.now_ns,
-        affected_rows,
+        affected_rows: shaped.rows,
         replicated: shaped.replicated,
+        id: shaped.id,
         creates: resolver.creates,
     };
     Ok(ResolvedWrite { record, blocks, schemas, children })

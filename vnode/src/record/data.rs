@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! u8 format | varint writes
-//! per write:  i64 receive time | varint affected rows | u8 flags (bit 0: replicated)
+//! per write:  i64 receive time | varint affected rows | u8 flags (bit 0: replicated, bit 1: an id follows)
+//!             [u64 producer | varint sequence]
 //!             varint length, that many bytes of postcard: tables made by this write (length 0: none)
 //! varint blocks
 //! per block:  varint owner | varint schema version | u8 flags (bit 0: complete, bit 1: shares follow)
@@ -23,6 +24,7 @@ use arrow_array::ArrayRef;
 use bytes::Bytes;
 use model::{ColumnId, SchemaVersion, TableUid};
 use proto::frame;
+use serde::{Deserialize, Serialize};
 
 use super::bytes::{Cursor, put_varint, zigzag};
 use super::meta::NewTable;
@@ -32,6 +34,8 @@ use crate::block::{BlockRun, RowBlock};
 const FORMAT: u8 = 2;
 const FORMAT_BLOCKS_BY_WRITE: u8 = 1;
 const WRITE_REPLICATED: u8 = 1;
+const WRITE_HAS_ID: u8 = 2;
+const WRITE_ID_BYTES_MAX: usize = 18;
 const BLOCK_COMPLETE: u8 = 1;
 const BLOCK_SHARED: u8 = 2;
 const FRAME_ALIGN: usize = 64;
@@ -54,8 +58,19 @@ pub struct WriteRecord {
     pub affected_rows: u64,
     /// Written by a replication from another cluster: consumers may leave it out.
     pub replicated: bool,
+    /// Set if the write came through a cluster's write queue, which may resend it.
+    pub id: Option<WriteId>,
     /// Children made on the way, before any rows of the record.
     pub creates: Vec<NewTable>,
+}
+
+/// Identifies a write across its resends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteId {
+    /// The random id of the queue that sends the write.
+    pub producer: u64,
+    /// Increases with each write of the producer. A vnode may see gaps.
+    pub sequence: u64,
 }
 
 /// Rows, and which write brought which of them.
@@ -148,7 +163,8 @@ impl DataRecord {
             let values: usize = columns.iter().map(|(_, column)| frame::bytes_of(column)).sum();
             values + 8 * columns.len() + 4 * runs.len() + 8 * block.shares.len() + 96
         });
-        blocks.sum::<usize>() + 24 * self.writes.len() + 16
+        let ids = self.writes.iter().filter(|write| write.id.is_some()).count();
+        blocks.sum::<usize>() + 24 * self.writes.len() + WRITE_ID_BYTES_MAX * ids + 16
     }
 
     /// Reads a body with all its rows. Their buffers are shared with `body`.
@@ -169,7 +185,12 @@ impl WriteRecord {
     fn put(&self, out: &mut Vec<u8>) -> Result<(), RecordError> {
         out.extend_from_slice(&self.received_ns.to_le_bytes());
         put_varint(self.affected_rows, out);
-        out.push(if self.replicated { WRITE_REPLICATED } else { 0 });
+        let replicated = if self.replicated { WRITE_REPLICATED } else { 0 };
+        out.push(replicated | if self.id.is_some() { WRITE_HAS_ID } else { 0 });
+        if let Some(id) = self.id {
+            out.extend_from_slice(&id.producer.to_le_bytes());
+            put_varint(id.sequence, out);
+        }
         if self.creates.is_empty() {
             put_varint(0, out);
         } else {
@@ -183,12 +204,17 @@ impl WriteRecord {
     fn decode(cursor: &mut Cursor<'_>) -> Result<Self, RecordError> {
         let received_ns = cursor.i64()?;
         let affected_rows = cursor.varint()?;
-        let replicated = cursor.u8()? & WRITE_REPLICATED != 0;
+        let flags = cursor.u8()?;
+        let replicated = flags & WRITE_REPLICATED != 0;
+        let id = match flags & WRITE_HAS_ID {
+            0 => None,
+            _ => Some(WriteId { producer: cursor.i64()?.cast_unsigned(), sequence: cursor.varint()? }),
+        };
         let creates = match cursor.count()? {
             0 => Vec::new(),
             len => small::decode(cursor.slice(len)?)?,
         };
-        Ok(Self { received_ns, affected_rows, replicated, creates })
+        Ok(Self { received_ns, affected_rows, replicated, id, creates })
     }
 }
 

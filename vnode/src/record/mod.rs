@@ -17,7 +17,7 @@ pub mod schema;
 mod small;
 pub mod topic;
 
-pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteRecord};
+pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteId, WriteRecord};
 pub use delete::{DeleteRecord, DeleteScope, DeletedTable};
 pub use error::RecordError;
 pub use meta::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};

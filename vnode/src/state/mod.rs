@@ -6,6 +6,7 @@
 
 mod dirty;
 mod groups;
+mod producers;
 mod split;
 mod stables;
 mod tables;
@@ -31,6 +32,7 @@ use crate::store::{DeleteScope as Hidden, Store};
 
 pub(crate) use dirty::Dirty;
 pub use groups::{Committed, GroupKey, GroupState, Groups};
+pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
 pub(crate) use split::{Seal, SealedGroup, SplitState};
 pub use stables::{StableEntry, Stables};
 pub(crate) use tables::{Matching, Packed, Zone};
@@ -60,6 +62,7 @@ pub struct VnodeState {
     pub(crate) store: Store,
     pub(crate) dirty: Dirty,
     pub(crate) split: SplitState,
+    pub(crate) producers: Producers,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
     applied: Version,
@@ -85,6 +88,7 @@ impl VnodeState {
             store,
             dirty: Dirty::default(),
             split: SplitState::default(),
+            producers: Producers::default(),
             flush_trigger: Arc::default(),
             applied,
             shown_end: applied.next(),
@@ -183,6 +187,9 @@ impl VnodeState {
 
     fn apply_data(&mut self, version: Version, record: DataRecord) {
         for write in record.writes {
+            if let Some(id) = write.id {
+                self.producers.record(id, version);
+            }
             for table in write.creates {
                 self.create_table(version, write.received_ns, table);
             }

@@ -18,6 +18,7 @@ mod optimizer;
 mod power_loss;
 mod reading;
 mod replicated;
+mod resends;
 mod restart;
 mod retention;
 mod split;
@@ -171,6 +172,15 @@ pub(super) fn rows(rows: &[(&str, i64, i32)], zone: Option<i64>) -> WriteRequest
     ];
     let blocks = vec![WriteBlock { stable: Some(METER), columns, runs }];
     WriteRequest { blocks, ..WriteRequest::default() }
+}
+
+pub(super) const fn write_id(sequence: u64) -> WriteId {
+    WriteId { producer: 77, sequence }
+}
+
+/// Sends a write as a cluster's write queue does.
+pub(super) async fn send(vnode: &Vnode, sequence: u64, request: &WriteRequest) -> Result<WriteOutcome> {
+    vnode.begin_write_in(vnode.serving_term()?, write_id(sequence), request).await?.finish().await
 }
 
 pub(super) async fn with_meter(vnode: &Vnode) {

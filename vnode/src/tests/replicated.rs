@@ -69,8 +69,10 @@ async fn a_deposed_leader_answers_nothing_and_forgets_its_proposals() {
     // Some of these reach the WAL, the others wait to be batched. None can commit.
     cluster.isolate(Some(old_node));
     let mut lost = Vec::new();
-    for name in ["x", "y", "z", "w"] {
-        lost.push(old.begin_write_in(term, rows(&[(name, 1, 9)], Some(1))).await.unwrap());
+    for (sequence, name) in (1..).zip(["x", "y", "z", "w"]) {
+        lost.push(
+            old.begin_write_in(term, write_id(sequence), rows(&[(name, 1, 9)], Some(1))).await.unwrap(),
+        );
     }
     let stale = Arc::clone(&old);
     let stale = tokio::spawn(async move { stale.write(rows(&[("b", 2, 9)], None)).await });
@@ -91,7 +93,7 @@ async fn a_deposed_leader_answers_nothing_and_forgets_its_proposals() {
     cluster.converge().await;
     new.transfer_leader(Some(old_node)).await.unwrap();
     eventually("the old leader to serve", || old.serving_term().ok()).await;
-    let late = old.begin_write_in(term, rows(&[("a", 2, 9)], None)).await;
+    let late = old.begin_write_in(term, write_id(5), rows(&[("a", 2, 9)], None)).await;
     assert_eq!(late.unwrap_err().code(), Code::NotLeader);
     assert_eq!(old.write(rows(&[("x", 1, 9)], None)).await.unwrap_err().code(), Code::TableNotExist);
     old.write(rows(&[("x", 2, 3)], Some(1))).await.unwrap();

@@ -376,3 +376,21 @@ async fn writes_that_race_with_an_abandoned_seal_are_inherited_or_refused() {
     assert_eq!(node.rows().await, written.into_iter().map(|(_, row)| row).collect::<Vec<_>>());
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_write_applied_before_a_split_is_recognized_by_the_parent_and_the_children() {
+    let mut node = Node::start().await;
+    let names = CHILDREN.map(|child| name_in(child, "t"));
+    let write = rows(&[(&names[0], 1, 1), (&names[1], 1, 1)], Some(1));
+    let first = send(&node.vnodes[&PARENT], 1, &write).await.unwrap();
+    node.split(PARENT, CHILDREN).await;
+
+    assert_eq!(send(&node.vnodes[&PARENT], 1, &write).await.unwrap(), first);
+    assert_eq!(send(&node.vnodes[&PARENT], 2, &write).await.unwrap_err().code(), Code::VgroupSplit);
+    for name in &names {
+        let (child, part) = (node.vnode_of(name), rows(&[(name, 1, 1)], Some(1)));
+        assert_eq!(send(child, 1, &part).await.unwrap(), WriteOutcome { affected_rows: 1, ..first });
+        assert!(send(child, 2, &part).await.unwrap().version > first.version);
+    }
+    node.stop().await;
+}

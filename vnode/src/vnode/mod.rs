@@ -29,10 +29,10 @@ use crate::propose::{
     self, CommitRequest, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, StableDdl, TableDdl,
     TopicDdl, WriteOutcome, WriteRequest,
 };
-use crate::record::MetaRecord;
+use crate::record::{MetaRecord, WriteId};
 use crate::replica::Replica;
 use crate::scan::ScanPlanner;
-use crate::state::{KeepVersion, VnodeState};
+use crate::state::{KeepVersion, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, VnodeCounts, VnodePositions};
 use crate::store::{CompactionProgress, CompactionScope};
 use crate::subscribe::{Behind, Findings, SubscribeRequest, Subscription, TopicCache};
@@ -164,28 +164,41 @@ impl Vnode {
     /// # Errors
     /// Invalid rows, or a retryable error if the vnode is overloaded or the disk is full. Nothing is written.
     pub async fn begin_write(&self, request: impl Borrow<WriteRequest> + Send) -> Result<PendingWrite> {
-        self.queue_write(None, request.borrow()).await
+        self.queue_write(None, None, request.borrow()).await
     }
 
     /// Like [`Vnode::begin_write`], but only in `term`. Once a write fails for lack of leadership, all later writes of
     /// its term fail too, so a caller can resend its pipelined writes without reordering them.
     ///
+    /// If a write with this `id` is applied, here or in the parent of a split, nothing is appended. The outcome has the
+    /// version of that write and counts the rows of `request`. A producer must send its writes in order of sequence.
+    ///
     /// # Errors
     /// Also [`Code::NotLeader`](model::Code::NotLeader) if `term` is not the [serving term](Self::serving_term).
+    /// A write that is not applied is refused once a later one of its producer is.
     pub async fn begin_write_in(
         &self,
         term: u64,
+        id: WriteId,
         request: impl Borrow<WriteRequest> + Send,
     ) -> Result<PendingWrite> {
-        self.queue_write(Some(term), request.borrow()).await
+        self.queue_write(Some(term), Some(id), request.borrow()).await
     }
 
-    async fn queue_write(&self, term: Option<u64>, request: &WriteRequest) -> Result<PendingWrite> {
+    async fn queue_write(
+        &self,
+        term: Option<u64>,
+        id: Option<WriteId>,
+        request: &WriteRequest,
+    ) -> Result<PendingWrite> {
         self.serving_term()?;
-        self.maintenance.wait_for_memory().await?;
+        // Refusing an applied write for lack of memory would make its client send a second copy.
+        if id.is_none_or(|id| self.replica.state.read().producers.status(id) == WriteStatus::New) {
+            self.maintenance.wait_for_memory().await?;
+        }
         let _foreground = self.replica.memory.scheduler.foreground().enter();
-        let (flight, affected_rows) = self.replica.proposer.write(term, request).await?;
-        Ok(PendingWrite { vgroup: self.vgroup, flight, affected_rows })
+        let flight = self.replica.proposer.write(term, id, request).await?;
+        Ok(PendingWrite { vgroup: self.vgroup, flight, affected_rows: request.rows() })
     }
 
     /// Creates, drops or alters tables of this vnode. Returns `None` if nothing changed.

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, VgroupId};
+use rand::rngs::OsRng;
+use rand::{Rng as _, TryRngCore as _};
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
-use vnode::{WriteOutcome, WriteRequest};
+use vnode::{WriteId, WriteOutcome, WriteRequest};
 
 use super::failover::{BACKOFF, TIMEOUT};
 use super::router::Routes;
@@ -25,8 +27,8 @@ use crate::routing::layout::{divide_write, join_writes};
 
 /// The memory for writes that wait for a leader or travel to it. A larger write goes alone.
 const WINDOW_BYTES: usize = 16 << 20;
-/// How long a recovery waits for the outcomes on a local link. After a leader transfer they are successes, and resending
-/// those writes would duplicate them for consumers.
+/// How long a recovery waits for the outcomes on a local link. After a leader transfer they are successes, and those
+/// writes need no resend.
 const LOCAL_OUTCOMES_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
@@ -68,7 +70,7 @@ impl Pipeline {
             predecessors,
             turn: tokio::sync::Mutex::default(),
             window: Arc::new(Semaphore::new(WINDOW_BYTES)),
-            queue: parking_lot::Mutex::new(WriteQueue::new(vgroup)),
+            queue: parking_lot::Mutex::new(WriteQueue::new(vgroup, OsRng.unwrap_err().random())),
             idle: Notify::new(),
         }
     }
@@ -83,13 +85,16 @@ impl Pipeline {
 
     /// Queues a write behind all earlier ones.
     pub(super) async fn begin(self: &Arc<Self>, request: Arc<WriteRequest>) -> Result<PendingWrite> {
-        self.begin_after(VgroupId(0), request).await
+        self.begin_after(VgroupId(0), None, request).await
     }
 
     /// As [`Self::begin`], but waits only for the predecessors that are newer than `source`.
+    ///
+    /// A write from a split vgroup keeps its `id`. The children inherit the ids that their parent has applied.
     async fn begin_after(
         self: &Arc<Self>,
         source: VgroupId,
+        id: Option<WriteId>,
         request: Arc<WriteRequest>,
     ) -> Result<PendingWrite> {
         let admission = async {
@@ -109,7 +114,10 @@ impl Pipeline {
         })??;
         let deadline = Instant::now() + TIMEOUT;
         let (reply, answer) = oneshot::channel();
-        let (sequence, send) = self.update(|queue| queue.push(Write::new(request, reply, permit, deadline)));
+        let (sequence, send) = self.update(|queue| {
+            let id = id.unwrap_or_else(|| queue.next_id());
+            queue.push(Write::new(id, request, reply, permit, deadline))
+        });
         let waiter = Waiter { pipeline: Arc::clone(self), sequence, deadline };
         let local = match send {
             Some((link, attempt)) => waiter.until_deadline(self.send(&link, attempt)).await?,
@@ -159,7 +167,7 @@ impl Pipeline {
                 Link::Remote(stream) => stream.send(attempt).await.map(|()| None),
                 Link::Local { term } => {
                     let vnode = self.vnodes.client(self.vgroup)?;
-                    let outcome = vnode.begin_write_in(*term, &attempt.request).await?.shared();
+                    let outcome = vnode.begin_write_in(*term, attempt.id, &attempt.request).await?.shared();
                     self.queue.lock().set_local(ticket, outcome.clone());
                     Ok(Some((ticket, outcome)))
                 }
@@ -279,12 +287,12 @@ impl Pipeline {
 
     /// Moves the writes, in order, to the vgroups that hold their tables after the split.
     async fn forward(self: &Arc<Self>, layout: &DatabaseInfo) {
-        while let Some(Write { request, mut reply, .. }) = self.update(WriteQueue::pop_undecided) {
+        while let Some(Write { id, request, mut reply, .. }) = self.update(WriteQueue::pop_undecided) {
             let queued = async {
                 let routes = self.routes.upgrade().ok_or_else(|| Error::of(Code::ShuttingDown))?;
                 let mut parts = Vec::new();
                 for (child, part) in divide_write(layout, &request)? {
-                    parts.push(routes.client(child)?.writes.begin_after(self.vgroup, part).await?);
+                    parts.push(routes.client(child)?.writes.begin_after(self.vgroup, Some(id), part).await?);
                 }
                 Ok::<_, Error>(join_writes(parts))
             };

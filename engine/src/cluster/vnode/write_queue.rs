@@ -3,6 +3,8 @@
 //! A *link* leads to one leader in one term, and each link has a new *generation*. The writes on a link enter the WAL in
 //! order. When a link fails, the next one carries every write after the last acknowledged one, in the same order. So an
 //! earlier write is never applied again after a later one was acknowledged.
+//!
+//! Every attempt of a write carries the same [`WriteId`], so the vnode appends it at most once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use futures::future::Shared;
 use model::{Code, Error, Result, VgroupId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
-use vnode::{WriteOutcome, WriteRequest};
+use vnode::{WriteId, WriteOutcome, WriteRequest};
 
 use super::failover::{TIMEOUT, is_leader_lost};
 use crate::routing::PendingWrite;
@@ -35,12 +37,14 @@ pub(super) struct Ticket {
 /// A write to put on the link.
 pub(super) struct Attempt {
     pub ticket: Ticket,
+    pub id: WriteId,
     pub request: Arc<WriteRequest>,
     pub permit: Option<Permit>,
     pub is_repeat: bool,
 }
 
 pub(super) struct Write {
+    pub id: WriteId,
     pub request: Arc<WriteRequest>,
     pub reply: Reply,
     permit: Option<Permit>,
@@ -53,12 +57,13 @@ pub(super) struct Write {
 
 impl Write {
     pub(super) const fn new(
+        id: WriteId,
         request: Arc<WriteRequest>,
         reply: Reply,
         permit: Option<Permit>,
         deadline: Instant,
     ) -> Self {
-        Self { request, reply, permit, deadline, sent_in: None, may_be_applied: false, local: None }
+        Self { id, request, reply, permit, deadline, sent_in: None, may_be_applied: false, local: None }
     }
 }
 
@@ -79,6 +84,8 @@ pub(super) enum Resend {
 
 pub(super) struct WriteQueue<L> {
     vgroup: VgroupId,
+    /// Unique to this queue, because its sequence numbers start at 1.
+    producer: u64,
     /// By sequence number, from 1.
     writes: BTreeMap<u64, Write>,
     last_sequence: u64,
@@ -93,9 +100,10 @@ pub(super) struct WriteQueue<L> {
 }
 
 impl<L: Clone> WriteQueue<L> {
-    pub(super) const fn new(vgroup: VgroupId) -> Self {
+    pub(super) const fn new(vgroup: VgroupId, producer: u64) -> Self {
         Self {
             vgroup,
+            producer,
             writes: BTreeMap::new(),
             last_sequence: 0,
             acknowledged: 0,
@@ -118,6 +126,11 @@ impl<L: Clone> WriteQueue<L> {
 
     fn has_undecided(&self) -> bool {
         self.writes.last_key_value().is_some_and(|(last, _)| *last > self.acknowledged)
+    }
+
+    /// The id for the write that is pushed next, unless that has one from the queue of a split vgroup.
+    pub(super) const fn next_id(&self) -> WriteId {
+        WriteId { producer: self.producer, sequence: self.last_sequence + 1 }
     }
 
     /// Adds a write and returns its sequence number. If there is a link, the caller sends it before the next push.
@@ -258,7 +271,13 @@ impl<L: Clone> WriteQueue<L> {
 fn attempt(write: &mut Write, ticket: Ticket) -> Attempt {
     write.sent_in = Some(ticket.generation);
     let is_repeat = std::mem::replace(&mut write.may_be_applied, true);
-    Attempt { ticket, request: Arc::clone(&write.request), permit: write.permit.clone(), is_repeat }
+    Attempt {
+        ticket,
+        id: write.id,
+        request: Arc::clone(&write.request),
+        permit: write.permit.clone(),
+        is_repeat,
+    }
 }
 
 #[cfg(test)]
@@ -273,7 +292,7 @@ mod tests {
 
     fn push(queue: &mut WriteQueue<()>) -> Answer {
         let (reply, answer) = oneshot::channel();
-        queue.push(Write::new(Arc::default(), reply, None, Instant::now() + TIMEOUT));
+        queue.push(Write::new(queue.next_id(), Arc::default(), reply, None, Instant::now() + TIMEOUT));
         answer
     }
 
@@ -283,13 +302,14 @@ mod tests {
         queue.next_generation(Instant::now()).unwrap();
         let mut sent: Vec<Ticket> = Vec::new();
         while let Resend::Send(attempt) = queue.resend(&(), sent.last().map_or(0, |last| last.sequence)) {
+            assert_eq!(attempt.id, WriteId { producer: 7, sequence: attempt.ticket.sequence });
             sent.push(attempt.ticket);
         }
         sent
     }
 
     fn three_in_flight() -> (WriteQueue<()>, [Answer; 3], Vec<Ticket>) {
-        let mut queue = WriteQueue::new(VgroupId(2));
+        let mut queue = WriteQueue::new(VgroupId(2), 7);
         let answers = [(); 3].map(|()| push(&mut queue));
         let tickets = recover(&mut queue);
         (queue, answers, tickets)

@@ -53,7 +53,7 @@ pub(super) async fn open(
 impl WriteSender {
     /// Cancel safe. A broken stream is reported by [`WriteReplies::run`], after the answers that it still holds.
     pub(super) async fn send(&self, attempt: Attempt) -> Result<()> {
-        let body = attempt.request.encode()?;
+        let body = attempt.request.encode(attempt.id)?;
         if let (Ok(unanswered), Ok(requests)) =
             (self.unanswered.reserve().await, self.requests.reserve().await)
         {
@@ -140,11 +140,11 @@ pub(super) async fn serve(vnode: Arc<LocalVnode>, fence: Fence, requests: Messag
 
 impl Receiver {
     async fn begin(&self, body: Bytes) -> Result<PendingWrite> {
-        let request = WriteRequest::decode(body)?;
+        let (id, request) = WriteRequest::decode(body)?;
         let newest = self.fence.lock().await;
         if *newest != self.number {
             return Err(Error::not_leader(self.vnode.0.vgroup().0, None));
         }
-        self.vnode.begin_write_in(self.term, &request).await
+        self.vnode.begin_write_in(self.term, id, &request).await
     }
 }

@@ -8,7 +8,7 @@ use model::{Result, TableSchema};
 
 use super::Header;
 use crate::record::TopicDefinition;
-use crate::state::{GroupState, KeepVersion, SplitState, StableEntry, TableEntry};
+use crate::state::{GroupState, KeepVersion, Producers, SplitState, StableEntry, TableEntry};
 
 /// The format that this version writes. All values of a file have the same format.
 pub(super) const FORMAT: u64 = 2;
@@ -56,6 +56,17 @@ impl Entry for SplitState {
     }
 }
 
+/// Format 1 has no such value.
+impl Entry for Producers {
+    fn encode(&self) -> Vec<u8> {
+        formats::v2::encode::<pb::Producers, _>(self)
+    }
+
+    fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
+        formats::v2::decode::<pb::Producers, _>(bytes)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use formats::testing::Golden;
@@ -78,6 +89,7 @@ mod tests {
                 "TopicDefinition" => check::<TopicDefinition>(&golden),
                 "GroupState" => check::<GroupState>(&golden),
                 "SplitState" => check::<SplitState>(&golden),
+                "Producers" => check::<Producers>(&golden),
                 other => panic!("unknown type {other}"),
             }
         }

@@ -1,7 +1,9 @@
 //! Maps the values in a checkpoint to `formats/proto/vnode.proto`.
 
+use std::collections::VecDeque;
+
 use formats::pb::vnode as pb;
-use formats::{enumeration, message, oneof};
+use formats::{FromStored, ToStored, enumeration, message, oneof};
 
 use crate::{checkpoint, record, state, store};
 
@@ -34,6 +36,7 @@ message!(state::KeepVersion = pb::KeepVersion { from, set_ns });
 message!(state::SplitState = pb::SplitState { origin, seal });
 message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_released });
 message!(state::SealedGroup = pb::SealedGroup { topic, group });
+message!(state::AppliedWrite = pb::AppliedWrite { sequence, version });
 message!(state::GroupState = pb::GroupState { owner, epoch, committed, start });
 message!(state::Committed = pb::Committed { offset, consumer, sequence });
 message!(state::StableEntry = pb::StableEntry { info, tags_since, dropped_at });
@@ -44,3 +47,24 @@ message!(
 );
 oneof!(record::TopicKind = pb::TopicKind in topic_kind { Query {}, Stable { stable }, Database {} });
 enumeration!(record::TopicMeta = pb::TopicMeta { Without, With, Only });
+
+impl ToStored<pb::Producers> for state::Producers {
+    fn to_stored(&self) -> pb::Producers {
+        let Self { writes } = self;
+        let stored = |writes: &VecDeque<state::AppliedWrite>| pb::AppliedWrites {
+            writes: writes.iter().map(ToStored::to_stored).collect(),
+        };
+        pb::Producers {
+            writes: writes.iter().map(|(producer, writes)| (*producer, stored(writes))).collect(),
+        }
+    }
+}
+
+impl FromStored<pb::Producers> for state::Producers {
+    fn from_stored(stored: pb::Producers) -> model::Result<Self> {
+        let live = |(producer, stored): (u64, pb::AppliedWrites)| {
+            Ok((producer, Vec::from_stored(stored.writes)?.into()))
+        };
+        Ok(Self { writes: stored.writes.into_iter().map(live).collect::<model::Result<_>>()? })
+    }
+}

@@ -24,6 +24,7 @@ fn lone_row() -> DataRecord {
         received_ns: 1_700_000_000_000_000_123,
         affected_rows: 1,
         replicated: false,
+        id: None,
         creates: vec![],
     };
     DataRecord {
@@ -82,6 +83,7 @@ fn several_writes() -> DataRecord {
         received_ns: -5,
         affected_rows: 3,
         replicated: true,
+        id: Some(WriteId { producer: u64::MAX, sequence: 300 }),
         creates: vec![create],
     });
     record.writes.push(WriteRecord { received_ns: 9, affected_rows: 2, ..WriteRecord::default() });
@@ -114,6 +116,14 @@ fn comes_back_as_it_was() {
         let rows: usize = record.blocks.iter().map(|block| block.rows.rows()).sum();
         assert_eq!(DataHeader::decode(&body).unwrap().rows(), rows as u64);
     }
+}
+
+#[test]
+fn golden_bytes_of_a_write_with_an_id() {
+    let id = Some(WriteId { producer: 0x0807_0605_0403_0201, sequence: 300 });
+    let mut bytes = Vec::new();
+    WriteRecord { received_ns: 9, affected_rows: 3, id, ..WriteRecord::default() }.put(&mut bytes).unwrap();
+    assert_eq!(bytes, [9, 0, 0, 0, 0, 0, 0, 0, 3, 2, 1, 2, 3, 4, 5, 6, 7, 8, 0xac, 2, 0]);
 }
 
 #[test]
