@@ -1,6 +1,5 @@
 //! Parses and validates an integration's configuration, without using the network.
 
-mod fields;
 #[cfg(test)]
 mod tests;
 
@@ -11,7 +10,7 @@ use model::Result;
 use model::integration::{SecretJson, SinkType};
 use model::mqtt::Filter;
 
-pub(crate) use self::fields::Fields;
+pub(crate) use model::fields::Fields;
 use crate::sink::{Context, SinkConfig};
 use crate::{AckStrategy, Settings};
 
@@ -73,7 +72,7 @@ impl Config {
         settings: &Settings,
     ) -> Result<Self> {
         let Input { filters, mqtt_listeners } = input;
-        let mut root = Fields::parse("configuration", &configuration.0)?;
+        let mut root = Fields::parse(model::Code::IntegrationConfig, "configuration", &configuration.0)?;
         let (delivery, is_spread) = root.object("delivery", |fields| {
             let delivery = Delivery::parse(fields, sink, settings)?;
             if delivery.is_per_block && !filters.is_empty() {

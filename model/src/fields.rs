@@ -4,88 +4,94 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 
-use model::{Code, Error, Result};
 use serde_json::{Map, Value};
+
+use crate::error::{Code, Error, Result};
 
 /// The members of an object that have not been read yet. A null member counts as absent.
 ///
 /// Errors name the JSON path and never quote a value.
-pub(crate) struct Fields {
+pub struct Fields {
+    code: Code,
     path: String,
     members: Map<String, Value>,
     warnings: Vec<String>,
 }
 
 impl Fields {
-    /// Parses the object at `path`.
-    pub(super) fn parse(path: &str, json: &str) -> Result<Self> {
+    /// Parses the object at `path`. Errors get `code`.
+    pub fn parse(code: Code, path: &str, json: &str) -> Result<Self> {
         match serde_json::from_str(json) {
-            Ok(Value::Object(members)) => Ok(Self::new(path.to_owned(), members)),
-            _ => Err(Error::with(Code::IntegrationConfig, format_args!("{path} must be a JSON object"))),
+            Ok(Value::Object(members)) => Ok(Self::new(code, path.to_owned(), members)),
+            _ => Err(Error::with(code, format_args!("{path} must be a JSON object"))),
         }
     }
 
-    fn new(path: String, mut members: Map<String, Value>) -> Self {
+    /// The object at `path`. Errors get `code`.
+    pub fn new(code: Code, path: String, mut members: Map<String, Value>) -> Self {
         members.retain(|_, value| !value.is_null());
-        Self { path, members, warnings: Vec::new() }
+        Self { code, path, members, warnings: Vec::new() }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether all members have been read.
+    pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
     /// Whether a member is present and has not been read yet.
-    pub(crate) fn has(&self, key: &str) -> bool {
+    pub fn has(&self, key: &str) -> bool {
         self.members.contains_key(key)
     }
 
     /// The error for a member. `problem` continues a sentence that starts with the member's path.
-    pub(crate) fn invalid(&self, key: &str, problem: impl Display) -> Error {
-        Error::with(Code::IntegrationConfig, format_args!("{}.{key} {problem}", self.path))
+    pub fn invalid(&self, key: &str, problem: impl Display) -> Error {
+        Error::with(self.code, format_args!("{}.{key} {problem}", self.path))
     }
 
     /// Adds a warning, worded like [`Self::invalid`].
-    pub(crate) fn warn(&mut self, key: &str, problem: impl Display) {
+    pub fn warn(&mut self, key: &str, problem: impl Display) {
         self.warnings.push(format!("{}.{key} {problem}", self.path));
     }
 
     /// Reads a nested object, which is empty if it is absent.
-    pub(crate) fn object<T>(&mut self, key: &str, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub fn object<T>(&mut self, key: &str, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let members = match self.members.remove(key) {
             None => Map::new(),
             Some(Value::Object(members)) => members,
             Some(_) => return Err(self.invalid(key, "must be an object")),
         };
-        let mut nested = Self::new(format!("{}.{key}", self.path), members);
+        let mut nested = Self::new(self.code, format!("{}.{key}", self.path), members);
         let value = read(&mut nested)?;
         self.warnings.extend(nested.finish());
         Ok(value)
     }
 
     /// An empty string counts as absent, because forms send it for a field that was left blank.
-    pub(crate) fn text(&mut self, key: &str) -> Result<Option<String>> {
+    pub fn text(&mut self, key: &str) -> Result<Option<String>> {
         let text = self.take(key, "a string", |value| value.as_str().map(str::to_owned))?;
         Ok(text.filter(|text| !text.is_empty()))
     }
 
     /// Reads a string, or a number as its JSON text.
-    pub(crate) fn scalar_text(&mut self, key: &str) -> Result<Option<String>> {
+    pub fn scalar_text(&mut self, key: &str) -> Result<Option<String>> {
         let text = |value: &Value| {
             value.as_str().map(str::to_owned).or_else(|| Some(value.as_number()?.to_string()))
         };
         self.take(key, "a string or a number", text)
     }
 
-    pub(crate) fn required_text(&mut self, key: &str) -> Result<String> {
+    /// Reads a string that is not empty.
+    pub fn required_text(&mut self, key: &str) -> Result<String> {
         self.text(key)?.ok_or_else(|| self.invalid(key, "is required"))
     }
 
-    pub(crate) fn boolean(&mut self, key: &str) -> Result<Option<bool>> {
+    /// Reads `true` or `false`.
+    pub fn boolean(&mut self, key: &str) -> Result<Option<bool>> {
         self.take(key, "true or false", Value::as_bool)
     }
 
     /// Also takes `5.0` and `"5"`, as other programs write them.
-    pub(crate) fn integer(&mut self, key: &str, range: RangeInclusive<u32>) -> Result<Option<u32>> {
+    pub fn integer(&mut self, key: &str, range: RangeInclusive<u32>) -> Result<Option<u32>> {
         let expected = format!("an integer from {} to {}", range.start(), range.end());
         self.take(key, &expected, |value| {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -93,8 +99,32 @@ impl Fields {
         })
     }
 
+    /// Reads a finite number, or a string that spells one.
+    pub fn number(&mut self, key: &str) -> Result<Option<f64>> {
+        self.take(key, "a number", |value| {
+            value.as_f64().or_else(|| value.as_str()?.trim().parse().ok()).filter(|number| number.is_finite())
+        })
+    }
+
+    /// Reads an array of strings.
+    pub fn texts(&mut self, key: &str) -> Result<Option<Vec<String>>> {
+        self.take(key, "an array of strings", |value| {
+            value.as_array()?.iter().map(|text| text.as_str().map(str::to_owned)).collect()
+        })
+    }
+
+    /// Reads a member of any type.
+    pub fn value(&mut self, key: &str) -> Option<Value> {
+        self.members.remove(key)
+    }
+
+    /// Accepts members that have no effect, without a warning.
+    pub fn ignore(&mut self, keys: &[&str]) {
+        self.members.retain(|key, _| !keys.contains(&key.as_str()));
+    }
+
     /// Reads one of several names, ignoring case.
-    pub(crate) fn choice<T: Clone>(&mut self, key: &str, choices: &[(&str, T)]) -> Result<Option<T>> {
+    pub fn choice<T: Clone>(&mut self, key: &str, choices: &[(&str, T)]) -> Result<Option<T>> {
         let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
         self.take(key, &format!("one of {}", names.join(", ")), |value| {
             let text = value.as_str()?;
@@ -103,7 +133,7 @@ impl Fields {
     }
 
     /// Reads all members as a map of strings. Numbers and booleans become their JSON text.
-    pub(crate) fn remaining_texts(&mut self) -> Result<BTreeMap<String, String>> {
+    pub fn remaining_texts(&mut self) -> Result<BTreeMap<String, String>> {
         let members = std::mem::take(&mut self.members).into_iter();
         let texts = members.map(|(key, value)| match value {
             Value::String(text) => Ok((key, text)),
@@ -114,7 +144,7 @@ impl Fields {
     }
 
     /// The warnings, including one for each member that was not read.
-    pub(super) fn finish(mut self) -> Vec<String> {
+    pub fn finish(mut self) -> Vec<String> {
         for (key, _) in std::mem::take(&mut self.members) {
             self.warn(&key, "is an unknown key and has no effect");
         }

@@ -1,0 +1,49 @@
+//! What the server needs to know about the content of rule chain files.
+
+use std::fmt::Debug;
+
+use super::{Chain, RuleCatalog};
+use crate::error::{Error, Result};
+
+/// Reads and writes rule chain files. Its methods may block.
+pub trait ChainCompiler: Debug + Send + Sync {
+    /// Parses a file and initializes all of its nodes, without using the network.
+    ///
+    /// # Errors
+    /// All problems of the file. There is at least one.
+    fn import(&self, file: &str, import: &Import<'_>) -> Result<Imported, Vec<Error>>;
+
+    /// The file of one chain, with its secrets masked.
+    ///
+    /// # Errors
+    /// The stored document is damaged.
+    fn export(&self, chain: &Chain, catalog: &RuleCatalog) -> Result<String>;
+}
+
+/// The circumstances of an import.
+#[derive(Clone, Copy, Debug)]
+pub struct Import<'a> {
+    /// The queues and chains that the file may refer to or replace.
+    pub catalog: &'a RuleCatalog,
+    /// The user who imports.
+    pub user: &'a str,
+    /// Replaces the name in a file with one chain.
+    pub name: Option<&'a str>,
+    /// Whether a chain replaces the one with its name, and keeps that one's id, owner and masked secrets.
+    pub overwrites: bool,
+    /// Whether a node of an unsupported type is accepted, and sends every message to Failure.
+    pub stubs_unsupported: bool,
+    /// For the creation time and the ids.
+    pub now_ns: i64,
+    /// For the ids.
+    pub seed: u64,
+}
+
+/// A valid file.
+#[derive(Clone, Debug)]
+pub struct Imported {
+    /// In the order of the file. The catalog sets their revisions.
+    pub chains: Vec<Chain>,
+    /// Each names its node.
+    pub warnings: Vec<String>,
+}

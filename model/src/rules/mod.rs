@@ -1,0 +1,15 @@
+//! Rule chains and their queues: the catalog, the messages, and the calls that nodes make to the server.
+
+mod alarm;
+mod call;
+mod catalog;
+mod compiler;
+mod message;
+mod route;
+
+pub use self::alarm::*;
+pub use self::call::*;
+pub use self::catalog::*;
+pub use self::compiler::*;
+pub use self::message::*;
+pub use self::route::*;

@@ -1,0 +1,84 @@
+//! What a node can reach.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use model::Result;
+use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
+
+/// The world outside the chains. Timers are tokio's, so tests can pause them.
+#[async_trait]
+pub trait Services: Send + Sync {
+    /// Calls the server. Calls about one originator take effect in the order in which they are first polled.
+    async fn call(&self, request: Request) -> Result<Reply>;
+
+    /// Nanoseconds since the epoch.
+    fn now_ns(&self) -> i64;
+
+    /// A new message id.
+    fn new_id(&self) -> Uuid;
+
+    /// The executor's name.
+    fn service_id(&self) -> &str;
+
+    /// Whether nodes must leave other systems alone, and succeed without calling them.
+    fn is_dry_run(&self) -> bool {
+        false
+    }
+}
+
+/// The identity of a node.
+#[derive(Clone, Debug)]
+pub struct NodeInfo {
+    /// It outlasts a change of the chain.
+    pub id: NodeId,
+    /// The node's name.
+    pub name: String,
+    /// The chain's name.
+    pub chain_name: String,
+    /// Its `queueName`, also from an old configuration.
+    pub queue_name: Option<String>,
+}
+
+/// The surroundings of one call of a node.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    /// The server and the clock.
+    pub services: &'a dyn Services,
+    /// The node that is called.
+    pub node: &'a NodeInfo,
+    /// The queue of the message. `None` in background work.
+    pub queue: Option<&'a Arc<Queue>>,
+    /// The `rule chain` nodes that the message has entered and not left.
+    pub callers: &'a [NodeId],
+    /// The nodes that the message has passed.
+    pub executions: u32,
+}
+
+impl Context<'_> {
+    /// Calls the server with the privileges of the chain's owner.
+    ///
+    /// # Errors
+    /// The server refuses the call, or cannot be reached.
+    pub async fn call(&self, call: Call) -> Result<Reply> {
+        let mark = self.queue.map_or(0, |queue| queue.mark);
+        self.services.call(Request { chain: self.node.id.chain, mark, executions: self.executions, call }).await
+    }
+
+    /// `message` at the position behind this node's `relation`.
+    #[must_use]
+    pub fn leaving(&self, message: Message, relation: &str) -> Queued {
+        let after = Some((self.node.id, relation.to_owned()));
+        Queued { message, route: Route { after, callers: self.callers.to_vec(), executions: self.executions } }
+    }
+
+    /// Stores a message in the node's queue, or else in the current one, or else in Main.
+    ///
+    /// # Errors
+    /// It may or may not have been stored.
+    pub async fn emit(&self, queued: Queued) -> Result<()> {
+        let queue = self.node.queue_name.as_deref().or(self.queue.map(|queue| queue.name.as_str()));
+        let queue = queue.unwrap_or(MAIN).to_owned();
+        self.call(Call::Enqueue { queue, queued: Box::new(queued) }).await.map(drop)
+    }
+}

@@ -1,0 +1,102 @@
+//! The trait that every node implements, and how a node is built from its configuration.
+
+use std::borrow::Cow;
+
+use async_trait::async_trait;
+use model::fields::Fields;
+use model::rules::{Message, Uuid};
+use model::{Error, Result};
+
+use crate::context::{Context, NodeInfo};
+use crate::script::ScriptSettings;
+
+/// The usual relation.
+pub const SUCCESS: &str = "Success";
+/// The relation of a node that has failed.
+pub const FAILURE: &str = "Failure";
+
+/// One node of a chain. It serves all queues and partitions of an executor, so calls run concurrently.
+#[async_trait]
+pub trait Node: Send + Sync {
+    /// Processes one message. The same message may come again. Dropping the future cancels it.
+    ///
+    /// # Errors
+    /// The message leaves by [`FAILURE`], with the text in its metadata `error`.
+    async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output>;
+
+    /// Where [`Self::run`] is called, if at all.
+    fn background(&self) -> Option<Background> {
+        None
+    }
+
+    /// Makes messages without an input, and passes them on with [`Context::emit`]. It is cancelled when the chain
+    /// changes or the node moves to another executor.
+    async fn run(&self, _cx: &Context<'_>) {}
+}
+
+/// Where a node's background work runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Background {
+    /// On every executor.
+    Everywhere,
+    /// On one executor of the cluster.
+    Singleton,
+}
+
+/// What a node does with a message.
+#[derive(Debug)]
+pub enum Output {
+    /// It leaves by this relation.
+    Next(Message, Cow<'static, str>),
+    /// It leaves by all of these relations.
+    Switch(Message, Vec<String>),
+    /// Each of these leaves by [`SUCCESS`].
+    Split(Vec<Message>),
+    /// This message leaves by [`FAILURE`], with the text in its metadata `error`.
+    Failure(Message, Error),
+    /// It has succeeded, and nothing goes on.
+    Done,
+    /// It has succeeded, and goes on by [`SUCCESS`] outside its pack.
+    Acknowledge(Message),
+    /// It enters this chain, or with `None` the root chain of its queue.
+    Enter(Message, Option<Uuid>),
+    /// It leaves the calling `rule chain` node by the relation that is named like this node.
+    Leave(Message),
+}
+
+impl Output {
+    /// The message leaves by [`SUCCESS`].
+    #[must_use]
+    pub const fn success(message: Message) -> Self {
+        Self::Next(message, Cow::Borrowed(SUCCESS))
+    }
+
+    /// The message leaves by `True` or `False`.
+    #[must_use]
+    pub const fn verdict(message: Message, is_true: bool) -> Self {
+        Self::Next(message, Cow::Borrowed(if is_true { "True" } else { "False" }))
+    }
+}
+
+/// A type of node. `E` is what the executor's own nodes need to be built.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeType<E = ()> {
+    /// ThingsBoard's class name without `org.thingsboard.rule.engine.`.
+    pub class: &'static str,
+    /// A shorter name that files may use instead.
+    pub alias: &'static str,
+    /// Reads the configuration in any of its versions. It uses no network, because an import calls it too.
+    pub build: fn(&mut Setup<'_>, &E) -> Result<Box<dyn Node>>,
+}
+
+/// What a node is built from.
+pub struct Setup<'a> {
+    /// Its identity.
+    pub info: &'a NodeInfo,
+    /// Its `configuration`. Members that are left unread become warnings.
+    pub config: &'a mut Fields,
+    /// Its `configurationVersion`.
+    pub version: u32,
+    /// The limits of scripts.
+    pub scripts: &'a ScriptSettings,
+}
