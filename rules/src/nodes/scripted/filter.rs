@@ -1,0 +1,23 @@
+//! `script filter`: the script chooses True or False.
+
+use async_trait::async_trait;
+use model::Result;
+use model::rules::Message;
+
+use crate::context::Context;
+use crate::node::{Node, Output, Setup};
+use crate::script::Script;
+
+struct Filter(Script);
+
+pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
+    Ok(Box::new(Filter(super::script(setup)?)))
+}
+
+#[async_trait]
+impl Node for Filter {
+    async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
+        let is_true = self.0.call(&message)?;
+        Ok(Output::verdict(message, is_true))
+    }
+}

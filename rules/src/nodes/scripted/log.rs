@@ -1,0 +1,33 @@
+//! `log`: writes the result of the script to the log of the executor.
+
+use async_trait::async_trait;
+use model::Result;
+use model::rules::Message;
+
+use crate::context::Context;
+use crate::node::{Node, Output, Setup};
+use crate::script::{Script, Signature};
+
+const DEFAULT: &str = "return {msg, metadata, msgType};";
+
+struct Log(Script);
+
+pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
+    Ok(Box::new(Log(Script::of_config_or(
+        setup,
+        super::JS_KEY,
+        super::TBEL_KEY,
+        Signature::Message,
+        DEFAULT,
+    )?)))
+}
+
+#[async_trait]
+impl Node for Log {
+    async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
+        let text: String = self.0.call(&message)?;
+        // As a field, the text is quoted and cannot imitate another line.
+        tracing::info!(chain = cx.node.chain_name, node = cx.node.name, text, "log node");
+        Ok(Output::success(message))
+    }
+}

@@ -1,0 +1,23 @@
+//! `switch`: the script chooses the relations.
+
+use async_trait::async_trait;
+use model::Result;
+use model::rules::Message;
+
+use crate::context::Context;
+use crate::node::{Node, Output, Setup};
+use crate::script::{Relations, Script};
+
+struct Switch(Script);
+
+pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
+    Ok(Box::new(Switch(super::script(setup)?)))
+}
+
+#[async_trait]
+impl Node for Switch {
+    async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
+        let Relations(relations) = self.0.call(&message)?;
+        Ok(if relations.is_empty() { Output::Done } else { Output::Switch(message, relations) })
+    }
+}

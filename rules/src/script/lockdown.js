@@ -1,0 +1,13 @@
+// Removes the ways to compile code at run time, to share memory, and to read a precise clock.
+(() => {
+  function Function() {
+    throw new TypeError('a script cannot compile code');
+  }
+  Function.prototype = globalThis.Function.prototype;
+  globalThis.Function = Function;
+  for (const sample of [function () {}, function* () {}, async function () {}, async function* () {}]) {
+    Object.defineProperty(Object.getPrototypeOf(sample), 'constructor', { value: Function });
+  }
+  const names = ['eval', 'performance', 'queueMicrotask', 'Atomics', 'SharedArrayBuffer', 'FinalizationRegistry'];
+  for (const name of names) delete globalThis[name];
+})();

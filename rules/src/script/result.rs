@@ -1,0 +1,242 @@
+//! Converts what a script returns.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::Error;
+use model::rules::{MESSAGE_TYPE_BYTES_MAX, Message, Metadata};
+use rquickjs::{Ctx, Value};
+
+use super::failed;
+use super::sandbox::parse_data;
+
+/// The most messages or relations that one call may return.
+const ITEMS_MAX: u32 = 10_000;
+/// An integer with this many digits may not fit a JavaScript number.
+const INEXACT_DIGITS: usize = 16;
+
+/// A type that a node expects from its script.
+pub(crate) trait ScriptResult: Sized {
+    fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable>;
+}
+
+/// Why a result cannot be converted.
+pub(crate) enum Unreadable {
+    /// It has the wrong type or size.
+    Invalid(Error),
+    /// The script threw an exception or exceeded a limit.
+    Engine(rquickjs::Error),
+}
+
+impl From<rquickjs::Error> for Unreadable {
+    fn from(error: rquickjs::Error) -> Self {
+        Self::Engine(error)
+    }
+}
+
+/// Copies text out of the engine, up to the size limit of one result.
+pub(crate) struct Reader<'a, 'js> {
+    ctx: &'a Ctx<'js>,
+    input: &'a Message,
+    chars_max: u32,
+    chars: usize,
+}
+
+impl<'a, 'js> Reader<'a, 'js> {
+    pub(super) const fn new(ctx: &'a Ctx<'js>, input: &'a Message, chars_max: u32) -> Self {
+        Self { ctx, input, chars_max, chars: 0 }
+    }
+
+    fn text(&mut self, string: &rquickjs::String<'js>) -> Result<String, Unreadable> {
+        let text = string.to_string()?;
+        self.chars += text.chars().count();
+        if self.chars > self.chars_max as usize {
+            let error = failed(format_args!("the result is longer than {} characters", self.chars_max));
+            return Err(Unreadable::Invalid(
+                error.hint("return less, or raise executor.script.max_result_chars"),
+            ));
+        }
+        Ok(text)
+    }
+
+    /// `None` for a value that JSON cannot express, such as `undefined`.
+    fn json(&mut self, value: Value<'js>) -> Result<Option<String>, Unreadable> {
+        self.ctx.json_stringify(value)?.map(|json| self.text(&json)).transpose()
+    }
+
+    /// Reads each element of an array, or else the value itself.
+    fn items<T>(
+        &mut self,
+        value: Value<'js>,
+        read: impl Fn(Value<'js>, &mut Self) -> Result<T, Unreadable>,
+    ) -> Result<Vec<T>, Unreadable> {
+        let Some(array) = value.as_object().filter(|_| value.is_array()) else {
+            return Ok(vec![read(value, self)?]);
+        };
+        // `Array::len` panics above `i32::MAX`.
+        let len: f64 = array.get("length")?;
+        if len > f64::from(ITEMS_MAX) {
+            return Err(Unreadable::Invalid(failed(format_args!(
+                "the result has more than {ITEMS_MAX} elements"
+            ))));
+        }
+        (0..)
+            .take_while(|index: &u32| f64::from(*index) < len)
+            .map(|index| read(array.get(index)?, self))
+            .collect()
+    }
+
+    /// Whether `json` is the input's data, spelled as JavaScript spells it. The original text is then kept, because
+    /// it may be a stored row, have integers that JavaScript rounds, or not be JSON.
+    fn is_input(&self, json: &str) -> Result<bool, Unreadable> {
+        let Message { data, is_stored, .. } = self.input;
+        if json == &**data {
+            return Ok(true);
+        }
+        let has_long_number =
+            || data.split(|c: char| !c.is_ascii_digit()).any(|run| run.len() >= INEXACT_DIGITS);
+        if !(*is_stored || json.starts_with('"') || has_long_number()) {
+            return Ok(false);
+        }
+        let respelled = self.ctx.json_stringify(parse_data(self.ctx, data)?)?;
+        Ok(respelled.map(|text| text.to_string()).transpose()?.is_some_and(|text| text == json))
+    }
+}
+
+fn wrong_type(value: &Value<'_>, expected: &str) -> Unreadable {
+    let found = match value.type_name() {
+        "int" | "float" => "number",
+        "bool" => "boolean",
+        "constructor" => "function",
+        other => other,
+    };
+    Unreadable::Invalid(failed(format_args!("wrong result type: {found}; expected {expected}")))
+}
+
+fn is_map(value: &Value<'_>) -> bool {
+    value.is_object() && !value.is_array() && !value.is_function() && !value.is_promise()
+}
+
+fn parse<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, Unreadable> {
+    serde_json::from_str(json)
+        .map_err(|error| Unreadable::Invalid(failed(format_args!("invalid result: {error}"))))
+}
+
+impl ScriptResult for bool {
+    fn read<'js>(value: Value<'js>, _: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
+        value.as_bool().ok_or_else(|| wrong_type(&value, "a boolean"))
+    }
+}
+
+/// A string as it is, and any other value as JSON.
+impl ScriptResult for String {
+    fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
+        match value.as_string() {
+            Some(string) => reader.text(string),
+            None => reader.json(value.clone())?.ok_or_else(|| wrong_type(&value, "a string")),
+        }
+    }
+}
+
+impl ScriptResult for serde_json::Value {
+    fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
+        parse(&reader.json(value.clone())?.ok_or_else(|| wrong_type(&value, "a JSON value"))?)
+    }
+}
+
+/// The relations that a switch has chosen, each once and sorted.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Relations(pub(crate) Vec<String>);
+
+impl ScriptResult for Relations {
+    fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
+        let mut names = reader.items(value, |item, reader| {
+            reader.text(item.as_string().ok_or_else(|| wrong_type(&item, "a string or an array of strings"))?)
+        })?;
+        names.sort_unstable();
+        names.dedup();
+        Ok(Self(names))
+    }
+}
+
+/// The parts of a message that a script has replaced.
+#[derive(Debug)]
+pub(crate) struct Change {
+    data: Option<String>,
+    metadata: Option<Metadata>,
+    kind: Option<Arc<str>>,
+}
+
+impl Change {
+    /// `message` with those parts replaced.
+    pub(crate) fn apply(self, message: Message) -> Message {
+        let mut message = match self.data {
+            Some(data) => message.with_data(data),
+            None => message,
+        };
+        message.metadata = self.metadata.unwrap_or(message.metadata);
+        message.kind = self.kind.unwrap_or(message.kind);
+        message
+    }
+}
+
+impl ScriptResult for Change {
+    fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
+        let object = value.as_object().filter(|_| is_map(&value));
+        let object = object.ok_or_else(|| wrong_type(&value, "an object with msg, metadata and msgType"))?;
+        let data = match reader.json(object.get("msg")?)? {
+            Some(json) if !reader.is_input(&json)? => Some(json),
+            _ => None,
+        };
+        let metadata = read_metadata(object.get("metadata")?, reader)?;
+        Ok(Self { data, metadata, kind: read_kind(&object.get("msgType")?, reader)? })
+    }
+}
+
+impl ScriptResult for Vec<Change> {
+    fn read<'js>(value: Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Self, Unreadable> {
+        let changes = reader.items(value, Change::read)?;
+        if changes.is_empty() {
+            return Err(Unreadable::Invalid(failed(
+                "wrong result type: empty array; expected at least one message",
+            )));
+        }
+        Ok(changes)
+    }
+}
+
+fn read_metadata<'js>(
+    value: Value<'js>,
+    reader: &mut Reader<'_, 'js>,
+) -> Result<Option<Metadata>, Unreadable> {
+    if value.is_undefined() || value.is_null() {
+        return Ok(None);
+    }
+    if !is_map(&value) {
+        return Err(wrong_type(&value, "an object as metadata"));
+    }
+    let pairs: BTreeMap<String, serde_json::Value> = parse(&reader.json(value)?.unwrap_or_default())?;
+    Ok(Some(metadata_of(pairs)))
+}
+
+/// Values become strings, and nulls are dropped.
+pub(super) fn metadata_of(pairs: impl IntoIterator<Item = (String, serde_json::Value)>) -> Metadata {
+    let texts = pairs.into_iter().filter_map(|(key, value)| match value {
+        serde_json::Value::Null => None,
+        serde_json::Value::String(text) => Some((key, text)),
+        other => Some((key, other.to_string())),
+    });
+    texts.collect()
+}
+
+fn read_kind<'js>(value: &Value<'js>, reader: &mut Reader<'_, 'js>) -> Result<Option<Arc<str>>, Unreadable> {
+    if value.is_undefined() || value.is_null() {
+        return Ok(None);
+    }
+    let kind = reader.text(value.as_string().ok_or_else(|| wrong_type(value, "a string as msgType"))?)?;
+    if kind.len() > MESSAGE_TYPE_BYTES_MAX {
+        let problem = format_args!("msgType is longer than {MESSAGE_TYPE_BYTES_MAX} bytes");
+        return Err(Unreadable::Invalid(failed(problem)));
+    }
+    Ok((!kind.is_empty() && kind != *reader.input.kind).then(|| kind.into()))
+}

@@ -1,0 +1,45 @@
+//! Translates TBEL, ThingsBoard's dialect of MVEL, to JavaScript.
+//!
+//! Operators, members and methods become calls of a [`Library`], because they differ from JavaScript's. Every name of
+//! the script gets a prefix, so the translation can reach nothing but that library.
+
+mod ast;
+mod emitter;
+mod expression;
+mod lexer;
+mod library;
+mod parser;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Display;
+
+use model::{Code, Error, Result};
+
+pub(super) use self::library::Library;
+
+/// A JavaScript function expression for `source`, and the library that it needs. A statement on line n of `source`
+/// is on line n + 1. The function's fourth argument tells whether its first may contain a null.
+pub(super) fn translate(source: &str, parameters: [&str; 3]) -> Result<(String, Library)> {
+    let script = parser::Parser::new(lexer::tokenize(source)?).script(parameters)?;
+    emitter::emit(&script)
+}
+
+/// A place in the script. Both numbers start at 1.
+#[derive(Clone, Copy, Debug)]
+struct Position {
+    line: usize,
+    column: usize,
+}
+
+impl Position {
+    fn error(self, problem: impl Display) -> Error {
+        let Self { line, column } = self;
+        Error::with(Code::ScriptSyntax, format_args!("line {line}, column {column}: {problem}"))
+            .hint("correct the TBEL script, or switch the node to JavaScript; see docs/rule-scripts.md")
+    }
+
+    fn unsupported(self, construct: impl Display) -> Error {
+        self.error(format_args!("{construct} is not supported"))
+    }
+}

@@ -1,0 +1,237 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::testing::message;
+
+fn js_with(source: &str, limits: ScriptSettings) -> Result<Script> {
+    Script::compile(source, Language::JavaScript, Signature::Message, &limits)
+}
+
+fn js(source: &str) -> Script {
+    js_with(source, ScriptSettings::default()).unwrap()
+}
+
+fn problem<T: ScriptResult>(script: &Script, data: &str) -> String {
+    let error = script.call::<T>(&message(data)).err().expect("the call succeeded");
+    assert_eq!(error.code(), Code::ScriptFailed);
+    error.message().to_owned()
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in {text:?}");
+}
+
+const FAULTY: &str = "
+    if (msg.loop) for (;;) try { for (;;) {} } catch (e) {}
+    if (msg.string) return 'x'.repeat(50e6).length > 0;
+    if (msg.objects) for (var all = [];;) all.push({});
+    if (msg.recursion) (function f() { f(); })();
+    if (msg.regex) return /(a+)+$/.test('a'.repeat(60) + 'b');
+    return msg.code.substring(0, 2) === 'ok';";
+const GOOD: &str = r#"{"code":"ok"}"#;
+
+#[test]
+fn limits_stop_a_call_and_the_next_one_works() {
+    let quick = js_with(FAULTY, ScriptSettings { timeout_ms: 20, ..ScriptSettings::default() }).unwrap();
+    let patient =
+        js_with(FAULTY, ScriptSettings { timeout_ms: 60_000, ..ScriptSettings::default() }).unwrap();
+    for (script, key, expected) in [
+        (&quick, "loop", "longer than 20 ms"),
+        (&quick, "regex", "longer than 20 ms"),
+        (&patient, "string", "more than 8388608 bytes"),
+        (&patient, "objects", "more than 8388608 bytes"),
+        (&patient, "recursion", "stack overflow"),
+        (&patient, "recursion", "stack overflow"),
+    ] {
+        assert_has(&problem::<bool>(script, &json!({key: true}).to_string()), expected);
+        assert!(script.call::<bool>(&message(GOOD)).unwrap());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn three_consecutive_faults_refuse_one_script_for_a_minute() {
+    let (script, other) = (js(FAULTY), js(FAULTY));
+    for _ in 0..10 {
+        assert_has(&problem::<bool>(&script, "{}"), "line 7");
+    }
+    for _ in 0..2 {
+        for _ in 0..3 {
+            assert_has(&problem::<bool>(&script, r#"{"string":1}"#), "memory");
+        }
+        tokio::time::advance(Duration::from_secs(59)).await;
+        assert_has(&problem::<bool>(&script, GOOD), "refused for 60 s");
+        assert!(other.call::<bool>(&message(GOOD)).unwrap());
+        tokio::time::advance(Duration::from_secs(1)).await;
+    }
+    assert!(script.call::<bool>(&message(GOOD)).unwrap());
+}
+
+#[test]
+fn bad_messages_never_refuse_a_script() {
+    let script = js(FAULTY);
+    for _ in 0..4 {
+        assert_has(&problem::<bool>(&script, &"[".repeat(90_000)), "cannot pass the message");
+        assert_has(&problem::<bool>(&script, &"1".repeat(100_001)), "longer than 100000 characters");
+    }
+    assert!(
+        script
+            .call::<bool>(&message(&json!({"code": "ok", "text": "é".repeat(90_000)}).to_string()))
+            .unwrap()
+    );
+}
+
+#[test]
+fn deep_values_and_sources_do_not_overflow_the_thread_stack() {
+    let run = || {
+        assert!(js_with(&"(".repeat(40_000), ScriptSettings::default()).is_err());
+        for result in
+            ["a", "String(a)", "a.flat(Infinity)", "JSON.parse('['.repeat(1e5))", "RegExp('('.repeat(1e5))"]
+        {
+            let script = js(&format!("var a = []; for (var i = 0; i < 3e4; i++) a = [a]; return {result};"));
+            problem::<Value>(&script, "{}");
+        }
+    };
+    std::thread::Builder::new().stack_size(2 << 20).spawn(run).unwrap().join().unwrap();
+}
+
+#[test]
+fn running_out_of_memory_anywhere_is_survived() {
+    let steps = [
+        "({a: [i], ['k' + i]: i})",
+        "JSON.parse(JSON.stringify({i, list: [i, {}]}))",
+        "new RegExp('a(b' + i + ')', 'g').exec('ab' + i)",
+        "new Map([[i, () => i]])",
+        "('a,b' + i).split(',').map(s => s.replace(/a/g, 'c')).sort()",
+        "new Error('e' + i)",
+        "(async () => { await i; for (;;) {} })()",
+        "(function* () { yield i; })()",
+        "new Uint8Array(i % 64)",
+    ];
+    for (step, extra) in steps.iter().flat_map(|step| (0..4).map(move |extra| (step, extra * 137))) {
+        let limits = ScriptSettings { max_memory_bytes: (1 << 16) + extra, ..ScriptSettings::default() };
+        let script =
+            js_with(&format!("for (var all = [], i = 0; i < 1e5; i++) all.push({step});"), limits).unwrap();
+        problem::<bool>(&script, "{}");
+    }
+}
+
+#[test]
+fn a_script_has_no_io_and_cannot_compile_code() {
+    let names = "[typeof eval, typeof require, typeof std, typeof os, typeof fetch, typeof setTimeout]";
+    assert!(js(&format!("return {names}.every(t => t == 'undefined');")).call::<bool>(&message("")).unwrap());
+    for constructor in
+        ["Function", "(() => 1).constructor", "(async () => 1).constructor", "(function* () {}).constructor"]
+    {
+        assert_has(
+            &problem::<bool>(&js(&format!("return {constructor}('return true')();")), ""),
+            "cannot compile",
+        );
+    }
+    let jobs =
+        "import('x'); (function f() { Promise.resolve().then(f); })(); return isNaN instanceof Function;";
+    assert!(js(jobs).call::<bool>(&message("")).unwrap());
+}
+
+#[test]
+fn scripts_share_no_state_and_cannot_hoard_memory() {
+    js("leaked = 1; Object.prototype.polluted = 1; return true;").call::<bool>(&message("")).unwrap();
+    assert!(js("return typeof leaked == 'undefined' && !({}).polluted;").call::<bool>(&message("")).unwrap());
+    let hoarder = js("(globalThis.all ??= []).push(new Uint8Array(1e5)); return all.length < 5;");
+    assert!((0..100).all(|_| hoarder.call::<bool>(&message("")).unwrap()));
+    let cycles = js("var a = {}; a.a = a; return globalThis.calls = (globalThis.calls ?? 0) + 1;");
+    assert!((1..20_000).all(|calls| cycles.call::<Value>(&message("")).unwrap() == calls));
+}
+
+#[test]
+fn sandboxes_are_bounded_and_those_of_dropped_scripts_are_freed() {
+    let scripts = Vec::from_iter((0..cache::SANDBOXES_MAX + 2).map(|n| js(&format!("return {n};"))));
+    for (n, script) in scripts.iter().enumerate() {
+        assert_eq!(script.call::<Value>(&message("")).unwrap(), n);
+    }
+    assert_eq!(cache::len(), cache::SANDBOXES_MAX);
+    drop(scripts);
+    js("return true;").call::<bool>(&message("")).unwrap();
+    assert_eq!(cache::len(), 1);
+}
+
+#[test]
+fn arguments_are_json_or_text() {
+    let mut input = message("not \0 JSON");
+    input.metadata.set("__proto__", "p");
+    let expected = json!(["not \0 JSON", {"__proto__": "p"}, "POST_TELEMETRY_REQUEST"]);
+    for source in ["return [msg, metadata, msgType];", "return [...arguments];"] {
+        assert_eq!(js(source).call::<Value>(&input).unwrap(), expected);
+    }
+    assert_eq!(js("return msg;").call::<String>(&message("plain")).unwrap(), "plain");
+}
+
+#[test]
+fn wrong_results_are_errors() {
+    assert_has(&problem::<bool>(&js("return 1;"), ""), "wrong result type: number");
+    assert_has(&problem::<bool>(&js(""), ""), "wrong result type: undefined");
+    assert_has(&problem::<Relations>(&js("return ['a', 1];"), ""), "wrong result type: number");
+    assert_has(&problem::<Relations>(&js("return Array(2 ** 32 - 1);"), ""), "more than 10000 elements");
+    assert_has(&problem::<String>(&js("return 'x'.repeat(300001);"), ""), "longer than 300000");
+    assert_has(&problem::<Change>(&js("return [{}];"), ""), "wrong result type: array");
+    for (result, expected) in [
+        ("[]", "empty array"),
+        ("[{}, 'a']", "wrong result type: string"),
+        ("{metadata: 1}", "an object as metadata"),
+        ("{msgType: 'x'.repeat(256)}", "longer than 255"),
+        ("Array(4).fill({msg: 'x'.repeat(1e5)})", "longer than 300000"),
+        ("{get msg() { throw {toString() { throw 1; }}; }}", "without a text"),
+    ] {
+        assert_has(&problem::<Vec<Change>>(&js(&format!("return {result};")), ""), expected);
+    }
+}
+
+#[test]
+fn a_change_replaces_only_what_the_script_returns() {
+    let changed = |result: &str, input: &Message| {
+        js(&format!("return {result};")).call::<Change>(input).unwrap().apply(input.clone())
+    };
+    let mut stored = Message { is_stored: true, ..message(r#"{"v": 21.0}"#) };
+    stored.metadata.set("k", "v");
+    for input in [&stored, &message(r#"{"id":9007199254740993}"#), &message("text")] {
+        assert_eq!(changed("{}", input), *input);
+        assert_eq!(changed("{msg, metadata, msgType}", input), *input);
+    }
+    let output =
+        changed("{msg: {z: 1, a: 2}, metadata: {n: 1.5, o: {a: true}, gone: null}, msgType: 'T'}", &stored);
+    assert_eq!((&*output.data, &*output.kind, output.is_stored), (r#"{"z":1,"a":2}"#, "T", false));
+    assert_eq!(Vec::from_iter(output.metadata.iter()), [("n", "1.5"), ("o", r#"{"a":true}"#)]);
+}
+
+#[test]
+fn a_script_that_does_not_compile_is_refused_with_its_place() {
+    for (source, expected) in
+        [("var a;\nreturn (1 +;", "line 2, column"), (&" ".repeat(50_001), "longer than 50000")]
+    {
+        let error = js_with(source, ScriptSettings::default()).err().unwrap();
+        assert_eq!(error.code(), Code::ScriptSyntax);
+        assert_has(error.message(), expected);
+    }
+    assert!(ScriptSettings::default().check().is_ok());
+    assert!(ScriptSettings { timeout_ms: 0, ..ScriptSettings::default() }.check().is_err());
+}
+
+#[test]
+fn test_script_answers_with_output_or_error() {
+    let answer = |kind: &str, script: &str| {
+        let request =
+            json!({"scriptType": kind, "script": script, "msg": r#"{"v":1}"#, "metadata": {"k": 2}});
+        let answer = test_script(&request.to_string(), &ScriptSettings::default());
+        answer.map(|answer| serde_json::from_str::<Value>(&answer).unwrap())
+    };
+    assert_eq!(
+        answer("filter", "return metadata.k === '2';").unwrap(),
+        json!({"output": "true", "error": ""})
+    );
+    assert_eq!(answer("switch", "return 'a';").unwrap()["output"], r#"["a"]"#);
+    let generated = answer("generate", "return {msg: prevMsg.v + 1, msgType: 'T'};").unwrap();
+    let generated: Value = serde_json::from_str(generated["output"].as_str().unwrap()).unwrap();
+    assert_eq!(generated, json!({"msg": 2, "metadata": {"k": "2"}, "msgType": "T"}));
+    assert_has(answer("update", "return (;").unwrap()["error"].as_str().unwrap(), "0x7123");
+    assert_eq!(answer("other", "1").unwrap_err().code(), Code::InvalidParameters);
+}
