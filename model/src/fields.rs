@@ -66,6 +66,17 @@ impl Fields {
         Ok(value)
     }
 
+    /// Reads each object of an array, which is empty if it is absent.
+    pub fn objects(&mut self, key: &str, mut read: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
+        let items = self.take(key, "an array of objects", |value| value.as_array().cloned())?;
+        for (index, item) in items.into_iter().flatten().enumerate() {
+            let key = format!("{key}[{index}]");
+            self.members.insert(key.clone(), item);
+            self.object(&key, &mut read)?;
+        }
+        Ok(())
+    }
+
     /// An empty string counts as absent, because forms send it for a field that was left blank.
     pub fn text(&mut self, key: &str) -> Result<Option<String>> {
         let text = self.take(key, "a string", |value| value.as_str().map(str::to_owned))?;

@@ -1,0 +1,74 @@
+//! `to email`: makes the message that a `send email` node sends.
+
+use async_trait::async_trait;
+use model::Result;
+use model::rules::Message;
+use serde_json::{Map, Value};
+
+use crate::nodes::common::config::required_template;
+use crate::nodes::common::data::{self, failed, into_text};
+use crate::{Context, Node, Output, Setup, Template};
+
+struct ToEmail {
+    /// Each with its key in the result.
+    addresses: [(&'static str, Option<Template>); 4],
+    subject: Template,
+    body: Template,
+    /// The body is HTML if this gives `true`.
+    is_html: Template,
+}
+
+pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
+    let config = &mut *setup.config;
+    let addresses = [
+        ("from", Some(required_template(config, "fromTemplate")?)),
+        ("to", Some(required_template(config, "toTemplate")?)),
+        ("cc", Template::read(config, "ccTemplate")?),
+        ("bcc", Template::read(config, "bccTemplate")?),
+    ];
+    let mut free_text =
+        |key| config.text(key).map(|text| Template::of_free_text(key, &text.unwrap_or_default()));
+    let (subject, body) = (free_text("subjectTemplate")?, free_text("bodyTemplate")?);
+    let dynamic = free_text("isHtmlTemplate")?;
+    let key = "mailBodyType";
+    let is_html = match config.value(key).map(into_text).unwrap_or_default().as_str() {
+        "dynamic" => dynamic,
+        fixed @ ("" | "true" | "false") => Template::of_free_text(key, fixed),
+        _ => return Err(config.invalid(key, "must be true, false or dynamic")),
+    };
+    Ok(Box::new(ToEmail { addresses, subject, body, is_html }))
+}
+
+#[async_trait]
+impl Node for ToEmail {
+    async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
+        let mut email = Map::new();
+        for (key, template) in &self.addresses {
+            let text = template.as_ref().map(|template| address(template, &message)).transpose()?;
+            email.insert((*key).to_owned(), text.into());
+        }
+        let subject = self.subject.render_text(&message)?.replace(char::is_control, " ");
+        email.insert("subject".to_owned(), subject.into());
+        email.insert("body".to_owned(), self.body.render_text(&message)?.into());
+        email.insert(
+            "html".to_owned(),
+            self.is_html.render_text(&message)?.eq_ignore_ascii_case("true").into(),
+        );
+        if let Some(json) = message.metadata.get("images").filter(|json| !json.is_empty()) {
+            let images = json.parse().ok().filter(Value::is_object);
+            email.insert(
+                "images".to_owned(),
+                images.ok_or_else(|| failed("metadata.images must be a JSON object"))?,
+            );
+        }
+        Ok(Output::success(Message { kind: "SEND_EMAIL".into(), ..data::with_object(message, email) }))
+    }
+}
+
+fn address(template: &Template, message: &Message) -> Result<String> {
+    let text = template.render(message)?;
+    if text.contains(char::is_control) {
+        return Err(template.unusable("has a control character"));
+    }
+    Ok(text)
+}
