@@ -9,7 +9,7 @@ use vnode::VnodeMemory;
 
 use crate::clock::SystemClock;
 use crate::mqtt::relay::MqttRelay;
-use crate::routing::{ClusterView, MnodeClient, VnodeRouter};
+use crate::routing::{ClusterView, Leaders, MnodeClient, VnodeRouter};
 
 /// Resource limits of a node.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +61,8 @@ pub struct Components {
     pub router: Arc<dyn VnodeRouter>,
     /// Knows which nodes are online and which lead.
     pub cluster: Arc<dyn ClusterView>,
+    /// Reaches the engine of the node that leads a vgroup.
+    pub leaders: Arc<dyn Leaders>,
     /// Reaches the query workers of other nodes. `None` without a cluster.
     pub dnodes: Option<Arc<dyn Dnodes>>,
     /// The source of `NOW`, timeouts and replay pacing.

@@ -21,6 +21,7 @@ use super::credentials::{ClusterSecret, PeerGuard};
 use super::follow::MnodeOpener;
 use super::host::Host;
 use super::join::{Attempt, JoinService, Registered, Registration, register};
+use super::leaders::ClusterLeaders;
 use super::links::{Connector, Dialer, Links};
 use super::mnode::{ClusterMnode, MnodeService};
 use super::mnode_slot::MnodeSlot;
@@ -66,6 +67,7 @@ pub struct ClusterNode {
     host: Host,
     service: PeerService,
     mqtt_relay: Arc<MqttRelay>,
+    leaders: Arc<ClusterLeaders>,
     endpoint: String,
     clock: Arc<SystemClock>,
     /// Whether a peer answered at startup, or there is none.
@@ -120,7 +122,8 @@ impl ClusterNode {
         let joins = Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone() });
         let mqtt_relay =
             Arc::new(MqttRelay::in_cluster(Arc::<Peers>::clone(&host.peers), &endpoint, random_id()));
-        let service = peer_service(&host, &joins, &mqtt_relay);
+        let leaders = Arc::new(ClusterLeaders::new(Arc::clone(&host.peers), Arc::clone(&host.vnodes)));
+        let service = peer_service(&host, &joins, &mqtt_relay, &leaders);
         let (stopping, stop) = watch::channel(false);
         let ((set_opened, opened), (set_dropped, dropped)) = (watch::channel(false), watch::channel(None));
         let (set_current, mut current) = watch::channel(false);
@@ -147,6 +150,7 @@ impl ClusterNode {
             host,
             service,
             mqtt_relay,
+            leaders,
             endpoint,
             clock,
             expects_quorum,
@@ -165,6 +169,7 @@ impl ClusterNode {
             mnode: Arc::new(ClusterMnode::new(Arc::clone(peers), peers.mnode.clone())),
             router: Arc::new(ClusterRouter::new(Arc::clone(peers), Arc::clone(vnodes))),
             cluster: Arc::new(self.host.clone()),
+            leaders: Arc::<ClusterLeaders>::clone(&self.leaders),
             dnodes: Some(Arc::new(QueryPeers::new(Arc::clone(peers), Arc::clone(vnodes)))),
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(vnodes.memory()),
@@ -244,7 +249,12 @@ impl ClusterNode {
     }
 }
 
-fn peer_service(host: &Host, joins: &Arc<JoinService>, mqtt_relay: &Arc<MqttRelay>) -> PeerService {
+fn peer_service(
+    host: &Host,
+    joins: &Arc<JoinService>,
+    mqtt_relay: &Arc<MqttRelay>,
+    leaders: &Arc<ClusterLeaders>,
+) -> PeerService {
     let Host { peers, vnodes, .. } = host;
     let handlers: [(Service, Arc<dyn PeerHandler>); _] = [
         (Service::Raft, Arc::<Network>::clone(&peers.network)),
@@ -254,6 +264,7 @@ fn peer_service(host: &Host, joins: &Arc<JoinService>, mqtt_relay: &Arc<MqttRela
         (Service::Vnode, Arc::new(VnodeService::new(Arc::clone(vnodes)))),
         (Service::Mnode, Arc::new(MnodeService::new(Arc::clone(peers), peers.mnode.clone()))),
         (Service::Mqtt, Arc::<MqttRelay>::clone(mqtt_relay)),
+        (Service::Leader, Arc::<ClusterLeaders>::clone(leaders)),
     ];
     PeerService { peers: Arc::clone(peers), handlers: handlers.into() }
 }

@@ -20,6 +20,7 @@ pub(crate) enum Service {
     Vnode = 5,
     Mnode = 6,
     Mqtt = 7,
+    Leader = 8,
 }
 
 /// The callee's side of a [`Service`]. A call's future is dropped when the caller goes away.

@@ -24,6 +24,7 @@ impl Engine {
                 last_ns = self.clock.now_ns();
                 if self.cluster.leader(MNODE_GROUP) == Some(self.cluster.id()) {
                     self.clean_up_once().await;
+                    self.clean_up_rule_state().await;
                 }
             }
         };

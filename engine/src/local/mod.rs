@@ -4,6 +4,7 @@ mod control;
 mod convert;
 pub mod data_dir;
 pub(crate) mod identity;
+pub(crate) mod leaders;
 pub(crate) mod mnode_client;
 mod node;
 pub mod permissions;

@@ -8,6 +8,7 @@ use wal::Disk;
 
 use super::data_dir::DataDir;
 use super::identity::Identity;
+use super::leaders::LocalLeaders;
 use super::mnode_client::LocalMnode;
 use super::report::{Reporter, SingleNode};
 use super::vnodes::Vnodes;
@@ -62,6 +63,7 @@ impl LocalNode {
             mnode: Arc::new(LocalMnode(self.mnode.clone())),
             router: Arc::<Vnodes>::clone(&self.vnodes),
             cluster: Arc::<SingleNode>::clone(&self.view),
+            leaders: Arc::new(LocalLeaders::new(Arc::clone(&self.vnodes))),
             dnodes: None,
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(self.vnodes.memory()),

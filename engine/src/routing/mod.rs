@@ -6,12 +6,14 @@
 mod catalog_cache;
 mod cluster_view;
 pub(crate) mod layout;
+mod leaders;
 mod mnode_client;
 mod router;
 mod vnode_client;
 
 pub use catalog_cache::CatalogCache;
 pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
+pub use leaders::{LeaderHandler, Leaders};
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
 pub use router::VnodeRouter;
 pub use vnode_client::{

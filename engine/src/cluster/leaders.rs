@@ -1,0 +1,66 @@
+//! Carries the calls of [`Leaders`] to the node that leads.
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use model::{DnodeId, Result, VgroupId};
+use vnode::{WriteId, WriteRequest};
+
+use super::peers::{Peers, Retry};
+use super::wire::{PeerHandler, Service, decode, encode};
+use crate::local::leaders::LocalLeaders;
+use crate::local::vnodes::Vnodes;
+use crate::routing::{LeaderHandler, Leaders, PendingWrite};
+
+#[derive(Debug)]
+pub(super) struct ClusterLeaders {
+    peers: Arc<Peers>,
+    local: LocalLeaders,
+}
+
+impl ClusterLeaders {
+    pub fn new(peers: Arc<Peers>, vnodes: Arc<Vnodes>) -> Self {
+        Self { peers, local: LocalLeaders::new(vnodes) }
+    }
+}
+
+#[async_trait]
+impl Leaders for ClusterLeaders {
+    fn set_handler(&self, handler: Weak<dyn LeaderHandler>) {
+        self.local.set_handler(handler);
+    }
+
+    async fn call(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
+        let request = &request;
+        let attempt = |leader| async move {
+            if leader == self.peers.id() {
+                return self.local.call(vgroup, request.clone()).await;
+            }
+            self.peers.call(leader, Service::Leader, encode(&(vgroup, &request[..]))?).await
+        };
+        self.peers.on_leader(vgroup.0, Retry::Always, attempt).await
+    }
+
+    async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
+        self.local.confirm(vgroup).await
+    }
+
+    async fn begin_write_in(
+        &self,
+        vgroup: VgroupId,
+        term: u64,
+        id: WriteId,
+        request: &WriteRequest,
+    ) -> Result<PendingWrite> {
+        self.local.begin_write_in(vgroup, term, id, request).await
+    }
+}
+
+#[async_trait]
+impl PeerHandler for ClusterLeaders {
+    async fn call(&self, _from: DnodeId, body: Bytes) -> Result<Bytes> {
+        let (vgroup, request): (VgroupId, Vec<u8>) = decode(&body)?;
+        self.local.call(vgroup, request.into()).await
+    }
+}

@@ -1,0 +1,53 @@
+//! [`Leaders`] for the vgroups that this node leads.
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use model::{Error, Result, VgroupId};
+use parking_lot::RwLock;
+use vnode::{WriteId, WriteRequest};
+
+use super::vnodes::Vnodes;
+use crate::routing::{LeaderHandler, Leaders, PendingWrite, VnodeClient as _};
+
+#[derive(Debug)]
+pub(crate) struct LocalLeaders {
+    vnodes: Arc<Vnodes>,
+    handler: RwLock<Option<Weak<dyn LeaderHandler>>>,
+}
+
+impl LocalLeaders {
+    pub(crate) fn new(vnodes: Arc<Vnodes>) -> Self {
+        Self { vnodes, handler: RwLock::default() }
+    }
+}
+
+#[async_trait]
+impl Leaders for LocalLeaders {
+    fn set_handler(&self, handler: Weak<dyn LeaderHandler>) {
+        *self.handler.write() = Some(handler);
+    }
+
+    async fn call(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes> {
+        let handler = self.handler.read().as_ref().and_then(Weak::upgrade);
+        handler.ok_or_else(|| Error::not_leader(vgroup.0, None))?.answer(vgroup, request).await
+    }
+
+    async fn confirm(&self, vgroup: VgroupId) -> Result<u64> {
+        let vnode = self.vnodes.client(vgroup)?;
+        // Passes the read barrier, and refuses a vgroup that is sealed for a split.
+        vnode.locate().await?;
+        vnode.0.serving_term()
+    }
+
+    async fn begin_write_in(
+        &self,
+        vgroup: VgroupId,
+        term: u64,
+        id: WriteId,
+        request: &WriteRequest,
+    ) -> Result<PendingWrite> {
+        self.vnodes.client(vgroup)?.begin_write_in(term, id, request).await
+    }
+}

@@ -1,0 +1,40 @@
+//! Calls to the engine of the node that leads a vgroup, and writes that only that node can make.
+
+use std::fmt;
+use std::sync::Weak;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use model::{Result, VgroupId};
+use vnode::{WriteId, WriteRequest};
+
+use super::vnode_client::PendingWrite;
+
+/// Lets a vgroup's leader be the only writer of a table, so that it can decide from what it holds in memory.
+#[async_trait]
+pub trait Leaders: fmt::Debug + Send + Sync {
+    /// Sets who answers on this node.
+    fn set_handler(&self, handler: Weak<dyn LeaderHandler>);
+
+    /// Calls the handler of the node that leads `vgroup`. After a failover, the call may run a second time.
+    async fn call(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes>;
+
+    /// Checks that this node leads and has applied every acknowledged write, and returns its term.
+    async fn confirm(&self, vgroup: VgroupId) -> Result<u64>;
+
+    /// Queues a write if this node still leads in `term`. It is never sent to another leader.
+    async fn begin_write_in(
+        &self,
+        vgroup: VgroupId,
+        term: u64,
+        id: WriteId,
+        request: &WriteRequest,
+    ) -> Result<PendingWrite>;
+}
+
+/// The callee of [`Leaders::call`].
+#[async_trait]
+pub trait LeaderHandler: Send + Sync {
+    /// Fails with [`model::Code::NotLeader`] if this node does not lead `vgroup`.
+    async fn answer(&self, vgroup: VgroupId, request: Bytes) -> Result<Bytes>;
+}
