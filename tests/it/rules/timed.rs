@@ -1,0 +1,122 @@
+//! The nodes that emit messages later: delay, deduplication and generator.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::{Chain, Fixture, Session};
+use crate::integrations::executors::{Executor, await_executors, without_executor};
+use crate::integrations::receiver::Receiver;
+use crate::support::{connect, number, wait_for};
+
+const DELAY: &str = "delay.TbMsgDelayNode";
+const HELD: &str = "SELECT COUNT(`message`) FROM _executor.held";
+
+/// One node that posts what it emits.
+fn posting(class: &str, configuration: Value, receiver: &Receiver) -> Chain {
+    Chain::new("timed")
+        .node("node", class, configuration)
+        .post("post", &receiver.url())
+        .link("node", "Success", "post")
+}
+
+/// Waits for `count` requests, and returns the bodies of all.
+async fn bodies(receiver: &Receiver, count: usize) -> Vec<Value> {
+    wait_for(&format!("{count} requests"), || async { receiver.requests().len() >= count }).await;
+    receiver.requests().into_iter().map(|request| request.body).collect()
+}
+
+async fn await_held(session: &Session, count: i64) {
+    wait_for(&format!("{count} messages are held"), || async { number(&session.0, HELD).await == count })
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn delayed_messages_survive_a_crash() {
+    let (mut f, receiver) = (without_executor("").await, Receiver::start());
+    let executor = Executor::start(&f.server, "a", "");
+    f.create_queue("q", "", &posting(DELAY, json!({"periodInSeconds": 4}), &receiver)).await;
+    f.write(0..20).await;
+    f.drain("q").await;
+    drop(executor);
+    f.server.kill();
+    f.server.start_again();
+    f.session = Session(connect(&f.server).await);
+    let _executor = Executor::start(&f.server, "a", "");
+    wait_for("all messages have come", || async {
+        BTreeSet::from_iter(receiver.requests().iter().map(|request| request.body["v"].as_i64())).len() == 20
+    })
+    .await;
+    await_held(&f, 0).await;
+
+    // Later messages take the rows of released ones.
+    f.write(20..30).await;
+    f.drain("q").await;
+    assert_eq!(number(&f.0, "SELECT COUNT(*) FROM _executor.held").await, 20);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_node_fails_and_the_messages_of_a_removed_one_become_dead_letters() {
+    let (f, receiver) = (Fixture::start().await, Receiver::start());
+    let delay = json!({"periodInSeconds": 3_600, "maxPendingMsgs": 3});
+    let chain = posting(DELAY, delay, &receiver).link("node", "Failure", "post");
+    f.create_queue("q", "", &chain).await;
+    f.write(0..5).await;
+    f.drain("q").await;
+    assert_eq!(receiver.requests().len(), 2);
+
+    // The node outlasts a change of its chain.
+    f.set_root("q", &chain.node("other", "flow.TbAckNode", json!({}))).await;
+    f.write(5..6).await;
+    bodies(&receiver, 3).await;
+    assert_eq!(number(&f.0, HELD).await, 3);
+
+    f.set_root("q", &Chain::new("timed")).await;
+    await_held(&f, 0).await;
+    let errors = f.column::<String>("SHOW DEAD LETTERS FROM QUEUE q", "error").await;
+    assert!(errors.len() == 3 && errors.iter().all(|error| error.contains("was removed")), "{errors:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deduplication_emits_each_interval_of_a_device_once() {
+    let (f, receiver) = (Fixture::start().await, Receiver::start());
+    let config = json!({"interval": 3, "strategy": "ALL", "outMsgType": "BATCH"});
+    f.create_queue("q", "", &posting("deduplication.TbMsgDeduplicationNode", config, &receiver)).await;
+    f.run(
+        "INSERT INTO d.t0 (ts, v) VALUES (1700000000000, 1) (1700000002999, 2) (1700000003000, 3) \
+           d.t1 (ts, v) VALUES (1700000001000, 4)",
+    )
+    .await;
+    bodies(&receiver, 3).await;
+    await_held(&f, 0).await;
+    f.drain("q").await;
+    let values = |body: &Value| {
+        Vec::from_iter(body.as_array().unwrap().iter().map(|e| e["msg"]["v"].as_i64().unwrap()))
+    };
+    let mut intervals = Vec::from_iter(bodies(&receiver, 3).await.iter().map(values));
+    intervals.sort();
+    assert_eq!(intervals, [vec![1, 2], vec![3], vec![4]]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_generator_makes_its_count_once_on_two_executors() {
+    let (f, receiver) = (without_executor("").await, Receiver::start());
+    let executors = ["a", "b"].map(|id| Executor::start(&f.server, id, ""));
+    await_executors(&f, &["a", "b"]).await;
+    f.run("ALTER QUEUE Main SET ('partitions' = 1, 'packProcessingTimeout' = 60000)").await;
+    let script = "return {msg: {n: (prevMsg.n || 0) + 1}, metadata: {}, msgType: 'TICK'};";
+    let config = |count| json!({"msgCount": count, "scriptLang": "JS", "jsScript": script});
+    let chain = |count| posting("debug.TbMsgGeneratorNode", config(count), &receiver).statement("");
+    f.run(&chain(3)).await;
+    bodies(&receiver, 3).await;
+    f.drain("Main").await;
+
+    // Another executor goes on from the saved count.
+    drop(executors);
+    let _executor = Executor::start(&f.server, "c", "");
+    await_executors(&f, &["c"]).await;
+    f.run(&chain(5)).await;
+    let numbers = Vec::from_iter(bodies(&receiver, 5).await.into_iter().map(|body| body["n"].clone()));
+    assert_eq!(numbers, [1, 2, 3, 4, 5]);
+    assert_eq!(number(&f.0, "SELECT COUNT(*) FROM _queue_main.messages").await, 5);
+}
