@@ -6,6 +6,8 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
 
+use crate::node::Output;
+
 /// The world outside the chains. Timers are tokio's, so tests can pause them.
 #[async_trait]
 pub trait Services: Send + Sync {
@@ -25,6 +27,20 @@ pub trait Services: Send + Sync {
     fn is_dry_run(&self) -> bool {
         false
     }
+
+    /// Whether no other executor is live. Otherwise the messages of a node in `singletonMode` go through the queue.
+    fn is_only_executor(&self) -> bool {
+        true
+    }
+
+    /// Changes when this executor gets a partition. Another executor may have processed its messages until then, so
+    /// what a node has cached about an originator may be stale.
+    fn assignment_epoch(&self) -> u64 {
+        0
+    }
+
+    /// Is told what each node has done with a message.
+    fn observe(&self, _node: &NodeInfo, _result: &Result<Output>) {}
 }
 
 /// The identity of a node.
@@ -62,14 +78,18 @@ impl Context<'_> {
     /// The server refuses the call, or cannot be reached.
     pub async fn call(&self, call: Call) -> Result<Reply> {
         let mark = self.queue.map_or(0, |queue| queue.mark);
-        self.services.call(Request { chain: self.node.id.chain, mark, executions: self.executions, call }).await
+        self.services
+            .call(Request { chain: self.node.id.chain, mark, executions: self.executions, call })
+            .await
     }
 
     /// `message` at the position behind this node's `relation`.
     #[must_use]
     pub fn leaving(&self, message: Message, relation: &str) -> Queued {
         let after = Some((self.node.id, relation.to_owned()));
-        Queued { message, route: Route { after, callers: self.callers.to_vec(), executions: self.executions } }
+        let route =
+            Route { after, before: None, callers: self.callers.to_vec(), executions: self.executions };
+        Queued { message, route }
     }
 
     /// Stores a message in the node's queue, or else in the current one, or else in Main.

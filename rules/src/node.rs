@@ -24,6 +24,11 @@ pub trait Node: Send + Sync {
     /// The message leaves by [`FAILURE`], with the text in its metadata `error`.
     async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output>;
 
+    /// Whether the message counts as done before [`Self::process`] starts, so that its pack does not wait for the node.
+    fn acknowledges(&self, _message: &Message) -> bool {
+        false
+    }
+
     /// Where [`Self::run`] is called, if at all.
     fn background(&self) -> Option<Background> {
         None
@@ -58,8 +63,8 @@ pub enum Output {
     Done,
     /// It has succeeded, and goes on by [`SUCCESS`] outside its pack.
     Acknowledge(Message),
-    /// It enters this chain, or with `None` the root chain of its queue.
-    Enter(Message, Option<Uuid>),
+    /// It enters this chain.
+    Enter(Message, Uuid),
     /// It leaves the calling `rule chain` node by the relation that is named like this node.
     Leave(Message),
 }

@@ -2,8 +2,13 @@
 
 use std::fmt::Debug;
 
-use super::{Chain, RuleCatalog};
+use super::{Chain, NodeId, RuleCatalog, Uuid};
 use crate::error::{Error, Result};
+
+/// The name in [`DEFAULT_CHAIN`].
+pub const DEFAULT_CHAIN_NAME: &str = "Default";
+/// The document of the root chain of a new server. It saves telemetry and attributes, and logs unknown messages.
+pub const DEFAULT_CHAIN: &str = include_str!("default_chain.json");
 
 /// Reads and writes rule chain files. Its methods may block.
 pub trait ChainCompiler: Debug + Send + Sync {
@@ -18,6 +23,18 @@ pub trait ChainCompiler: Debug + Send + Sync {
     /// # Errors
     /// The stored document is damaged.
     fn export(&self, chain: &Chain, catalog: &RuleCatalog) -> Result<String>;
+
+    /// The nodes of a chain.
+    ///
+    /// # Errors
+    /// The stored document is damaged.
+    fn node_ids(&self, chain: &Chain) -> Result<Vec<NodeId>>;
+
+    /// Runs a script on a sample. Takes the body of `POST /api/ruleChain/testScript`, and returns that of its response.
+    ///
+    /// # Errors
+    /// The request is malformed.
+    fn test_script(&self, request: &str) -> Result<String>;
 }
 
 /// The circumstances of an import.
@@ -44,6 +61,8 @@ pub struct Import<'a> {
 pub struct Imported {
     /// In the order of the file. The catalog sets their revisions.
     pub chains: Vec<Chain>,
+    /// The chain that the option `root` applies to: the only one, or the only one that the file marks as root.
+    pub root: Option<Uuid>,
     /// Each names its node.
     pub warnings: Vec<String>,
 }

@@ -1,0 +1,185 @@
+//! The nodes of one chain and the links between them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::fields::Fields;
+use model::rules::{Chain, NodeId, Uuid};
+use model::{Code, Error, Result};
+
+use super::stats::NodeStats;
+use super::{DebugSettings, NodeTypes};
+use crate::context::NodeInfo;
+use crate::file::{Definition, NodeDefinition};
+use crate::node::Node;
+use crate::nodes::flow::Stub;
+
+/// An initialized chain.
+pub(crate) struct Graph {
+    pub vertices: Vec<Arc<Vertex>>,
+    first: Option<usize>,
+    indexes: BTreeMap<NodeId, usize>,
+}
+
+/// A node and its place in the chain.
+pub(crate) struct Vertex {
+    pub info: NodeInfo,
+    pub node: Box<dyn Node>,
+    pub links: Vec<Link>,
+    pub debug: DebugSettings,
+    /// Whether all of its messages are to reach one executor.
+    pub is_singleton: bool,
+    pub stats: NodeStats,
+}
+
+/// An outgoing connection.
+pub(crate) struct Link {
+    relation: String,
+    /// An index of [`Graph::vertices`].
+    pub to: usize,
+    /// Whether a message that follows it can come back.
+    pub is_in_loop: bool,
+}
+
+impl Link {
+    /// Relations are compared without case.
+    pub(crate) fn is(&self, relation: &str) -> bool {
+        if self.relation.is_ascii() {
+            return self.relation.eq_ignore_ascii_case(relation);
+        }
+        self.relation.chars().flat_map(char::to_lowercase).eq(relation.chars().flat_map(char::to_lowercase))
+    }
+}
+
+impl Graph {
+    /// Unsupported nodes become stubs, because the import has accepted them.
+    pub(crate) fn compile(chain: &Chain, types: &NodeTypes) -> Result<Self> {
+        let definition = Definition::of_stored(chain)?;
+        let ids = definition.node_ids(chain.id, types);
+        let mut vertices = Vec::new();
+        for ((node, &id), links) in definition.nodes.iter().zip(&ids).zip(links(&definition)) {
+            let info = node.info(id, &chain.name);
+            let built: Box<dyn Node> = match build_node(node, &info, types) {
+                Ok((built, _)) => built,
+                Err(error) if error.code() == Code::NodeUnsupported => Box::new(Stub(error)),
+                Err(error) => return Err(error),
+            };
+            // Background nodes keep their messages on the server, so it does not matter which executor takes them in.
+            let is_singleton = node.is_singleton && built.background().is_none();
+            let stats = NodeStats::default();
+            vertices.push(Arc::new(Vertex {
+                info,
+                node: built,
+                links,
+                debug: node.debug,
+                is_singleton,
+                stats,
+            }));
+        }
+        Ok(Self { vertices, first: definition.first, indexes: ids.into_iter().zip(0..).collect() })
+    }
+
+    pub(crate) fn first(&self) -> Option<&Vertex> {
+        self.get(self.first?)
+    }
+
+    pub(crate) fn find(&self, id: NodeId) -> Option<&Vertex> {
+        self.get(*self.indexes.get(&id)?)
+    }
+
+    pub(crate) fn get(&self, index: usize) -> Option<&Vertex> {
+        self.vertices.get(index).map(Arc::as_ref)
+    }
+}
+
+/// Builds a node, and returns it with its warnings. Errors and warnings name the node.
+pub(crate) fn build_node(
+    node: &NodeDefinition,
+    info: &NodeInfo,
+    types: &NodeTypes,
+) -> Result<(Box<dyn Node>, Vec<String>)> {
+    let mut config = Fields::new(Code::NodeConfig, "configuration".to_owned(), node.config.clone());
+    config.ignore(&["queueName", "version"]);
+    match types.build(&node.kind, info, &mut config, node.version) {
+        Ok(built) => {
+            Ok((built, config.finish().iter().map(|warning| format!("{node}: {warning}")).collect()))
+        }
+        Err(error) => Err(node.blame(&error)),
+    }
+}
+
+impl Definition {
+    pub(crate) fn node_ids(&self, chain: Uuid, types: &NodeTypes) -> Vec<NodeId> {
+        let mut ranks = BTreeMap::new();
+        let ids = self.nodes.iter().map(|node| {
+            let class = types.class(&node.kind);
+            let rank: &mut u64 = ranks.entry((class, &node.name)).or_default();
+            *rank += 1;
+            NodeId { chain, node: node_hash(class, &node.name, *rank) }
+        });
+        ids.collect()
+    }
+}
+
+/// 64-bit FNV-1a. It is stored with queued messages, so it must not change.
+fn node_hash(class: &str, name: &str, rank: u64) -> u64 {
+    let bytes = class.bytes().chain([0xff]).chain(name.bytes()).chain([0xff]).chain(rank.to_le_bytes());
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+}
+
+/// The links of each node. A repeated connection counts once.
+fn links(definition: &Definition) -> Vec<Vec<Link>> {
+    let mut links: Vec<Vec<Link>> = definition.nodes.iter().map(|_| Vec::new()).collect();
+    for connection in &definition.connections {
+        if let Some(own) = links.get_mut(connection.from)
+            && !own.iter().any(|link| link.to == connection.to && link.is(&connection.relation))
+        {
+            own.push(Link { relation: connection.relation.clone(), to: connection.to, is_in_loop: false });
+        }
+    }
+    let reached: Vec<_> = (0..links.len()).map(|start| reachable(&links, start)).collect();
+    for (from, own) in links.iter_mut().enumerate() {
+        for link in own {
+            link.is_in_loop = reached.get(link.to).and_then(|reached| reached.get(from)) == Some(&true);
+        }
+    }
+    links
+}
+
+/// For each node, whether it is `start` or a path leads to it from there.
+fn reachable(links: &[Vec<Link>], start: usize) -> Vec<bool> {
+    let mut reached = vec![false; links.len()];
+    let mut open = vec![start];
+    while let Some(index) = open.pop() {
+        if let (Some(is_reached @ false), Some(own)) = (reached.get_mut(index), links.get(index)) {
+            *is_reached = true;
+            open.extend(own.iter().map(|link| link.to));
+        }
+    }
+    reached
+}
+
+impl NodeDefinition {
+    /// `error` with the name and the position of this node.
+    pub(crate) fn blame(&self, error: &Error) -> Error {
+        let text = match error.code() {
+            Code::NodeUnsupported if error.message() == Code::NodeUnsupported.message() => {
+                format!("{self} is not supported")
+            }
+            _ => format!("{self}: {}", error.message()),
+        };
+        // A place counts from the start of the script. As a place it would be read as one in the SQL statement.
+        let place = error.place().map(|place| format!("; at {place} of the script")).unwrap_or_default();
+        Error::relayed(error.code(), &(text + &place)).hint(error.help())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_hash_is_stable() {
+        assert_eq!(node_hash("flow.TbAckNode", "ack", 1), 0x986f_25b0_dd86_a77a);
+    }
+}

@@ -1,0 +1,145 @@
+//! The chains of a catalog, with their nodes built.
+
+mod debug;
+mod graph;
+mod stats;
+mod types;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::Error;
+use model::rules::{Chain, NodeId, Queue, RuleCatalog, Uuid};
+
+pub(crate) use self::debug::{DebugLimit, DebugSettings};
+pub(crate) use self::graph::{Graph, Link, Vertex, build_node};
+pub use self::stats::NodeTiming;
+pub(crate) use self::stats::Timings;
+pub(crate) use self::types::CLASS_PREFIX;
+pub use self::types::NodeTypes;
+use crate::context::{Context, NodeInfo, Services};
+use crate::node::Background;
+
+/// One version of all chains. [`Self::process`] passes a message through them.
+pub struct Chains {
+    chains: BTreeMap<Uuid, Compiled>,
+    /// The root chain of each queue that has one.
+    roots: BTreeMap<Uuid, Uuid>,
+    /// 0 means no limit.
+    pub(crate) executions_max: u32,
+    pub(crate) timings: Timings,
+    pub(crate) debug_limit: Arc<DebugLimit>,
+}
+
+pub(crate) struct Compiled {
+    pub source: Arc<Chain>,
+    pub graph: Result<Arc<Graph>, Error>,
+}
+
+impl Chains {
+    /// Builds the nodes, which may block. A chain that is unchanged since `previous` keeps its nodes, unless it has failed.
+    ///
+    /// A message fails when it has passed `executions_max` nodes. 0 means no limit.
+    #[must_use]
+    pub fn compile(
+        catalog: &RuleCatalog,
+        previous: Option<&Self>,
+        types: &NodeTypes,
+        executions_max: u32,
+    ) -> Self {
+        let compile = |chain: &Arc<Chain>| {
+            let old = previous.and_then(|previous| previous.chains.get(&chain.id));
+            let old =
+                old.filter(|old| old.source.name == chain.name && old.source.document == chain.document);
+            let kept = old.and_then(|old| old.graph.as_ref().ok()).cloned();
+            let graph = kept.map_or_else(|| Graph::compile(chain, types).map(Arc::new), Ok);
+            (chain.id, Compiled { source: Arc::clone(chain), graph })
+        };
+        Self {
+            chains: catalog.chains.iter().map(compile).collect(),
+            roots: catalog
+                .queues
+                .iter()
+                .filter_map(|queue| Some((queue.id, catalog.root_of(queue)?)))
+                .collect(),
+            executions_max,
+            timings: Timings::default(),
+            debug_limit: previous.map(|previous| Arc::clone(&previous.debug_limit)).unwrap_or_default(),
+        }
+    }
+
+    /// The chains that could not be initialized. A message that enters one of them fails.
+    #[must_use]
+    pub fn failed(&self) -> Vec<(Uuid, Error)> {
+        self.chains
+            .iter()
+            .filter_map(|(id, chain)| Some((*id, chain.graph.as_ref().err()?.clone())))
+            .collect()
+    }
+
+    /// The nodes that make messages by themselves.
+    #[must_use]
+    pub fn background(&self) -> Vec<BackgroundNode> {
+        let node = |vertex: &Arc<Vertex>| {
+            Some(BackgroundNode { placement: vertex.node.background()?, vertex: Arc::clone(vertex) })
+        };
+        self.vertices().filter_map(node).collect()
+    }
+
+    /// All nodes, chain by chain in the order of their files.
+    pub fn nodes(&self) -> impl Iterator<Item = &NodeInfo> {
+        self.vertices().map(|vertex| &vertex.info)
+    }
+
+    /// The node with this id, unless it has been deleted.
+    #[must_use]
+    pub fn node(&self, id: NodeId) -> Option<&NodeInfo> {
+        self.chain(id.chain)?.graph.as_ref().ok()?.find(id).map(|vertex| &vertex.info)
+    }
+
+    /// The nodes that messages of the queue have passed, from a sample. The highest average time comes first.
+    #[must_use]
+    pub fn timings(&self, queue: Uuid) -> Vec<NodeTiming> {
+        self.timings.of_queue(queue, |id| self.node(id))
+    }
+
+    pub(crate) fn chain(&self, id: Uuid) -> Option<&Compiled> {
+        self.chains.get(&id)
+    }
+
+    pub(crate) fn root_of(&self, queue: &Queue) -> Option<Uuid> {
+        self.roots.get(&queue.id).copied()
+    }
+
+    fn vertices(&self) -> impl Iterator<Item = &Arc<Vertex>> {
+        self.chains.values().filter_map(|chain| chain.graph.as_ref().ok()).flat_map(|graph| &graph.vertices)
+    }
+}
+
+/// A node with background work.
+#[derive(Clone)]
+pub struct BackgroundNode {
+    /// Where it runs.
+    pub placement: Background,
+    vertex: Arc<Vertex>,
+}
+
+impl BackgroundNode {
+    /// Its identity.
+    #[must_use]
+    pub fn info(&self) -> &NodeInfo {
+        &self.vertex.info
+    }
+
+    /// Whether both are the same instance, because the chain has not changed between two compilations.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.vertex, &other.vertex)
+    }
+
+    /// Does the work. Dropping the future stops it.
+    pub async fn run(&self, services: &dyn Services) {
+        let cx = Context { services, node: self.info(), queue: None, callers: &[], executions: 0 };
+        self.vertex.node.run(&cx).await;
+    }
+}

@@ -1,0 +1,172 @@
+//! Splits a file of any of the three shapes into one document for each chain.
+
+use std::fmt::Display;
+
+use model::rules::Chain;
+use model::{Code, Error, Result};
+use serde_json::{Value, json};
+
+use super::Object;
+use crate::chain::CLASS_PREFIX;
+use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY};
+
+/// The member of a stored header with the id that the chain had in its file.
+pub(super) const EXTERNAL_ID: &str = "externalId";
+const FILE_BYTES_MAX: usize = 16 << 20;
+const CHAINS_MAX: usize = 1_000;
+/// The members that belong to the server that has exported a chain or a node.
+const FOREIGN_KEYS: [&str; 8] =
+    ["id", EXTERNAL_ID, "tenantId", "createdTime", "version", "firstRuleNodeId", "ruleChainId", "root"];
+
+/// One chain of a file.
+pub(super) struct Document {
+    pub header: Object,
+    pub metadata: Object,
+    /// The JSON paths of the two in the file.
+    pub header_path: String,
+    pub metadata_path: String,
+}
+
+pub(super) fn malformed(problem: impl Display) -> Error {
+    Error::with(Code::ChainFile, problem)
+}
+
+/// Reads `"id"` or `{"id": "id"}`.
+pub(super) fn id_text(value: Option<&Value>) -> Option<&str> {
+    value.and_then(|value| value.get("id").unwrap_or(value).as_str())
+}
+
+/// The chains of `file`. A problem of its outline ends the import, because the chains cannot be told apart.
+pub(super) fn split(file: &str) -> Result<Vec<Document>> {
+    if file.len() > FILE_BYTES_MAX {
+        let detail = format_args!("the file has more than {FILE_BYTES_MAX} bytes");
+        return Err(Error::with(Code::RuleLimit, detail).hint("import its chains one by one"));
+    }
+    let json = serde_json::from_str(file.trim_start_matches('\u{feff}'));
+    let mut root = match json.map_err(|error| malformed(format_args!("not valid JSON: {error}")))? {
+        Value::Object(root) => root,
+        _ => Object::new(),
+    };
+    if root.contains_key("ruleChains") {
+        return split_bulk(array(&mut root, "ruleChains")?, array(&mut root, "metadata")?);
+    }
+    let shapes = [("ruleChain", "metadata"), ("entity", "metaData")];
+    let (header, metadata) = shapes
+        .into_iter()
+        .find(|(header, _)| root.contains_key(*header))
+        .ok_or_else(|| malformed("expected an object with the member ruleChain, ruleChains or entity"))?;
+    Ok(vec![Document::new(
+        (header.to_owned(), root.remove(header)),
+        (metadata.to_owned(), root.remove(metadata)),
+    )?])
+}
+
+fn array(root: &mut Object, key: &str) -> Result<Vec<Value>> {
+    match root.remove(key) {
+        Some(Value::Array(items)) if items.len() > CHAINS_MAX => {
+            Err(Error::with(Code::RuleLimit, format_args!("{key} has more than {CHAINS_MAX} entries")))
+        }
+        Some(Value::Array(items)) if !items.is_empty() => Ok(items),
+        _ => Err(malformed(format_args!("{key} must be an array that is not empty"))),
+    }
+}
+
+/// Entries without ids are paired in order.
+fn split_bulk(headers: Vec<Value>, metadata: Vec<Value>) -> Result<Vec<Document>> {
+    let mut unused: Vec<_> = metadata.into_iter().enumerate().collect();
+    let mut documents = Vec::new();
+    for (index, header) in headers.into_iter().enumerate() {
+        let id = id_text(header.get("id"));
+        let found = unused.iter().position(|(_, metadata)| id_text(metadata.get("ruleChainId")) == id);
+        let (position, metadata) = found.map(|found| unused.remove(found)).ok_or_else(|| {
+            malformed(format_args!("no entry of metadata has ruleChains[{index}].id as its ruleChainId"))
+        })?;
+        let header = (format!("ruleChains[{index}]"), Some(header));
+        documents.push(Document::new(header, (format!("metadata[{position}]"), Some(metadata)))?);
+    }
+    match unused.first() {
+        Some((index, _)) => {
+            Err(malformed(format_args!("metadata[{index}] belongs to no entry of ruleChains")))
+        }
+        None => Ok(documents),
+    }
+}
+
+impl Document {
+    fn new(header: (String, Option<Value>), metadata: (String, Option<Value>)) -> Result<Self> {
+        let object = |(path, value)| match value {
+            Some(Value::Object(members)) => Ok((path, members)),
+            _ => Err(malformed(format_args!("{path} must be an object"))),
+        };
+        let ((header_path, header), (metadata_path, metadata)) = (object(header)?, object(metadata)?);
+        Ok(Self { header, metadata, header_path, metadata_path })
+    }
+
+    pub(super) fn of_stored(chain: &Chain) -> Result<Self> {
+        let document = split(&chain.document.0)?.pop();
+        document.ok_or_else(|| Error::internal(format_args!("the stored chain is empty: id={}", chain.id)))
+    }
+
+    pub(super) fn into_json(self) -> Value {
+        json!({"ruleChain": self.header, "metadata": self.metadata})
+    }
+
+    /// The ids by which other chains of the same origin refer to this one.
+    pub(super) fn foreign_ids(&self) -> impl Iterator<Item = &str> {
+        ["id", EXTERNAL_ID].into_iter().filter_map(|key| id_text(self.header.get(key)))
+    }
+
+    pub(super) fn nodes_mut(&mut self) -> impl Iterator<Item = &mut Object> {
+        let nodes = self.metadata.get_mut("nodes").and_then(Value::as_array_mut);
+        nodes.into_iter().flatten().filter_map(Value::as_object_mut)
+    }
+
+    /// Removes what belongs to the exporting server.
+    pub(super) fn remove_foreign_members(&mut self) {
+        let remove = |object: &mut Object| object.retain(|key, _| !FOREIGN_KEYS.contains(&key.as_str()));
+        remove(&mut self.header);
+        remove(&mut self.metadata);
+        self.nodes_mut().for_each(remove);
+    }
+
+    /// Turns each entry of the old `ruleChainConnections` into a `rule chain` node and a connection to it.
+    pub(super) fn upgrade_chain_connections(&mut self, problems: &mut Vec<Error>) {
+        let path = format!("{}.ruleChainConnections", self.metadata_path);
+        let entries = match self.metadata.remove("ruleChainConnections") {
+            None | Some(Value::Null) => return,
+            Some(Value::Array(entries)) => entries,
+            Some(_) => return problems.push(malformed(format_args!("{path} must be an array"))),
+        };
+        let count = self.metadata.get("nodes").and_then(Value::as_array).map_or(0, Vec::len);
+        let mut to = count;
+        for (index, entry) in entries.iter().enumerate() {
+            let from = entry.get("fromIndex").and_then(Value::as_u64).filter(|from| *from < count as u64);
+            let relation = entry.get("type").and_then(Value::as_str).filter(|text| !text.is_empty());
+            let (Some(from), Some(relation), Some(target)) =
+                (from, relation, id_text(entry.get("targetRuleChainId")))
+            else {
+                let needs = "needs a fromIndex of one of the nodes, a type and a targetRuleChainId";
+                problems.push(malformed(format_args!("{path}[{index}] {needs}")));
+                continue;
+            };
+            let node = json!({
+                "type": format!("{CLASS_PREFIX}{RULE_CHAIN_CLASS}"),
+                "name": format!("Rule chain {}", index + 1),
+                "configuration": {TARGET_KEY: target},
+                "additionalInfo": entry.get("additionalInfo"),
+            });
+            self.append("nodes", node);
+            self.append("connections", json!({"fromIndex": from, "toIndex": to, "type": relation}));
+            to += 1;
+        }
+    }
+
+    /// A member that is not an array is left for the parser to report.
+    fn append(&mut self, key: &str, item: Value) {
+        match self.metadata.entry(key).or_insert(Value::Null) {
+            Value::Array(items) => items.push(item),
+            absent @ Value::Null => *absent = json!([item]),
+            _ => {}
+        }
+    }
+}

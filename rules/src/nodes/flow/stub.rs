@@ -1,0 +1,18 @@
+//! Stands in for a node that is not supported.
+
+use async_trait::async_trait;
+use model::rules::Message;
+use model::{Error, Result};
+
+use crate::context::Context;
+use crate::node::{Node, Output};
+
+/// Sends every message to Failure with this error.
+pub(crate) struct Stub(pub Error);
+
+#[async_trait]
+impl Node for Stub {
+    async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
+        Ok(Output::Failure(message, self.0.clone().hint("remove or replace the node")))
+    }
+}

@@ -1,0 +1,85 @@
+//! What the queue and a running message know of each other.
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+
+use futures::task::AtomicWaker;
+use model::Error;
+use model::rules::NodeId;
+use parking_lot::Mutex;
+
+/// How a message has ended.
+#[derive(Clone, Debug)]
+pub enum Outcome {
+    /// All of its branches have succeeded.
+    Success,
+    /// Its queue has no root chain. This counts as a success.
+    Unrouted,
+    /// A node has failed, and has no `Failure` connection. With several branches, this is the first failure.
+    Failed(Box<Failure>),
+    /// It was dropped after [`Progress::cancel`].
+    Cancelled,
+}
+
+/// Where and why a message has failed.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    /// The chain's name.
+    pub chain: String,
+    /// The node's name. It is empty if the chain is not initialized.
+    pub node: String,
+    /// The cause.
+    pub error: Error,
+}
+
+/// The state of one attempt of a message.
+#[derive(Debug, Default)]
+pub struct Progress {
+    last_node: Mutex<Option<NodeId>>,
+    is_cancelled: AtomicBool,
+    is_acknowledged: AtomicBool,
+    waiter: AtomicWaker,
+}
+
+impl Progress {
+    /// The node that the message has entered last. [`Chains::node`](crate::Chains::node) has its name.
+    #[must_use]
+    pub fn last_node(&self) -> Option<NodeId> {
+        *self.last_node.lock()
+    }
+
+    /// Drops the message before its next node. Branches behind an `acknowledge` node go on.
+    pub fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the message has succeeded for its pack, while branches behind an `acknowledge` node are still running.
+    /// It changes only while the message's future is polled. The [`Outcome`] is then that of those branches.
+    #[must_use]
+    pub fn is_acknowledged(&self) -> bool {
+        self.is_acknowledged.load(Ordering::Acquire)
+    }
+
+    /// Waits for [`Self::is_acknowledged`]. Only one task may wait at a time.
+    pub async fn acknowledged(&self) {
+        poll_fn(|cx| {
+            self.waiter.register(cx.waker());
+            if self.is_acknowledged() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn enter(&self, node: NodeId) {
+        *self.last_node.lock() = Some(node);
+    }
+
+    pub(super) fn acknowledge(&self) {
+        self.is_acknowledged.store(true, Ordering::Release);
+        self.waiter.wake();
+    }
+}
