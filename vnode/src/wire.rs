@@ -24,6 +24,7 @@ struct WriteHeader<R> {
     id: WriteId,
     blocks: Vec<WriteBlockHeader<R>>,
     replicated: bool,
+    mark: u32,
     as_of_ns: Option<i64>,
     new_children: NewChildren,
 }
@@ -53,6 +54,7 @@ impl WriteRequest {
             id,
             blocks: blocks.collect(),
             replicated: self.replicated,
+            mark: self.mark,
             as_of_ns: self.as_of_ns,
             new_children: self.new_children.clone(),
         })?;
@@ -84,8 +86,8 @@ impl WriteRequest {
             blocks.push(WriteBlock { stable, columns, runs: runs.into_iter().map(run).collect() });
         }
         check_end(&bytes, position)?;
-        let WriteHeader { id, replicated, as_of_ns, new_children, .. } = header;
-        Ok((id, Self { blocks, replicated, as_of_ns, new_children }))
+        let WriteHeader { id, replicated, mark, as_of_ns, new_children, .. } = header;
+        Ok((id, Self { blocks, replicated, mark, as_of_ns, new_children }))
     }
 }
 

@@ -167,6 +167,7 @@ pub(super) fn open(consumer: u64, config: &ConsumerConfig) -> v1::ConsumeRequest
         fetch_max_wait_ms: config.fetch_max_wait_ms,
         batch_meta: config.batch_meta,
         exclude_replicated: config.exclude_replicated,
+        excluded_mark: config.excluded_mark,
         replay: config.enable_replay,
     }))
 }

@@ -47,6 +47,7 @@ pub(super) fn read_options(open: &v1::ConsumeOpen) -> ReadOptions {
         min_poll_rows: u64::from(open.min_poll_rows.max(1)),
         batch_meta: open.batch_meta,
         exclude_replicated: open.exclude_replicated,
+        excluded_mark: open.excluded_mark,
         replay: open.replay,
     }
 }

@@ -20,6 +20,8 @@ pub struct WriteRequest {
     pub blocks: Vec<WriteBlock>,
     /// Written by a replication from another cluster, so that consumers may leave it out.
     pub replicated: bool,
+    /// The mark of the queue whose rule chain wrote it, or 0.
+    pub mark: u32,
     /// The instant, in nanoseconds since the epoch, as of which times are checked against KEEP: one for all parts of a
     /// statement, so that a row at the edge is not old for one vnode and young enough for another. `None`: the vnode's
     /// own now, which is the receive time of the record in either case.

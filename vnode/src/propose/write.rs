@@ -26,6 +26,7 @@ pub(crate) struct ShapedWrite<'a> {
     blocks: Vec<ShapedBlock<'a>>,
     rows: u64,
     replicated: bool,
+    mark: u32,
     id: Option<WriteId>,
     new_children: &'a NewChildren,
 }
@@ -100,6 +101,7 @@ pub(crate) fn shape<'a>(
         blocks,
         rows: request.rows(),
         replicated: request.replicated,
+        mark: request.mark,
         id,
         new_children: &request.new_children,
     })
@@ -182,6 +184,7 @@ pub(crate) fn resolve(
         received_ns: context.now_ns,
         affected_rows: shaped.rows,
         replicated: shaped.replicated,
+        mark: shaped.mark,
         id: shaped.id,
         creates: resolver.creates,
     };

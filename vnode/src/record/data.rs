@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! u8 format | varint writes
-//! per write:  i64 receive time | varint affected rows | u8 flags (bit 0: replicated, bit 1: an id follows)
-//!             [u64 producer | varint sequence]
+//! per write:  i64 receive time | varint affected rows | u8 flags (bit 0: replicated, bit 1: id, bit 2: mark)
+//!             [u64 producer | varint sequence] [varint mark]
 //!             varint length, that many bytes of postcard: tables made by this write (length 0: none)
 //! varint blocks
 //! per block:  varint owner | varint schema version | u8 flags (bit 0: complete, bit 1: shares follow)
@@ -35,6 +35,7 @@ const FORMAT: u8 = 2;
 const FORMAT_BLOCKS_BY_WRITE: u8 = 1;
 const WRITE_REPLICATED: u8 = 1;
 const WRITE_HAS_ID: u8 = 2;
+const WRITE_HAS_MARK: u8 = 4;
 const WRITE_ID_BYTES_MAX: usize = 18;
 const BLOCK_COMPLETE: u8 = 1;
 const BLOCK_SHARED: u8 = 2;
@@ -58,6 +59,8 @@ pub struct WriteRecord {
     pub affected_rows: u64,
     /// Written by a replication from another cluster: consumers may leave it out.
     pub replicated: bool,
+    /// The mark of the queue whose rule chain wrote it, or 0. Consumers may leave it out.
+    pub mark: u32,
     /// Set if the write came through a cluster's write queue, which may resend it.
     pub id: Option<WriteId>,
     /// Children made on the way, before any rows of the record.
@@ -186,10 +189,14 @@ impl WriteRecord {
         out.extend_from_slice(&self.received_ns.to_le_bytes());
         put_varint(self.affected_rows, out);
         let replicated = if self.replicated { WRITE_REPLICATED } else { 0 };
-        out.push(replicated | if self.id.is_some() { WRITE_HAS_ID } else { 0 });
+        let has_mark = if self.mark == 0 { 0 } else { WRITE_HAS_MARK };
+        out.push(replicated | has_mark | if self.id.is_some() { WRITE_HAS_ID } else { 0 });
         if let Some(id) = self.id {
             out.extend_from_slice(&id.producer.to_le_bytes());
             put_varint(id.sequence, out);
+        }
+        if self.mark != 0 {
+            put_varint(self.mark.into(), out);
         }
         if self.creates.is_empty() {
             put_varint(0, out);
@@ -210,11 +217,12 @@ impl WriteRecord {
             0 => None,
             _ => Some(WriteId { producer: cursor.i64()?.cast_unsigned(), sequence: cursor.varint()? }),
         };
+        let mark = if flags & WRITE_HAS_MARK == 0 { 0 } else { cursor.number()? };
         let creates = match cursor.count()? {
             0 => Vec::new(),
             len => small::decode(cursor.slice(len)?)?,
         };
-        Ok(Self { received_ns, affected_rows, replicated, id, creates })
+        Ok(Self { received_ns, affected_rows, replicated, mark, id, creates })
     }
 }
 

@@ -76,6 +76,7 @@ fn skip_hidden(
                 topic,
                 state: &replica.state,
                 exclude_replicated: false,
+                excluded_mark: 0,
                 by_write: false,
                 shapes: &mut shapes,
                 counters: &findings.together.counters,

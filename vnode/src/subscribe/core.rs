@@ -250,12 +250,14 @@ impl Core {
                 let last_padded = self.log.wal.padding_at(version).and_then(|padding| padding.end.prev());
                 return Ok(Some(Seen { version: last_padded.unwrap_or(version), shown: Shown::Nothing }));
             }
-            let ReadOptions { exclude_replicated, replay: by_write, .. } = self.request.options;
+            let ReadOptions { exclude_replicated, excluded_mark, replay: by_write, .. } =
+                self.request.options;
             let together = &self.log.findings.together;
             let mut evaluator = Evaluator {
                 topic,
                 state: &self.log.state,
                 exclude_replicated,
+                excluded_mark,
                 by_write,
                 shapes: &mut self.shapes,
                 counters: &together.counters,
@@ -263,7 +265,7 @@ impl Core {
             let is_evaluated = record.kind == Kind::Data && matches!(topic.source, Source::Query(_));
             let shown = if is_evaluated {
                 let definition_version = topic.definition_version;
-                let of = Of { version, definition_version, exclude_replicated, by_write };
+                let of = Of { version, definition_version, exclude_replicated, excluded_mark, by_write };
                 let first = self.log.wal.first_version();
                 let bytes = record.body.len();
                 together.show(self.request.topic, of, bytes, first, || evaluator.show(&record))?

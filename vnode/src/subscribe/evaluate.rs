@@ -78,6 +78,7 @@ pub(super) struct Evaluator<'a> {
     pub(super) topic: &'a Compiled,
     pub(super) state: &'a RwLock<VnodeState>,
     pub(super) exclude_replicated: bool,
+    pub(super) excluded_mark: u32,
     /// Writes that share a record are told apart.
     pub(super) by_write: bool,
     pub(super) shapes: &'a mut Shapes,
@@ -198,7 +199,10 @@ impl Evaluator<'_> {
     /// The writes of a record that are shown, together where nothing speaks against it: rows are evaluated by the block.
     #[expect(clippy::single_range_in_vec_init, reason = "all writes are one part")]
     fn told_apart(&self, header: &DataHeader) -> Vec<Range<u32>> {
-        let is_shown = |write: &WriteRecord| !(write.replicated && self.exclude_replicated);
+        let is_shown = |write: &WriteRecord| {
+            !(write.replicated && self.exclude_replicated)
+                && (write.mark == 0 || write.mark != self.excluded_mark)
+        };
         if !self.by_write && header.writes.iter().all(is_shown) {
             return vec![0..u32::MAX];
         }

@@ -26,6 +26,7 @@ pub(super) struct Of {
     /// Of the topic's definition: a RELOAD shows other things.
     pub(super) definition_version: u32,
     pub(super) exclude_replicated: bool,
+    pub(super) excluded_mark: u32,
     pub(super) by_write: bool,
 }
 

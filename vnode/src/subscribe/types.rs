@@ -50,13 +50,21 @@ pub struct ReadOptions {
     pub batch_meta: bool,
     /// `msg.consume.excluded`: leave out writes that a replication made.
     pub exclude_replicated: bool,
+    /// Leave out the writes that have this mark, unless it is 0.
+    pub excluded_mark: u32,
     /// `enable.replay`: one write a batch, for the caller to pace by [`Batch::written_ns`].
     pub replay: bool,
 }
 
 impl Default for ReadOptions {
     fn default() -> Self {
-        Self { min_poll_rows: 4_096, batch_meta: false, exclude_replicated: false, replay: false }
+        Self {
+            min_poll_rows: 4_096,
+            batch_meta: false,
+            exclude_replicated: false,
+            excluded_mark: 0,
+            replay: false,
+        }
     }
 }
 

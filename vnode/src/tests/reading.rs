@@ -283,6 +283,21 @@ async fn replicated_writes_can_be_left_out() {
 }
 
 #[tokio::test]
+async fn writes_with_one_mark_can_be_left_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let vnode = open(dir.path(), &clock()).await;
+    with_meter(&vnode).await;
+    with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
+    vnode.write(WriteRequest { mark: 7, ..rows(&[("a", 1, 1)], Some(1)) }).await.unwrap();
+    vnode.write(WriteRequest { mark: 8, ..rows(&[("a", 2, 2)], Some(1)) }).await.unwrap();
+    let mut excluding = request(OffsetReset::Earliest);
+    excluding.options.excluded_mark = 7;
+    let mut reader = vnode.subscribe(excluding).await.unwrap();
+    assert_eq!(drain(&mut reader), [(String::new(), vec![row("a", 2, 2)])]);
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn replicated_events_can_be_left_out() {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;

@@ -184,6 +184,7 @@ impl<'a> Writer<'a> {
             let request = WriteRequest {
                 blocks,
                 replicated: self.session.origin.is_replication(),
+                mark: 0,
                 as_of_ns: Some(self.now_ns),
                 new_children: NewChildren { ttl_days: self.options.ttl_days.unwrap_or(0), tag_ids },
             };

@@ -24,6 +24,7 @@ fn lone_row() -> DataRecord {
         received_ns: 1_700_000_000_000_000_123,
         affected_rows: 1,
         replicated: false,
+        mark: 0,
         id: None,
         creates: vec![],
     };
@@ -83,6 +84,7 @@ fn several_writes() -> DataRecord {
         received_ns: -5,
         affected_rows: 3,
         replicated: true,
+        mark: 0,
         id: Some(WriteId { producer: u64::MAX, sequence: 300 }),
         creates: vec![create],
     });
@@ -124,6 +126,15 @@ fn golden_bytes_of_a_write_with_an_id() {
     let mut bytes = Vec::new();
     WriteRecord { received_ns: 9, affected_rows: 3, id, ..WriteRecord::default() }.put(&mut bytes).unwrap();
     assert_eq!(bytes, [9, 0, 0, 0, 0, 0, 0, 0, 3, 2, 1, 2, 3, 4, 5, 6, 7, 8, 0xac, 2, 0]);
+}
+
+#[test]
+fn golden_bytes_of_a_write_with_a_mark() {
+    let write = WriteRecord { received_ns: 9, affected_rows: 3, mark: 300, ..WriteRecord::default() };
+    let mut bytes = Vec::new();
+    write.put(&mut bytes).unwrap();
+    assert_eq!(bytes, [9, 0, 0, 0, 0, 0, 0, 0, 3, 4, 0xac, 2, 0]);
+    assert_eq!(WriteRecord::decode(&mut Cursor::new(&Bytes::from(bytes))).unwrap(), write);
 }
 
 #[test]
