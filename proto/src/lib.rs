@@ -10,6 +10,7 @@ pub mod names;
 pub mod size;
 pub mod status;
 pub mod subscription;
+pub mod value;
 pub mod write;
 
 /// Generated from `proto/tidemark/v1/tidemark.proto`.
