@@ -6,11 +6,13 @@
 use std::sync::Arc;
 
 use mnode::{Database, Metadata};
-use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo};
+use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Zone};
+
+use crate::engine::Engine;
 
 /// The definition of a super table in a nanosecond database.
-pub(crate) struct SystemStable {
-    pub database: &'static str,
+pub(crate) struct SystemStable<Name = &'static str> {
+    pub database: Name,
     pub name: &'static str,
     pub columns: &'static [(&'static str, DataType)],
     pub tag: (&'static str, DataType),
@@ -23,7 +25,7 @@ pub(crate) struct CheckedStable {
     pub stable: Arc<StableInfo>,
 }
 
-impl SystemStable {
+impl SystemStable<&str> {
     pub fn create_statement(&self) -> String {
         let declare = |(name, data_type): &(&str, DataType)| format!("`{name}` {data_type}");
         let columns = Vec::from_iter(self.columns.iter().map(declare)).join(", ");
@@ -45,6 +47,39 @@ impl SystemStable {
         }
         Ok(Some(CheckedStable { database: Arc::clone(&database.info), stable: Arc::clone(stable) }))
     }
+}
+
+impl Engine {
+    /// Creates a super table of messages, and its database, which keeps them for a week. The caller holds the DDL turn.
+    pub(crate) async fn ensure_log_stable(
+        &self,
+        stable: &SystemStable<&str>,
+        vgroups: u32,
+    ) -> Result<CheckedStable> {
+        let database = stable.database;
+        if self.cache.catalog().database(database).is_err() {
+            self.run_as_system(&format!(
+                "CREATE DATABASE IF NOT EXISTS {database} VGROUPS {vgroups} PRECISION 'ns' DURATION 1d KEEP 7d BUFFER 32 \
+                 WAL_RETENTION_PERIOD 604800 WAL_RETENTION_SIZE 1024000 REPLICA {}",
+                self.system_database_replicas()
+            ))
+            .await?;
+        }
+        if stable.find(&self.metadata())?.is_none() {
+            self.run_as_system(&stable.create_statement()).await?;
+        }
+        stable.find(&self.metadata())?.ok_or_else(|| changed_meanwhile(database))
+    }
+
+    /// Runs DDL as root.
+    pub(crate) async fn run_as_system(&self, sql: &str) -> Result<()> {
+        let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
+        Box::pin(self.execute(&session, &cx, sql)).await.map(drop)
+    }
+}
+
+pub(crate) fn changed_meanwhile(database: &str) -> Error {
+    Error::with(Code::Conflict, format_args!("{database} was changed while the server set it up"))
 }
 
 pub(crate) fn check_database(metadata: &Metadata, database: &Database) -> Result<()> {

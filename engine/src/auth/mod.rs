@@ -128,6 +128,17 @@ impl Authenticator {
         Session::new(registration, Proof::Executor, self.cache.clone(), Arc::clone(&self.clock))
     }
 
+    /// The session with which a rule chain acts for its owner.
+    pub fn owner_session(&self, user: &str, credential_version: model::Version) -> Session {
+        let registration = Arc::new(Connections::default()).register(user, None, self.clock.now_ns());
+        Session::new(
+            registration,
+            Proof::Password(credential_version),
+            self.cache.clone(),
+            Arc::clone(&self.clock),
+        )
+    }
+
     pub fn accept_executors(&self, password: &str) {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &secret::random_bytes());
         let tag = hmac::sign(&key, password.as_bytes());

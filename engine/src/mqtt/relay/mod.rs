@@ -5,6 +5,7 @@
 
 mod inbox;
 mod outbox;
+pub(crate) mod rpc;
 #[cfg(test)]
 mod tests;
 
@@ -63,6 +64,8 @@ pub trait RelayReceiver: Send + Sync {
 pub(crate) enum RelayRequest {
     Listeners,
     Deliver(Batch),
+    ToDevice { device: String, message: Arc<Message> },
+    RpcResponse { device: String, id: u32, payload: Vec<u8> },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -89,6 +92,7 @@ pub struct MqttRelay {
     advertised_host: Option<String>,
     addresses: Mutex<Vec<SocketAddr>>,
     inbox: Mutex<Option<Inbox>>,
+    calls: rpc::Calls,
 }
 
 struct Sender {
@@ -165,6 +169,7 @@ impl MqttRelay {
 
     /// Answers the relay of another node.
     pub(crate) fn handle(&self, from: DnodeId, request: RelayRequest) -> RelayReply {
+        let taken = |is_taken| if is_taken { RelayReply::Delivered } else { RelayReply::NoListener };
         match request {
             RelayRequest::Listeners => RelayReply::Listeners(self.own_listeners()),
             RelayRequest::Deliver(batch) => match self.inbox.lock().as_mut() {
@@ -174,6 +179,10 @@ impl MqttRelay {
                 }
                 None => RelayReply::NoListener,
             },
+            RelayRequest::ToDevice { device, message } => taken(self.calls.send(&device, &message)),
+            RelayRequest::RpcResponse { device, id, payload } => {
+                taken(self.calls.complete(&device, id, &payload))
+            }
         }
     }
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use mnode::MqttDevice;
-use model::{Code, Error, Result, TableKind, Value};
+use model::rules::Scope;
+use model::{Code, Error, Precision, Result, StableInfo, TableKind, Value};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 use vnode::{CreateTable, CreateTableKind, TableChange, TableDdl};
@@ -62,33 +63,56 @@ impl Store {
     /// Stores an object of client attributes.
     pub(super) async fn set_attributes(&self, device: &MqttDevice, payload: &[u8]) -> Result<()> {
         let document = json::parse(payload)?;
-        let members = json::object(&document)?;
-        if !members.keys().all(|name| is_client_scope(name)) {
-            return Err(bad_payload(format_args!(
-                "a device cannot set attributes named {SHARED}* or {SERVER}*"
-            )));
-        }
+        let (to, series) = (Destination::of_device(device, true), Series::of_device(device));
+        self.set_tags(&to, series, client_attributes(&document)?, false).await.map(drop)
+    }
+
+    /// Sets the tags that have a value in `members`, and returns the names of those that were written. The table and
+    /// the tags are created if they are missing.
+    pub(super) async fn set_tags<'a>(
+        &self,
+        to: &Destination<'_>,
+        mut series: Series<'a>,
+        members: &'a Map<String, Json>,
+        is_only_changes: bool,
+    ) -> Result<Vec<String>> {
         if members.values().all(Json::is_null) {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let mut series = Series::of_device(device);
         series.tags.extend(json::fields(members));
-        let bound = self.bind_all(&Destination::of_device(device, true), &[series]).await?.pop();
+        let bound = self.bind_all(to, &[series]).await?.pop();
         let bound = bound.ok_or_else(|| Error::internal("a series was not bound"))?;
-        let (session, name) = (self.engine.executor_session(), &device.name);
+        let (session, name) = (self.engine.executor_session(), &bound.child.name);
         let define = |ddl| self.engine.define_table(&session, Arc::clone(&bound.database), name, ddl);
-        if self.look_up(&bound).await?.is_none() {
+        let found = self.look_up(&bound).await?;
+        if found.is_none() {
             let kind = CreateTableKind::Child { stable: bound.stable.uid, tags: bound.child.tags.clone() };
             let table =
                 CreateTable { name: name.clone(), if_not_exists: true, kind, ttl_days: 0, comment: None };
             define(TableDdl::Create(vec![table])).await?;
         }
+        let known: &[Value] = match found.as_ref().map(|table| &table.kind) {
+            Some(TableKind::Child { tags, .. })
+                if is_only_changes && tags.len() >= bound.child.tags.len() =>
+            {
+                tags
+            }
+            _ => &[],
+        };
         // Also for a new table, which a queued row may have created first.
-        let tags = bound.stable.schema.tags.iter().zip(&bound.child.tags);
-        let given = tags.filter(|(tag, _)| members.get(&tag.name).is_some_and(|value| !value.is_null()));
-        let change =
-            TableChange::SetTags(given.map(|(tag, value)| (tag.name.clone(), value.clone())).collect());
-        define(TableDdl::Alter { name: name.clone(), change }).await
+        let mut changes = Vec::new();
+        for (position, (tag, value)) in bound.stable.schema.tags.iter().zip(&bound.child.tags).enumerate() {
+            if members.get(&tag.name).is_some_and(|value| !value.is_null())
+                && known.get(position) != Some(value)
+            {
+                changes.push((tag.name.clone(), value.clone()));
+            }
+        }
+        let names = Vec::from_iter(changes.iter().map(|(name, _)| name.clone()));
+        if !names.is_empty() {
+            define(TableDdl::Alter { name: name.clone(), change: TableChange::SetTags(changes) }).await?;
+        }
+        Ok(names)
     }
 
     /// The tags of each device that are not NULL. Before its table exists, those are the tags of its definition.
@@ -115,27 +139,59 @@ impl Store {
                 );
                 continue;
             };
-            if tags.len() < stable.schema.tags.len() {
-                // The vnode has applied a DROP TAG that the catalog does not show yet, so positions differ.
-                return Err(Error::with(
-                    Code::Conflict,
-                    format_args!("a tag is being dropped: stable={}", stable.name),
-                ));
-            }
-            let precision = database.info.options.precision;
-            let named = stable.schema.tags.iter().zip(tags.iter());
-            all.push(
-                named
-                    .filter_map(|(tag, value)| Some((tag.name.clone(), to_json(value, precision)?)))
-                    .collect(),
-            );
+            all.push(named_tags(stable, tags, database.info.options.precision)?);
         }
         Ok(all)
     }
 }
 
+/// The tags of a child table that are not NULL.
+pub(crate) fn named_tags(
+    stable: &StableInfo,
+    tags: &[Value],
+    precision: Precision,
+) -> Result<Map<String, Json>> {
+    if tags.len() < stable.schema.tags.len() {
+        // The vnode has applied a DROP TAG that the catalog does not show yet, so positions differ.
+        return Err(Error::with(
+            Code::Conflict,
+            format_args!("a tag is being dropped: stable={}", stable.name),
+        ));
+    }
+    let named = stable.schema.tags.iter().zip(tags);
+    Ok(named.filter_map(|(tag, value)| Some((tag.name.clone(), to_json(value, precision)?))).collect())
+}
+
+/// The members of what a device has published as its attributes.
+pub(super) fn client_attributes(document: &Json) -> Result<&Map<String, Json>> {
+    let members = json::object(document)?;
+    if !members.keys().all(|name| is_client_scope(name)) {
+        return Err(bad_payload(format_args!("a device cannot set attributes named {SHARED}* or {SERVER}*")));
+    }
+    Ok(members)
+}
+
+/// The scope and key of the attribute that a tag holds.
+#[must_use]
+pub fn scope_of(tag: &str) -> (Scope, &str) {
+    match (tag.strip_prefix(SHARED), tag.strip_prefix(SERVER)) {
+        (Some(key), _) => (Scope::Shared, key),
+        (_, Some(key)) => (Scope::Server, key),
+        _ => (Scope::Client, tag),
+    }
+}
+
+/// The tag that holds an attribute. `None` for a client attribute with the prefix of another scope.
+pub(crate) fn tag_name(scope: Scope, key: &str) -> Option<String> {
+    match scope {
+        Scope::Client => is_client_scope(key).then(|| key.to_owned()),
+        Scope::Shared => Some(format!("{SHARED}{key}")),
+        Scope::Server => Some(format!("{SERVER}{key}")),
+    }
+}
+
 fn is_client_scope(name: &str) -> bool {
-    !name.starts_with(SHARED) && !name.starts_with(SERVER)
+    scope_of(name).0 == Scope::Client
 }
 
 fn shared_scope(tags: &Map<String, Json>) -> Map<String, Json> {
@@ -145,7 +201,8 @@ fn shared_scope(tags: &Map<String, Json>) -> Map<String, Json> {
 }
 
 /// The inverse of storing a JSON value. `None` for NULL.
-fn to_json(value: &Value, precision: model::Precision) -> Option<Json> {
+#[must_use]
+pub fn to_json(value: &Value, precision: Precision) -> Option<Json> {
     match value {
         Value::Null => None,
         Value::Bool(value) => Some((*value).into()),
@@ -154,7 +211,7 @@ fn to_json(value: &Value, precision: model::Precision) -> Option<Json> {
         // Unlike JSON's own formatting, this prints a whole number without a fraction.
         Value::Float(value) => value.to_string().parse().ok(),
         Value::Double(value) => value.to_string().parse().ok(),
-        Value::Timestamp(ticks) => Some(precision.convert(*ticks, model::Precision::Ms).into()),
+        Value::Timestamp(ticks) => Some(precision.convert(*ticks, Precision::Ms).into()),
         Value::Text(text) if text.starts_with(['{', '[']) => {
             Some(text.parse().unwrap_or_else(|_| text.as_str().into()))
         }

@@ -17,12 +17,15 @@ pub(super) const TIME: &str = "ts";
 const TABLE_NAME_BYTES_MAX: usize = 192;
 const COLUMN_NAME_BYTES_MAX: usize = 64;
 
-/// Valid rows for one child table.
+/// Valid rows for one table.
 pub(super) struct Bound {
     pub database: Arc<DatabaseInfo>,
+    /// The super table, or a normal table as [`normal_owner`](super::evolve::normal_owner) describes it.
     pub stable: Arc<StableInfo>,
     /// The time at which the timestamps were checked against KEEP.
     pub checked_ns: i64,
+    /// The mark of the queue whose chain writes them, or 0.
+    pub mark: u32,
     pub child: ChildRows,
 }
 
@@ -144,10 +147,7 @@ impl<'a> Binder<'a> {
     }
 
     fn tick(&self, time: &Datum<'_>) -> Result<i64> {
-        time.ticks(self.precision).filter(|tick| self.accepted.contains(tick)).ok_or_else(|| {
-            bad_payload("the timestamp is invalid or outside the database's KEEP")
-                .hint("send milliseconds since the epoch, or an RFC 3339 time")
-        })
+        time.ticks(self.precision).filter(|tick| self.accepted.contains(tick)).ok_or_else(invalid_timestamp)
     }
 
     /// The position and value of a field, or `None` if it is dropped. `guess` is the likely position.
@@ -242,6 +242,11 @@ impl<'a> Binder<'a> {
             Role::Tag => check_tags(self.schema.tags.iter().map(ColumnDef::named), Some(changed)),
         }
     }
+}
+
+pub(super) fn invalid_timestamp() -> Error {
+    bad_payload("the timestamp is invalid or outside the database's KEEP")
+        .hint("send milliseconds since the epoch, or an RFC 3339 time")
 }
 
 /// Refuses names that SQL cannot spell or a terminal cannot show.

@@ -17,6 +17,7 @@ use proto::write::{TableName, TableRun, WriteBlock};
 use vnode::WriteRequest;
 
 use super::bind::{Bound, Row};
+use super::evolve::is_normal;
 
 struct Table {
     name: Arc<TableName>,
@@ -30,7 +31,7 @@ struct Block<'a> {
     rows: Vec<(usize, &'a Row)>,
 }
 
-/// All rows must have timestamps, and the same schema version for each super table.
+/// All rows must have timestamps, the same mark, and the same schema version for each super table.
 pub(super) fn request<'a>(
     precision: Precision,
     all: impl Iterator<Item = &'a Bound>,
@@ -40,14 +41,13 @@ pub(super) fn request<'a>(
     let mut table_indexes: HashMap<(TableUid, &str), usize> = HashMap::new();
     // The last block for each super table and set of columns.
     let mut open: HashMap<(TableUid, Vec<usize>), usize> = HashMap::new();
-    for Bound { stable, checked_ns, child, .. } in all {
+    for Bound { stable, checked_ns, mark, child, .. } in all {
+        request.mark = *mark;
         request.as_of_ns = Some(request.as_of_ns.map_or(*checked_ns, |ns| ns.min(*checked_ns)));
         let index = *table_indexes.entry((stable.uid, &child.name)).or_insert(tables.len());
         if index == tables.len() {
-            tables.push(Table {
-                name: Arc::new(TableName::new(&child.name, Some(child.tags.clone()))),
-                last: None,
-            });
+            let tags = (!is_normal(stable)).then(|| child.tags.clone());
+            tables.push(Table { name: Arc::new(TableName::new(&child.name, tags)), last: None });
             let tag_ids = || stable.schema.tags.iter().map(|tag| tag.id).collect();
             request.new_children.tag_ids.entry(stable.uid).or_insert_with(tag_ids);
         }
@@ -103,7 +103,7 @@ impl Block<'_> {
                 self.rows.iter().map(|(_, row)| row.cells.get(cell).map_or(&Value::Null, |(_, value)| value));
             columns.push((column.id, array(column.data_type, precision, values)?));
         }
-        Ok(WriteBlock { stable: Some(self.stable.uid), columns, runs })
+        Ok(WriteBlock { stable: (!is_normal(self.stable)).then_some(self.stable.uid), columns, runs })
     }
 }
 

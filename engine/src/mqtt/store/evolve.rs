@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mnode::MqttDevice;
-use model::{Clock as _, Code, ColumnDef, DataType, Error, Result, TableSchema, Zone};
+use model::{
+    Clock as _, Code, ColumnDef, DataType, Error, Result, StableInfo, TableInfo, TableKind, TableSchema, Zone,
+};
 use query::ast::{AlterTable, ColumnSpec, ObjectName, Statement, TableOptions};
 
 use super::Store;
@@ -23,14 +25,30 @@ const RETRY_STEP: Duration = Duration::from_millis(20);
 pub(super) struct Destination<'a> {
     pub database: &'a str,
     pub stable: &'a str,
+    /// Set if `stable` names a normal table, to that table as it was last looked up.
+    pub normal: Option<&'a Arc<StableInfo>>,
     /// Whether an unknown key adds a column.
     pub adds_columns: bool,
 }
 
 impl<'a> Destination<'a> {
     pub fn of_device(device: &'a MqttDevice, adds_columns: bool) -> Self {
-        Self { database: &device.database, stable: &device.stable, adds_columns }
+        Self { database: &device.database, stable: &device.stable, normal: None, adds_columns }
     }
+}
+
+/// Describes a normal table as a super table without tags, whose only child is the table itself.
+pub(crate) fn normal_owner(table: &TableInfo) -> Option<Arc<StableInfo>> {
+    let TableInfo { uid, name, kind: TableKind::Normal { schema }, create_time_ns, .. } = table else {
+        return None;
+    };
+    let (name, schema) = (name.clone(), Arc::clone(schema));
+    Some(Arc::new(StableInfo { uid: *uid, name, schema, create_time_ns: *create_time_ns, comment: None }))
+}
+
+/// Whether it comes from [`normal_owner`].
+pub(super) fn is_normal(owner: &StableInfo) -> bool {
+    owner.schema.tags.is_empty()
 }
 
 enum Plan {
@@ -62,7 +80,8 @@ impl Store {
         let (session, cx) = (engine.executor_session(), engine.context(None, Zone::UTC));
         let _turn = engine.schemaless.ddl_turn(to.database).await;
         for attempt in 0..ATTEMPTS_MAX {
-            let statements = match self.plan(to, series)? {
+            let normal = if to.normal.is_some() { Some(self.normal_table(to).await?) } else { None };
+            let statements = match self.plan(&Destination { normal: normal.as_ref(), ..*to }, series)? {
                 Plan::Ready(bound) => return Ok(bound),
                 Plan::Define(statements) => statements,
             };
@@ -80,10 +99,16 @@ impl Store {
         Err(Error::with(Code::Conflict, format_args!("the schema keeps changing: stable={}", to.stable)))
     }
 
+    async fn normal_table(&self, to: &Destination<'_>) -> Result<Arc<StableInfo>> {
+        let database = self.engine.cache.catalog().database(to.database)?.info.id;
+        let found = self.engine.lookup_tables(&[(database, to.stable)]).await?.pop().flatten();
+        found.as_deref().and_then(normal_owner).ok_or_else(|| Error::with(Code::TableNotExist, to.stable))
+    }
+
     fn plan(&self, to: &Destination<'_>, series: &[Series<'_>]) -> Result<Plan> {
         let (catalog, checked_ns) = (self.engine.cache.catalog(), self.engine.clock.now_ns());
         let database = catalog.database(to.database)?;
-        let stable = database.stables.get(to.stable);
+        let stable = to.normal.or_else(|| database.stables.get(to.stable));
         let schema = stable.map(|stable| &*stable.schema);
         let mut binder = Binder::new(&database.info, schema, &self.settings, to.adds_columns, checked_ns);
         let children = series.iter().map(|series| binder.bind(series)).collect::<Result<Vec<_>>>()?;
@@ -91,7 +116,8 @@ impl Store {
         let stable = match (stable, &binder.schema) {
             (None, needed) => return Ok(Plan::Define(vec![create(name(), needed)])),
             (Some(stable), Cow::Owned(needed)) => {
-                let alter = |change| Statement::AlterTable { stable: true, name: name(), change };
+                let alter =
+                    |change| Statement::AlterTable { stable: to.normal.is_none(), name: name(), change };
                 return Ok(Plan::Define(changes(&stable.schema, needed).into_iter().map(alter).collect()));
             }
             (Some(stable), Cow::Borrowed(_)) => stable,
@@ -103,6 +129,7 @@ impl Store {
             database: Arc::clone(&database.info),
             stable: Arc::clone(stable),
             checked_ns,
+            mark: 0,
             child,
         };
         Ok(Plan::Ready(children.into_iter().map(bound).collect()))

@@ -57,6 +57,12 @@ impl Lane {
         }
     }
 
+    /// Runs `work` under the same lock, for a table that gets no job.
+    pub fn lock(&self, work: impl FnOnce()) {
+        let _state = self.state.lock();
+        work();
+    }
+
     async fn run(self: Arc<Self>, engine: Arc<Engine>) {
         loop {
             // Connections that are ready to run add their rows first.
@@ -78,14 +84,17 @@ impl Lane {
         }
     }
 
-    /// The next jobs, with one schema version for each super table. If there are none, the task must end.
+    /// The next jobs, with one mark, and one schema version for each super table. If there are none, the task must end.
     fn next_batch(&self) -> Vec<Job> {
         let mut state = self.state.lock();
         let (mut versions, mut bytes) = (BTreeMap::new(), 0);
+        let mark = state.jobs.front().map(|job| job.bound.mark);
         let fits = |job: &&Job| {
             let (stable, has_room) = (&job.bound.stable, bytes < BATCH_BYTES);
             bytes += job.memory.num_permits();
-            has_room && *versions.entry(stable.uid).or_insert(stable.schema.version) == stable.schema.version
+            has_room
+                && mark == Some(job.bound.mark)
+                && *versions.entry(stable.uid).or_insert(stable.schema.version) == stable.schema.version
         };
         let count = state.jobs.iter().take_while(fits).count();
         if count == 0 {

@@ -44,6 +44,7 @@ impl Mapping {
         Destination {
             database: &self.definition.database,
             stable: &self.definition.stable,
+            normal: None,
             adds_columns: true,
         }
     }

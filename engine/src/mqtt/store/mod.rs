@@ -4,12 +4,16 @@
 //! against the super table and extends that (`bind`, `evolve`). So a bad or slow message affects only its connection.
 //! Its rows then join the queue of their vgroup (`tables`, `lane`), which writes everything that has gathered from all
 //! connections as one columnar request (`blocks`).
+//!
+//! Rule chains write through the same lanes (`chains`), and so do devices whose messages go to a queue (`ingest_queue`).
 
 mod attributes;
 mod bind;
 mod blocks;
+mod chains;
 mod datum;
 mod evolve;
+mod ingest_queue;
 mod json;
 mod lane;
 mod mapping;
@@ -20,17 +24,21 @@ mod system;
 mod tables;
 mod topic_limit;
 
-use std::fmt::Display;
-use std::sync::Arc;
+use std::fmt::{self, Display};
+use std::sync::{Arc, OnceLock};
 
 use mnode::MqttDevice;
 use model::mqtt::Message;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
 
+pub(crate) use self::attributes::{named_tags, tag_name};
+pub use self::attributes::{scope_of, to_json};
 use self::bind::Bound;
+pub(crate) use self::chains::{ChainTable, SchemaOwner, SystemRows};
 use self::datum::Series;
 use self::evolve::Destination;
+pub(crate) use self::evolve::normal_owner;
 use self::receipt::Receipt;
 pub use self::receipt::Stored;
 use self::retained::RetainedTopics;
@@ -61,6 +69,43 @@ pub struct MqttStoreSettings {
     pub retained_max: usize,
     /// The most child tables in `_mqtt`. A topic has one in `messages`, and one in `retained`.
     pub topics_max: usize,
+    /// Whether what devices send goes to the queue Main instead of their tables.
+    pub ingests_into_queue: bool,
+}
+
+impl Default for MqttStoreSettings {
+    fn default() -> Self {
+        Self {
+            store_unmatched: true,
+            auto_columns: true,
+            type_cast: true,
+            integers_as_bigint: false,
+            max_string_bytes: 0,
+            retained_max: 100_000,
+            topics_max: 1_000_000,
+            ingests_into_queue: false,
+        }
+    }
+}
+
+/// What the MQTT listener and the rule chains of a node share.
+#[derive(Default)]
+pub(crate) struct SharedStore {
+    chain_settings: OnceLock<MqttStoreSettings>,
+    tables: Tables,
+}
+
+impl fmt::Debug for SharedStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SharedStore").finish_non_exhaustive()
+    }
+}
+
+impl Engine {
+    /// Sets how rule chains save telemetry and attributes. Only the first call has an effect.
+    pub fn set_store_settings(&self, settings: MqttStoreSettings) {
+        self.store.chain_settings.get_or_init(|| settings);
+    }
 }
 
 /// Stores the messages of all MQTT connections of a node. It runs no task while nothing is queued.
@@ -71,7 +116,6 @@ struct Store {
     engine: Arc<Engine>,
     settings: MqttStoreSettings,
     routes: Mutex<Option<Arc<Routes>>>,
-    tables: Tables,
     retained: RetainedTopics,
     topic_limit: TopicLimit,
 }
@@ -80,8 +124,13 @@ impl MqttStore {
     /// Creates nothing until the first message arrives.
     #[must_use]
     pub fn new(engine: Arc<Engine>, settings: MqttStoreSettings) -> Self {
-        let (routes, tables, retained, topic_limit) = Default::default();
-        Self(Arc::new(Store { engine, settings, routes, tables, retained, topic_limit }))
+        let (routes, retained, topic_limit) = Default::default();
+        Self(Arc::new(Store { engine, settings, routes, retained, topic_limit }))
+    }
+
+    /// The store for the writes of rule chains.
+    pub(crate) fn of(engine: &Arc<Engine>) -> Self {
+        Self::new(Arc::clone(engine), engine.store.chain_settings.get().cloned().unwrap_or_default())
     }
 
     /// Queues authorized messages in order, and keeps or clears retained messages. Waits while a queue is full or a
@@ -109,7 +158,15 @@ impl Store {
     ) -> Result<()> {
         let routes = self.routes();
         let target = routes.target(device.is_some(), &message.topic);
-        let is_unmatched = matches!(target, Target::None) && self.settings.store_unmatched;
+        let is_queued = self.settings.ingests_into_queue;
+        let is_unmatched = self.settings.store_unmatched
+            && match target {
+                Target::RpcRequest(_) | Target::RpcResponse(_) => !is_queued,
+                _ => matches!(target, Target::None),
+            };
+        if let (Target::RpcResponse(id), Some(device)) = (target, device) {
+            Box::pin(self.engine.mqtt_relay().pass_response(&device.name, id, &message.payload)).await;
+        }
         let is_logged = is_unmatched || routes.has_integration(&message.topic);
         // A retained message of the device API would reach other devices.
         let is_retained = message.retain && !super::is_device_api(&message.topic);
@@ -120,6 +177,9 @@ impl Store {
             _ => Some(Box::pin(self.engine.ensure_mqtt_database()).await?),
         };
         let mut bound = match (target, device) {
+            (Target::Telemetry | Target::Attributes | Target::RpcRequest(_), Some(device)) if is_queued => {
+                self.bind_queued(target, device, message).await?
+            }
             (Target::Telemetry, Some(device)) => self.bind_telemetry(device, message).await?,
             (Target::Attributes, Some(device)) => {
                 Box::pin(self.set_attributes(device, &message.payload)).await.map(|()| Vec::new())?

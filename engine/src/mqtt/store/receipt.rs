@@ -18,6 +18,16 @@ pub struct Stored {
     count: usize,
 }
 
+impl Stored {
+    /// Waits for all messages.
+    ///
+    /// # Errors
+    /// That of the first message that has failed.
+    pub async fn all(self) -> Result<()> {
+        self.await.into_iter().collect()
+    }
+}
+
 impl Future for Stored {
     type Output = Vec<Result<()>>;
 

@@ -111,8 +111,10 @@ impl Store {
         let mut tables = count.tables.clone();
         tables.retain(|_, kept_until_ns| *kept_until_ns > now_ns);
         let stable = ObjectName::new(Some(DATABASE), RETAINED.name);
-        let mut rows =
-            self.select("SELECT tbname FROM t WHERE expires > ?", stable, vec![Value::Int(now_ns)]).await?;
+        let mut rows = self
+            .engine
+            .select_as_system("SELECT tbname FROM t WHERE expires > ?", stable, vec![Value::Int(now_ns)])
+            .await?;
         while let Some(batch) = rows.next().await {
             let names = column(&batch?, 0, &DataType::Utf8)?;
             for name in names.as_string_opt::<i32>().into_iter().flatten().flatten() {
@@ -143,7 +145,7 @@ impl Store {
             }
             Some(None) => {}
         }
-        let mut rows = self.select(&sql, ObjectName::new(Some(DATABASE), &table), values).await?;
+        let mut rows = self.engine.select_as_system(&sql, ObjectName::new(Some(DATABASE), &table), values).await?;
         let (mut messages, mut bytes) = (Vec::new(), 0);
         while let Some(batch) = rows.next().await {
             bytes += decode(&batch?, filter, &mut messages)?;

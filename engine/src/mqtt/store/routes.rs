@@ -7,6 +7,7 @@ use model::Result;
 
 use super::mapping::Mapping;
 use super::system;
+use crate::mqtt::relay::rpc::{REQUEST_TOPIC, RESPONSE_TOPIC};
 use crate::mqtt::{FilterTrie, is_device_api};
 use crate::system_stable::CheckedStable;
 
@@ -28,6 +29,9 @@ pub(super) struct Routes {
 pub(super) enum Target<'a> {
     Telemetry,
     Attributes,
+    /// With the id of the request.
+    RpcRequest(&'a str),
+    RpcResponse(&'a str),
     Mapping(&'a Mapping),
     None,
 }
@@ -51,11 +55,17 @@ impl Routes {
         Arc::ptr_eq(&self.metadata, metadata)
     }
 
-    pub fn target(&self, is_device: bool, topic: &str) -> Target<'_> {
+    pub fn target<'a>(&'a self, is_device: bool, topic: &'a str) -> Target<'a> {
         match topic {
             "v1/devices/me/telemetry" | "v2/t" | "v2/t/j" if is_device => Target::Telemetry,
             "v1/devices/me/attributes" | "v2/a" | "v2/a/j" if is_device => Target::Attributes,
-            _ if is_device_api(topic) => Target::None,
+            _ if is_device_api(topic) => {
+                match (topic.strip_prefix(REQUEST_TOPIC), topic.strip_prefix(RESPONSE_TOPIC)) {
+                    (Some(id), _) if is_device => Target::RpcRequest(id),
+                    (_, Some(id)) if is_device => Target::RpcResponse(id),
+                    _ => Target::None,
+                }
+            }
             _ => {
                 let mut first = usize::MAX;
                 self.mapping_indexes.for_each_match(topic, |index| first = first.min(*index));

@@ -6,18 +6,16 @@ use std::sync::Arc;
 use mnode::Metadata;
 use model::DataType::{Bool, Timestamp, TinyInt, Varbinary, Varchar};
 use model::mqtt::{DATABASE, Filter, MESSAGES_TOPIC, Message, Properties};
-use model::{Clock as _, Code, Error, Result, TableInfo, TableKind, VARCHAR_TAG_BYTES_MAX, Value, Zone};
-use query::ast::{Expr, ObjectName, SetExpr, Statement, TableRef};
-use query::engine::QueryStream;
-use query::parser::parse_prepared;
+use model::{Clock as _, Code, Error, Result, TableInfo, TableKind, VARCHAR_TAG_BYTES_MAX, Value};
 use query::topic::TopicDefinition;
 use ring::digest::{SHA256, digest};
 
 use super::bind::{Bound, ChildRows, Row};
 use super::{Store, check_size};
 use crate::engine::Engine;
-use crate::execution::outcome::Outcome;
-use crate::system_stable::{CheckedStable, SystemStable};
+use crate::system_stable::{CheckedStable, SystemStable, changed_meanwhile};
+
+const VGROUPS: u32 = 10;
 
 // Together these nearly fill a row.
 const PAYLOAD_BYTES_MAX: u16 = 60_000;
@@ -71,23 +69,12 @@ impl Engine {
             Box::pin(self.report_dropped_messages(&format!("{DATABASE}.messages"), |_| true)).await;
             self.run_as_system(&format!("RELOAD TOPIC {MESSAGES_TOPIC} AS {QUERY}")).await?;
         }
-        find_messages(&self.metadata())?.ok_or_else(dropped_meanwhile)
+        find_messages(&self.metadata())?.ok_or_else(|| changed_meanwhile(DATABASE))
     }
 
     /// Creates the database and one of its super tables. The caller holds the DDL turn.
     pub(super) async fn ensure_mqtt_stable(&self, stable: &SystemStable) -> Result<CheckedStable> {
-        if self.cache.catalog().database(DATABASE).is_err() {
-            self.run_as_system(&format!(
-                "CREATE DATABASE IF NOT EXISTS {DATABASE} VGROUPS 10 PRECISION 'ns' DURATION 1d KEEP 7d BUFFER 32 \
-                 WAL_RETENTION_PERIOD 604800 WAL_RETENTION_SIZE 1024000 REPLICA {}",
-                self.system_database_replicas()
-            ))
-            .await?;
-        }
-        if stable.find(&self.metadata())?.is_none() {
-            self.run_as_system(&stable.create_statement()).await?;
-        }
-        stable.find(&self.metadata())?.ok_or_else(dropped_meanwhile)
+        self.ensure_log_stable(stable, VGROUPS).await
     }
 
     /// Reports the loss to the integrations that read any of `dropped`, if those are child tables of `messages`.
@@ -121,11 +108,6 @@ impl Engine {
         let ids = Vec::from_iter(readers.map(|integration| integration.id));
         self.record_error(&ids, &error).await;
     }
-
-    async fn run_as_system(&self, sql: &str) -> Result<()> {
-        let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
-        Box::pin(self.execute(&session, &cx, sql)).await.map(drop)
-    }
 }
 
 /// `messages`, if it exists and [`MESSAGES_TOPIC`] reads it. Fails if either is not the server's.
@@ -153,10 +135,6 @@ pub(super) fn find_messages(metadata: &Metadata) -> Result<Option<CheckedStable>
             |id| stable.schema.columns.iter().chain(&stable.schema.tags).any(|column| column.id == id);
         definition.relation == stable.uid && definition.columns.iter().all(|column| exists(column.id))
     }))
-}
-
-fn dropped_meanwhile() -> Error {
-    Error::with(Code::Conflict, format_args!("{DATABASE} was changed while the server set it up"))
 }
 
 /// Checks that a message fits into a row of `_mqtt`, and returns its properties as JSON unless it has none.
@@ -216,26 +194,6 @@ impl Store {
             tags: vec![Value::Text(message.topic.clone())],
             rows: vec![Row { tick, cells }],
         };
-        Bound { database, stable, checked_ns: self.engine.clock.now_ns(), child }
-    }
-
-    /// Runs a query as the system. It reads `table` in place of the table in its text.
-    pub(super) async fn select(
-        &self,
-        sql: &str,
-        table: ObjectName,
-        values: Vec<Value>,
-    ) -> Result<QueryStream> {
-        let mut statement = parse_prepared(sql, Some(values.into_iter().map(Expr::Literal).collect()))?;
-        if let Statement::Query(query) = &mut statement
-            && let SetExpr::Select(select) = &mut query.body
-        {
-            select.from = Some(TableRef::Table { name: table, alias: None });
-        }
-        let (session, cx) = (self.engine.executor_session(), self.engine.context(None, Zone::UTC));
-        match Box::pin(self.engine.execute_parsed(&session, &cx, statement)).await? {
-            Outcome::Rows(rows) => Ok(rows.query),
-            _ => Err(Error::internal("a query returned no result")),
-        }
+        Bound { database, stable, checked_ns: self.engine.clock.now_ns(), mark: 0, child }
     }
 }

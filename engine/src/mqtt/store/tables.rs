@@ -4,18 +4,22 @@
 //! runs ahead of the clock, by at most [`LEAD_MAX_NS`]. Each node of a cluster has its own residue of ticks.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arrow::array::AsArray as _;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use model::mqtt::DATABASE;
-use model::{Clock as _, DatabaseId, Error, Precision, Result, TableInfo, TableKind, TableUid, vgroup_slot};
+use model::{
+    Clock as _, DatabaseId, DatabaseInfo, Error, Precision, Result, TableInfo, TableKind, TableUid,
+    vgroup_slot,
+};
 use parking_lot::Mutex;
 use query::ast::ObjectName;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::bind::{Bound, Row};
 use super::lane::{Job, Lane};
@@ -62,6 +66,8 @@ pub(super) struct Table {
     owner: AtomicU64,
     /// The last assigned timestamp.
     last_tick: AtomicI64,
+    /// Whether `last_tick` covers the readings that were queued before the server started.
+    knows_queued_times: AtomicBool,
 }
 
 /// The ticks that this node may assign: those that leave `residue` when divided by `step`.
@@ -85,6 +91,15 @@ impl Table {
         self.owner.store(0, Ordering::Relaxed);
     }
 
+    pub fn knows_queued_times(&self) -> bool {
+        self.knows_queued_times.load(Ordering::Acquire)
+    }
+
+    pub fn set_queued_times(&self, last_tick: i64) {
+        self.last_tick.fetch_max(last_tick, Ordering::Relaxed);
+        self.knows_queued_times.store(true, Ordering::Release);
+    }
+
     /// Gives each row a timestamp. The caller holds the lane's lock, so they rise in queue order.
     fn assign(&self, rows: &mut [Row], received: i64, share: Share) {
         let mut last = self.last_tick.load(Ordering::Relaxed);
@@ -104,7 +119,7 @@ impl Table {
 impl Store {
     /// The table of the rows, after checking that its name is not another table's, or that `_mqtt` has room for it.
     pub(super) async fn table(&self, bound: &Bound) -> Result<(Arc<Table>, Option<Reservation>)> {
-        let (table, mut reservation) = (self.cached_table(bound)?, None);
+        let (table, mut reservation) = (self.cached_table(&bound.database, &bound.child.name)?, None);
         if !table.has_owner(bound.stable.uid) {
             // In `_mqtt`, names are hashes and timestamps do not run ahead.
             if bound.database.name == DATABASE {
@@ -126,15 +141,7 @@ impl Store {
     ) -> Result<()> {
         let precision = bound.database.options.precision;
         let (received, share) = (precision.ticks_from_ns(received_ns), self.share(precision));
-        let untimed = bound.child.rows.iter().filter(|row| row.tick.is_none()).count();
-        let ticks = i64::try_from(untimed).unwrap_or(i64::MAX).saturating_mul(share.step);
-        let last = table.last_tick.load(Ordering::Relaxed).max(received).saturating_add(ticks);
-        let lead_ns = precision.convert(last.saturating_sub(received), Precision::Ns);
-        if untimed > 0 && lead_ns > LEAD_MAX_NS {
-            let due_ns = received_ns.saturating_add(lead_ns - LEAD_MAX_NS);
-            let wait_ns = due_ns.saturating_sub(self.engine.clock.now_ns()).clamp(0, LEAD_MAX_NS);
-            tokio::time::sleep(Duration::from_nanos(wait_ns.unsigned_abs())).await;
-        }
+        self.limit_lead(&table, precision, share, &bound.child.rows, received_ns).await;
         let bytes = size_of::<Job>() + bound.child.bytes();
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(QUEUE_BYTES_MAX);
         let lane = Arc::clone(&table.lane);
@@ -150,6 +157,40 @@ impl Store {
         Ok(())
     }
 
+    /// Assigns the missing timestamps of rows that reach the table through a queue.
+    pub(super) async fn assign_times(
+        &self,
+        table: &Table,
+        precision: Precision,
+        rows: &mut [Row],
+        received_ns: i64,
+    ) {
+        let share = self.share(precision);
+        self.limit_lead(table, precision, share, rows, received_ns).await;
+        table.lane.lock(|| table.assign(rows, precision.ticks_from_ns(received_ns), share));
+    }
+
+    /// Waits until the rows can get timestamps within [`LEAD_MAX_NS`] of the clock.
+    async fn limit_lead(
+        &self,
+        table: &Table,
+        precision: Precision,
+        share: Share,
+        rows: &[Row],
+        received_ns: i64,
+    ) {
+        let received = precision.ticks_from_ns(received_ns);
+        let untimed = rows.iter().filter(|row| row.tick.is_none()).count();
+        let ticks = i64::try_from(untimed).unwrap_or(i64::MAX).saturating_mul(share.step);
+        let last = table.last_tick.load(Ordering::Relaxed).max(received).saturating_add(ticks);
+        let lead_ns = precision.convert(last.saturating_sub(received), Precision::Ns);
+        if untimed > 0 && lead_ns > LEAD_MAX_NS {
+            let due_ns = received_ns.saturating_add(lead_ns - LEAD_MAX_NS);
+            let wait_ns = due_ns.saturating_sub(self.engine.clock.now_ns()).clamp(0, LEAD_MAX_NS);
+            tokio::time::sleep(Duration::from_nanos(wait_ns.unsigned_abs())).await;
+        }
+    }
+
     fn share(&self, precision: Precision) -> Share {
         let id = self.engine.cluster.id();
         if precision == Precision::Ns {
@@ -163,9 +204,8 @@ impl Store {
         Share { step, residue }
     }
 
-    fn cached_table(&self, bound: &Bound) -> Result<Arc<Table>> {
-        let (info, name) = (&bound.database, &bound.child.name);
-        let mut databases = self.tables.databases.lock();
+    pub(super) fn cached_table(&self, info: &DatabaseInfo, name: &str) -> Result<Arc<Table>> {
+        let mut databases = self.engine.store.tables.databases.lock();
         if let Some(table) = databases.get(&info.id).and_then(|database| database.tables.get(name)) {
             return Ok(Arc::clone(table));
         }
@@ -179,42 +219,68 @@ impl Store {
         }
         let lane = vgroup_slot(name, database.lanes.len()).and_then(|slot| database.lanes.get(slot));
         let lane = Arc::clone(lane.ok_or_else(|| Error::internal("the database has no vgroups"))?);
-        let table = Arc::new(Table { lane, owner: 0.into(), last_tick: database.forgotten_tick.into() });
-        database.tables.insert(name.clone(), Arc::clone(&table));
+        let table = Arc::new(Table {
+            lane,
+            owner: 0.into(),
+            last_tick: database.forgotten_tick.into(),
+            knows_queued_times: false.into(),
+        });
+        database.tables.insert(name.to_owned(), Arc::clone(&table));
         Ok(table)
     }
 
-    /// The child table of the rows, if it exists.
+    /// The table of the rows, if it exists.
     pub(super) async fn look_up(&self, bound: &Bound) -> Result<Option<Arc<TableInfo>>> {
         let name = &bound.child.name;
         let found = self.engine.lookup_tables(&[(bound.database.id, name)]).await?.pop().flatten();
         let is_stable =
             self.engine.cache.catalog().database(&bound.database.name)?.stables.contains_key(name);
-        if is_stable || found.as_ref().is_some_and(|table| !is_child_of(table, bound.stable.uid)) {
+        if is_stable
+            || found
+                .as_ref()
+                .is_some_and(|table| table.uid != bound.stable.uid && !is_child_of(table, bound.stable.uid))
+        {
             return Err(name_taken(bound));
         }
         Ok(found)
     }
 
     async fn inspect(&self, bound: &Bound, table: &Table) -> Result<()> {
-        let (started_ns, precision) = (self.engine.started_ns, bound.database.options.precision);
-        let is_older = self.look_up(bound).await?.is_some_and(|found| found.create_time_ns < started_ns);
-        let horizon_ns = started_ns.saturating_add(RECOVERED_LEAD_NS);
-        if is_older && precision != Precision::Ns && self.engine.clock.now_ns() < horizon_ns {
-            let _turn = self.tables.recoveries.acquire().await.map_err(Error::internal)?;
-            let [first, last] = [started_ns, horizon_ns].map(|ns| precision.ticks_from_ns(ns));
-            table.last_tick.fetch_max(self.last_stored(bound, first, last).await?, Ordering::Relaxed);
-        }
+        let found = self.look_up(bound).await?;
+        table
+            .last_tick
+            .fetch_max(self.last_stored(&bound.database, found.as_deref()).await?, Ordering::Relaxed);
         table.set_owner(bound.stable.uid);
         Ok(())
     }
 
-    /// The table's latest timestamp in a range, or 0.
-    async fn last_stored(&self, bound: &Bound, first: i64, last: i64) -> Result<i64> {
-        let table = ObjectName::new(Some(&bound.database.name), &bound.child.name);
+    /// Where the timestamps from before the server's start can be, as long as new ones could hit them.
+    pub(super) fn recovered_range_ns(&self, precision: Precision) -> Option<RangeInclusive<i64>> {
+        let started_ns = self.engine.started_ns;
+        let horizon_ns = started_ns.saturating_add(RECOVERED_LEAD_NS);
+        (precision != Precision::Ns && self.engine.clock.now_ns() < horizon_ns)
+            .then_some(started_ns..=horizon_ns)
+    }
+
+    pub(super) async fn recovery_turn(&self) -> Result<SemaphorePermit<'_>> {
+        self.engine.store.tables.recoveries.acquire().await.map_err(Error::internal)
+    }
+
+    /// The table's latest timestamp in [`Self::recovered_range_ns`], or 0.
+    pub(super) async fn last_stored(
+        &self,
+        database: &DatabaseInfo,
+        table: Option<&TableInfo>,
+    ) -> Result<i64> {
+        let precision = database.options.precision;
+        let older = table.filter(|table| table.create_time_ns < self.engine.started_ns);
+        let Some((table, range_ns)) = older.zip(self.recovered_range_ns(precision)) else { return Ok(0) };
+        let _turn = self.recovery_turn().await?;
+        let table = ObjectName::new(Some(&database.name), &table.name);
         let sql = "SELECT _rowts FROM t WHERE _rowts >= ? AND _rowts <= ? ORDER BY _rowts DESC LIMIT 1";
-        let values = [first, last].map(model::Value::Int).into();
-        let batches = self.select(sql, table, values).await?.collect().await?;
+        let values =
+            [range_ns.start(), range_ns.end()].map(|ns| model::Value::Int(precision.ticks_from_ns(*ns)));
+        let batches = self.engine.select_as_system(sql, table, values.into()).await?.collect().await?;
         let mut latest = 0;
         for times in batches.iter().filter_map(|batch| batch.columns().first()) {
             let ticks = cast(times, &DataType::Int64).map_err(Error::internal)?;
