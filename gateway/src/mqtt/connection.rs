@@ -12,14 +12,14 @@ use model::mqtt::{Message, Properties};
 use model::{Code, Error, Result};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
-use super::hub::Registration;
+use super::hub::{Registration, Successor};
 use super::packet::{Reason, Will};
 use super::session::{Effects, End, Now, Request, Session};
 use super::socket::Socket;
 use super::state::{Peer, State};
 use super::subscriptions::Subscriptions;
 use super::writes::Writes;
-use super::{device_api, will};
+use super::{device_api, presence, will};
 
 pub(super) struct Connection {
     pub state: Arc<State>,
@@ -224,6 +224,10 @@ impl Connection {
             }
         }
         let will = async move {
+            // Another node has already reported the newer connection.
+            if registration.successor() != Some(Successor::Elsewhere) {
+                presence::report(&state, &peer, false).await;
+            }
             if let Some(will) = will.filter(|_| end != End::Disconnected) {
                 will::publish(&state, &peer, &mut registration, *will).await;
             }

@@ -23,7 +23,7 @@ use super::socket::{Socket, Transport};
 use super::state::{Peer, State};
 use super::subscriptions::Subscriptions;
 use super::writes::Writes;
-use super::{certificate, will};
+use super::{certificate, presence, will};
 
 /// The time for CONNECT on a connection that is going to be refused.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -206,6 +206,7 @@ async fn open(
     client_cert_cn: Option<String>,
 ) -> Box<Connection> {
     let registration = register(&state, &peer.client, &connect.client_id).await;
+    presence::report(&state, &peer, true).await;
     let (settings, client_id) = (&state.settings, &registration.key.id);
     let is_keep_alive_kept = output.version == Version::V311
         || (1..=settings.max_keep_alive_sec).contains(&connect.keep_alive_sec);

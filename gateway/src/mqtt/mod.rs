@@ -5,8 +5,8 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `server`: accepts sockets. `handshake` turns one into a `connection`, the task that drives a session.
-//! 2. `subscriptions`, `will`, `writes`, `socket`: the parts of a connection that do I/O.
-//! 3. `state`, `hub`, `shared`, `attributes`: what connections share.
+//! 2. `subscriptions`, `will`, `presence`, `writes`, `socket`: the parts of a connection that do I/O.
+//! 3. `state`, `hub`, `shared`, `attributes`, `devices`: what connections share.
 //! 4. `session`: the protocol state, without I/O.
 //! 5. `packet`, `mailbox`, `settings` and the limits.
 
@@ -14,10 +14,12 @@ mod attributes;
 mod certificate;
 mod connection;
 mod device_api;
+mod devices;
 mod handshake;
 mod hub;
 mod mailbox;
 mod packet;
+mod presence;
 mod rate;
 mod server;
 mod session;
@@ -31,4 +33,4 @@ mod will;
 mod writes;
 
 pub use server::MqttServer;
-pub use settings::{MqttNumbers, MqttSettings};
+pub use settings::{MqttIngest, MqttNumbers, MqttSettings};

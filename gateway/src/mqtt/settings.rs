@@ -20,6 +20,8 @@ pub struct MqttSettings {
     pub allow_root_wildcard: bool,
     /// Whether messages that match no mapping and no integration are stored.
     pub store_unmatched: bool,
+    /// Where the telemetry and attributes of devices go.
+    pub ingest: MqttIngest,
     /// Whether unknown telemetry keys add columns.
     pub auto_columns: bool,
     /// Whether text that parses as a number is stored as one.
@@ -60,6 +62,16 @@ pub struct MqttSettings {
     pub max_string_bytes: usize,
 }
 
+/// The values of [`MqttSettings::ingest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MqttIngest {
+    /// Into the device's table.
+    Table,
+    /// Into the queue Main, whose rule chain decides what is saved.
+    Queue,
+}
+
 /// The values of [`MqttSettings::numbers`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -72,13 +84,15 @@ pub enum MqttNumbers {
 
 impl Default for MqttSettings {
     fn default() -> Self {
+        let store = MqttStoreSettings::default();
         Self {
             anonymous: false,
             ip_limits: false,
             allow_root_wildcard: true,
-            store_unmatched: true,
-            auto_columns: true,
-            type_cast: true,
+            store_unmatched: store.store_unmatched,
+            ingest: MqttIngest::Table,
+            auto_columns: store.auto_columns,
+            type_cast: store.type_cast,
             numbers: MqttNumbers::Double,
             ack_bad_payload: false,
             max_packet_bytes: 65_536,
@@ -88,14 +102,14 @@ impl Default for MqttSettings {
             receive_maximum: 1_000,
             topic_alias_max: 10,
             max_keep_alive_sec: 600,
-            retained_max: 100_000,
-            topics_max: 1_000_000,
+            retained_max: store.retained_max,
+            topics_max: store.topics_max,
             subscriptions_per_client: 100,
             connect_timeout_ms: 10_000,
             timeout_ms: 10_000,
             client_rate: String::new(),
             outbound_queue: 1_000,
-            max_string_bytes: 0,
+            max_string_bytes: store.max_string_bytes,
         }
     }
 }
@@ -133,7 +147,9 @@ impl MqttSettings {
         Ok(())
     }
 
-    pub(super) fn store(&self) -> MqttStoreSettings {
+    /// The settings that decide how messages become rows.
+    #[must_use]
+    pub fn store(&self) -> MqttStoreSettings {
         MqttStoreSettings {
             store_unmatched: self.store_unmatched,
             auto_columns: self.auto_columns,
@@ -142,6 +158,7 @@ impl MqttSettings {
             max_string_bytes: self.max_string_bytes,
             retained_max: self.retained_max,
             topics_max: self.topics_max,
+            ingests_into_queue: self.ingest == MqttIngest::Queue,
         }
     }
 

@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::attributes::Watcher;
+use super::devices::Devices;
 use super::hub::Hub;
 use super::mailbox::Mailbox;
 use super::packet::Refusal;
@@ -25,6 +26,7 @@ pub(super) struct State {
     pub store: MqttStore,
     pub hub: Arc<Hub>,
     pub attributes: Watcher,
+    pub devices: Arc<Devices>,
     pub failed_logins: Mutex<FailedLogins>,
     /// One permit for each will that may wait for its delay.
     pub delayed_wills: Semaphore,
@@ -46,8 +48,11 @@ impl State {
         let store = MqttStore::new(Arc::clone(&engine), settings.store());
         let hub = Arc::new(Hub::new(Arc::clone(engine.mqtt_groups())));
         engine.mqtt_relay().attach(Arc::clone(&hub) as _);
+        let devices = Arc::new(Devices::default());
+        engine.mqtt_relay().attach_devices(Arc::clone(&devices) as _);
         Self {
             engine,
+            devices,
             attributes: Watcher::new(store.clone()),
             store,
             hub,

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::attributes::WatchGuard;
 use super::device_api;
+use super::devices::DeviceGuard;
 use super::mailbox::{Delivery, Mailbox};
 use super::packet::{Options, Reason, Refusal, SendRetained};
 use super::session::{Sent, Session};
@@ -35,6 +36,7 @@ pub(super) struct Subscriptions {
 struct Live {
     options: Options,
     _attributes: Option<WatchGuard>,
+    _rpc: Option<DeviceGuard>,
 }
 
 /// A membership in a consumer group.
@@ -108,7 +110,19 @@ impl Subscriptions {
     async fn listen(&mut self, client: &MqttClient, filter: &Filter, options: Options) -> Result<()> {
         self.state.engine.mqtt_may_subscribe(client, filter)?;
         let _attributes = self.watch_attributes(client, filter, options.qos).await;
-        let old = self.live.insert(filter.clone(), Live { options, _attributes }).map(|old| old.options);
+        let _rpc = match client {
+            MqttClient::Device(device) if is_device_api(filter.as_str()) => {
+                Some(self.state.devices.subscribe(
+                    &device.name,
+                    Arc::clone(&self.mailbox),
+                    filter.clone(),
+                    options.qos,
+                ))
+            }
+            _ => None,
+        };
+        let old =
+            self.live.insert(filter.clone(), Live { options, _attributes, _rpc }).map(|old| old.options);
         self.authorized_at = None;
         if is_device_api(filter.as_str()) {
             return Ok(());

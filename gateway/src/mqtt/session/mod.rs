@@ -319,7 +319,7 @@ impl Session {
     pub fn answer(&mut self, ack: Ack, topic: &str, result: &Result<()>, effects: &mut Effects) {
         let refusal = result.as_ref().err().map(refusal_of);
         if let Some(refusal) = &refusal {
-            effects.refuse(topic, &refusal);
+            effects.refuse(topic, refusal);
             self.forget(ack, refusal);
             if self.closes(ack, refusal) {
                 self.abort(refusal.clone());

@@ -1,0 +1,23 @@
+//! Tells the rule chains that a device has connected or disconnected.
+
+use engine::MqttClient;
+use tokio::time::timeout;
+
+use super::state::{Peer, State};
+
+/// Waits until the event is durable, so that it keeps its place among the device's messages. A failure is logged.
+pub(super) async fn report(state: &State, peer: &Peer, is_connected: bool) {
+    let MqttClient::Device(device) = &peer.client else { return };
+    let store = async {
+        match state.store.queue_presence(device, is_connected).await? {
+            Some(stored) => stored.all().await,
+            None => Ok(()),
+        }
+    };
+    let stored = timeout(state.settings.timeout(), store).await.unwrap_or_else(|_| Err(state.timed_out()));
+    if let Err(error) = stored
+        && state.may_log(peer)
+    {
+        tracing::warn!(client = peer.name, is_connected, %error, "cannot queue the event of an MQTT connection");
+    }
+}
