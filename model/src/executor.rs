@@ -4,11 +4,14 @@
 //! once if they differ from that state, and otherwise after a change or [`Report::wait_ms`]. Both messages are
 //! idempotent, so a call may be cancelled or repeated.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::integration::{Integration, IntegrationId, SecretJson, SinkType};
 use crate::mqtt::Filter;
+use crate::rules::{RuleCatalog, Uuid};
 
 /// The user name of an executor that runs in its own process. Its password is derived from the cluster secret.
 pub const EXECUTOR_USER: &str = "_executor";
@@ -26,6 +29,8 @@ pub struct Report {
     pub types: Vec<SinkType>,
     /// Its integrations move to others after this long without a report.
     pub session_timeout_ms: u32,
+    /// How long its partitions of queues wait for its return before they move to others.
+    pub recalculate_delay_ms: u32,
     /// How long the server may hold back orders that change nothing.
     pub wait_ms: u32,
     /// Every integration that it has started and not yet fully stopped.
@@ -34,8 +39,85 @@ pub struct Report {
     pub checking: Vec<u64>,
     /// The checks that it has finished, with their warnings. Repeated until a call has succeeded.
     pub checked: Vec<(u64, Result<Vec<String>>)>,
-    /// It is shutting down and takes no work. It is forgotten once `running` is empty.
+    /// Its queues and chains.
+    pub rules: RuleReport,
+    /// The [`Orders::executors`] that its singleton nodes follow. It is empty only when they have all stopped.
+    pub executors: Vec<String>,
+    /// The [`Orders::paused`] that it follows.
+    pub paused: Vec<(Uuid, Error)>,
+    /// It is shutting down and takes no work. It is forgotten once it runs nothing.
     pub is_leaving: bool,
+}
+
+/// The queues and chains of one executor.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RuleReport {
+    /// The [`RuleCatalog::revision`] that it has received, or 0 if it has no catalog.
+    pub revision: u64,
+    /// Every queue that it has started and not yet fully stopped.
+    pub queues: Vec<QueueStatus>,
+    /// The chains that failed to initialize.
+    pub chains: Vec<(Uuid, Error)>,
+}
+
+/// A queue on one executor.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct QueueStatus {
+    /// The queue's id.
+    pub id: Uuid,
+    /// Since this executor started the queue.
+    pub counters: QueueCounters,
+    /// Messages that had no root chain.
+    pub unrouted: u64,
+    /// The last failure of a message, or why the queue is not being processed.
+    pub last_error: Option<String>,
+    /// The chain and the node that take the most time for a message.
+    pub slowest_node: Option<String>,
+    /// The partitions that are assigned to this executor.
+    pub partitions: Vec<PartitionStatus>,
+}
+
+/// The outcomes of a queue's messages and attempts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueCounters {
+    /// Messages submitted, including retries.
+    pub total: u64,
+    /// Messages that succeeded.
+    pub successful: u64,
+    /// Messages that failed and were retried.
+    pub tmp_failed: u64,
+    /// Messages that timed out and were retried.
+    pub tmp_timeout: u64,
+    /// Messages that failed and were given up.
+    pub failed: u64,
+    /// Messages that timed out and were given up.
+    pub timeout: u64,
+    /// Attempts in which every message succeeded.
+    pub successful_iterations: u64,
+    /// The other attempts.
+    pub failed_iterations: u64,
+}
+
+/// A partition of a queue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionStatus {
+    /// The queue's log or a bound topic.
+    pub topic: String,
+    /// A vgroup of that topic.
+    pub vgroup: u32,
+    /// The failed attempts of its first unsettled message.
+    pub head_attempts: u32,
+}
+
+impl PartitionStatus {
+    /// The failed attempts from which a partition counts as stuck.
+    pub const STUCK_ATTEMPTS: u32 = 10;
+
+    /// Whether a message keeps failing and blocks the partition.
+    #[must_use]
+    pub const fn is_stuck(&self) -> bool {
+        self.head_attempts >= Self::STUCK_ATTEMPTS
+    }
 }
 
 /// The process of an executor.
@@ -88,6 +170,13 @@ pub struct Orders {
     pub definitions: Vec<Integration>,
     /// The checks that its report did not mention.
     pub checks: Vec<(u64, Check)>,
+    /// The catalog, if its report had another revision. An executor gets none until queues or chains are first used.
+    pub rules: Option<Arc<RuleCatalog>>,
+    /// The sorted service ids among which singleton nodes are placed. While it is empty, the executor runs no singleton.
+    /// A new list is sent only after all executors have stopped following the previous one, or have timed out.
+    pub executors: Vec<String>,
+    /// The queues that must not be processed, each with the reason.
+    pub paused: Vec<(Uuid, Error)>,
 }
 
 /// Asks whether a configuration is usable.

@@ -8,6 +8,7 @@ mod lineage;
 mod liveness;
 mod plan;
 mod progress;
+mod queues;
 mod reach;
 #[cfg(test)]
 mod rules;
@@ -37,6 +38,7 @@ pub struct Coordinator {
     hand_overs: hand_over::HandOvers,
     farewells: farewell::Farewells,
     drained: lineage::Drained,
+    absences: queues::Absences,
     /// Vnodes that have refused the owner in force.
     missed_owners: BTreeSet<(GroupKey, VgroupId)>,
 }
@@ -68,6 +70,7 @@ impl Coordinator {
     pub fn tick(&mut self, state: &MnodeState) -> Vec<Command> {
         self.reach.tick();
         self.hand_overs.tick(state);
+        self.absences.tick(state);
         let clear = state.consumers().filter(|c| c.is_clear()).map(|c| c.id).collect();
         let mut expired = BTreeMap::new();
         for overdue in self.liveness.tick(state) {

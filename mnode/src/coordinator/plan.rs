@@ -25,13 +25,19 @@ impl Coordinator {
             let reached = lineage.select(|v| self.offline(v).is_none());
             let served = lineage.select(|v| !self.is_gone(v));
             let readers = readers(state, key, members);
+            let fixed = self.queue_assignment(state, key, members, &lineage);
+            let owner_in = |roots: &Assignment, v| roots.owners.get(&lineage.root(v)).copied().flatten();
+            let is_right = |v, owner: Option<ConsumerId>| match &fixed {
+                Some(roots) => owner == owner_in(roots, v),
+                None => owner.is_some() != members.is_empty(),
+            };
             let due = match group.pending {
                 Some(_) => self.has_failed(key),
                 None => {
                     unapplied.contains(key)
                         || group.members != *members
-                        || !group.fits(members, &vgroups, &served, &reached)
-                        || !group.is_shared_among(&readers, &lineage.roots(&reached))
+                        || !group.fits(members, &vgroups, &served, &reached, is_right)
+                        || (fixed.is_none() && !group.is_shared_among(&readers, &lineage.roots(&reached)))
                 }
             };
             if due {
@@ -39,8 +45,9 @@ impl Coordinator {
                 let joins = group.pending.is_none() && !members.is_subset(&group.members);
                 let offered =
                     lineage.select(|v| self.offline(v).is_none() || (joins && self.is_worth_a_try(v)));
-                let roots = rebalance(&group.assignment(), &readers, &lineage.roots(&offered));
-                let owner = |v| roots.owners.get(&lineage.root(v)).copied().flatten();
+                let roots = fixed
+                    .unwrap_or_else(|| rebalance(&group.assignment(), &readers, &lineage.roots(&offered)));
+                let owner = |v| owner_in(&roots, v);
                 commands.push(Command::Rebalance(Rebalance {
                     key: key.clone(),
                     from_epoch: group.last_epoch(),
@@ -55,16 +62,17 @@ impl Coordinator {
 
 impl Group {
     /// Whether the owners in force are all that can be had: every vgroup that can be reached is known, settled, and
-    /// owned if there is anybody to own it; none that is not served has an owner.
+    /// has an owner that `is_right`; none that is not served has an owner.
     fn fits(
         &self,
         members: &BTreeSet<ConsumerId>,
         vgroups: &BTreeSet<VgroupId>,
         served: &BTreeSet<VgroupId>,
         reached: &BTreeSet<VgroupId>,
+        is_right: impl Fn(VgroupId, Option<ConsumerId>) -> bool,
     ) -> bool {
         let settled = |v: &VgroupId| match self.owners.get(v) {
-            Some(owner) => owner.settled && owner.consumer.is_some() != members.is_empty(),
+            Some(owner) => owner.settled && is_right(*v, owner.consumer),
             // A group without members has nothing to do with a new vgroup.
             None => members.is_empty(),
         };

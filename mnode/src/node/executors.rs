@@ -63,9 +63,11 @@ impl Mnode {
         let (service_id, incarnation) = (report.service_id.clone(), report.incarnation);
         // The session must outlast the wait and the next report's way here.
         let wait_ms = report.wait_ms.min(report.session_timeout_ms / 2);
+        let delay_ms = report.recalculate_delay_ms;
         let (has_changed, until_ms) = shared.with(|registry, now_ms| {
             registry.report(report, now_ms).map(|changed| (changed, now_ms.saturating_add(wait_ms.into())))
         })?;
+        self.inner.notices.in_term(shared.term, |groups| groups.set_recalculate_delay(&service_id, delay_ms));
         if has_changed {
             shared.changed.send_replace(());
         }

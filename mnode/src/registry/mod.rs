@@ -5,18 +5,20 @@
 
 mod checks;
 mod placement;
+mod rules;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use model::executor::{Orders, Process, Report, Status};
+use model::executor::{Orders, Process, Report, RuleReport, Status};
 use model::integration::{IntegrationId, SinkType};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::state::Metadata;
 use checks::PendingCheck;
+use rules::Rules;
 
 /// How long a new leader of a cluster collects reports before it moves or starts an integration.
 const SETTLE_MS: u64 = 2_000;
@@ -49,6 +51,8 @@ pub struct ExecutorRow {
     pub heartbeat_age_ms: u64,
     /// Its integrations, as it last reported them.
     pub running: Vec<Status>,
+    /// Its queues and chains, as it last reported them.
+    pub rules: RuleReport,
 }
 
 /// The leader's view of the executors during one term.
@@ -77,6 +81,7 @@ struct Executor {
     /// Assigned since its last report. It may have started these already.
     granted: BTreeSet<IntegrationId>,
     checking: BTreeSet<u64>,
+    rules: Rules,
 }
 
 impl Executor {
@@ -95,6 +100,7 @@ impl Executor {
             || self.checking != before.checking
             || !self.running.keys().eq(before.running.keys())
             || !before.granted.iter().all(|id| self.holds(*id))
+            || self.rules.has_released(&before.rules)
     }
 }
 
@@ -139,6 +145,12 @@ impl Registry {
             running: report.running.into_iter().map(|status| (status.id, status)).collect(),
             granted: BTreeSet::new(),
             checking: report.checking.into_iter().collect(),
+            rules: Rules {
+                report: report.rules,
+                executors: report.executors,
+                granted: Vec::new(),
+                paused: report.paused,
+            },
         };
         let has_changed = before.as_ref().is_none_or(|before| executor.differs_from(before));
         if let Some(before) = before {
@@ -148,7 +160,7 @@ impl Registry {
                 executor.replaced.truncate(REPLACED_MAX);
             }
         }
-        if !(executor.is_leaving && executor.running.is_empty()) {
+        if !(executor.is_leaving && executor.running.is_empty() && executor.rules.is_idle()) {
             self.executors.insert(report.service_id, executor);
         }
         Ok(has_changed || has_results)
@@ -194,11 +206,15 @@ impl Registry {
             }
         }
         // Without definitions, all that is assigned is running.
-        let is_urgent = !orders.definitions.is_empty()
+        let is_urgent = self.order_rules(metadata, executor, now_ms, &mut orders)
+            || !orders.definitions.is_empty()
             || !orders.checks.is_empty()
             || orders.assigned.len() != executor.running.len();
         if let Some(executor) = self.executors.get_mut(service_id) {
             executor.granted.extend(&orders.assigned);
+            if !executor.rules.granted.contains(&orders.executors) {
+                executor.rules.granted.push(orders.executors.clone());
+            }
         }
         Ok(Answer { orders, is_urgent })
     }
@@ -218,6 +234,7 @@ impl Registry {
             types: executor.types.clone(),
             heartbeat_age_ms: now_ms.saturating_sub(executor.reported_ms),
             running: executor.running.values().cloned().collect(),
+            rules: executor.rules.report.clone(),
         });
         let enabled = metadata.integrations().filter(|integration| integration.disabled_ms.is_none());
         let unassigned = enabled.filter_map(|integration| {

@@ -1,3 +1,5 @@
+mod rules;
+
 use model::executor::{Check, Phase};
 use model::integration::SecretJson;
 
@@ -30,6 +32,10 @@ pub(crate) fn report(service_id: &str, running: &[IntegrationId]) -> Report {
         session_timeout_ms: SESSION_MS,
         wait_ms: 1_000,
         running: running.iter().map(status).collect(),
+        rules: RuleReport::default(),
+        executors: Vec::new(),
+        paused: Vec::new(),
+        recalculate_delay_ms: 0,
         checking: Vec::new(),
         checked: Vec::new(),
         is_leaving: false,

@@ -10,7 +10,7 @@ use super::{Consumer, ConsumerState, Event, Group, GroupKey, MnodeState};
 use crate::spec::{ConsumerParameters, ConsumerSpec, TopicKind};
 use crate::vnode_control::TopicInfo;
 
-/// Groups a topic may have, apart from those of integrations.
+/// Groups a topic may have, apart from those of integrations and queues.
 pub const GROUPS_MAX: usize = 100;
 const CLIENT_ID_BYTES_MAX: usize = 255;
 
@@ -156,7 +156,21 @@ impl MnodeState {
         if changed {
             events.push(Event::Membership);
         }
+        events.extend(self.replace_executor(spec));
         events
+    }
+
+    /// An executor has one member in a queue's group, so a restarted one need not wait for its old member to time out.
+    fn replace_executor(&mut self, spec: &ConsumerSpec) -> Vec<Event> {
+        if self.rules().queue_of_group(&spec.group).is_none() {
+            return Vec::new();
+        }
+        let is_earlier = |c: &&Consumer| {
+            c.id != spec.id && c.group == spec.group && c.client_id == spec.client_id && !c.target.is_empty()
+        };
+        let earlier =
+            BTreeMap::from_iter(self.consumers().filter(is_earlier).map(|c| (c.id, c.subscription)));
+        if earlier.is_empty() { Vec::new() } else { self.apply_expire(&earlier) }
     }
 
     fn unsubscribe(&mut self, id: ConsumerId, time_ns: i64) -> Vec<Event> {
