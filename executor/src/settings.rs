@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use model::integration::SinkType;
 use model::{Code, Error, Result};
+use rules::ScriptSettings;
 use serde::{Deserialize, Serialize};
 
 /// The upper limit of a time setting, so that adding it to an instant cannot overflow.
@@ -20,6 +21,8 @@ pub struct Settings {
     pub heartbeat_interval_ms: u32,
     /// After this long without a report, the executor stops its integrations and they move to other executors.
     pub session_timeout_ms: u32,
+    /// How long its partitions of queues wait for it to return before they move to other executors.
+    pub recalculate_delay_ms: u32,
     /// Placement, checks and lifecycle.
     pub integrations: IntegrationSettings,
     /// Packs, and the defaults of each integration's `delivery` object.
@@ -28,6 +31,54 @@ pub struct Settings {
     pub events: EventSettings,
     /// The periodic log line.
     pub stats: StatsSettings,
+    /// Limits of rule chains.
+    pub rules: RuleSettings,
+    /// Limits of their scripts.
+    pub script: ScriptSettings,
+    /// The mail server of `send email` nodes that name none.
+    pub smtp: SmtpSettings,
+}
+
+/// `[executor.rules]`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RuleSettings {
+    /// A message fails when it has passed more nodes than this. 0 means no limit.
+    pub max_node_executions: u32,
+}
+
+/// `[executor.smtp]`. An empty text means that the key is not set.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct SmtpSettings {
+    /// A host name or an IP address.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+    /// How the connection is encrypted.
+    pub security: SmtpSecurity,
+    /// A PEM file with the CAs to trust instead of the system's.
+    pub ca_file: String,
+    /// The user to log in as.
+    pub username: String,
+    /// The file with that user's password. The password is not a setting, because settings are printed.
+    pub password_file: String,
+    /// The sender of a message that names none.
+    pub from: String,
+    /// How long connecting and each reply may take.
+    pub timeout_ms: u32,
+}
+
+/// The encryption of an SMTP connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SmtpSecurity {
+    /// No encryption.
+    None,
+    /// STARTTLS, which the server must support.
+    StartTls,
+    /// TLS from the first byte.
+    Tls,
 }
 
 /// `[executor.integrations]`.
@@ -120,10 +171,35 @@ impl Default for Settings {
             service_id: String::new(),
             heartbeat_interval_ms: 1_000,
             session_timeout_ms: 6_000,
+            recalculate_delay_ms: 0,
             integrations: IntegrationSettings::default(),
             integration_msg: MessageSettings::default(),
             events: EventSettings::default(),
             stats: StatsSettings::default(),
+            rules: RuleSettings::default(),
+            script: ScriptSettings::default(),
+            smtp: SmtpSettings::default(),
+        }
+    }
+}
+
+impl Default for RuleSettings {
+    fn default() -> Self {
+        Self { max_node_executions: 1_000 }
+    }
+}
+
+impl Default for SmtpSettings {
+    fn default() -> Self {
+        Self {
+            host: String::new(),
+            port: 25,
+            security: SmtpSecurity::None,
+            ca_file: String::new(),
+            username: String::new(),
+            password_file: String::new(),
+            from: String::new(),
+            timeout_ms: 10_000,
         }
     }
 }
@@ -189,6 +265,9 @@ impl Settings {
         for (key, value, min, max) in [
             ("heartbeat_interval_ms", heartbeat_ms, 10, 60_000),
             ("session_timeout_ms", self.session_timeout_ms.into(), 2 * heartbeat_ms, 1_800_000),
+            ("recalculate_delay_ms", self.recalculate_delay_ms.into(), 0, 3_600_000),
+            ("smtp.port", self.smtp.port.into(), 1, 65_535),
+            ("smtp.timeout_ms", self.smtp.timeout_ms.into(), 1, 3_600_000),
             ("integrations.connection_timeout_sec", of.connection_timeout_sec, 1, 3_600),
             ("integrations.check_timeout_sec", of.check_timeout_sec, 1, 3_600),
             ("integrations.reinit_frequency_ms", of.reinit_frequency_ms, 1, YEAR_MS),
@@ -214,6 +293,8 @@ impl Settings {
                 ));
             }
         }
+        self.script.check()?;
+        self.smtp.check()?;
         self.types()?;
         self.error_rate_limits().map(drop)
     }
@@ -237,6 +318,25 @@ impl Settings {
         limits.map(parse).collect::<Option<_>>().ok_or_else(|| {
             invalid("events.error_rate_limits", "is not valid", "use COUNT:SECONDS, such as 5000:3600,100:60")
         })
+    }
+}
+
+impl SmtpSettings {
+    fn check(&self) -> Result<()> {
+        if !self.host.is_empty() && crate::sink::host_name(&self.host).is_none() {
+            return Err(invalid(
+                "smtp.host",
+                "is not valid",
+                "use a host name or an IP address, without a port",
+            ));
+        }
+        if !self.from.is_empty() && self.from.parse::<lettre::message::Mailbox>().is_err() {
+            return Err(invalid("smtp.from", "is not valid", "use an e-mail address"));
+        }
+        if self.username.is_empty() != self.password_file.is_empty() {
+            return Err(invalid("smtp.username", "and password_file belong together", "set both or neither"));
+        }
+        Ok(())
     }
 }
 
@@ -276,6 +376,9 @@ mod tests {
         Settings::default().check().unwrap();
         for (json, key) in [
             (json!({"session_timeout_ms": 1000}), "executor.session_timeout_ms"),
+            (json!({"smtp": {"host": "mail:25"}}), "executor.smtp.host"),
+            (json!({"smtp": {"from": "nobody"}}), "executor.smtp.from"),
+            (json!({"smtp": {"username": "ann"}}), "executor.smtp.username"),
             (json!({"service_id": "a\nb"}), "executor.service_id"),
             (json!({"integrations": {"supported": "HTTP,FTP"}}), "executor.integrations.supported"),
             (json!({"integrations": {"reinit_frequency_ms": u64::MAX}}), "integrations.reinit_frequency_ms"),

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 ///
 /// A sink applies it on each connect and uses the addresses that it returns. A second DNS lookup could give others.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct AddressGuard {
+pub(crate) struct AddressGuard {
     pub allows_local: bool,
 }
 
@@ -22,7 +22,7 @@ impl AddressGuard {
     }
 
     /// Looks up `host` and returns its permitted addresses, with port 0.
-    pub(super) async fn resolve(self, host: &str) -> Result<Vec<SocketAddr>, Box<dyn Error + Send + Sync>> {
+    pub(crate) async fn resolve(self, host: &str) -> Result<Vec<SocketAddr>, Box<dyn Error + Send + Sync>> {
         Ok(self.filter(tokio::net::lookup_host((host, 0)).await?)?)
     }
 

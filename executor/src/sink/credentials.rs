@@ -5,16 +5,18 @@ use model::Result;
 use super::tls::TlsOptions;
 use crate::config::Fields;
 
+const KEY_PASSWORD: &str = "privateKeyPassword";
+
 /// How a sink authenticates itself and the server. It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
-pub(super) struct Credentials {
+pub(crate) struct Credentials {
     pub login: Option<Login>,
     pub tls: TlsOptions,
 }
 
 /// What the sink's own protocol sends to authenticate.
 #[derive(Clone)]
-pub(super) enum Login {
+pub(crate) enum Login {
     Basic { username: String, password: String },
     Bearer { token: String },
 }
@@ -30,6 +32,17 @@ enum Type {
 impl Credentials {
     /// Every type accepts `caCert`, so that a password can be sent to a server with a private CA.
     pub(super) fn parse(fields: &mut Fields) -> Result<Self> {
+        Self::parse_with(fields, KEY_PASSWORD)
+    }
+
+    /// The form of a rule node, in which the key's password may be called `password`.
+    pub(crate) fn parse_for_node(fields: &mut Fields) -> Result<Self> {
+        fields.ignore(&["caCertFileName", "certFileName", "privateKeyFileName"]);
+        let password_key = if fields.has(KEY_PASSWORD) { KEY_PASSWORD } else { "password" };
+        Self::parse_with(fields, password_key)
+    }
+
+    fn parse_with(fields: &mut Fields, password_key: &str) -> Result<Self> {
         let types = [
             ("anonymous", Type::Anonymous),
             ("basic", Type::Basic),
@@ -37,7 +50,7 @@ impl Credentials {
             ("cert.PEM", Type::Certificate),
         ];
         let kind = fields.choice("type", &types)?;
-        let tls = TlsOptions::parse(fields, kind == Some(Type::Certificate))?;
+        let tls = TlsOptions::parse(fields, (kind == Some(Type::Certificate)).then_some(password_key))?;
         let login = match kind {
             None if !fields.is_empty() => {
                 return Err(fields

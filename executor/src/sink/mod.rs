@@ -1,10 +1,11 @@
 //! The systems that integrations write to. Each sink has a module; they share credentials, TLS and the address guard.
+//! The rule nodes that call other systems use the same clients.
 
-mod address_guard;
-mod credentials;
-mod http;
-mod kafka;
-mod mqtt;
+pub(crate) mod address_guard;
+pub(crate) mod credentials;
+pub(crate) mod http;
+pub(crate) mod kafka;
+pub(crate) mod mqtt;
 mod postgresql;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -17,6 +18,7 @@ use model::integration::{IntegrationId, SinkType};
 use model::mqtt::Filter;
 use model::{Error, Result};
 use tokio::sync::watch;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 use self::http::{HttpConfig, HttpSink};
 use self::kafka::{KafkaConfig, KafkaSink};
@@ -100,6 +102,24 @@ pub(crate) struct OpenContext<'a> {
     pub service_id: &'a str,
     pub settings: &'a Settings,
     pub metadata: &'a Metadata,
+}
+
+/// Parses a host name or an IP address, which may be in brackets.
+pub(crate) fn host_name(text: &str) -> Option<ServerName<'static>> {
+    ServerName::try_from(text.trim_matches(['[', ']']).to_owned()).ok()
+}
+
+/// Reads the required member `key` as a [`host_name`].
+pub(crate) fn host(fields: &mut Fields, key: &str) -> Result<ServerName<'static>> {
+    host_name(&fields.required_text(key)?).ok_or_else(|| {
+        fields.invalid(key, "must be a host name or an IP address, without a scheme or a port")
+    })
+}
+
+/// `host:port`
+pub(crate) fn address(host: &ServerName<'_>, port: u16) -> String {
+    let host = host.to_str();
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// A parsed `clientConfiguration`.

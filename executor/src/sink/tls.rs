@@ -25,17 +25,17 @@ const CONVERT_HINT: &str = "convert the key with openssl pkcs8 -topk8 -v2 aes-25
 
 /// The validated PEM texts of a `credentials` object.
 #[derive(Clone)]
-pub(super) struct TlsOptions {
+pub(crate) struct TlsOptions {
     /// `None` trusts the system's CAs.
     roots: Option<Arc<RootCertStore>>,
     identity: Option<Arc<CertifiedKey>>,
 }
 
 impl TlsOptions {
-    /// Reads `caCert` and, if `with_identity`, also `cert`, `privateKey` and `privateKeyPassword`.
-    pub(super) fn parse(fields: &mut Fields, with_identity: bool) -> Result<Self> {
+    /// Reads `caCert`. With `password_key`, it also reads `cert`, `privateKey` and the key's password from that member.
+    pub(super) fn parse(fields: &mut Fields, password_key: Option<&str>) -> Result<Self> {
         let roots = roots(fields)?.map(Arc::new);
-        let identity = if with_identity { identity(fields)?.map(Arc::new) } else { None };
+        let identity = password_key.map(|key| identity(fields, key)).transpose()?.flatten().map(Arc::new);
         Ok(Self { roots, identity })
     }
 
@@ -82,8 +82,8 @@ fn roots(fields: &mut Fields) -> Result<Option<RootCertStore>> {
     Ok(Some(roots))
 }
 
-fn identity(fields: &mut Fields) -> Result<Option<CertifiedKey>> {
-    let password = fields.text("privateKeyPassword")?;
+fn identity(fields: &mut Fields, password_key: &str) -> Result<Option<CertifiedKey>> {
+    let password = fields.text(password_key)?;
     let (chain, key) = match (pem_text(fields, "cert")?, pem_text(fields, "privateKey")?) {
         (Some(chain), Some(key)) => (chain, key),
         (None, None) => return Ok(None),
@@ -92,7 +92,7 @@ fn identity(fields: &mut Fields) -> Result<Option<CertifiedKey>> {
     };
     let chain = pem::certificates(&chain).map_err(|error| not_pem(fields, "cert", &error))?;
     let key = match key.split_once(ENCRYPTED_BEGIN) {
-        Some((_, section)) => decrypt(fields, section, password.as_deref())?,
+        Some((_, section)) => decrypt(fields, section, password_key, password.as_deref())?,
         None if key.contains("ENCRYPTED") => return Err(unsupported_encryption(fields)),
         None => pem::private_key(&key).map_err(|error| not_pem(fields, "privateKey", &error))?,
     };
@@ -104,9 +104,14 @@ fn identity(fields: &mut Fields) -> Result<Option<CertifiedKey>> {
 }
 
 /// Decrypts a PKCS #8 key. `section` is the text after its BEGIN line.
-fn decrypt(fields: &Fields, section: &str, password: Option<&str>) -> Result<PrivateKeyDer<'static>> {
+fn decrypt(
+    fields: &Fields,
+    section: &str,
+    password_key: &str,
+    password: Option<&str>,
+) -> Result<PrivateKeyDer<'static>> {
     let password =
-        password.ok_or_else(|| fields.invalid("privateKeyPassword", "is required for an encrypted key"))?;
+        password.ok_or_else(|| fields.invalid(password_key, "is required for an encrypted key"))?;
     let der = section
         .split_once("-----END")
         .and_then(|(body, _)| STANDARD.decode(body.split_whitespace().collect::<String>()).ok())
@@ -116,9 +121,7 @@ fn decrypt(fields: &Fields, section: &str, password: Option<&str>) -> Result<Pri
     if !info.encryption_algorithm.pbes2().is_some_and(|parameters| is_supported(&parameters.kdf)) {
         return Err(unsupported_encryption(fields));
     }
-    let key = info
-        .decrypt(password)
-        .map_err(|_| fields.invalid("privateKeyPassword", "does not decrypt the key"))?;
+    let key = info.decrypt(password).map_err(|_| fields.invalid(password_key, "does not decrypt the key"))?;
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
 }
 

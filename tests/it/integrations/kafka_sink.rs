@@ -23,10 +23,10 @@ const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 const ALL_BROKERS: i32 = -1;
 const BY_TABLE: &str = "'topic' = 't', 'key' = '${table}', 'sendOnlyMsgPayload' = true";
 
-type Cluster = MockCluster<'static, DefaultProducerContext>;
+pub(crate) type Cluster = MockCluster<'static, DefaultProducerContext>;
 
 /// Three brokers with these topics.
-fn cluster(topics: &[&str]) -> Cluster {
+pub(crate) fn cluster(topics: &[&str]) -> Cluster {
     let cluster = MockCluster::new(3).unwrap();
     for topic in topics {
         cluster.create_topic(topic, PARTITIONS, 3).unwrap();
@@ -57,7 +57,7 @@ async fn assert_refused(fixture: &Fixture, sql: &str, code: Code, text: &str) {
 }
 
 /// All records of a topic. Those of one partition are in order.
-fn records(servers: &str, topic: &str) -> Vec<OwnedMessage> {
+pub(crate) fn records(servers: &str, topic: &str) -> Vec<OwnedMessage> {
     records_at_least(servers, topic, 0)
 }
 

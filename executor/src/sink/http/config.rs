@@ -1,4 +1,4 @@
-//! The `clientConfiguration` of an HTTP sink.
+//! The configuration of an HTTP sink, and the part that it shares with the `rest api call` node.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use http::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, TRANSFER_ENCODING, UPGRA
 use http::{HeaderName, HeaderValue, Method};
 use model::Result;
 
+use super::connector::Proxy;
 use super::endpoint::Endpoint;
 use crate::config::Fields;
 use crate::envelope::Format;
@@ -27,9 +28,18 @@ const SECRET_HEADERS: [&str; 5] = ["authorization", "cookie", "key", "token", "s
 /// It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
 pub(crate) struct HttpConfig {
-    pub(super) endpoint: Endpoint,
-    pub(super) method: Method,
-    pub(super) headers: Vec<(HeaderName, Template)>,
+    pub(super) client: ClientConfig,
+    pub(super) batch_size: usize,
+    pub(super) format: Format,
+    pub(super) is_missing_empty: bool,
+}
+
+/// Where and how requests are sent. It has no `Debug`, because it holds secrets.
+#[derive(Clone)]
+pub(crate) struct ClientConfig {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) method: Method,
+    pub(crate) headers: Vec<(HeaderName, Template)>,
     pub(super) authorization: Option<HeaderValue>,
     pub(super) tls: TlsOptions,
     /// Removed from a response before it is quoted, because servers echo requests. The longest is first.
@@ -38,15 +48,18 @@ pub(crate) struct HttpConfig {
     pub(super) read_timeout: Option<Duration>,
     pub(super) parallel_requests: usize,
     pub(super) response_bytes_max: usize,
-    pub(super) batch_size: usize,
-    pub(super) format: Format,
-    pub(super) is_missing_empty: bool,
+    pub(super) proxy: Option<Proxy>,
 }
 
-impl HttpConfig {
-    pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
-        let url = fields.required_text(URL_KEY)?;
-        let endpoint = Endpoint::parse(&url).map_err(|problem| fields.invalid(URL_KEY, problem))?;
+impl ClientConfig {
+    /// `url_key` names the member with the URL.
+    pub(crate) fn parse(
+        fields: &mut Fields,
+        url_key: &str,
+        credentials: fn(&mut Fields) -> Result<Credentials>,
+    ) -> Result<Self> {
+        let url = fields.required_text(url_key)?;
+        let endpoint = Endpoint::parse(&url).map_err(|problem| fields.invalid(url_key, problem))?;
         let methods = [
             ("POST", Method::POST),
             ("PUT", Method::PUT),
@@ -55,9 +68,9 @@ impl HttpConfig {
             ("DELETE", Method::DELETE),
         ];
         let headers = fields.object("headers", headers)?;
-        let Credentials { login, tls } = fields.object("credentials", Credentials::parse)?;
+        let Credentials { login, tls } = fields.object("credentials", credentials)?;
         if tls.is_set() && !endpoint.is_tls {
-            return Err(fields.invalid(URL_KEY, "must start with https:// if credentials has a certificate"));
+            return Err(fields.invalid(url_key, "must start with https:// if credentials has a certificate"));
         }
         let has_header = headers.iter().any(|(name, _)| name == AUTHORIZATION);
         if [login.is_some(), endpoint.login.is_some(), has_header]
@@ -78,7 +91,7 @@ impl HttpConfig {
         let milliseconds = |count: u32| Duration::from_millis(count.into());
         let parallel = fields.integer("maxParallelRequestsCount", 0..=PARALLEL_REQUESTS_MAX)?;
         let response_kib = fields.integer("maxInMemoryBufferSizeInKb", 1..=25_000)?.unwrap_or(256);
-        let config = Self {
+        Ok(Self {
             endpoint,
             method: fields.choice("requestMethod", &methods)?.unwrap_or(Method::POST),
             headers,
@@ -95,6 +108,27 @@ impl HttpConfig {
             parallel_requests: parallel.filter(|count| *count > 0).unwrap_or(PARALLEL_REQUESTS_DEFAULT)
                 as usize,
             response_bytes_max: response_kib as usize * 1024,
+            proxy: None,
+        })
+    }
+
+    /// Sends all requests through a tunnel of the HTTP proxy at `address`.
+    pub(crate) fn use_proxy(&mut self, fields: &Fields, address: &str, login: Option<&Login>) -> Result<()> {
+        let uri =
+            format!("http://{address}").parse().map_err(|_| fields.invalid("proxyHost", "is not valid"))?;
+        // The endpoint never sees these secrets, so it cannot echo them.
+        let authorization = login.map(|login| authorization(fields, login, &mut Vec::new())).transpose();
+        let authorization =
+            authorization.map_err(|_| fields.invalid("proxyUser", "cannot contain a colon"))?;
+        self.proxy = Some(Proxy { uri, authorization });
+        Ok(())
+    }
+}
+
+impl HttpConfig {
+    pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
+        let config = Self {
+            client: ClientConfig::parse(fields, URL_KEY, Credentials::parse)?,
             batch_size: fields.integer("batchSize", 1..=BATCH_SIZE_MAX)?.unwrap_or(1) as usize,
             format: Format::parse_with_content_type(fields)?,
             is_missing_empty: parse_missing(fields)?,
@@ -104,17 +138,19 @@ impl HttpConfig {
     }
 
     pub(super) fn has_body(&self) -> bool {
-        !matches!(self.method, Method::GET | Method::DELETE)
+        !matches!(self.client.method, Method::GET | Method::DELETE)
     }
 
     fn check_combinations(&self, fields: &mut Fields, context: &Context<'_>) -> Result<()> {
         if self.batch_size > 1 && !self.has_body() {
-            return Err(
-                fields.invalid("batchSize", format_args!("must be 1, because {} has no body", self.method))
-            );
+            return Err(fields.invalid(
+                "batchSize",
+                format_args!("must be 1, because {} has no body", self.client.method),
+            ));
         }
-        let headers = self.headers.iter().map(|(name, template)| (format!("headers.{name}"), template));
-        for (key, template) in headers.chain([(URL_KEY.to_owned(), &self.endpoint.target)]) {
+        let headers =
+            self.client.headers.iter().map(|(name, template)| (format!("headers.{name}"), template));
+        for (key, template) in headers.chain([(URL_KEY.to_owned(), &self.client.endpoint.target)]) {
             if self.batch_size > 1 && template.varies_in_pack(context) {
                 return Err(fields
                     .invalid(&key, "cannot use values that differ between messages if batchSize is above 1")

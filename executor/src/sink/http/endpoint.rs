@@ -8,7 +8,7 @@ use crate::sink::credentials::Login;
 use crate::template::Template;
 
 /// What is encoded in a placeholder's value, so that it stays within its path segment or query parameter.
-pub(super) const URL_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+pub(crate) const URL_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// What is encoded in the text that the user wrote.
 const URL_LITERAL: &AsciiSet = &CONTROLS
     .add(b' ')
@@ -23,7 +23,7 @@ const URL_LITERAL: &AsciiSet = &CONTROLS
     .add(b'}');
 
 #[derive(Clone)]
-pub(super) struct Endpoint {
+pub(crate) struct Endpoint {
     pub is_tls: bool,
     /// `host:port`. Errors show only this part, because the path and query of a webhook are often secrets.
     pub address: String,
@@ -74,7 +74,7 @@ impl Endpoint {
     }
 
     /// The URL for a rendered [`Self::target`].
-    pub(super) fn uri(&self, target: &str) -> Result<Uri, &'static str> {
+    pub(crate) fn uri(&self, target: &str) -> Result<Uri, &'static str> {
         // Servers resolve these segments even if they are percent-encoded, so a value could select another path.
         let path = target.split('?').next().unwrap_or_default();
         let is_dots = |segment| matches!(&*percent_decode_str(segment).decode_utf8_lossy(), "." | "..");

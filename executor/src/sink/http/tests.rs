@@ -1,3 +1,5 @@
+use http::Request;
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use model::integration::{IntegrationId, SecretJson, SinkType};
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
@@ -194,7 +196,7 @@ async fn cancelling_closes_the_connection_and_frees_the_slot() {
     let received = async {
         let mut stream = listener.accept().await.unwrap().0;
         stream.read_u8().await.unwrap();
-        assert_eq!(sink.requests.available_permits(), 0);
+        assert_eq!(sink.client.requests.available_permits(), 0);
         stream
     };
     let mut stream = tokio::select! {
@@ -202,7 +204,7 @@ async fn cancelling_closes_the_connection_and_frees_the_slot() {
         stream = received => stream,
     };
     stream.read_to_end(&mut Vec::new()).await.unwrap();
-    assert_eq!(sink.requests.available_permits(), 1);
+    assert_eq!(sink.client.requests.available_permits(), 1);
 }
 
 #[tokio::test]

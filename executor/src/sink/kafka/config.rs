@@ -3,7 +3,7 @@
 use std::ffi::CString;
 use std::time::Duration;
 
-use model::Result;
+use model::{Error, Result};
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::properties::{self, Properties, kibibytes};
@@ -32,24 +32,33 @@ const DEFAULTS: [(&str, &str); 5] = [
 /// It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
 pub(crate) struct KafkaConfig {
-    /// Comma-separated `host:port`.
-    pub(super) servers: CString,
+    pub(super) producer: ProducerConfig,
     pub(super) client_id_prefix: String,
-    pub(super) properties: Properties,
     pub(super) topic: Template,
     pub(super) key: Option<Template>,
     pub(super) headers: Vec<(String, Vec<u8>)>,
-    /// How long an attempt waits for delivery reports. It ends before the pack timeout, so that errors have a cause.
-    pub(super) report_timeout: Duration,
     /// Whether unreported records stay in the producer for the next attempt.
     pub(super) keeps_records: bool,
-    pub(super) buffer_bytes: usize,
     pub(super) format: Format,
     pub(super) is_missing_empty: bool,
 }
 
+/// The part that a sink and a rule node share. It has no `Debug`, because it holds secrets.
+#[derive(Clone)]
+pub(crate) struct ProducerConfig {
+    /// Comma-separated `host:port`.
+    pub(super) servers: CString,
+    pub(super) properties: Properties,
+    /// How long an attempt waits for delivery reports. It ends before the pack timeout, so that errors have a cause.
+    pub(super) report_timeout: Duration,
+    pub(super) buffer_bytes: usize,
+    /// The start of the error for properties that librdkafka refuses.
+    pub(super) refusal: Error,
+}
+
+/// The encoding of header values.
 #[derive(Clone, Copy)]
-enum Charset {
+pub(crate) enum Charset {
     /// Up to this code point.
     SingleByte(u8),
     Utf8,
@@ -59,15 +68,26 @@ enum Charset {
     Utf16Le,
 }
 
+impl ProducerConfig {
+    pub(crate) fn parse(fields: &mut Fields, delivery: Delivery) -> Result<Self> {
+        let mut properties = basic_properties(fields)?;
+        properties.extend(fields.object("otherProperties", properties::parse)?);
+        let buffer_kib = properties.get("queue.buffering.max.kbytes").and_then(|kib| kib.parse().ok());
+        Ok(Self {
+            servers: servers(fields)?,
+            report_timeout: apply_delivery(fields, delivery, &mut properties)?,
+            properties,
+            buffer_bytes: buffer_kib.unwrap_or(usize::MAX).saturating_mul(1024),
+            refusal: fields.invalid("otherProperties:", ""),
+        })
+    }
+}
+
 impl KafkaConfig {
     pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
         let topic = fields.text("topic")?.unwrap_or_else(|| "tbmq.messages".to_owned());
         let topic = Template::of_field(fields, "topic", &topic, context)?;
-        if !is_topic(&topic.sample()) {
-            return Err(
-                fields.invalid("topic", "must have 1 to 249 letters, digits, dots, underscores or hyphens")
-            );
-        }
+        check_topic(fields, "topic", &topic)?;
         let key =
             fields.text("key")?.map(|text| Template::of_field(fields, "key", &text, context)).transpose()?;
         let client_id_prefix = fields.text("clientIdPrefix")?.unwrap_or_else(|| "tidemark".to_owned());
@@ -77,24 +97,25 @@ impl KafkaConfig {
                 fields.invalid("clientIdPrefix", "must have at most 255 bytes and no control characters")
             );
         }
-        let mut properties = basic_properties(fields)?;
-        properties.extend(fields.object("otherProperties", properties::parse)?);
-        let delivery = context.delivery;
-        let buffer_kib = properties.get("queue.buffering.max.kbytes").and_then(|kib| kib.parse().ok());
         Ok(Self {
-            servers: servers(fields)?,
+            producer: ProducerConfig::parse(fields, context.delivery)?,
             client_id_prefix,
-            report_timeout: apply_delivery(fields, delivery, &mut properties)?,
-            properties,
             topic,
             key,
             headers: headers(fields)?,
-            keeps_records: keeps_records(delivery),
-            buffer_bytes: buffer_kib.unwrap_or(usize::MAX).saturating_mul(1024),
+            keeps_records: keeps_records(context.delivery),
             format: Format::parse(fields)?,
             is_missing_empty: parse_missing(fields)?,
         })
     }
+}
+
+/// Checks the text around the placeholders of the member `key`.
+pub(crate) fn check_topic(fields: &Fields, key: &str, topic: &Template) -> Result<()> {
+    if is_topic(&topic.sample()) {
+        return Ok(());
+    }
+    Err(fields.invalid(key, "must have 1 to 249 letters, digits, dots, underscores or hyphens"))
 }
 
 pub(super) fn is_topic(name: &str) -> bool {
@@ -203,15 +224,7 @@ fn apply_delivery(fields: &Fields, delivery: Delivery, properties: &mut Properti
 }
 
 fn headers(fields: &mut Fields) -> Result<Vec<(String, Vec<u8>)>> {
-    let charsets = [
-        ("US-ASCII", Charset::SingleByte(0x7f)),
-        ("ISO-8859-1", Charset::SingleByte(0xff)),
-        ("UTF-8", Charset::Utf8),
-        ("UTF-16", Charset::Utf16),
-        ("UTF-16BE", Charset::Utf16Be),
-        ("UTF-16LE", Charset::Utf16Le),
-    ];
-    let charset = fields.choice("kafkaHeadersCharset", &charsets)?.unwrap_or(Charset::Utf8);
+    let charset = Charset::parse(fields)?;
     fields.object("kafkaHeaders", |fields| {
         let headers = fields.remaining_texts()?.into_iter().map(|(name, text)| match charset.encode(&text) {
             Some(value) => Ok((name, value)),
@@ -222,7 +235,20 @@ fn headers(fields: &mut Fields) -> Result<Vec<(String, Vec<u8>)>> {
 }
 
 impl Charset {
-    fn encode(self, text: &str) -> Option<Vec<u8>> {
+    pub(crate) fn parse(fields: &mut Fields) -> Result<Self> {
+        let charsets = [
+            ("US-ASCII", Self::SingleByte(0x7f)),
+            ("ISO-8859-1", Self::SingleByte(0xff)),
+            ("UTF-8", Self::Utf8),
+            ("UTF-16", Self::Utf16),
+            ("UTF-16BE", Self::Utf16Be),
+            ("UTF-16LE", Self::Utf16Le),
+        ];
+        Ok(fields.choice("kafkaHeadersCharset", &charsets)?.unwrap_or(Self::Utf8))
+    }
+
+    /// `None` if it lacks a character.
+    pub(crate) fn encode(self, text: &str) -> Option<Vec<u8>> {
         let units = text.encode_utf16();
         match self {
             Self::SingleByte(max) => {

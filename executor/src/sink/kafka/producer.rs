@@ -6,12 +6,12 @@ use std::net::IpAddr;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use model::{Code, Error, Result};
+use model::{Error, Result};
 use parking_lot::Mutex;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{BaseRecord, DeliveryResult, Producer as _, ProducerContext, ThreadedProducer};
-use rdkafka::{ClientConfig, ClientContext};
+use rdkafka::{ClientConfig, ClientContext, Message as _};
 use tokio::sync::mpsc;
 
 use super::guard;
@@ -19,10 +19,17 @@ use super::properties::Properties;
 use crate::sink::address_guard::AddressGuard;
 
 /// The most topics that one producer writes to. librdkafka keeps the state of each until it is destroyed.
-pub(super) const TOPICS_MAX: usize = 10_000;
+const TOPICS_MAX: usize = 10_000;
 
 /// The number of a record in its attempt, and its result.
-pub(super) type Report = (usize, Result<(), RDKafkaErrorCode>);
+pub(super) type Report = (usize, Result<Stored, RDKafkaErrorCode>);
+
+/// Where Kafka has stored a record. The offset is negative if `acks` is 0.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stored {
+    pub partition: i32,
+    pub offset: i64,
+}
 
 pub(super) type Record<'a> = BaseRecord<'a, str, [u8], Box<Ticket>>;
 
@@ -39,6 +46,8 @@ pub(super) struct Options {
     pub integration: String,
     pub properties: Properties,
     pub guard: AddressGuard,
+    /// The start of the error for properties that librdkafka refuses.
+    pub refusal: Error,
 }
 
 /// Dropping it discards its records, on a thread that may block.
@@ -86,10 +95,7 @@ impl Producer {
                 // The other errors quote the value.
                 _ => "a property has an invalid value".to_owned(),
             };
-            Error::with(
-                Code::IntegrationConfig,
-                format_args!("configuration.clientConfiguration.otherProperties: {cause}"),
-            )
+            Error::text(options.refusal.code(), format!("{} {cause}", options.refusal.message().trim_end()))
         })?;
         let callbacks = Arc::clone(inner.client().context());
         Ok(Self { inner: Some(inner), callbacks, bootstrapped: Once::new(), topics: Mutex::default() })
@@ -107,10 +113,17 @@ impl Producer {
         self.inner.as_ref().is_none_or(|inner| inner.client().fatal_error().is_some())
     }
 
-    /// Counts `topic` against [`TOPICS_MAX`].
-    pub(super) fn admits(&self, topic: &str) -> bool {
+    /// Checks a topic that a template has given, and counts it against [`TOPICS_MAX`]. The error continues a sentence
+    /// about that template's result.
+    pub(super) fn admit(&self, topic: &str) -> Result<(), String> {
+        if !super::config::is_topic(topic) {
+            return Err("is not a valid Kafka topic".to_owned());
+        }
         let mut topics = self.topics.lock();
-        topics.contains(topic) || (topics.len() < TOPICS_MAX && topics.insert(topic.to_owned()))
+        if topics.contains(topic) || (topics.len() < TOPICS_MAX && topics.insert(topic.to_owned())) {
+            return Ok(());
+        }
+        Err(format!("would exceed the limit of {TOPICS_MAX} topics"))
     }
 
     /// Queues a record without blocking.
@@ -182,7 +195,10 @@ impl ProducerContext for Callbacks {
     type DeliveryOpaque = Box<Ticket>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, ticket: Box<Ticket>) {
-        let result = result.as_ref().map(drop).map_err(|(error, _)| code(error));
+        let result = match result {
+            Ok(record) => Ok(Stored { partition: record.partition(), offset: record.offset() }),
+            Err((error, _)) => Err(code(error)),
+        };
         // This fails only if nobody waits for the report.
         ticket.reports.try_send((ticket.number, result)).ok();
     }

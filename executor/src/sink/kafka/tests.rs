@@ -52,14 +52,17 @@ fn java_properties_get_librdkafkas_names() {
         "sasl.username",
         "sasl.password",
     ];
-    assert_eq!(names.map(|name| &config.properties[name]), ["3", "2000", "27000", "ann", r#"a="; b"#]);
+    assert_eq!(
+        names.map(|name| &config.producer.properties[name]),
+        ["3", "2000", "27000", "ann", r#"a="; b"#]
+    );
     assert!(open(&config).is_ok(), "SCRAM is built in");
 }
 
 #[test]
 fn the_producer_does_not_reorder_or_give_up_before_the_executor() {
     let applied = |client, delivery| {
-        let properties = parse(client, &delivery).unwrap().properties;
+        let properties = parse(client, &delivery).unwrap().producer.properties;
         let names = ["enable.idempotence", "retries", "max.in.flight", "message.timeout.ms"];
         names.map(|name| properties.get(name).map_or("-", String::as_str)).join(" ")
     };

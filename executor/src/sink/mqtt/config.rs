@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use model::Result;
 use model::mqtt::{Filter, check_topic};
+use model::{Error, Result};
 use mqtt_protocol_core::mqtt::packet::Qos;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::loop_guard;
-use super::packet::{Version, is_forbidden};
+use super::packet::{Connect, Version, is_forbidden};
 use crate::config::Fields;
 use crate::envelope::Format;
 use crate::sink::Context;
@@ -24,14 +24,8 @@ const CLIENT_ID_BYTES_MAX: usize = 1024;
 /// It has no `Debug`, because it holds secrets.
 #[derive(Clone)]
 pub(crate) struct MqttConfig {
-    pub(super) host: ServerName<'static>,
-    pub(super) port: u16,
-    pub(super) tls: Option<TlsOptions>,
-    pub(super) version: Version,
+    pub(super) broker: Broker,
     pub(super) client_id: String,
-    pub(super) user_and_password: Option<(String, String)>,
-    pub(super) keep_alive_sec: u16,
-    pub(super) connect_timeout: Duration,
     /// `None` never reconnects.
     pub(super) reconnect_period: Option<Duration>,
     pub(super) topic: Template,
@@ -46,30 +40,61 @@ pub(crate) struct MqttConfig {
     pub(super) pack_timeout: Duration,
 }
 
-impl MqttConfig {
-    pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
-        let host = fields.required_text("host")?;
-        let host = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(|_| {
-            fields.invalid("host", "must be a host name or an IP address, without a scheme or a port")
-        })?;
+/// How to reach a broker and log in. It has no `Debug`, because it holds secrets.
+#[derive(Clone)]
+pub(crate) struct Broker {
+    pub(super) host: ServerName<'static>,
+    pub(super) port: u16,
+    pub(super) tls: Option<TlsOptions>,
+    pub(super) version: Version,
+    pub(super) user_and_password: Option<(String, String)>,
+    pub(super) keep_alive_sec: u16,
+    pub(super) connect_timeout: Duration,
+}
+
+impl Broker {
+    /// Sinks and rule nodes differ in how they write `credentials` and the protocol version.
+    pub(crate) fn parse(
+        fields: &mut Fields,
+        credentials: fn(&mut Fields) -> Result<Credentials>,
+        version: fn(&mut Fields) -> Result<Version>,
+    ) -> Result<Self> {
+        let host = crate::sink::host(fields, "host")?;
         let port = short(fields, "port", 1)?.unwrap_or(1883);
-        let Credentials { login, tls } = fields.object("credentials", Credentials::parse)?;
+        let Credentials { login, tls } = fields.object("credentials", credentials)?;
         let is_tls = fields.boolean("ssl")?.unwrap_or(false);
         if tls.is_set() && !is_tls {
             return Err(fields.invalid("ssl", "must be true if credentials has a certificate"));
         }
-        let seconds = |count: u32| Duration::from_secs(count.into());
-        let reconnect_sec = fields.integer("reconnectPeriodSec", 0..=DAY_SEC)?.unwrap_or(5);
+        let timeout_sec = fields.integer("connectTimeoutSec", 1..=DAY_SEC)?.unwrap_or(10);
         Ok(Self {
-            topic: topic(fields, context, &host.to_str(), port)?,
             host,
             port,
             tls: is_tls.then_some(tls),
             version: version(fields)?,
-            client_id: client_id(fields)?,
             user_and_password: user_and_password(fields, login)?,
             keep_alive_sec: short(fields, "keepAliveSec", 0)?.unwrap_or(60),
-            connect_timeout: seconds(fields.integer("connectTimeoutSec", 1..=DAY_SEC)?.unwrap_or(10)),
+            connect_timeout: Duration::from_secs(timeout_sec.into()),
+        })
+    }
+
+    /// The encoded CONNECT.
+    pub(super) fn connect_packet(&self, client_id: &str) -> Result<Vec<u8>> {
+        let user_and_password = self.user_and_password.as_ref();
+        let connect = Connect { client_id, keep_alive_sec: self.keep_alive_sec, user_and_password };
+        self.version.connect(&connect).map_err(Error::internal)
+    }
+}
+
+impl MqttConfig {
+    pub(in crate::sink) fn parse(fields: &mut Fields, context: &Context<'_>) -> Result<Self> {
+        let broker = Broker::parse(fields, Credentials::parse, version)?;
+        let seconds = |count: u32| Duration::from_secs(count.into());
+        let reconnect_sec = fields.integer("reconnectPeriodSec", 0..=DAY_SEC)?.unwrap_or(5);
+        Ok(Self {
+            topic: topic(fields, context, &broker.host.to_str(), broker.port)?,
+            broker,
+            client_id: client_id(fields)?.ok_or_else(|| fields.invalid("clientId", "is required"))?,
             reconnect_period: (reconnect_sec > 0).then(|| seconds(reconnect_sec)),
             qos: qos(fields.integer("qos", 0..=2)?.unwrap_or(1)),
             uses_message_qos: fields.boolean("useMsgQoS")?.unwrap_or(true),
@@ -106,13 +131,13 @@ fn version(fields: &mut Fields) -> Result<Version> {
     }
 }
 
-fn client_id(fields: &mut Fields) -> Result<String> {
-    let id = fields.required_text("clientId")?;
+pub(crate) fn client_id(fields: &mut Fields) -> Result<Option<String>> {
+    let Some(id) = fields.text("clientId")? else { return Ok(None) };
     if id.len() > CLIENT_ID_BYTES_MAX || id.contains(is_forbidden) {
         let problem = format_args!("must have at most {CLIENT_ID_BYTES_MAX} bytes and no control characters");
         return Err(fields.invalid("clientId", problem));
     }
-    Ok(id)
+    Ok(Some(id))
 }
 
 fn user_and_password(fields: &Fields, login: Option<Login>) -> Result<Option<(String, String)>> {
@@ -166,6 +191,6 @@ fn topic(fields: &mut Fields, context: &Context<'_>, host: &str, port: u16) -> R
     Ok(template)
 }
 
-pub(super) fn is_topic(text: &str) -> bool {
+pub(crate) fn is_topic(text: &str) -> bool {
     check_topic(text).is_ok() && !text.contains(is_forbidden)
 }

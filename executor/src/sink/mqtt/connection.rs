@@ -1,6 +1,7 @@
 //! Connects to a broker, and moves bytes between the socket and the session.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, Error};
@@ -14,8 +15,10 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tower::BoxError;
 
+use super::config::Broker;
 use super::packet::{DISCONNECT, Limits, Reply, Version};
 use super::session::{self, Request, Session};
+use crate::Settings;
 use crate::sink::address_guard::AddressGuard;
 
 const READ_BYTES: usize = 16 << 10;
@@ -60,10 +63,28 @@ pub(super) struct Driver {
 }
 
 impl Connector {
+    /// May block to read the system's CA certificates.
+    pub(super) fn new(broker: &Broker, settings: &Settings) -> model::Result<Self> {
+        let limits = &settings.integrations;
+        let tls = broker.tls.as_ref().map(|tls| tls.client_config()).transpose()?;
+        Ok(Self {
+            host: broker.host.clone(),
+            port: broker.port,
+            tls: tls.map(|tls| TlsConnector::from(Arc::new(tls))),
+            guard: AddressGuard { allows_local: limits.allow_local_network_hosts },
+            timeout: broker.connect_timeout.min(Duration::from_secs(limits.connection_timeout_sec)),
+            version: broker.version,
+        })
+    }
+
     /// `host:port`
     pub(super) fn address(&self) -> String {
-        let host = self.host.to_str();
-        if host.contains(':') { format!("[{host}]:{}", self.port) } else { format!("{host}:{}", self.port) }
+        crate::sink::address(&self.host, self.port)
+    }
+
+    /// The error for a message that was not delivered.
+    pub(super) fn failed(&self, cause: &str) -> Error {
+        Error::with(Code::DeliveryFailed, format_args!("address={} cause={cause}", self.address()))
     }
 
     /// The error for a broker that cannot be used.
@@ -173,7 +194,12 @@ impl Driver {
                 biased;
                 _ = ticks.tick() => self.session.tick(Instant::now())?,
                 requests = self.requests.recv() => match requests {
-                    Some(requests) => self.session.enqueue(requests),
+                    Some(mut requests) => {
+                        // Each `enqueue` scans the session's queue, so it takes all that are waiting.
+                        let waiting = self.requests.len();
+                        requests.extend((0..waiting).map_while(|_| self.requests.try_recv().ok()).flatten());
+                        self.session.enqueue(requests);
+                    }
                     None => return Ok(unwritten.to_vec()),
                 },
                 count = reader.read(&mut input) => match count.map_err(|error| error.to_string())? {

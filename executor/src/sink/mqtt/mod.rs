@@ -4,13 +4,13 @@ mod config;
 mod connection;
 mod loop_guard;
 mod packet;
+mod publisher;
 mod session;
 mod suspects;
 #[cfg(test)]
 mod tests;
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,14 +20,15 @@ use percent_encoding::percent_encode_byte;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tokio_rustls::TlsConnector;
 
 pub(super) use self::config::MqttConfig;
-use self::config::{TOPIC_KEY, is_topic};
+use self::config::TOPIC_KEY;
+pub(crate) use self::config::{Broker, client_id, is_topic};
 use self::connection::{Connector, Driver};
-use self::packet::{Connect, Publish, Version, is_forbidden};
+pub(crate) use self::packet::Version;
+use self::packet::{Publish, is_forbidden};
+pub(crate) use self::publisher::Publisher;
 use self::session::{Report, Request, Session};
-use super::address_guard::AddressGuard;
 use super::{Batching, OpenContext, Results, Sink};
 use crate::envelope::Encoder;
 use crate::item::{Item, Position};
@@ -56,32 +57,17 @@ struct Running {
 
 impl MqttSink {
     pub(super) fn open(config: &MqttConfig, context: &OpenContext<'_>) -> Result<Self> {
-        let limits = &context.settings.integrations;
-        let tls = config.tls.as_ref().map(|tls| tls.client_config()).transpose()?;
         // A broker allows one session for each client id.
         let suffix = if config.is_spread { format!("-{}", context.service_id) } else { String::new() };
         Ok(Self {
             config: config.clone(),
             client_id: format!("{}{suffix}", config.client_id),
-            connector: Connector {
-                host: config.host.clone(),
-                port: config.port,
-                tls: tls.map(|tls| TlsConnector::from(Arc::new(tls))),
-                guard: AddressGuard { allows_local: limits.allow_local_network_hosts },
-                timeout: config.connect_timeout.min(Duration::from_secs(limits.connection_timeout_sec)),
-                version: config.version,
-            },
+            connector: Connector::new(&config.broker, context.settings)?,
             encoder: Encoder::new(config.format, context),
             renderer: Renderer::new(config.is_missing_empty, context),
             disconnected: watch::Sender::new(None),
             running: Mutex::new(None),
         })
-    }
-
-    fn connect_packet(&self, client_id: &str) -> Result<Vec<u8>> {
-        let MqttConfig { version, keep_alive_sec, ref user_and_password, .. } = self.config;
-        let connect = Connect { client_id, keep_alive_sec, user_and_password: user_and_password.as_ref() };
-        version.connect(&connect).map_err(Error::internal)
     }
 
     /// `buffer` is scratch space.
@@ -93,6 +79,7 @@ impl MqttSink {
             && config.filters.iter().any(|filter| filter.matches(&topic))
         {
             return Err(self
+                .connector
                 .failed("the message came from this integration's clientId, so sending it would make a loop")
                 .hint(
                     "choose a topicName that the filters do not match, or a clientId that no publisher has",
@@ -102,7 +89,7 @@ impl MqttSink {
         self.encoder.encode(item, buffer)?;
         // The properties describe the payload, and not an envelope.
         let properties =
-            match source.filter(|_| config.format.is_payload_only && config.version == Version::V5) {
+            match source.filter(|_| config.format.is_payload_only && config.broker.version == Version::V5) {
                 Some(source) => packet::properties(&source.properties()).map_err(Error::internal)?,
                 None => Vec::new(),
             };
@@ -132,10 +119,6 @@ impl MqttSink {
             Err(scope.unusable(&TOPIC_KEY, "is not a valid MQTT topic"))
         }
     }
-
-    fn failed(&self, cause: &str) -> Error {
-        Error::with(Code::DeliveryFailed, format_args!("address={} cause={cause}", self.connector.address()))
-    }
 }
 
 #[async_trait]
@@ -164,15 +147,15 @@ impl Sink for MqttSink {
         let mut reports = Vec::new();
         while receiver.recv_many(&mut reports, items.len()).await > 0 {
             for (index, result) in reports.drain(..) {
-                results.set(index, result.map_err(|cause| self.failed(&cause)));
+                results.set(index, result.map_err(|cause| self.connector.failed(&cause)));
             }
         }
-        results.set_rest(&Err(self.failed("the client has stopped")));
+        results.set_rest(&Err(self.connector.failed("the client has stopped")));
     }
 
     /// It uses another client id, because the broker would close a running session with the same one.
     async fn check(&self) -> Result<Vec<String>> {
-        let connect = self.connect_packet(&format!("{}-check", self.client_id))?;
+        let connect = self.config.broker.connect_packet(&format!("{}-check", self.client_id))?;
         let connection = self.connector.connect(&connect).await.map_err(|cause| {
             Error::with(
                 Code::ConnectionCheck,
@@ -185,15 +168,19 @@ impl Sink for MqttSink {
 
     async fn start(&self) -> Result<()> {
         let (config, connector) = (&self.config, self.connector.clone());
-        let connect = self.connect_packet(&self.client_id)?;
+        let connect = self.config.broker.connect_packet(&self.client_id)?;
         let connection = connector.connect(&connect).await.map_err(|cause| connector.unreachable(&cause))?;
         let (sender, requests) = mpsc::channel(ATTEMPTS_QUEUED_MAX);
         let driver = Driver {
             connector,
             connect,
-            keep_alive_sec: config.keep_alive_sec,
+            keep_alive_sec: config.broker.keep_alive_sec,
             reconnect_period: config.reconnect_period,
-            session: Session::new(config.version, config.pack_timeout.max(STALL_TIMEOUT_MIN), Instant::now()),
+            session: Session::new(
+                config.broker.version,
+                config.pack_timeout.max(STALL_TIMEOUT_MIN),
+                Instant::now(),
+            ),
             requests,
             disconnected: self.disconnected.clone(),
         };
@@ -220,7 +207,7 @@ fn key(item: &Item) -> u64 {
 }
 
 /// Appends `value` so that it adds no level and no wildcard. `%` is encoded too, so that the receiver can decode it.
-fn push_level(value: &str, topic: &mut String) {
+pub(crate) fn push_level(value: &str, topic: &mut String) {
     for character in value.chars() {
         if matches!(character, '/' | '+' | '#' | '$' | '%') || is_forbidden(character) {
             topic.extend(character.encode_utf8(&mut [0; 4]).bytes().map(percent_encode_byte));

@@ -21,7 +21,7 @@ const FAILURE: u8 = 0x80;
 const PACKET_BYTES_MAX: usize = (1 << 28) - 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Version {
+pub(crate) enum Version {
     V3_1_1,
     V5,
 }

@@ -1,0 +1,106 @@
+//! `send email`: sends the e-mail that a `to email` node has made.
+
+mod compose;
+mod smtp;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use lettre::transport::smtp::authentication::Credentials;
+use lettre::transport::smtp::client::TlsVersion;
+use model::fields::Fields;
+use model::rules::Message;
+use model::{Code, Error, Result};
+use rules::{Context, Node, Output, Setup};
+
+use self::smtp::{Mailer, Server};
+use super::Lazy;
+use crate::{Settings, SmtpSecurity};
+
+const SEND_EMAIL: &str = "SEND_EMAIL";
+const SYSTEM_KEY: &str = "useSystemSmtpSettings";
+const SERVER_KEYS: [&str; 9] = [
+    "smtpHost",
+    "smtpPort",
+    "smtpProtocol",
+    "timeout",
+    "enableTls",
+    "tlsVersion",
+    "username",
+    "password",
+    "enableProxy",
+];
+
+struct SendEmail {
+    /// `None` uses `[executor.smtp]`.
+    server: Option<Server>,
+    settings: Arc<Settings>,
+    mailer: Lazy<Mailer>,
+}
+
+pub(super) fn build(setup: &mut Setup<'_>, settings: &Arc<Settings>) -> Result<Box<dyn Node>> {
+    let fields = &mut *setup.config;
+    let uses_system = fields.boolean(SYSTEM_KEY)?.unwrap_or(true);
+    if uses_system && settings.smtp.host.is_empty() {
+        fields.warn(SYSTEM_KEY, "needs the setting executor.smtp.host on each executor");
+    }
+    let server = (!uses_system).then(|| server(fields)).transpose()?;
+    fields.ignore(&SERVER_KEYS);
+    fields.ignore(&["proxyHost", "proxyPort", "proxyUser", "proxyPassword"]);
+    Ok(Box::new(SendEmail { server, settings: Arc::clone(settings), mailer: Lazy::new() }))
+}
+
+fn server(fields: &mut Fields) -> Result<Server> {
+    if fields.boolean("enableProxy")? == Some(true) {
+        return Err(fields
+            .invalid("enableProxy", "is not supported for SMTP")
+            .hint("use a mail relay that the executor can reach"));
+    }
+    let is_implicit_tls = fields.choice("smtpProtocol", &[("smtp", false), ("smtps", true)])?;
+    let security = match (is_implicit_tls, fields.boolean("enableTls")?) {
+        (Some(true), _) => SmtpSecurity::Tls,
+        (_, Some(true)) => SmtpSecurity::StartTls,
+        _ => SmtpSecurity::None,
+    };
+    // It is the lowest version to accept, and none below 1.2 is supported.
+    let versions = [("TLSv1", false), ("TLSv1.1", false), ("TLSv1.2", false), ("TLSv1.3", true)];
+    let needs_1_3 = fields.choice("tlsVersion", &versions)?.unwrap_or(false);
+    let ca = fields.text("caCert")?;
+    if ca.as_deref().is_some_and(|pem| smtp::certificate(pem).is_none()) {
+        return Err(fields
+            .invalid("caCert", "is not valid PEM")
+            .hint("give the content of the file, not its path"));
+    }
+    let password = fields.text("password")?.unwrap_or_default();
+    let timeout_ms = fields.integer("timeout", 0..=3_600_000)?.filter(|ms| *ms > 0).unwrap_or(10_000);
+    Ok(Server {
+        host: crate::sink::host(fields, "smtpHost")?,
+        port: fields.integer("smtpPort", 1..=65_535)?.and_then(|port| port.try_into().ok()).unwrap_or(25),
+        security,
+        tls_version_min: if needs_1_3 { TlsVersion::Tlsv13 } else { TlsVersion::Tlsv12 },
+        ca,
+        login: fields.text("username")?.map(|username| Credentials::new(username, password)),
+        timeout: Duration::from_millis(timeout_ms.into()),
+    })
+}
+
+#[async_trait]
+impl Node for SendEmail {
+    async fn process(&self, message: Message, cx: &Context<'_>) -> Result<Output> {
+        if &*message.kind != SEND_EMAIL {
+            let problem = format!("the message type is not {SEND_EMAIL}: type={}", message.kind);
+            return Err(Error::with(Code::NodeFailed, problem).hint("put a `to email` node before this one"));
+        }
+        if cx.services.is_dry_run() {
+            return Ok(Output::success(message));
+        }
+        let email = compose::email(&message.data, &self.settings.smtp.from, cx.services)?;
+        let opener = || {
+            let (server, settings) = (self.server.clone(), Arc::clone(&self.settings));
+            move || Mailer::open(server.map_or_else(|| Server::of_settings(&settings.smtp), Ok)?, &settings)
+        };
+        self.mailer.get(opener).await?.send(email).await?;
+        Ok(Output::success(message))
+    }
+}

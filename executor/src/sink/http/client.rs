@@ -1,0 +1,189 @@
+//! A pool of HTTP/1.1 connections to one endpoint.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use http_body_util::{BodyExt as _, Full};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::capture_connection;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use model::{Code, Error, Result};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tower::BoxError;
+
+use super::config::ClientConfig;
+use super::connector::{Connector, connector};
+use crate::Settings;
+use crate::sink::address_guard::AddressGuard;
+
+pub(crate) const JSON: &str = "application/json";
+/// The longest URL path with query, and the longest header value.
+const RENDERED_BYTES_MAX: usize = 32 << 10;
+/// What is encoded in a placeholder's value in a header. `%` is included so that the receiver can decode it.
+pub(crate) const HEADER_VALUE: &AsciiSet = &CONTROLS.add(b'%');
+/// How much of a response's body an error quotes.
+const QUOTED_BYTES_MAX: usize = 4096;
+/// Below the common keep-alive timeout of 5 s, because a request fails if the server closes the connection under it.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+
+pub(crate) type Request = http::Request<Full<Bytes>>;
+
+pub(crate) struct HttpClient {
+    config: ClientConfig,
+    client: Client<Connector, Full<Bytes>>,
+    pub(super) requests: Semaphore,
+}
+
+#[derive(Default)]
+pub(crate) struct Body {
+    pub bytes: Vec<u8>,
+    /// It is sent unless the configuration has a Content-Type header.
+    pub media_type: Option<&'static str>,
+}
+
+pub(crate) struct Response {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    /// Reading stops once it is over the limit.
+    pub body: Vec<u8>,
+}
+
+impl HttpClient {
+    /// Uses no network. May block to read the system's CA certificates.
+    pub(crate) fn open(config: ClientConfig, settings: &Settings) -> Result<Self> {
+        let limits = &settings.integrations;
+        let tls = config.endpoint.is_tls.then(|| config.tls.client_config()).transpose()?;
+        let guard = AddressGuard { allows_local: limits.allow_local_network_hosts };
+        let timeout = config.connect_timeout.min(Duration::from_secs(limits.connection_timeout_sec));
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(config.parallel_requests)
+            .build(connector(tls, config.proxy.clone(), guard, timeout));
+        Ok(Self { client, requests: Semaphore::new(config.parallel_requests), config })
+    }
+
+    /// Waits until another request may be sent.
+    pub(crate) async fn slot(&self) -> Result<SemaphorePermit<'_>> {
+        self.requests.acquire().await.map_err(Error::internal)
+    }
+
+    /// `values` are those of the configured headers, in their order.
+    pub(crate) fn request(
+        &self,
+        method: Method,
+        uri: Uri,
+        values: Vec<String>,
+        body: Body,
+    ) -> Result<Request> {
+        let mut request = http::Request::builder().method(method).uri(uri);
+        for ((name, _), value) in self.config.headers.iter().zip(values) {
+            request = request.header(name, value);
+        }
+        if let Some(value) = &self.config.authorization {
+            request = request.header(AUTHORIZATION, value);
+        }
+        let is_set = |name| self.config.headers.iter().any(|(other, _)| *other == name);
+        if let Some(media_type) = body.media_type.filter(|_| !is_set(CONTENT_TYPE)) {
+            request = request.header(CONTENT_TYPE, HeaderValue::from_static(media_type));
+        }
+        if !is_set(USER_AGENT) {
+            request = request.header(USER_AGENT, HeaderValue::from_static("tidemark"));
+        }
+        request.body(Full::from(body.bytes)).map_err(|error| self.failed(Code::DeliveryFailed, error))
+    }
+
+    /// Sends `request` and reads the response. The read timeout starts once there is a connection.
+    pub(crate) async fn exchange(&self, mut request: Request, code: Code) -> Result<Response> {
+        let Some(timeout) = self.config.read_timeout else {
+            return self.read(request).await.map_err(|error| self.failed(code, root_cause(&*error)));
+        };
+        let mut connection = capture_connection(&mut request);
+        let expired = async {
+            drop(connection.wait_for_connection_metadata().await);
+            tokio::time::sleep(timeout).await;
+        };
+        tokio::select! {
+            biased;
+            response = self.read(request) => response.map_err(|error| self.failed(code, root_cause(&*error))),
+            () = expired => {
+                let cause = format!("timed out: no response within {} ms", timeout.as_millis());
+                Err(self.failed(code, cause).hint("check the sink, or raise readTimeoutMs"))
+            }
+        }
+    }
+
+    async fn read(&self, request: Request) -> Result<Response, BoxError> {
+        let (head, mut frames) = self.client.request(request).await?.into_parts();
+        let mut body = Vec::new();
+        while body.len() <= self.config.response_bytes_max
+            && let Some(frame) = frames.frame().await
+        {
+            if let Some(data) = frame?.data_ref() {
+                body.extend_from_slice(data);
+            }
+        }
+        Ok(Response { status: head.status, headers: head.headers, body })
+    }
+
+    /// Fails unless the status is 2xx and the body is complete.
+    pub(crate) fn check_delivered(&self, response: &Response) -> Result<()> {
+        if !response.status.is_success() {
+            return Err(self.rejected(Code::DeliveryFailed, response));
+        }
+        if response.body.len() > self.config.response_bytes_max {
+            let cause = format!("the response is longer than {} bytes", self.config.response_bytes_max);
+            return Err(self.failed(Code::DeliveryFailed, cause).hint("raise maxInMemoryBufferSizeInKb"));
+        }
+        Ok(())
+    }
+
+    /// The body as text, without the request's secrets.
+    pub(crate) fn redacted(&self, response: &Response) -> String {
+        let body = String::from_utf8_lossy(&response.body).into_owned();
+        self.config.secrets.iter().fold(body, |body, secret| body.replace(secret, "***"))
+    }
+
+    pub(super) fn failed(&self, code: Code, cause: impl Display) -> Error {
+        Error::with(code, format_args!("address={} cause={cause}", self.config.endpoint.address))
+    }
+
+    pub(super) fn rejected(&self, code: Code, response: &Response) -> Error {
+        let address = &self.config.endpoint.address;
+        let mut text = format!("{}: address={address} status={}", code.message(), response.status.as_u16());
+        let body = self.redacted(response);
+        let quoted = body.get(..body.floor_char_boundary(QUOTED_BYTES_MAX)).unwrap_or_default().trim();
+        if !quoted.is_empty() {
+            text.push_str(" body=");
+            text.push_str(&quoted.replace(char::is_control, " "));
+        }
+        let error = Error::relayed(code, &text);
+        if response.status.is_redirection() {
+            error.hint("redirects are not followed; use the final URL")
+        } else {
+            error
+        }
+    }
+}
+
+/// Appends the value of a placeholder. Non-ASCII bytes and those in `encoded` are percent-encoded.
+pub(crate) fn push_encoded(
+    value: &str,
+    encoded: &'static AsciiSet,
+    text: &mut String,
+) -> Result<(), &'static str> {
+    text.extend(utf8_percent_encode(value, encoded));
+    if text.len() > RENDERED_BYTES_MAX { Err("is too long") } else { Ok(()) }
+}
+
+/// The outer errors of hyper only name the stage that failed.
+fn root_cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}
