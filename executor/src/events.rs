@@ -1,5 +1,6 @@
 //! The queue of events on their way to the server, and the rate limit on ERROR events.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,10 +11,13 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::managed::PartitionId;
+use crate::pack::GivenUp;
 use crate::{Host, Settings};
 
 /// Further events are dropped and counted.
 const QUEUE_MAX: usize = 4_096;
+const DEAD_LETTER_BYTES_MAX: usize = 60_000;
 const BATCH_MAX: usize = 128;
 const ATTEMPTS: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -25,6 +29,7 @@ pub(crate) struct Events {
     service_id: String,
     queue: mpsc::Sender<Event>,
     error_limit: Mutex<RateLimit>,
+    notice_period: Duration,
 }
 
 impl Events {
@@ -35,7 +40,9 @@ impl Events {
     ) -> Result<(Self, impl Future<Output = ()> + use<>)> {
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let error_limit = Mutex::new(RateLimit::new(settings.error_rate_limits()?, Instant::now()));
-        Ok((Self { service_id: settings.service_id.clone(), queue, error_limit }, write(host, receiver)))
+        let notice_period = Duration::from_secs(settings.events.ttl_minutes.saturating_mul(60));
+        let events = Self { service_id: settings.service_id.clone(), queue, error_limit, notice_period };
+        Ok((events, write(host, receiver)))
     }
 
     pub(crate) fn event(&self, integration: IntegrationId, kind: EventKind) -> Event {
@@ -50,9 +57,39 @@ impl Events {
         set_queue_size(QUEUE_MAX - self.queue.capacity());
     }
 
-    /// Whether the rate limits allow another ERROR event. If so, it is counted.
-    pub(crate) fn admit_error(&self) -> bool {
-        self.error_limit.lock().admit(Instant::now())
+    /// Records an ERROR event if the rate limits allow it. `last_notice` is when the owner last recorded that they do not.
+    pub(crate) fn push_error(
+        &self,
+        owner: IntegrationId,
+        error: &impl Display,
+        last_notice: &mut Option<Instant>,
+    ) {
+        if self.error_limit.lock().admit(Instant::now()) {
+            self.push(owner, EventKind::Error { error: error.to_string() });
+        } else if last_notice.is_none_or(|at| at.elapsed() >= self.notice_period) {
+            *last_notice = Some(Instant::now());
+            let error =
+                "rate limited: further errors are not recorded; see executor.events.error_rate_limits";
+            self.push(owner, EventKind::Error { error: error.to_owned() });
+        }
+    }
+}
+
+/// The event of a message that was given up.
+pub(crate) fn dead_letter(
+    partition: &PartitionId,
+    version: u64,
+    given_up: &GivenUp,
+    mut message: String,
+) -> EventKind {
+    message.truncate(message.floor_char_boundary(DEAD_LETTER_BYTES_MAX));
+    EventKind::DeadLetter {
+        topic: partition.topic.clone(),
+        vgroup: partition.vgroup,
+        version,
+        attempts: given_up.attempts,
+        error: given_up.error.to_string(),
+        message,
     }
 }
 

@@ -34,9 +34,15 @@ pub(crate) fn write_payload(item: &Item, out: &mut Vec<u8>) {
 }
 
 fn write_row(row: Row<'_>, out: &mut Vec<u8>) {
+    write_columns(row, |_| true, out);
+}
+
+/// Appends an object with the columns whose positions `is_included` accepts.
+pub(crate) fn write_columns(row: Row<'_>, is_included: impl Fn(usize) -> bool, out: &mut Vec<u8>) {
     out.push(b'{');
-    for (index, (key, column)) in row.json_keys().iter().zip(row.columns()).enumerate() {
-        out.extend((index > 0).then_some(b','));
+    let columns = row.json_keys().iter().zip(row.columns()).enumerate();
+    for (written, (index, (key, column))) in columns.filter(|(index, _)| is_included(*index)).enumerate() {
+        out.extend((written > 0).then_some(b','));
         out.extend_from_slice(key.as_bytes());
         out.push(b':');
         if let Some(text) = row.text(index) {

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use model::{Code, Error, Result};
 use serde::de::IgnoredAny;
 
-pub(crate) use self::json::write_payload;
 use self::json::{write, write_base64};
+pub(crate) use self::json::{write_columns, write_payload};
 use crate::config::{Fields, Metadata};
 use crate::item::{Content, Item, MqttMessage};
 use crate::sink::OpenContext;

@@ -14,7 +14,7 @@ use model::Precision;
 pub(crate) use self::mqtt::MqttMessage;
 use self::row::Batch;
 pub(crate) use self::row::Row;
-pub(crate) use self::split::Splitter;
+pub(crate) use self::split::{Splitter, TABLE_COLUMN};
 use crate::managed::Work;
 
 /// One message for a sink: a row, a block of rows, a metadata event or an MQTT message.
@@ -125,6 +125,11 @@ impl Item {
         let records = &self.batch.source.records;
         let found = records.binary_search_by_key(&self.version, |(version, _)| *version);
         found.ok().and_then(|index| records.get(index)).map_or(0, |(_, rows)| *rows)
+    }
+
+    /// When the server received the last write of the consumer's message.
+    pub(crate) fn written_ns(&self) -> i64 {
+        self.batch.source.written_ns
     }
 
     pub(crate) fn precision(&self) -> Precision {

@@ -78,6 +78,11 @@ impl<'a> Row<'a> {
         self.batch.arrays.get(column).map_or(Value::Null, |array| client::value_at(array.as_ref(), self.row))
     }
 
+    pub(crate) fn is_null(&self, column: usize) -> bool {
+        let is_null = |array: &ArrayRef| self.row >= array.len() || array.is_null(self.row);
+        self.batch.arrays.get(column).is_none_or(is_null)
+    }
+
     /// Borrows a value of a text column. `None` for NULL and for other types.
     pub(crate) fn text(&self, column: usize) -> Option<&'a str> {
         let texts = self.batch.arrays.get(column)?.as_string_opt::<i32>()?;

@@ -12,7 +12,7 @@ use super::{Item, Kind, Source, mqtt};
 use crate::managed::Items;
 
 /// The column that names the table in a query topic.
-const TABLE_COLUMN: &str = "tbname";
+pub(crate) const TABLE_COLUMN: &str = "tbname";
 
 /// Splits the messages of one integration.
 pub(crate) struct Splitter {

@@ -1,26 +1,23 @@
 //! Connects a managed consumer to a sink, and to the integration's events and metrics.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use client::Message;
 use metrics::{Counter, Histogram, counter, histogram};
-use model::executor::{Event, EventKind};
+use model::executor::EventKind;
 use model::integration::IntegrationId;
-use model::{Code, Error, Result};
-use tokio::time::{Instant, timeout};
+use model::{Error, Result};
+use tokio::time::Instant;
 
 use super::monitor::Counters;
 use super::{Context, Lifecycle, Monitor};
 use crate::envelope::write_payload;
+use crate::events::dead_letter;
 use crate::item::{Item, Splitter};
-use crate::managed::{Handler, Items, PartitionId};
-use crate::pack::{Attempt, GivenUp, Results};
+use crate::managed::{Handler, Items, PartitionId, Settled, Stop};
+use crate::pack::{Attempt, Attempts, GivenUp, Results, Sender};
 use crate::sink::Sink;
-
-const DEAD_LETTER_BYTES_MAX: usize = 60_000;
-const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Forwarder {
     context: Arc<Context>,
@@ -28,12 +25,18 @@ pub(super) struct Forwarder {
     id: IntegrationId,
     exported: Vec<Exported>,
     sink: Arc<dyn Sink>,
+    attempts: Attempts,
     splitter: Splitter,
     send_seconds: Histogram,
 }
 
 impl Forwarder {
-    pub(super) fn new(lifecycle: &Lifecycle, sink: Arc<dyn Sink>, is_per_block: bool) -> Self {
+    pub(super) fn new(
+        lifecycle: &Lifecycle,
+        sink: Arc<dyn Sink>,
+        is_per_block: bool,
+        attempts: Attempts,
+    ) -> Self {
         let Lifecycle { context, integration, monitor, .. } = lifecycle;
         // The exporter takes a backslash as an escape that is already there.
         let label = integration.name.replace('\\', r"\\");
@@ -44,15 +47,10 @@ impl Forwarder {
             id: integration.id,
             exported: exported(&label, integration.sink.name()),
             sink,
+            attempts,
             splitter: Splitter::new(integration.filters.clone(), is_per_block),
             send_seconds: histogram!("tidemark_integration_send_seconds", &labels),
         }
-    }
-
-    /// Returns once the events are stored. No rate limit applies.
-    async fn record(&self, events: Vec<Event>) -> Result<()> {
-        let recorded = timeout(RECORD_TIMEOUT, self.context.host.record(events)).await;
-        recorded.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")))
     }
 }
 
@@ -82,6 +80,24 @@ fn exported(label: &str, sink: &'static str) -> Vec<Exported> {
 }
 
 #[async_trait]
+impl Sender for Forwarder {
+    type Item = Item;
+
+    async fn send(&self, items: &[Item], results: &Results) {
+        let started = Instant::now();
+        self.sink.send(items, results).await;
+        self.send_seconds.record(started.elapsed());
+    }
+
+    fn attempted(&self, partition: &PartitionId, attempt: &Attempt) {
+        let counters = Counters::of(attempt);
+        self.exported.iter().for_each(|(counter, added)| counter.increment(added(&counters)));
+        self.monitor.attempted(attempt);
+        self.monitor.set_problem(Some(partition), attempt.errors.first().cloned());
+    }
+}
+
+#[async_trait]
 impl Handler for Forwarder {
     type Item = Item;
 
@@ -89,31 +105,19 @@ impl Handler for Forwarder {
         self.splitter.split(message)
     }
 
-    async fn process(&self, items: &[Item], results: &Results) {
-        let started = Instant::now();
-        self.sink.send(items, results).await;
-        self.send_seconds.record(started.elapsed());
+    async fn settle(&self, partition: &PartitionId, items: &Arc<Vec<Item>>, stop: &Stop) -> Settled {
+        self.attempts.run(self, partition, items, stop).await
     }
 
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Item, GivenUp)]) -> Result<()> {
         let event = |(item, given_up): &(Item, GivenUp)| {
             let mut payload = Vec::new();
             write_payload(item, &mut payload);
-            let mut message = String::from_utf8(payload).unwrap_or_default();
-            message.truncate(message.floor_char_boundary(DEAD_LETTER_BYTES_MAX));
-            let kind = EventKind::DeadLetter {
-                topic: partition.topic.clone(),
-                vgroup: partition.vgroup,
-                version: item.position().version,
-                attempts: given_up.attempts,
-                error: given_up.error.to_string(),
-                message,
-            };
-            self.context.events.event(self.id, kind)
+            let message = String::from_utf8(payload).unwrap_or_default();
+            dead_letter(partition, item.position().version, given_up, message)
         };
-        self.record(letters.iter().map(event).collect())
-            .await
-            .map_err(|error| error.about("recording dead letters"))
+        let recorded = self.context.record(self.id, letters.iter().map(event).collect()).await;
+        recorded.map_err(|error| error.about("recording dead letters"))
     }
 
     fn take_loss(&self, partition: &PartitionId) -> Option<Error> {
@@ -124,14 +128,11 @@ impl Handler for Forwarder {
     }
 
     async fn record_loss(&self, loss: &Error) -> Result<()> {
-        let event = self.context.events.event(self.id, EventKind::Error { error: loss.to_string() });
-        self.record(vec![event]).await.map_err(|error| error.about("recording an ERROR event"))
-    }
-
-    fn attempted(&self, attempt: &Attempt) {
-        let counters = Counters::of(attempt);
-        self.exported.iter().for_each(|(counter, added)| counter.increment(added(&counters)));
-        self.monitor.attempted(attempt);
+        let event = EventKind::Error { error: loss.to_string() };
+        self.context
+            .record(self.id, vec![event])
+            .await
+            .map_err(|error| error.about("recording an ERROR event"))
     }
 
     fn backlog_lost(&self, error: Error) {

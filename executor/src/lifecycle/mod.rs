@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use model::executor::Phase;
-use model::integration::Integration;
+use model::executor::{EventKind, Phase};
+use model::integration::{Integration, IntegrationId};
 use model::{Code, Error, Result};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -17,21 +17,22 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::{Config, Delivery, Input};
 use crate::events::Events;
-use crate::managed::{Limits, Managed, Options, PartitionId, Stop, on_workers, panicked};
-use crate::pack::{Batching, Policy};
+use crate::managed::{Limits, Managed, Options, Stop, on_workers, panicked, start_versions};
+use crate::pack::{Attempts, Batching, Policy};
 use crate::sink::{OpenContext, Sink};
 use crate::{Host, Settings};
 use forwarder::Forwarder;
 pub(crate) use monitor::Monitor;
 
 /// The pause after the first failure. It doubles up to `reinit_frequency_ms`.
-const REINIT_PAUSE_FIRST: Duration = Duration::from_secs(10);
+pub(crate) const REINIT_PAUSE_FIRST: Duration = Duration::from_secs(10);
 /// How long a sink may take to close its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The default size of a transactional sink's packs. A crash repeats nothing there, however large they are.
 const TRANSACTION_MESSAGES: usize = 10_000;
 
-/// What the integrations of an executor share.
+/// What the integrations and queues of an executor share.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) host: Arc<dyn Host>,
@@ -39,6 +40,15 @@ pub(crate) struct Context {
     pub(crate) events: Events,
     /// Notified when an integration's phase changes.
     pub(crate) phase_changed: Notify,
+}
+
+impl Context {
+    /// Returns once the events are stored. No rate limit applies.
+    pub(crate) async fn record(&self, id: IntegrationId, events: Vec<EventKind>) -> Result<()> {
+        let events = events.into_iter().map(|kind| self.events.event(id, kind)).collect();
+        let recorded = timeout(RECORD_TIMEOUT, self.host.record(events)).await;
+        recorded.unwrap_or_else(|_| Err(Error::with(Code::Unreachable, "timed out")))
+    }
 }
 
 /// One revision of an integration on this executor.
@@ -119,9 +129,10 @@ impl Lifecycle {
             started = on_workers(&self.workers, async move { starting.start().await }) => started??,
             () = self.stop.requested() => return Ok(()),
         }
+        let (options, attempts) = self.options(delivery, &**sink);
         let managed = Managed {
-            options: self.options(delivery, &**sink),
-            handler: Forwarder::new(self, Arc::clone(sink), delivery.is_per_block),
+            options,
+            handler: Forwarder::new(self, Arc::clone(sink), delivery.is_per_block, attempts),
             workers: self.workers.clone(),
             stop: self.stop.clone(),
         };
@@ -170,7 +181,7 @@ impl Lifecycle {
         self.monitor.set_phase(Phase::Pending, reason.cloned());
     }
 
-    fn options(&self, delivery: Delivery, sink: &dyn Sink) -> Options {
+    fn options(&self, delivery: Delivery, sink: &dyn Sink) -> (Options, Attempts) {
         let settings = &self.context.settings;
         let (is_ordered, batch_size, pack_items_min) = match sink.batching() {
             Batching::Requests(size) => (delivery.is_ordered, size, size),
@@ -183,28 +194,27 @@ impl Lifecycle {
             Some(retry) => (retry.retries > 0).then(|| retry.retries.saturating_add(1)),
             None => Some(1),
         };
-        let start = self.integration.start.iter();
-        Options {
+        let options = Options {
             group: self.integration.id.group(),
             client_id: settings.service_id.clone(),
             session_timeout_ms: settings.session_timeout_ms,
             topics: self.integration.topics.clone(),
-            start: start
-                .map(|start| {
-                    (PartitionId { topic: start.topic.clone(), vgroup: start.vgroup.0 }, start.version)
-                })
-                .collect(),
+            start: start_versions(&self.integration.start),
             limits: Limits {
                 pack_items_max: delivery.pack_messages_max.unwrap_or(pack_items_default),
                 pack_bytes_max: settings.integration_msg.pack_max_bytes,
                 is_whole_records: sink.is_transactional(),
             },
+            excluded_mark: 0,
+        };
+        let attempts = Attempts {
             policy: Policy { attempts_max, is_ordered, batch_size },
             pack_timeout: delivery.pack_timeout,
             retry_pause: delivery.retry.map_or(Duration::ZERO, |retry| retry.pause),
             retry_pause_max: delivery.retry.map_or(Duration::ZERO, |retry| retry.pause_max),
             outage: sink.disconnected(),
-        }
+        };
+        (options, attempts)
     }
 
     fn count(&self, name: &'static str, state: &'static str) {
@@ -227,7 +237,7 @@ fn open(integration: &Integration, settings: &Settings) -> Result<(Arc<dyn Sink>
 }
 
 /// Never returns.
-async fn every(period_ms: u64, action: impl Fn()) {
+pub(crate) async fn every(period_ms: u64, action: impl Fn()) {
     loop {
         sleep(Duration::from_millis(period_ms)).await;
         action();

@@ -157,16 +157,8 @@ impl Monitor {
         state.since_statistics.add(&counters);
         state.since_log.add(&counters);
         state.retries += attempt.resent;
-        let notice_period = Duration::from_secs(self.context.settings.events.ttl_minutes.saturating_mul(60));
         for error in &attempt.errors {
-            if self.context.events.admit_error() {
-                self.push(EventKind::Error { error: error.to_string() });
-            } else if state.last_rate_limited.is_none_or(|at| at.elapsed() >= notice_period) {
-                state.last_rate_limited = Some(Instant::now());
-                let error =
-                    "rate limited: further errors are not recorded; see executor.events.error_rate_limits";
-                self.push(EventKind::Error { error: error.to_owned() });
-            }
+            self.context.events.push_error(self.id, error, &mut state.last_rate_limited);
         }
     }
 

@@ -18,19 +18,22 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
+use model::integration::StartOffset;
 use model::{Error, Result};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::Host;
-use crate::pack::{Attempt, GivenUp, Policy, Results};
+use crate::pack::GivenUp;
 pub(crate) use delivery::{on_workers, panicked};
 pub(crate) use partition::Limits;
 use session::Session;
 
 /// The pause before a failed subscription, commit or dead letter is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Keeps a retry pause of zero from spinning.
+pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// A refusal may come from a node whose catalog lags, so only this many in a row are final.
 const REFUSALS_MAX: u32 = 5;
 /// How long leaving the group may take. After that the group waits for the session timeout.
@@ -67,6 +70,17 @@ pub(crate) struct Items<I> {
     pub(crate) bytes: usize,
 }
 
+/// What the attempts of a pack have left.
+#[derive(Debug)]
+pub(crate) struct Settled {
+    /// In order.
+    pub(crate) given_up: Vec<GivenUp>,
+    /// The position of the first item that is neither delivered nor given up.
+    pub(crate) first_unsettled: Option<usize>,
+    /// An error of the last attempt.
+    pub(crate) problem: Option<Error>,
+}
+
 /// What a managed consumer delivers to and reports to.
 #[async_trait]
 pub(crate) trait Handler: Send + Sync + 'static {
@@ -74,23 +88,29 @@ pub(crate) trait Handler: Send + Sync + 'static {
 
     /// Splits a message.
     fn items(&self, message: &Message) -> Items<Self::Item>;
-    /// Delivers items. Those that get no result were held back behind a failed one.
-    async fn process(&self, items: &[Self::Item], results: &Results);
+    /// Makes attempts to deliver a pack, until every item is settled or `stop` interrupts them.
+    async fn settle(&self, partition: &PartitionId, items: &Arc<Vec<Self::Item>>, stop: &Stop) -> Settled;
     /// Stores items that were given up. It is called until it succeeds.
     async fn dead_letters(&self, partition: &PartitionId, letters: &[(Self::Item, GivenUp)]) -> Result<()>;
     /// Describes items that failed in an earlier pack and can no longer be delivered.
-    fn take_loss(&self, partition: &PartitionId) -> Option<Error>;
+    fn take_loss(&self, _partition: &PartitionId) -> Option<Error> {
+        None
+    }
     /// Stores such a loss. It is called until it succeeds.
-    async fn record_loss(&self, loss: &Error) -> Result<()>;
-    /// An attempt has ended.
-    fn attempted(&self, attempt: &Attempt);
+    async fn record_loss(&self, _loss: &Error) -> Result<()> {
+        Ok(())
+    }
+    /// The first message of a partition has come since another member may have had it.
+    fn partition_started(&self) {}
+    /// The partitions of this member, at least once a second.
+    fn set_assigned(&self, _partitions: &mut dyn Iterator<Item = &PartitionId>) {}
     /// Retention has deleted undelivered records.
     fn backlog_lost(&self, error: Error);
     /// The current problem of a partition, or with `None` of the subscription.
     fn set_problem(&self, partition: Option<&PartitionId>, problem: Option<Error>);
 }
 
-/// What to read, and how to deliver it.
+/// What to read.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) group: String,
@@ -100,13 +120,14 @@ pub(crate) struct Options {
     /// Earlier versions are skipped.
     pub(crate) start: BTreeMap<PartitionId, u64>,
     pub(crate) limits: Limits,
-    pub(crate) policy: Policy,
-    pub(crate) pack_timeout: Duration,
-    /// Before a pack's first retry. It doubles up to `retry_pause_max`.
-    pub(crate) retry_pause: Duration,
-    pub(crate) retry_pause_max: Duration,
-    /// While it holds an error, no attempt starts or is counted.
-    pub(crate) outage: Option<watch::Receiver<Option<Error>>>,
+    /// Rows that were written with this mark are skipped. 0 skips none.
+    pub(crate) excluded_mark: u32,
+}
+
+/// [`Options::start`] as the catalog stores it.
+pub(crate) fn start_versions(start: &[StartOffset]) -> BTreeMap<PartitionId, u64> {
+    let id = |start: &StartOffset| PartitionId { topic: start.topic.clone(), vgroup: start.vgroup.0 };
+    start.iter().map(|start| (id(start), start.version)).collect()
 }
 
 /// A request to stop. Its value is the deadline for running packs.
@@ -124,7 +145,7 @@ impl Stop {
     }
 
     /// Waits for the deadline, which a later request may bring forward.
-    async fn expired(&self) {
+    pub(crate) async fn expired(&self) {
         let mut receiver = self.0.clone();
         loop {
             let deadline = *receiver.borrow_and_update();
@@ -136,11 +157,20 @@ impl Stop {
     }
 }
 
+/// Sets the deadline of a [`Stop`], unless it has an earlier one. Returns whether this is the first request.
+pub(crate) fn request_stop(stop: &watch::Sender<Option<Instant>>, grace: Duration) -> bool {
+    let (earlier, deadline) = (*stop.borrow(), Instant::now() + grace);
+    if earlier.is_none_or(|earlier| deadline < earlier) {
+        stop.send_replace(Some(deadline));
+    }
+    earlier.is_none()
+}
+
 /// A managed consumer.
 pub(crate) struct Managed<H> {
     pub(crate) handler: H,
     pub(crate) options: Options,
-    /// Runs [`Handler::process`]. Calls to the server stay on the caller's runtime.
+    /// Runs [`Handler::settle`]. Calls to the server stay on the caller's runtime.
     pub(crate) workers: Handle,
     pub(crate) stop: Stop,
 }
@@ -194,6 +224,7 @@ impl<H: Handler> Managed<H> {
             // Both are small against a partition's queue, because a pause discards what was prefetched.
             min_poll_rows: 2_048,
             messages_ahead: 4,
+            excluded_mark: self.options.excluded_mark,
             ..ConsumerConfig::new(self.options.group.clone())
         }
     }

@@ -94,7 +94,9 @@ impl<H: Handler> Session<H> {
             begin < start && self.consumer.seek(&id.topic, id.vgroup, delivery::offset(start)).is_ok()
         });
         let assigned = self.assigned(&id);
-        assigned.epoch = Some(message.epoch());
+        if assigned.epoch.replace(message.epoch()).is_none() {
+            managed.handler.partition_started();
+        }
         if sought.is_some() || start.is_some_and(|start| next <= start && begin < start) {
             assigned.queue.pass(sought.unwrap_or(next));
         } else {
@@ -167,13 +169,16 @@ impl<H: Handler> Session<H> {
             self.forget(&id);
         }
         // Records without items move the offset too. Otherwise retention would pass it and look like a loss.
-        for (topic, vgroup) in membership.vgroups {
-            let Ok(position) = self.consumer.position(&topic, vgroup) else { continue };
-            let assigned = self.assigned(&PartitionId { topic, vgroup });
+        let assigned: Vec<_> =
+            membership.vgroups.into_iter().map(|(topic, vgroup)| PartitionId { topic, vgroup }).collect();
+        for id in &assigned {
+            let Ok(position) = self.consumer.position(&id.topic, id.vgroup) else { continue };
+            let assigned = self.assigned(id);
             if assigned.queue.is_idle() {
                 assigned.queue.pass(version(position));
             }
         }
+        self.managed.handler.set_assigned(&mut assigned.iter());
         let offline = self.consumer.offline().into_iter().next().map(|offline| offline.error);
         self.managed.handler.set_problem(None, self.poll_error.take().or(membership.lost).or(offline));
     }
@@ -209,6 +214,7 @@ impl<H: Handler> Session<H> {
 impl<H: Handler> Drop for Session<H> {
     fn drop(&mut self) {
         self.packs.abort_all();
+        self.managed.handler.set_assigned(&mut std::iter::empty());
         self.partitions.keys().for_each(|id| self.managed.handler.set_problem(Some(id), None));
     }
 }

@@ -6,6 +6,7 @@ use proptest::test_runner::RngSeed;
 use super::delivery::{Outcome, deliver};
 use super::partition::{Cut, Partition};
 use super::*;
+use crate::pack::{Attempt, Attempts, Policy, Results, Sender};
 
 const LIMITS: Limits = Limits { pack_items_max: 3, pack_bytes_max: 100_000, is_whole_records: false };
 
@@ -132,17 +133,14 @@ proptest! {
 struct FakeSink {
     sent: Mutex<Vec<(u64, Instant)>>,
     outage: watch::Sender<Option<Error>>,
+    attempts: Attempts,
 }
 
 #[async_trait]
-impl Handler for FakeSink {
+impl Sender for FakeSink {
     type Item = Row;
 
-    fn items(&self, _: &Message) -> Items<Row> {
-        Items { runs: Vec::new(), bytes: 0 }
-    }
-
-    async fn process(&self, rows: &[Row], results: &Results) {
+    async fn send(&self, rows: &[Row], results: &Results) {
         let refused = Error::of(Code::DeliveryFailed);
         for (index, row) in rows.iter().enumerate() {
             let is_repeat = self.sent.lock().iter().any(|(version, _)| *version == row.1);
@@ -165,19 +163,24 @@ impl Handler for FakeSink {
         }
     }
 
+    fn attempted(&self, _: &PartitionId, _: &Attempt) {}
+}
+
+#[async_trait]
+impl Handler for FakeSink {
+    type Item = Row;
+
+    fn items(&self, _: &Message) -> Items<Row> {
+        Items { runs: Vec::new(), bytes: 0 }
+    }
+
+    async fn settle(&self, partition: &PartitionId, rows: &Arc<Vec<Row>>, stop: &Stop) -> Settled {
+        self.attempts.run(self, partition, rows, stop).await
+    }
+
     async fn dead_letters(&self, _: &PartitionId, _: &[(Row, GivenUp)]) -> Result<()> {
         Ok(())
     }
-
-    fn take_loss(&self, _: &PartitionId) -> Option<Error> {
-        None
-    }
-
-    async fn record_loss(&self, _: &Error) -> Result<()> {
-        Ok(())
-    }
-
-    fn attempted(&self, _: &Attempt) {}
 
     fn backlog_lost(&self, _: Error) {}
 
@@ -197,8 +200,15 @@ async fn run_with(
     stop_in: Option<Duration>,
     rows: &[Row],
 ) -> (Outcome<Row>, Vec<(u64, u64)>) {
-    let (handler, began) =
-        (FakeSink { sent: Mutex::default(), outage: watch::Sender::new(None) }, Instant::now());
+    let outage = watch::Sender::new(None);
+    let attempts = Attempts {
+        policy,
+        pack_timeout: Duration::from_secs(30),
+        retry_pause: Duration::from_secs(1),
+        retry_pause_max: Duration::from_secs(8),
+        outage: Some(outage.subscribe()),
+    };
+    let (handler, began) = (FakeSink { sent: Mutex::default(), outage, attempts }, Instant::now());
     let options = Options {
         group: "g".to_owned(),
         client_id: String::new(),
@@ -206,11 +216,7 @@ async fn run_with(
         topics: Vec::new(),
         start: BTreeMap::new(),
         limits: LIMITS,
-        policy,
-        pack_timeout: Duration::from_secs(30),
-        retry_pause: Duration::from_secs(1),
-        retry_pause_max: Duration::from_secs(8),
-        outage: Some(handler.outage.subscribe()),
+        excluded_mark: 0,
     };
     let (_sender, stop) = watch::channel(stop_in.map(|grace| Instant::now() + grace));
     let workers = Handle::current();

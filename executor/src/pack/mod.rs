@@ -1,8 +1,9 @@
 //! Decides which messages of a pack are sent, retried and given up. It has no clock and does no I/O.
 //!
-//! The caller runs attempts. In each it sends what [`Pack::next_batches`] returns and reports the results, until nothing is
+//! [`Attempts`] drives it. In each attempt it sends what [`Pack::next_batches`] returns and reports the results, until nothing is
 //! in flight or the pack timeout passes. Then it calls [`Pack::end_attempt`].
 
+mod attempts;
 mod results;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 
 use model::{Error, Result};
 
+pub(crate) use self::attempts::{Attempts, Sender};
 pub(crate) use self::results::Results;
 
 /// How a sink takes messages.

@@ -12,7 +12,7 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 
 use crate::lifecycle::{Context, Lifecycle, Monitor};
-use crate::managed::Stop;
+use crate::managed::{Stop, request_stop};
 
 #[derive(Debug)]
 struct Entry {
@@ -33,11 +33,7 @@ impl Entry {
 
     /// Returns whether this is the first request to stop.
     fn stop(&self, grace: Duration) -> bool {
-        let (earlier, deadline) = (*self.stop.borrow(), Instant::now() + grace);
-        if earlier.is_none_or(|earlier| deadline < earlier) {
-            self.stop.send_replace(Some(deadline));
-        }
-        earlier.is_none()
+        request_stop(&self.stop, grace)
     }
 }
 
