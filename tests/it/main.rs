@@ -47,6 +47,8 @@ mod push;
 mod real_input;
 mod replicate;
 mod rights;
+#[cfg(target_os = "linux")]
+mod rules;
 mod saved_files;
 mod security;
 mod shell;

@@ -14,14 +14,14 @@ use crate::support::{Cluster, ClusterOptions, SECRET, Server, number, tidemark, 
 const SHORT_SESSION: &str = "heartbeat_interval_ms = 200\nsession_timeout_ms = 2000";
 
 /// A `tidemark serve --roles executor` process. Dropping it kills it.
-pub(super) struct Executor(Child);
+pub(crate) struct Executor(Child);
 
 impl Executor {
-    pub(super) fn start(server: &Server, service_id: &str, settings: &str) -> Self {
+    pub(crate) fn start(server: &Server, service_id: &str, settings: &str) -> Self {
         Self::join(server.address(), service_id, settings, &[])
     }
 
-    fn join(addresses: &str, service_id: &str, settings: &str, environment: &[(&str, &str)]) -> Self {
+    pub(crate) fn join(addresses: &str, service_id: &str, settings: &str, environment: &[(&str, &str)]) -> Self {
         let config = config_file(&format!("service_id = '{service_id}'\n{SHORT_SESSION}\n{settings}"));
         let mut command = tidemark();
         command.args(["serve", "--roles", "executor", "--join", addresses, "--config"]).arg(config.path());
@@ -39,7 +39,7 @@ impl Executor {
         executor
     }
 
-    pub(super) fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.0), signal).unwrap();
     }
 }
@@ -52,11 +52,11 @@ impl Drop for Executor {
 }
 
 /// A server without the executor role, which other processes can join.
-pub(super) async fn without_executor(settings: &str) -> Fixture {
+pub(crate) async fn without_executor(settings: &str) -> Fixture {
     Fixture::start_process(settings, &["--roles", "mnode,vnode,gateway"], Some(SECRET)).await
 }
 
-pub(super) async fn await_executors(session: &Session, expected: &[&str]) {
+pub(crate) async fn await_executors(session: &Session, expected: &[&str]) {
     wait_for(&format!("the executors are {expected:?}"), || async {
         session.column::<String>("SHOW EXECUTORS", "service_id").await == expected
     })

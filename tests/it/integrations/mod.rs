@@ -3,9 +3,9 @@
 mod cli;
 mod definition;
 mod delivery;
-mod executors;
+pub(crate) mod executors;
 #[cfg(target_os = "linux")]
-mod kafka_sink;
+pub(crate) mod kafka_sink;
 mod lifecycle;
 #[cfg(target_os = "linux")]
 mod mqtt_sink;
@@ -13,7 +13,7 @@ mod mqtt_source;
 #[cfg(target_os = "linux")]
 mod postgresql_sink;
 pub(crate) mod receiver;
-mod rest;
+pub(crate) mod rest;
 mod secrets;
 mod sources;
 mod split;
@@ -27,28 +27,28 @@ use self::receiver::{Answer, OK, Receiver};
 use crate::support::{Server, connect, query, wait_for};
 
 /// The row with the value `v` belongs to the table `d.t{v % TABLES}`.
-const TABLES: i64 = 10;
+pub(crate) const TABLES: i64 = 10;
 /// Delivery keys that retry without a limit.
 const RETRY_FOR_EVER: &str = "'ackStrategy' = 'RETRY_ALL', 'retries' = 0";
 
 /// A server with the topic `readings` of [`Session::prepare`].
-struct Fixture {
-    server: Server,
-    session: Session,
+pub(crate) struct Fixture {
+    pub(crate) server: Server,
+    pub(crate) session: Session,
     _config: NamedTempFile,
 }
 
 impl Fixture {
-    async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         Self::start_with("").await
     }
 
     /// `settings` are lines of the `[executor]` table.
-    async fn start_with(settings: &str) -> Self {
+    pub(crate) async fn start_with(settings: &str) -> Self {
         Self::start_process(settings, &[], None).await
     }
 
-    async fn start_process(settings: &str, args: &[&str], secret: Option<&str>) -> Self {
+    pub(crate) async fn start_process(settings: &str, args: &[&str], secret: Option<&str>) -> Self {
         let config = config_file(settings);
         let args = [&["--config", config.path().to_str().unwrap()], args].concat();
         let server = Server::try_start(&args, secret).unwrap();
@@ -66,18 +66,18 @@ impl Deref for Fixture {
     }
 }
 
-fn config_file(settings: &str) -> NamedTempFile {
+pub(crate) fn config_file(settings: &str) -> NamedTempFile {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, format!("[executor]\n{settings}\n")).unwrap();
     file
 }
 
 /// The statements that the tests share.
-struct Session(Connection);
+pub(crate) struct Session(pub(crate) Connection);
 
 impl Session {
     /// Creates the database `d` with these options, the super table `d.m`, and the topic `readings` on it.
-    async fn prepare(&self, options: &str) {
+    pub(crate) async fn prepare(&self, options: &str) {
         self.run(&format!("CREATE DATABASE d {options}")).await;
         self.run("CREATE STABLE d.m (ts TIMESTAMP, v INT, site VARCHAR(32)) TAGS (g INT)").await;
         let tables = String::from_iter((0..TABLES).map(|n| format!(" d.t{n} USING d.m TAGS ({n})")));
@@ -85,21 +85,21 @@ impl Session {
         self.run("CREATE TOPIC readings AS STABLE d.m").await;
     }
 
-    async fn run(&self, sql: &str) {
+    pub(crate) async fn run(&self, sql: &str) {
         query(&self.0, sql).await;
     }
 
     /// The error of a statement that must fail.
-    async fn error(&self, sql: &str) -> Error {
+    pub(crate) async fn error(&self, sql: &str) -> Error {
         self.0.sql(sql).await.err().unwrap_or_else(|| panic!("{sql} should fail"))
     }
 
-    async fn column<T: FromValue>(&self, sql: &str, name: &str) -> Vec<T> {
+    pub(crate) async fn column<T: FromValue>(&self, sql: &str, name: &str) -> Vec<T> {
         query(&self.0, sql).await.iter().map(|row| row.by_name(name).unwrap()).collect()
     }
 
     /// Writes one row for each value, in one statement.
-    async fn write(&self, values: Range<i64>) {
+    pub(crate) async fn write(&self, values: Range<i64>) {
         let row = |v| format!(" d.t{} VALUES ({}, {v}, 'north')", v % TABLES, 1_700_000_000_000 + v);
         self.run(&format!("INSERT INTO{}", String::from_iter(values.map(row)))).await;
     }

@@ -1,0 +1,260 @@
+//! The calls that running messages make to the server. They are sent in batches, one batch at a time, and are repeated for
+//! as long as the server is unavailable.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::mem::discriminant;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use async_trait::async_trait;
+use futures::FutureExt as _;
+use futures::channel::oneshot;
+use model::rules::{AlarmAction, Call, HeldCall, Originator, Queued, Reply, Request, Uuid};
+use model::{Code, Error, ErrorKind, Result};
+use parking_lot::Mutex;
+use rules::Services;
+use tokio::time::{sleep, timeout};
+
+use super::Shared;
+use crate::managed::on_workers;
+
+const BATCH_REQUESTS_MAX: usize = 1_024;
+/// A batch takes no further request once it has this size.
+const BATCH_BYTES_MAX: usize = 2 << 20;
+/// A batch without an answer is sent again after this time.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE_FIRST: Duration = Duration::from_millis(10);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The [`Services`] of one partition. The limits on running messages bound its queue.
+#[derive(Clone)]
+pub(super) struct Calls(Arc<Lane>);
+
+struct Lane {
+    shared: Arc<Shared>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    waiting: VecDeque<Waiting>,
+    /// Whether a task is sending batches. It ends when no caller waits any more.
+    is_sending: bool,
+    /// Why requests are being repeated.
+    outage: Option<Error>,
+}
+
+struct Waiting {
+    request: Request,
+    reply: oneshot::Sender<Result<Reply>>,
+}
+
+impl Calls {
+    pub(super) fn new(shared: Arc<Shared>) -> Self {
+        Self(Arc::new(Lane { shared, state: Mutex::default() }))
+    }
+
+    /// Whether a message is waiting for the server. A device's answer to an RPC does not count.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.0.state.lock().is_sending
+    }
+
+    pub(super) fn outage(&self) -> Option<Error> {
+        self.0.state.lock().outage.clone()
+    }
+}
+
+#[async_trait]
+impl Services for Calls {
+    async fn call(&self, request: Request) -> Result<Reply> {
+        let shared = &self.0.shared;
+        // It waits for a device, so it must not hold up a batch. It is not repeated, because the device may have acted.
+        if matches!(request.call, Call::RpcRequest { .. }) {
+            let host = Arc::clone(&shared.context.host);
+            let called = Box::pin(on_workers(&shared.server, async move { host.call(vec![request]).await }));
+            return called.await??.pop().unwrap_or_else(|| Err(no_reply()));
+        }
+        let (reply, replied) = oneshot::channel();
+        let was_sending = {
+            let mut state = self.0.state.lock();
+            state.waiting.push_back(Waiting { request, reply });
+            std::mem::replace(&mut state.is_sending, true)
+        };
+        if !was_sending {
+            shared.server.spawn(Arc::clone(&self.0).send_all());
+        }
+        match replied.await {
+            Ok(result) => result,
+            // The process is ending. A failure would let the queue skip the message.
+            Err(oneshot::Canceled) => std::future::pending().await,
+        }
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "this is the clock that the nodes are given")]
+    fn now_ns(&self) -> i64 {
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        i64::try_from(since_epoch.as_nanos()).unwrap_or(i64::MAX)
+    }
+
+    fn new_id(&self) -> Uuid {
+        let mut random = [0; 10];
+        rand::fill(&mut random);
+        Uuid::at(self.now_ns(), random)
+    }
+
+    fn service_id(&self) -> &str {
+        &self.0.shared.context.settings.service_id
+    }
+
+    fn is_only_executor(&self) -> bool {
+        self.0.shared.is_only_executor.load(Ordering::Relaxed)
+    }
+
+    fn assignment_epoch(&self) -> u64 {
+        self.0.shared.assignment_epoch.load(Ordering::Relaxed)
+    }
+}
+
+impl Lane {
+    async fn send_all(self: Arc<Self>) {
+        let (mut requests_max, mut pause) = (BATCH_REQUESTS_MAX, RETRY_PAUSE_FIRST);
+        while let Some(batch) = self.next_batch(requests_max) {
+            let (again, outage) = match self.send(&batch).await {
+                Ok(results) => answer(batch, results),
+                // The executor's own login is refused, which is no fault of the messages.
+                Err(error) if error.may_retry() || error.code().kind() == ErrorKind::Denied => {
+                    (batch, Some(error))
+                }
+                // The batch or its answer may be too large, or one request may spoil it.
+                Err(_) if batch.len() > 1 => {
+                    requests_max = batch.len() / 2;
+                    (batch, None)
+                }
+                Err(error) => answer(batch, vec![Err(error)]),
+            };
+            if again.is_empty() {
+                requests_max = (requests_max * 2).min(BATCH_REQUESTS_MAX);
+            }
+            let is_outage = outage.is_some();
+            {
+                let mut state = self.state.lock();
+                state.outage = outage;
+                again.into_iter().rev().for_each(|waiting| state.waiting.push_front(waiting));
+            }
+            if is_outage {
+                sleep(pause).await;
+            }
+            pause = if is_outage { (pause * 2).min(RETRY_PAUSE_MAX) } else { RETRY_PAUSE_FIRST };
+        }
+    }
+
+    /// Leaves out the requests of cancelled messages.
+    fn next_batch(&self, requests_max: usize) -> Option<Vec<Waiting>> {
+        let mut state = self.state.lock();
+        let (mut batch, mut bytes) = (Vec::with_capacity(state.waiting.len().min(requests_max)), 0);
+        while batch.len() < requests_max
+            && bytes < BATCH_BYTES_MAX
+            && let Some(waiting) = state.waiting.pop_front()
+        {
+            if !waiting.reply.is_canceled() {
+                bytes += payload_bytes(&waiting.request.call);
+                batch.push(waiting);
+            }
+        }
+        if batch.is_empty() {
+            (state.is_sending, state.outage) = (false, None);
+        }
+        (!batch.is_empty()).then_some(batch)
+    }
+
+    async fn send(&self, batch: &[Waiting]) -> Result<Vec<Result<Reply>>> {
+        let requests = batch.iter().map(|waiting| waiting.request.clone()).collect();
+        let call = AssertUnwindSafe(self.shared.context.host.call(requests)).catch_unwind();
+        match timeout(CALL_TIMEOUT, call).await {
+            Ok(Ok(Ok(results))) if results.len() == batch.len() => Ok(results),
+            Ok(Ok(Err(error))) => Err(error),
+            Ok(_) => Err(no_reply()),
+            Err(_) => {
+                Err(Error::with(Code::Unreachable, "the calls of rule nodes were not answered in time"))
+            }
+        }
+    }
+}
+
+/// Passes on the final results. Returns the requests to repeat, and why.
+fn answer(batch: Vec<Waiting>, results: Vec<Result<Reply>>) -> (Vec<Waiting>, Option<Error>) {
+    let (mut again, mut outage) = (Vec::<Waiting>::new(), None);
+    for (waiting, result) in batch.into_iter().zip(results) {
+        let call = &waiting.request.call;
+        match result {
+            Err(error) if is_outage(call, &error) => {
+                outage.get_or_insert(error);
+                again.push(waiting);
+            }
+            // It has overtaken a change that will be repeated, so it is repeated behind that one.
+            Ok(_) if again.iter().any(|earlier| is_ordered(&earlier.request.call, call)) => {
+                again.push(waiting)
+            }
+            result => drop(waiting.reply.send(result)),
+        }
+    }
+    (again, outage)
+}
+
+fn is_outage(call: &Call, error: &Error) -> bool {
+    match call {
+        Call::Debug(_) => false,
+        // A query that is too large never succeeds.
+        Call::History { .. } if error.code() == Code::OutOfMemory => false,
+        _ => error.may_retry(),
+    }
+}
+
+/// Whether both calls change the same thing.
+fn is_ordered(first: &Call, second: &Call) -> bool {
+    discriminant(first) == discriminant(second)
+        && changed(first).is_some_and(|first| Some(first) == changed(second))
+}
+
+fn changed(call: &Call) -> Option<&Originator> {
+    match call {
+        Call::SaveTelemetry { originator, .. }
+        | Call::SaveAttributes { originator, .. }
+        | Call::DeleteAttributes { originator, .. } => Some(originator),
+        Call::Enqueue { queued, .. } => Some(&queued.message.originator),
+        Call::Alarm(alarm) => Some(&alarm.originator),
+        _ => None,
+    }
+}
+
+/// The size of the parts of a request that can be large.
+fn payload_bytes(call: &Call) -> usize {
+    let of_queued = |queued: &Queued| {
+        let metadata = queued.message.metadata.iter().map(|(key, value)| key.len() + value.len());
+        queued.message.data.len() + metadata.sum::<usize>()
+    };
+    match call {
+        Call::SaveTelemetry { data, .. } | Call::SaveAttributes { data, .. } => data.len(),
+        Call::RpcReply { body, .. } => body.len(),
+        Call::Enqueue { queued, .. } | Call::Held { call: HeldCall::Hold { queued, .. }, .. } => {
+            of_queued(queued)
+        }
+        Call::Alarm(alarm) => match &alarm.action {
+            AlarmAction::Raise { details, .. } | AlarmAction::Clear { details: Some(details) } => {
+                details.len()
+            }
+            _ => 0,
+        },
+        Call::Debug(event) => event.message.data.len(),
+        _ => 0,
+    }
+}
+
+fn no_reply() -> Error {
+    Error::internal("the server gave no result for the call of a rule node")
+}

@@ -1,0 +1,119 @@
+//! Settings, messages and a server for unit tests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use model::executor::{Event, Orders, Report};
+use model::rules::{
+    Call, EntityType, Message, Metadata, Originator, ProcessingStrategy, QueueSettings, Reply, Request,
+    SubmitStrategy, Uuid,
+};
+use model::{Code, Error, Result};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use super::Shared;
+use crate::events::Events;
+use crate::lifecycle::Context;
+use crate::{Host, Settings};
+
+/// A timeout of 2 s, and 3 retries after 1 s each.
+pub(super) fn settings(submit: SubmitStrategy, processing: ProcessingStrategy) -> QueueSettings {
+    QueueSettings {
+        label: String::new(),
+        poll_interval_ms: 25,
+        partitions: 1,
+        is_consumer_per_partition: true,
+        pack_timeout_ms: 2_000,
+        submit,
+        batch_size: 10,
+        processing,
+        retries: 3,
+        failure_percentage: 0.0,
+        pause_sec: 1,
+        pause_max_sec: 1,
+        enqueues_fanout: false,
+        excludes_own: true,
+    }
+}
+
+pub(super) fn message(database: &str, table: &str, data: &str) -> Message {
+    let originator = Originator {
+        entity: EntityType::Device,
+        database: database.into(),
+        name: table.into(),
+        stable: String::new(),
+    };
+    Message {
+        id: Uuid::default(),
+        ts_ns: 0,
+        kind: model::rules::POST_TELEMETRY.into(),
+        originator: Arc::new(originator),
+        data: data.into(),
+        metadata: Metadata::default(),
+        is_stored: false,
+    }
+}
+
+type Answer = Box<dyn FnMut(&[String]) -> Result<Vec<Result<Reply>>> + Send>;
+
+/// Answers each batch after 10 ms. A request is known by the data that it saves.
+pub(super) struct Server {
+    pub(super) answer: Mutex<Answer>,
+    pub(super) batches: Mutex<Vec<Vec<String>>>,
+    pub(super) events: Mutex<Vec<Event>>,
+}
+
+impl Server {
+    pub(super) fn start() -> (Arc<Self>, Arc<Shared>) {
+        let answer: Answer = Box::new(|batch| Ok(vec![Ok(Reply::Done); batch.len()]));
+        let server = Arc::new(Self {
+            answer: Mutex::new(answer),
+            batches: Mutex::default(),
+            events: Mutex::default(),
+        });
+        let (host, settings) = (Arc::clone(&server) as Arc<dyn Host>, Settings::default());
+        let (events, write_events) = Events::new(Arc::clone(&host), &settings).unwrap();
+        tokio::spawn(write_events);
+        let context = Context { host, settings, events, phase_changed: Notify::new() };
+        (server, Arc::new(Shared::new(Arc::new(context), Handle::current())))
+    }
+}
+
+impl std::fmt::Debug for Server {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Server")
+    }
+}
+
+#[async_trait]
+impl Host for Server {
+    async fn sync(&self, _: Report) -> Result<Orders> {
+        Err(Error::of(Code::Unreachable))
+    }
+
+    async fn record(&self, events: Vec<Event>) -> Result<()> {
+        self.events.lock().extend(events);
+        Ok(())
+    }
+
+    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
+        let mut batch = Vec::new();
+        for request in requests {
+            match request.call {
+                Call::SaveTelemetry { data, .. } => batch.push(data.to_string()),
+                _ => std::future::pending().await,
+            }
+        }
+        self.batches.lock().push(batch.clone());
+        sleep(Duration::from_millis(10)).await;
+        self.answer.lock()(&batch)
+    }
+
+    fn consumer(&self, _: client::ConsumerConfig) -> Result<client::Consumer> {
+        Err(Error::of(Code::Unreachable))
+    }
+}
