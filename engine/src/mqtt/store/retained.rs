@@ -145,7 +145,8 @@ impl Store {
             }
             Some(None) => {}
         }
-        let mut rows = self.engine.select_as_system(&sql, ObjectName::new(Some(DATABASE), &table), values).await?;
+        let mut rows =
+            self.engine.select_as_system(&sql, ObjectName::new(Some(DATABASE), &table), values).await?;
         let (mut messages, mut bytes) = (Vec::new(), 0);
         while let Some(batch) = rows.next().await {
             bytes += decode(&batch?, filter, &mut messages)?;
