@@ -17,6 +17,16 @@ impl Connection {
         self.once(Repeat::Always, &call).await.map_err(|failure| failure.into_error(Repeat::Always))
     }
 
+    /// Sends the encoded requests of rule nodes and returns their encoded results.
+    #[doc(hidden)]
+    pub async fn call_rules(&self, requests: Body) -> Result<Body> {
+        self.call(Repeat::IfNotExecuted, |session| {
+            let request = session.request(requests.clone());
+            async move { session.executor().call_rules(request).await.map(tonic::Response::into_inner) }
+        })
+        .await
+    }
+
     /// Records encoded events.
     #[doc(hidden)]
     pub async fn record_events(&self, events: Body) -> Result<()> {

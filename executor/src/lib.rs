@@ -1,4 +1,4 @@
-//! Runs integrations, which forward topics to other systems with at-least-once delivery.
+//! Runs integrations, which forward topics to other systems, and the queues of rule chains. Both are at least once.
 //!
 //! An [`Executor`] reaches the server only through a [`Host`], so the same code runs inside the server and in a process
 //! of its own. It stores nothing: the catalog, the placement and the offsets are the server's.
@@ -6,29 +6,38 @@
 //! The layers, from the top:
 //! - `supervisor` reports to the server, follows its orders and answers checks.
 //! - `lifecycle` starts, restarts and stops one integration.
+//! - `queue` passes the messages of queues through rule chains, and `nodes` has the nodes that call other systems.
 //! - `managed` reads topics in a consumer group and commits what has been delivered. It knows no sink.
 //! - `pack` decides what to send, retry and give up. It is synchronous.
 
+mod compiler;
 mod config;
+pub mod dry_run;
 mod envelope;
 mod events;
 mod item;
 mod lifecycle;
 mod managed;
+mod nodes;
 mod pack;
+mod queue;
 mod settings;
 mod sink;
 mod supervisor;
 mod template;
+mod workers;
 
 use std::fmt::Debug;
 
 use async_trait::async_trait;
 use model::Result;
 use model::executor::{Event, Orders, Report};
+use model::rules::{Reply, Request};
 
+pub use compiler::compiler;
 pub use settings::{
-    AckStrategy, EventSettings, IntegrationSettings, MessageSettings, Settings, StatsSettings,
+    AckStrategy, EventSettings, IntegrationSettings, MessageSettings, RuleSettings, Settings, SmtpSecurity,
+    SmtpSettings, StatsSettings,
 };
 pub use supervisor::Executor;
 
@@ -41,7 +50,10 @@ pub trait Host: Debug + Send + Sync {
     /// Stores events and dead letters.
     async fn record(&self, events: Vec<Event>) -> Result<()>;
 
-    /// Creates a consumer that may join the group of an integration.
+    /// Makes the calls of rule nodes, and returns one result for each. Those about one originator take effect in order.
+    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>>;
+
+    /// Creates a consumer that may join the group of an integration or a queue.
     ///
     /// # Errors
     /// The configuration is not valid.

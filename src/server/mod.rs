@@ -106,6 +106,8 @@ impl Server {
             return Err(Error::with(Code::InsecureListen, address));
         }
         let engine = Engine::new(node.components(grpc), limits)?;
+        engine.set_chain_compiler(::executor::compiler(&config.executor.settings));
+        engine.set_store_settings(config.executor.mqtt.settings.store());
         if let Some(password) = executor_password {
             engine.accept_executors(&password);
         }

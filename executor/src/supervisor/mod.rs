@@ -1,19 +1,19 @@
 //! Reports the executor's state to the server and follows the orders that come back.
 //!
 //! Each answered report is a lease for the session timeout, counted from when the report was sent. When the lease ends,
-//! the server may give the integrations to another executor, so this one stops them.
+//! the server may give the integrations, partitions and singleton nodes to another executor, so this one stops them.
 
 mod checks;
 mod integrations;
 #[cfg(test)]
 mod tests;
-mod workers;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::executor::{Orders, Report};
 use model::integration::SinkType;
+use model::rules::{RuleCatalog, Uuid};
 use model::{Code, Error, Result};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
@@ -21,10 +21,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::events::Events;
 use crate::lifecycle::Context;
+use crate::queue::Queues;
+use crate::workers::Workers;
 use crate::{Host, Settings};
 use checks::Checks;
 use integrations::Integrations;
-use workers::Workers;
 
 /// The shortest time between reports that bring nothing new, and the first pause after a failed one.
 const REPORT_PAUSE: Duration = Duration::from_millis(50);
@@ -32,7 +33,7 @@ const REPORT_PAUSE: Duration = Duration::from_millis(50);
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(3);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs the integrations that the server assigns to it. Dropping it acts like a crash.
+/// Runs the integrations that the server assigns to it, and its share of the queues. Dropping it acts like a crash.
 #[derive(Debug)]
 pub struct Executor {
     stop: oneshot::Sender<()>,
@@ -40,7 +41,7 @@ pub struct Executor {
 }
 
 impl Executor {
-    /// Starts reporting to `host`. Its own worker threads start with its first integration or check.
+    /// Starts reporting to `host`. Its own worker threads start with its first integration, check or queue.
     ///
     /// # Errors
     /// [`Code::InvalidConfig`] if a setting is not valid or the service id is empty.
@@ -60,8 +61,9 @@ impl Executor {
         let (stop, stopped) = oneshot::channel();
         let supervisor = Supervisor {
             integrations: Integrations::new(Arc::clone(&context)),
+            queues: Queues::new(Arc::clone(&context)),
             checks: Checks::default(),
-            workers: Workers::default(),
+            workers: Workers::for_sinks(),
             context,
             types,
             incarnation: rand::random_range(1..=u64::MAX),
@@ -94,6 +96,7 @@ struct Outage {
 struct Supervisor {
     context: Arc<Context>,
     integrations: Integrations,
+    queues: Queues,
     checks: Checks,
     workers: Workers,
     types: Vec<SinkType>,
@@ -122,7 +125,7 @@ impl Supervisor {
     }
 
     fn has_finished(&self) -> bool {
-        self.stop.is_none() && self.integrations.is_empty()
+        self.stop.is_none() && self.integrations.is_empty() && self.queues.is_empty()
     }
 
     /// Sends one report. Returns whether the state has changed since.
@@ -188,21 +191,29 @@ impl Supervisor {
                 if self.integrations.retain(&[], Duration::ZERO) {
                     tracing::warn!("executor session timed out, stopping its integrations");
                 }
+                if self.queues.stop(Duration::ZERO) {
+                    tracing::warn!("executor session timed out, stopping its queues");
+                }
             }
             () = stop => {
                 self.stop = None;
                 self.checks = Checks::default();
                 self.integrations.retain(&[], grace);
+                self.queues.stop(grace);
             }
             () = self.integrations.changed() => {}
+            () = self.queues.changed() => {}
             () = self.checks.finished() => {}
         }
     }
 
     /// Returns whether the orders changed anything.
     fn follow(&mut self, orders: Orders) -> bool {
-        let Orders { assigned, definitions, checks } = orders;
+        let Orders { assigned, definitions, checks, rules, executors, paused } = orders;
         let mut is_changed = self.integrations.retain(&assigned, self.grace());
+        if self.stop.is_some() {
+            is_changed |= self.follow_rules(rules, executors, paused);
+        }
         if self.stop.is_none() || (definitions.is_empty() && checks.is_empty()) {
             return is_changed;
         }
@@ -219,6 +230,25 @@ impl Supervisor {
             Err(error) => tracing::warn!(%error, "executor cannot take work"),
         }
         is_changed
+    }
+
+    /// Returns whether the next report has news.
+    fn follow_rules(
+        &mut self,
+        catalog: Option<Arc<RuleCatalog>>,
+        executors: Vec<String>,
+        paused: Vec<(Uuid, Error)>,
+    ) -> bool {
+        let before = (self.queues.executors(), self.queues.paused().len());
+        // This comes first, so that a paused queue does not start.
+        self.queues.set_paused(paused);
+        self.queues.set_executors(executors);
+        let is_applied = catalog.is_some_and(|catalog| {
+            let revision = catalog.revision;
+            self.queues.apply(catalog);
+            self.queues.report().revision == revision
+        });
+        is_applied || before != (self.queues.executors(), self.queues.paused().len())
     }
 
     /// Returns the pause before the next report.
@@ -247,15 +277,19 @@ impl Supervisor {
             process: model::executor::Process::default(),
             types: self.types.clone(),
             session_timeout_ms: self.context.settings.session_timeout_ms,
+            recalculate_delay_ms: self.context.settings.recalculate_delay_ms,
             wait_ms,
             running: self.integrations.statuses(),
             checking: self.checks.running(),
             checked: self.checks.answers(),
+            rules: self.queues.report(),
+            executors: self.queues.executors(),
+            paused: self.queues.paused(),
             is_leaving: self.stop.is_none(),
         }
     }
 
-    /// How long a revoked integration waits for its running packs.
+    /// How long a revoked integration or a stopping queue waits for its running packs.
     fn grace(&self) -> Duration {
         let settings = &self.context.settings.integrations;
         Duration::from_millis(settings.destroy_graceful_ms).saturating_mul(settings.destroy_count)

@@ -1,6 +1,7 @@
 use async_trait::async_trait;
 use model::executor::{Check, Event, EventKind, Phase};
 use model::integration::{Integration, IntegrationId, SecretJson};
+use model::rules::{Reply, Request};
 use tokio::sync::watch;
 
 use super::*;
@@ -46,7 +47,12 @@ impl Host for Server {
                 .filter(|_| report.checking.is_empty())
                 .map(|c| (7, c.clone()))
                 .collect(),
+            ..Orders::default()
         })
+    }
+
+    async fn call(&self, _: Vec<Request>) -> Result<Vec<Result<Reply>>> {
+        Err(Error::of(Code::Unreachable))
     }
 
     async fn record(&self, events: Vec<Event>) -> Result<()> {

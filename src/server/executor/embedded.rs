@@ -9,6 +9,7 @@ use engine::{Engine, IntegrationLimits, Session};
 use executor::{Executor, Host, Settings};
 use model::Result;
 use model::executor::{Event, Orders, Report};
+use model::rules::{Reply, Request};
 
 /// The dnode id makes the default service id unique in the cluster, and stable for a data directory.
 pub(in crate::server) fn start(engine: &Arc<Engine>, settings: &Settings) -> Result<Executor> {
@@ -46,6 +47,10 @@ impl Host for EngineHost {
 
     async fn record(&self, events: Vec<Event>) -> Result<()> {
         self.engine.record_events(&self.session, events).await
+    }
+
+    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
+        self.engine.rule_calls(&self.session, requests).await
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {

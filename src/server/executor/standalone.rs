@@ -10,6 +10,7 @@ use engine::cluster::ClusterSecret;
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
 use model::executor::{EXECUTOR_USER, Event, Orders, Report};
+use model::rules::{Reply, Request};
 use model::{Code, Error, Result};
 use rand::Rng as _;
 use tokio::sync::Notify;
@@ -116,6 +117,10 @@ impl Host for RemoteHost {
 
     async fn record(&self, events: Vec<Event>) -> Result<()> {
         self.connection.record_events(encode(&events)?).await
+    }
+
+    async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
+        decode(&self.connection.call_rules(encode(&requests)?).await?)
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {

@@ -38,6 +38,13 @@ impl executor_server::Executor for ExecutorService {
         let recorded = async { self.0.record_events(&session, decode(request.get_ref())?).await };
         reply(recorded.await.map(|()| Body::default()))
     }
+
+    async fn call_rules(&self, request: Request<Body>) -> Reply<Body> {
+        refuse_if_stopping(&self.0)?;
+        let session = session(&self.0, &request)?;
+        let called = async { encode(&self.0.rule_calls(&session, decode(request.get_ref())?).await?) };
+        reply(called.await)
+    }
 }
 
 /// Refuses other users before their message is read, because decoding it takes several times its size.
