@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use model::integration::{Integration, SecretJson, SinkType};
 use model::mqtt::{Filter, MESSAGES_TOPIC};
-use model::{Error, Result};
+use model::{Error, Result, secrets};
 use query::ast::IntegrationSource;
 use serde_json::{Map, Value};
 
-use super::{invalid, secrets};
+use super::invalid;
 
 const NAME_BYTES_MAX: usize = 255;
 /// The limit for topics, and for filters.

@@ -4,15 +4,19 @@ use mnode::IntegrationChange;
 use model::executor::Check;
 use model::integration::{Integration, IntegrationId, SecretJson, SinkType};
 use model::mqtt::Filter;
-use model::{Clock as _, Code, Error, Result};
+use model::{Clock as _, Code, Error, Result, secrets};
 use query::ast::IntegrationSource;
 
 use super::definition::{Definition, configuration_of};
-use super::secrets;
 use crate::auth::secret::random_bytes;
 use crate::engine::Engine;
 use crate::routing::MetadataChange;
 use crate::session::Session;
+
+const CLIENT: &str = "clientConfiguration";
+/// The members of [`CLIENT`] that decide who can read what the sink sends.
+const DESTINATION: [&str; 7] =
+    ["restEndpointUrl", "host", "port", "ssl", "bootstrapServers", "otherProperties", "credentials/caCert"];
 
 impl Engine {
     /// Makes the integration's executor start it again.
@@ -171,10 +175,14 @@ impl Engine {
             self.require_create_integration(session)?;
         }
         let old = stored.map(configuration_of).transpose()?.unwrap_or_default();
-        let kept_secrets = secrets::unmask(&mut definition.configuration, &old)?;
+        let kept_secrets = secrets::unmask(Code::IntegrationConfig, &mut definition.configuration, &old)?;
         if let Some(stored) = stored.filter(|stored| *stored.owner != *session.user)
             && let Some(secret) = kept_secrets.first()
-            && let Some(key) = secrets::changed_destination(&definition.configuration, &old)
+            && let Some(key) = secrets::changed_destination(
+                &DESTINATION,
+                definition.configuration.get(CLIENT),
+                old.get(CLIENT),
+            )
         {
             let detail =
                 format!("only the owner {} can change {key} and keep the secret {secret}", stored.owner);
@@ -253,7 +261,7 @@ impl Engine {
         Ok(warnings)
     }
 
-    pub(super) fn now_ms(&self) -> i64 {
+    pub(crate) fn now_ms(&self) -> i64 {
         self.clock.now_ns().div_euclid(1_000_000)
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use model::Result;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-use super::definition::Object;
-use super::invalid;
+use crate::error::{Code, Error, Result};
+
+type Object = Map<String, Value>;
 
 const MASK: &str = "***";
 /// Matched anywhere in a name, so that most misspelled keys stay hidden too.
@@ -19,9 +19,6 @@ const SECRET_PARAMETER_WORDS: [&str; 7] = ["cookie", "key", "auth", "pass", "pwd
 const SECRET_PARAMETERS: [&str; 4] = ["sig", "code", "jwt", "p"];
 /// Any other member of `credentials` is a secret, or a misspelled one.
 const PUBLIC_CREDENTIALS: [&str; 4] = ["type", "username", "cert", "cacert"];
-/// The members of `clientConfiguration` that decide who can read what the sink sends.
-const DESTINATION: [&str; 7] =
-    ["restEndpointUrl", "host", "port", "ssl", "bootstrapServers", "otherProperties", "credentials/caCert"];
 
 /// What the keys on the way to a value say about it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,6 +26,8 @@ enum Scope {
     Plain,
     /// Its members are headers.
     Headers,
+    /// Its members are query parameters, or it is a list of `{"key": .., "value": ..}`.
+    Parameters,
     /// Its members are columns, whose names do not make their templates secret.
     Columns,
     Credentials,
@@ -41,12 +40,25 @@ impl Scope {
         match (self, key.as_str()) {
             (Self::Columns | Self::Secret, _) => self,
             (Self::Credentials, key) if !PUBLIC_CREDENTIALS.contains(&key) => Self::Secret,
-            (Self::Headers, _) if is_secret_parameter(&key) => Self::Secret,
+            (Self::Headers | Self::Parameters, _) if is_secret_parameter(&key) => Self::Secret,
             _ if SECRET_WORDS.iter().any(|word| key.contains(word)) => Self::Secret,
             (_, "headers" | "kafkaheaders") => Self::Headers,
+            (_, "queryparams") => Self::Parameters,
             (_, "columns") => Self::Columns,
             (_, "credentials") => Self::Credentials,
             _ => Self::Plain,
+        }
+    }
+
+    /// Gives the scope of each key of `members`.
+    fn of_members(self, members: &Object) -> impl Fn(&str) -> Self + use<> {
+        let is_pair = self == Self::Parameters && members.contains_key("value");
+        let value =
+            members.get("key").and_then(Value::as_str).filter(|_| is_pair).map(|name| self.enter(name));
+        move |key| match (value, key) {
+            (Some(scope), "value") => scope,
+            (Some(_), "key") => Self::Plain,
+            _ => self.enter(key),
         }
     }
 }
@@ -63,7 +75,7 @@ fn has_private_key(value: &Value) -> bool {
 }
 
 /// Replaces each secret with `***`.
-pub(super) fn mask(configuration: &mut Object) {
+pub fn mask(configuration: &mut Object) {
     configuration.iter_mut().for_each(|(key, value)| mask_value(Scope::Plain.enter(key), value));
 }
 
@@ -71,7 +83,8 @@ fn mask_value(scope: Scope, value: &mut Value) {
     match value {
         Value::Null => {}
         Value::Object(members) => {
-            members.iter_mut().for_each(|(key, value)| mask_value(scope.enter(key), value))
+            let scope_of = scope.of_members(members);
+            members.iter_mut().for_each(|(key, value)| mask_value(scope_of(key), value));
         }
         Value::Array(items) => items.iter_mut().for_each(|item| mask_value(scope, item)),
         _ if scope == Scope::Secret || has_private_key(value) => *value = MASK.into(),
@@ -85,23 +98,29 @@ fn mask_value(scope: Scope, value: &mut Value) {
 }
 
 /// Replaces each `***` that stands for a secret with the value at the same place in `stored`. Returns their paths.
-pub(super) fn unmask(configuration: &mut Object, stored: &Object) -> Result<Vec<String>> {
+///
+/// # Errors
+/// `code` if `stored` has no such value.
+pub fn unmask(code: Code, configuration: &mut Object, stored: &Object) -> Result<Vec<String>> {
     let mut kept = Vec::new();
     for (key, value) in configuration {
-        unmask_value(key, Scope::Plain.enter(key), value, stored.get(key), &mut kept)?;
+        unmask_value(code, key, Scope::Plain.enter(key), value, stored.get(key), &mut kept)?;
     }
     Ok(kept)
 }
 
 fn unmask_value(
+    code: Code,
     path: &str,
     scope: Scope,
     value: &mut Value,
     stored: Option<&Value>,
     kept: &mut Vec<String>,
 ) -> Result<()> {
-    let missing =
-        || invalid(path, "*** keeps a stored secret, but there is none").hint("give the real value");
+    let missing = || {
+        Error::with(code, format_args!("{path}: *** keeps a stored secret, but there is none"))
+            .hint("give the real value")
+    };
     match value {
         Value::String(text)
             if text == MASK && (scope == Scope::Secret || stored.is_some_and(has_private_key)) =>
@@ -123,14 +142,15 @@ fn unmask_value(
             }
         }
         Value::Object(members) => {
+            let scope_of = scope.of_members(members);
             for (key, value) in members {
                 let stored = stored.and_then(|stored| stored.get(key));
-                unmask_value(&format!("{path}.{key}"), scope.enter(key), value, stored, kept)?;
+                unmask_value(code, &format!("{path}.{key}"), scope_of(key), value, stored, kept)?;
             }
         }
         Value::Array(items) => {
             for (index, item) in items.iter_mut().enumerate() {
-                unmask_value(path, scope, item, stored.and_then(|stored| stored.get(index)), kept)?;
+                unmask_value(code, path, scope, item, stored.and_then(|stored| stored.get(index)), kept)?;
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
@@ -138,13 +158,15 @@ fn unmask_value(
     Ok(())
 }
 
-/// A key that differs between two configurations and can send their secrets to another receiver.
-pub(super) fn changed_destination(new: &Object, old: &Object) -> Option<String> {
-    let differs = |path: &&str| {
-        let [new, old] = [new, old].map(|side| side.get("clientConfiguration")?.pointer(&format!("/{path}")));
+/// The first of the `destination` paths, such as `credentials/caCert`, that differs between two configurations. Such a
+/// change can send their secrets to another receiver.
+#[must_use]
+pub fn changed_destination(destination: &[&str], new: Option<&Value>, old: Option<&Value>) -> Option<String> {
+    let differs = |path: &&&str| {
+        let [new, old] = [new, old].map(|side| side?.pointer(&format!("/{path}")));
         new != old
     };
-    DESTINATION.into_iter().find(differs).map(|path| path.replace('/', "."))
+    destination.iter().find(differs).map(|path| path.replace('/', "."))
 }
 
 /// Which part of a URL holds a secret.
@@ -243,10 +265,23 @@ mod tests {
     }
 
     #[test]
+    fn query_parameters_are_masked_by_their_names() {
+        let parameters = |secret| {
+            let pairs = json!([{"key": "sig", "value": secret}, {"key": "zone", "value": "7"}]);
+            client(json!([{"queryParams": pairs}, {"queryParams": {"key": secret, "zone": "7"}}]))
+        };
+        let mut shown = parameters("s3");
+        mask(&mut shown);
+        assert_eq!(shown, parameters(MASK));
+        unmask(Code::NodeConfig, &mut shown, &parameters("s3")).unwrap();
+        assert_eq!(shown, parameters("s3"));
+    }
+
+    #[test]
     fn saving_what_was_read_changes_nothing() {
         let mut shown = stored();
         mask(&mut shown);
-        unmask(&mut shown, &stored()).unwrap();
+        unmask(Code::IntegrationConfig, &mut shown, &stored()).unwrap();
         assert_eq!(shown, stored());
     }
 
@@ -255,10 +290,17 @@ mod tests {
         let changed =
             |url| client(json!({"restEndpointUrl": url, "credentials": {"password": "new"}, "key": "***"}));
         let mut given = changed("http://***@other.test?sig=new&sig=***");
-        assert_eq!(unmask(&mut given, &stored()).unwrap(), ["clientConfiguration.restEndpointUrl"; 2]);
+        assert_eq!(
+            unmask(Code::IntegrationConfig, &mut given, &stored()).unwrap(),
+            ["clientConfiguration.restEndpointUrl"; 2]
+        );
         assert_eq!(given, changed("http://ann:s3@cr3t@other.test?sig=new&sig=s3"));
-        assert_eq!(changed_destination(&given, &stored()).unwrap(), "restEndpointUrl");
-        assert_eq!(changed_destination(&stored(), &stored()), None);
+        let changed = |new: &Object| {
+            let key = "clientConfiguration";
+            changed_destination(&["host", "restEndpointUrl"], new.get(key), stored().get(key))
+        };
+        assert_eq!(changed(&given).unwrap(), "restEndpointUrl");
+        assert_eq!(changed(&stored()), None);
     }
 
     #[test]
@@ -268,7 +310,7 @@ mod tests {
             (json!({"restEndpointUrl": "http://***@sink.test"}), "clientConfiguration.restEndpointUrl"),
             (json!({"restEndpointUrl": "http://sink.test?token=***"}), "clientConfiguration.restEndpointUrl"),
         ] {
-            let error = unmask(&mut client(given), &Object::new()).unwrap_err();
+            let error = unmask(Code::IntegrationConfig, &mut client(given), &Object::new()).unwrap_err();
             assert!(error.message().contains(path), "{error}");
         }
     }
