@@ -145,7 +145,7 @@ pub(super) fn quoted(name: &str) -> String {
 }
 
 /// The text as a string of SQL.
-pub(super) fn text_literal(text: &str) -> String {
+pub(crate) fn text_literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
 }
 

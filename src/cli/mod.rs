@@ -2,17 +2,20 @@
 //!
 //! Results go to stdout, everything else to stderr. Exit status 0 is success, 1 a failed job, 2 wrong use.
 
+mod chain;
 pub(crate) mod common;
 pub(crate) mod connect;
 mod formula;
 mod import;
 mod integration;
 mod output;
+mod print;
 mod replicas;
 mod replicate;
 mod serve_args;
 mod sql;
 mod subscribe;
+mod text_file;
 mod verify;
 mod wal;
 
@@ -23,6 +26,7 @@ use model::Error;
 
 use crate::server::descriptors;
 
+pub use chain::ChainArgs;
 pub use connect::{ConnectArgs, TlsArgs};
 pub use import::ImportArgs;
 pub use integration::IntegrationArgs;
@@ -76,6 +80,9 @@ enum Command {
     /// Manage integrations, which forward topics to other systems
     #[command(disable_help_flag = true)]
     Integration(IntegrationArgs),
+    /// Import, export and test rule chains
+    #[command(disable_help_flag = true)]
+    Chain(ChainArgs),
     /// Run a tour of writes, queries, topics, consumer groups, crash recovery and replay
     #[command(disable_help_flag = true)]
     Demo(DemoArgs),
@@ -144,6 +151,7 @@ async fn run(command: Command) -> model::Result<ExitCode> {
         Command::Replicate(args) => replicate::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Import(args) => import::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Integration(args) => integration::run(args).await,
+        Command::Chain(args) => chain::run(args).await,
         Command::Demo(args) => crate::demo::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Bench(args) => crate::bench::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Wal(args) => wal::run(&args),
@@ -181,6 +189,10 @@ mod tests {
             "integration",
             "integration create",
             "integration events",
+            "chain",
+            "chain import",
+            "chain test",
+            "chain test-script",
             "demo",
             "bench",
             "bench write",

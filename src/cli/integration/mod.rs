@@ -2,17 +2,17 @@
 
 mod file;
 
-use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use client::{Connection, QueryResult};
-use model::{Error, Result, Zone};
+use client::Connection;
+use model::{Error, Result};
 use serde_json::Value;
 
-use super::common::{note, output_failed, print_error, text_literal};
+use super::common::{note, print_error, text_literal};
 use super::connect::ConnectArgs;
-use super::output::{Format, Printer};
+use super::output::Format;
+use super::print::{print_line, print_notes, print_rows};
 
 /// The members of an entity that the server sets.
 const SERVER_MEMBERS: [&str; 7] =
@@ -195,25 +195,4 @@ fn export(mut entity: Value) -> Result<()> {
         );
     }
     print_line(&text)
-}
-
-async fn print_rows(connection: &Connection, statement: &str, format: Format) -> Result<()> {
-    let mut result = connection.sql(statement).await?;
-    let columns = result.columns().to_vec();
-    let mut printer = Printer::new(io::stdout(), format, Zone::UTC);
-    printer.begin(&columns).map_err(output_failed)?;
-    while let Some(batch) = result.next_batch().await? {
-        printer.rows(&columns, &batch).map_err(output_failed)?;
-    }
-    printer.end().map_err(output_failed)
-}
-
-fn print_notes(result: &QueryResult, prefix: &str) {
-    for line in result.summary().into_iter().flat_map(|summary| summary.note.lines()) {
-        note(&format!("note: {prefix}{line}"));
-    }
-}
-
-fn print_line(text: &str) -> Result<()> {
-    writeln!(io::stdout(), "{text}").map_err(output_failed)
 }
