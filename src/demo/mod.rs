@@ -1,9 +1,11 @@
 //! The whole story in one command: rows become durable, can be queried, reach consumer groups; consumers come, go and are
-//! killed; the server is killed; nothing is lost; a tape is replayed at its original pace and forwarded to a webhook.
+//! killed; the server is killed; nothing is lost; a tape is replayed at its original pace and forwarded to a webhook;
+//! a rule chain raises and clears an alarm.
 //!
 //! Server and consumers are processes of their own, started from this very binary, so that a kill is a kill. Every count
 //! is taken from what the consumers printed, and the exit status is 1 if one of them is not what it must be.
 
+mod alarm;
 mod cluster;
 mod meters;
 mod process;
@@ -123,6 +125,7 @@ impl<'a> Story<'a> {
         let totals = self.drain().await?;
         let gaps_ok = self.replay().await?;
         self.forward().await?;
+        self.raise_alarm().await?;
         self.summary(&meters, totals, gaps_ok).await
     }
 
