@@ -108,9 +108,9 @@ impl Engine {
     /// Creates the table's database and super table, unless they exist.
     pub(super) async fn ensure_state_table<T: StateTable>(&self) -> Result<()> {
         if T::STABLE.find(&self.metadata())?.is_none() {
-            self.ensure_event_tables().await?;
             let _turn = self.schemaless.ddl_turn(DATABASE).await;
             if T::STABLE.find(&self.metadata())?.is_none() {
+                self.ensure_event_tables().await?;
                 self.run_as_system(&T::STABLE.create_statement()).await?;
             }
         }
