@@ -10,6 +10,7 @@ mod convert;
 mod integration;
 mod macros;
 mod mqtt;
+mod rules;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod v1;

@@ -39,10 +39,10 @@ pub use spec::{
     TopicMeta, TopicSpec,
 };
 pub use state::{
-    Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event, Farewell, GROUPS_MAX,
-    Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move, MqttAccess,
-    MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants, MqttMapping, Owner,
-    Pending, Place, Placement, Privileges, ROOT, Rebalance, ReportedOffset, Settled, Token, TokenOptions,
-    TokenSpec, User, settings,
+    CHAINS_BYTES_MAX, Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event,
+    Farewell, GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
+    MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
+    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset,
+    RootChain, RuleChange, Settled, Token, TokenOptions, TokenSpec, User, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

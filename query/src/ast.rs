@@ -6,6 +6,7 @@
 mod cluster;
 mod integration;
 mod mqtt;
+mod rules;
 
 use std::fmt;
 
@@ -22,6 +23,7 @@ pub use integration::{
 pub use mqtt::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, PayloadFormat, ShowMqtt,
 };
+pub use rules::{AlterQueue, RuleStatement, ShowAlarms, ShowRules};
 
 /// `[db.]name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -248,6 +250,8 @@ pub enum Statement {
     Integration(IntegrationStatement),
     /// A statement that changes MQTT devices, mappings or grants.
     Mqtt(Box<MqttStatement>),
+    /// A statement that changes a queue, a rule chain or an alarm.
+    Rules(RuleStatement),
     /// RESET QUERY CACHE: succeeds and does nothing.
     ResetQueryCache,
     /// ALTER ALL DNODES 'name' 'value'; the value is empty where none was given.
@@ -508,6 +512,7 @@ pub enum Show {
     },
     Integration(ShowIntegration),
     Mqtt(ShowMqtt),
+    Rules(ShowRules),
     Topics,
     Consumers,
     Subscriptions,

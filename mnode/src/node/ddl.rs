@@ -12,7 +12,7 @@ use crate::spec::{
     DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec, TopicSpec,
 };
 use crate::state::settings::setting;
-use crate::state::{Command, GroupKey};
+use crate::state::{Command, GroupKey, QueueChange, RuleChange};
 
 /// How long a statement waits for another one on the same database before it answers 0x03D3.
 const CONFLICT_WAIT: Duration = Duration::from_secs(10);
@@ -156,6 +156,27 @@ impl Mnode {
         self.inner.check_unless_busy(&command).await?;
         self.inner.require_ready(vgroups.unwrap_or_default()).await?;
         self.inner.command(command).await
+    }
+
+    /// Changes the queues or the rule chains.
+    ///
+    /// # Errors
+    /// 0x0303; 0x03E1 topic; 0x7127 unknown; 0x7128 exists or in use; 0x712A definition; 0x712C limit; 0x03D3 conflict.
+    pub async fn change_rules(&self, by: &str, change: RuleChange) -> Result<()> {
+        // These can conflict with a statement that is running on the vnodes, and then wait for it.
+        let may_wait = matches!(
+            change,
+            RuleChange::AlterQueue {
+                change: QueueChange::Bind { .. } | QueueChange::Close { .. } | QueueChange::Drop,
+                ..
+            }
+        );
+        let command = Command::Rules { by: by.into(), change };
+        if may_wait {
+            self.inner.command(command).await.map(drop)
+        } else {
+            self.inner.submit(&command).await.map(drop)
+        }
     }
 
     /// GRANT.

@@ -8,6 +8,7 @@ use super::cluster::ClusterCommand;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
 use super::mqtt::MqttChange;
+use super::rules::RuleChange;
 use super::tokens::{TokenOptions, TokenSpec};
 use crate::rebalance::Assignment;
 use crate::spec::{
@@ -95,6 +96,8 @@ pub enum Command {
     Integration { by: String, change: IntegrationChange },
     /// A change of the MQTT catalog.
     Mqtt { by: String, change: MqttChange },
+    /// A change of the queues or the rule chains.
+    Rules { by: String, change: RuleChange },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -60,7 +60,7 @@ impl MnodeState {
         self.privileges(by).require_owner(&integration.owner).map(|()| integration)
     }
 
-    fn require_create_integration(&self, by: &str) -> Result<()> {
+    pub(super) fn require_create_integration(&self, by: &str) -> Result<()> {
         match self.privileges(by).may_create_integrations() {
             true => Ok(()),
             false => Err(Error::of(Code::NoPrivilege).hint("ask root to grant CREATE INTEGRATION")),
@@ -200,7 +200,7 @@ impl MnodeState {
                     stored.configuration.clone_from(&new.configuration);
                     stored.additional_info.clone_from(&new.additional_info);
                 });
-                self.drop_integration_groups(new.id, &new.topics, "ALTER INTEGRATION", time_ns)
+                self.drop_managed_groups(&new.id.group(), &new.topics, "ALTER INTEGRATION", time_ns)
             }
             IntegrationChange::Drop { id } => {
                 self.integrations.retain(|integration| integration.id != *id);
@@ -208,11 +208,11 @@ impl MnodeState {
                     self.dropped_integrations.remove(0);
                 }
                 self.dropped_integrations.push(*id);
-                self.drop_integration_groups(*id, &[], "DROP INTEGRATION", time_ns)
+                self.drop_managed_groups(&id.group(), &[], "DROP INTEGRATION", time_ns)
             }
             IntegrationChange::DropBacklog { id, .. } => {
                 self.revise_integration(*id, |stored| stored.is_backlog_dropped = true);
-                self.drop_integration_groups(*id, &[], "the clean-up of disabled integrations", time_ns)
+                self.drop_managed_groups(&id.group(), &[], "the clean-up of disabled integrations", time_ns)
             }
         };
         events.push(Event::Catalog);
@@ -227,35 +227,37 @@ impl MnodeState {
         }
     }
 
-    /// Removes the integration's group from every topic but the `kept` ones.
-    fn drop_integration_groups(
+    /// Removes the group of an integration or a queue from every topic but the `kept` ones.
+    pub(super) fn drop_managed_groups(
         &mut self,
-        id: IntegrationId,
+        group: &str,
         kept: &[String],
         cause: &str,
         time_ns: i64,
     ) -> Vec<Event> {
-        let (catalog, group) = (Arc::clone(&self.catalog), id.group());
+        let catalog = Arc::clone(&self.catalog);
         let mut events = Vec::new();
         for topic in catalog.topics().filter(|topic| !kept.contains(&topic.name)) {
-            let key = GroupKey { topic: topic.id, group: group.clone() };
+            let key = GroupKey { topic: topic.id, group: group.to_owned() };
             events.extend(self.remove_group(key, topic.database, cause, time_ns).unwrap_or_default());
         }
         events
     }
 
-    /// Whether the group belongs to an existing or recently dropped integration. Any other `_ie.UUID` is a client's.
+    /// Whether the group belongs to an existing or recently dropped integration or queue. Any other `_ie.UUID` is a
+    /// client's.
     pub(super) fn is_managed_group(&self, group: &str) -> bool {
-        IntegrationId::of_group(group).is_some_and(|id| {
-            self.integrations.iter().any(|integration| integration.id == id)
-                || self.dropped_integrations.contains(&id)
-        })
+        self.is_queue_group(group)
+            || IntegrationId::of_group(group).is_some_and(|id| {
+                self.integrations.iter().any(|integration| integration.id == id)
+                    || self.dropped_integrations.contains(&id)
+            })
     }
 
     /// Keeps an executor that has not yet heard of a change from recreating a group that the change removed.
     pub(super) fn check_managed_subscribe(&self, group: &str, topics: &[String]) -> Result<()> {
         let Some(id) = IntegrationId::of_group(group).filter(|_| self.is_managed_group(group)) else {
-            return Ok(());
+            return self.check_queue_subscribe(group, topics);
         };
         let integration = self.integration(id).map_err(|error| {
             error.hint("this group belonged to an integration that was dropped: use another group")
@@ -271,8 +273,11 @@ impl MnodeState {
         }
     }
 
-    /// Fails for the group of an existing integration.
+    /// Fails for the group of an existing integration or queue.
     pub(super) fn check_unmanaged(&self, group: &str) -> Result<()> {
+        if let Some(queue) = self.rules().queue_of_group(group) {
+            return Err(Error::with(Code::ManagedGroup, format_args!("queue={}", queue.name)));
+        }
         match IntegrationId::of_group(group).and_then(|id| self.integration(id).ok()) {
             Some(integration) => {
                 Err(Error::with(Code::ManagedGroup, format_args!("integration={}", integration.name)))

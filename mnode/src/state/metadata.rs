@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use model::integration::{Integration, IntegrationId};
 use model::mqtt::Filter;
+use model::rules::{Queue, RuleCatalog};
 use model::{DnodeId, Version, VgroupId};
 
 use super::privileges::Privileges;
+use super::rules::Rules;
 use super::{Catalog, Dnode, MnodeState, MqttCatalog, Placement, Token, User, settings};
 
-/// An immutable snapshot of the catalog, the integrations, the MQTT catalog, the users, their tokens, the settings, the
-/// dnodes and the placement.
+/// An immutable snapshot of the catalog, the integrations, the MQTT catalog, the queues and rule chains, the users, their
+/// tokens, the settings, the dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -25,6 +27,7 @@ pub struct Metadata {
     next_vgroup: VgroupId,
     integrations: Vec<Arc<Integration>>,
     mqtt: Arc<MqttCatalog>,
+    rules: Arc<Rules>,
 }
 
 impl Metadata {
@@ -47,6 +50,7 @@ impl Metadata {
             next_vgroup: VgroupId(state.counters.vgroup),
             integrations: state.integrations.clone(),
             mqtt: Arc::clone(&state.mqtt),
+            rules: Arc::clone(state.rule_state()),
         }
     }
 
@@ -111,6 +115,25 @@ impl Metadata {
     #[must_use]
     pub fn integration_by_id(&self, id: IntegrationId) -> Option<&Arc<Integration>> {
         self.integrations().find(|integration| integration.id == id)
+    }
+
+    /// The queues and rule chains. The `Arc` changes only when they do.
+    #[must_use]
+    pub fn rules(&self) -> &Arc<RuleCatalog> {
+        &self.rules.catalog
+    }
+
+    /// Whether DROP QUEUE is draining the queue, so that its new messages go to Main.
+    #[must_use]
+    pub fn is_queue_closed(&self, queue: &Queue, now_ms: impl FnOnce() -> i64) -> bool {
+        self.rules.closed_until_ms.get(&queue.name).is_some_and(|until_ms| now_ms() < *until_ms)
+    }
+
+    /// Whether the consumer group belongs to an existing integration or queue.
+    #[must_use]
+    pub fn is_managed_group(&self, group: &str) -> bool {
+        IntegrationId::of_group(group).is_some_and(|id| self.integration_by_id(id).is_some())
+            || self.rules().queue_of_group(group).is_some()
     }
 
     /// MQTT devices, mappings and grants. The `Arc` changes only when they do.

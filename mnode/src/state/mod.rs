@@ -15,6 +15,7 @@ mod metadata;
 mod mqtt;
 mod privileges;
 mod rights;
+mod rules;
 pub mod settings;
 mod stables;
 mod subscribe;
@@ -51,6 +52,7 @@ pub use mqtt::{
     MqttMapping,
 };
 pub use privileges::Privileges;
+pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
 pub use subscribe::GROUPS_MAX;
 pub use tokens::{Token, TokenOptions, TokenSpec};
 pub use users::{ROOT, User};
@@ -62,7 +64,7 @@ pub enum Event {
     Refused(Error),
     /// Nothing had to be changed: IF NOT EXISTS, IF EXISTS, unsubscribe of an unknown consumer.
     Unchanged,
-    /// The catalog, the integrations, the dnodes or the placement changed.
+    /// The catalog, the integrations, the queues and rule chains, the dnodes or the placement changed.
     Catalog,
     /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
@@ -130,6 +132,8 @@ pub struct MnodeState {
     /// The most recently dropped ones, oldest first. Their consumer groups cannot be created again.
     dropped_integrations: Vec<IntegrationId>,
     mqtt: Arc<MqttCatalog>,
+    /// `None` until the default queues and rule chain are first changed.
+    rules: Option<Arc<rules::Rules>>,
 }
 
 impl Default for MnodeState {
@@ -150,6 +154,7 @@ impl Default for MnodeState {
             integrations: Vec::new(),
             dropped_integrations: Vec::new(),
             mqtt: Arc::default(),
+            rules: None,
         }
     }
 }
@@ -214,7 +219,8 @@ impl MnodeState {
             Command::DropDatabase { by, name, if_exists } => self.check_drop_database(by, name, *if_exists),
             Command::CreateStable { by, spec } => self.check_create_stable(by, spec),
             Command::AlterStable { by, database, name, change } => {
-                self.check_alter_stable(by, database, name, change)
+                self.check_alter_stable(by, database, name, change)?;
+                self.check_database_has_no_queue(database)
             }
             Command::DropStable { by, database, name, if_exists } => {
                 self.check_drop_stable(by, database, name, *if_exists)
@@ -231,6 +237,7 @@ impl MnodeState {
             Command::Cluster(command) => self.check_cluster(command),
             Command::Integration { by, change } => self.check_integration(by, change),
             Command::Mqtt { by, change } => self.check_mqtt(by, change),
+            Command::Rules { by, change } => self.check_rules(by, change),
             Command::Replicated(command) => self.check(command),
         }
     }
@@ -291,6 +298,7 @@ impl MnodeState {
             Command::Cluster(command) => self.apply_cluster(command, time_ns),
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
+            Command::Rules { by, change } => self.apply_rules(by, change, time_ns),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

@@ -12,12 +12,13 @@ use crate::vnode_control::{TopicDdl, TopicInfo};
 
 pub(super) const NAME_BYTES_MAX: usize = 192;
 
-/// The topic of MQTT messages does not count against the topic limit.
-fn is_system_topic(name: &str, database: &str) -> bool {
-    name == model::mqtt::MESSAGES_TOPIC && database == model::mqtt::DATABASE
-}
-
 impl MnodeState {
+    /// The topic of MQTT messages and the logs of queues do not count against the topic limit.
+    fn is_system_topic(&self, name: &str, database: &str) -> bool {
+        (name == model::mqtt::MESSAGES_TOPIC && database == model::mqtt::DATABASE)
+            || self.is_queue_log(name, database)
+    }
+
     /// The order of the checks decides which error a client sees, and follows TDengine.
     pub(super) fn check_create_topic(&self, by: &str, spec: &TopicSpec) -> Result<()> {
         if spec.name.is_empty() || spec.name.len() > NAME_BYTES_MAX {
@@ -39,10 +40,10 @@ impl MnodeState {
         if being_made.clone().any(|t| t.name == spec.name) {
             return Err(Error::of(Code::Conflict));
         }
-        let is_counted = |topic: &&Arc<TopicInfo>| !is_system_topic(&topic.name, &topic.database_name);
+        let is_counted = |topic: &&Arc<TopicInfo>| !self.is_system_topic(&topic.name, &topic.database_name);
         let topics = self.catalog.topics().chain(being_made).filter(is_counted).count();
         if i64::try_from(topics).unwrap_or(i64::MAX) >= self.setting(TOPICS_MAX)
-            && !is_system_topic(&spec.name, &spec.database)
+            && !self.is_system_topic(&spec.name, &spec.database)
         {
             return Err(self.naming_topics(
                 by,
@@ -135,6 +136,7 @@ impl MnodeState {
                 .hint("run DROP INTEGRATION, or ALTER INTEGRATION .. FROM TOPIC with other topics")
         };
         self.refuse_for_integrations(|integration| integration.topics.contains(&topic.name), refusal)?;
+        self.check_topic_has_no_queue(&topic.name)?;
         if !spec.force {
             let subscribed = self.consumers.values().filter(|c| c.concerns(topic.id));
             let mut groups: BTreeSet<&str> = subscribed.map(|c| c.group.as_str()).collect();

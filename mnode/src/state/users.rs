@@ -111,6 +111,7 @@ impl MnodeState {
                         .hint("run DROP INTEGRATION first")
                 };
                 self.refuse_for_integrations(|integration| integration.owner == *name, refusal)?;
+                self.check_user_has_no_chain(name)?;
                 if *if_exists { Ok(()) } else { self.user(name).map(|_| ()) }
             }
             Command::Grant { by, user, grant } | Command::Revoke { by, user, grant } => {

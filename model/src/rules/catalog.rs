@@ -9,6 +9,9 @@ use crate::integration::{SecretJson, StartOffset};
 
 /// The queue that always exists.
 pub const MAIN: &str = "Main";
+/// The prefix of [`Queue::log`].
+pub const LOG_PREFIX: &str = "_queue_";
+const GROUP_PREFIX: &str = "_queue.";
 
 /// All queues and chains.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -26,6 +29,13 @@ impl RuleCatalog {
     #[must_use]
     pub fn queue(&self, name: &str) -> Option<&Arc<Queue>> {
         self.queues.iter().find(|queue| queue.name.eq_ignore_ascii_case(name))
+    }
+
+    /// The queue that has this consumer group.
+    #[must_use]
+    pub fn queue_of_group(&self, group: &str) -> Option<&Arc<Queue>> {
+        let name = group.strip_prefix(GROUP_PREFIX)?;
+        self.queues.iter().find(|queue| queue.name == name)
     }
 
     /// The chain with this id.
@@ -71,13 +81,13 @@ impl Queue {
     /// The name of both the database and the topic of its own log.
     #[must_use]
     pub fn log(&self) -> String {
-        format!("_queue_{}", self.name.to_ascii_lowercase())
+        format!("{LOG_PREFIX}{}", self.name.to_ascii_lowercase())
     }
 
     /// The name of its consumer group.
     #[must_use]
     pub fn group(&self) -> String {
-        format!("_queue.{}", self.name)
+        format!("{GROUP_PREFIX}{}", self.name)
     }
 
     /// The topics that it reads, in the order in which their vgroups are numbered as partitions. A queue without any is

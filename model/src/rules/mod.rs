@@ -4,8 +4,10 @@ mod alarm;
 mod call;
 mod catalog;
 mod compiler;
+mod defaults;
 mod message;
 mod route;
+mod stored;
 
 pub use self::alarm::*;
 pub use self::call::*;

@@ -65,8 +65,8 @@ impl Parser<'_> {
         }))
     }
 
-    /// The syntax error at `token`, if the statement may hold an integration's secrets. That includes one whose first
-    /// words are misspelled.
+    /// The syntax error at `token`, if the statement may hold the secrets of an integration or a rule chain. That
+    /// includes one whose first words are misspelled.
     pub(super) fn redacted_syntax_error(&self, token: Token) -> Option<Error> {
         let starts_secrets = |tokens: &[Token]| match *tokens {
             [first, second, third] if matches!(third.kind, TokenKind::Text | TokenKind::Illegal) => {
@@ -78,7 +78,7 @@ impl Parser<'_> {
         };
         let is_integration = matches!(*self.tokens, [verb, noun, ..]
             if self.is_word(noun, "INTEGRATION") && !self.is_word(verb, "SELECT"));
-        if !is_integration && !self.tokens.windows(3).any(starts_secrets) {
+        if !is_integration && !self.is_about_chain() && !self.tokens.windows(3).any(starts_secrets) {
             return None;
         }
         // After the first string or `=`, even a word may be part of a secret whose quotes are wrong.
@@ -137,26 +137,34 @@ impl Parser<'_> {
             let token = self.peek();
             vgroup = Some(VgroupId(u32::try_from(self.integer()?).map_err(|_| self.unexpected_at(token))?));
         }
-        self.expect_word("TO")?;
-        let mut version = None;
-        if !self.take_word("LATEST") {
-            self.expect_word("VERSION")?;
-            version = Some(self.integer()?);
-        }
-        Ok(IntegrationStatement::Skip { name, vgroup, version })
+        Ok(IntegrationStatement::Skip { name, vgroup, version: self.skip_target()? })
     }
 
-    /// An identifier or a string.
-    fn integration_name(&mut self) -> Result<String> {
+    /// `TO VERSION v`, or `None` for `TO LATEST`.
+    pub(super) fn skip_target(&mut self) -> Result<Option<u64>> {
+        self.expect_word("TO")?;
+        if self.take_word("LATEST") {
+            return Ok(None);
+        }
+        self.expect_word("VERSION")?;
+        self.integer().map(Some)
+    }
+
+    /// An identifier or a string, of any length.
+    pub(super) fn name_or_string(&mut self) -> Result<String> {
         let token = self.peek();
-        let name = match token.kind {
-            TokenKind::Text => self.string()?,
+        match token.kind {
+            TokenKind::Text => self.string(),
             _ if self.at_any_name() => {
                 self.bump();
-                self.name_of(token)
+                Ok(self.name_of(token))
             }
-            _ => return Err(self.unexpected_name()),
-        };
+            _ => Err(self.unexpected_name()),
+        }
+    }
+
+    fn integration_name(&mut self) -> Result<String> {
+        let (token, name) = (self.peek(), self.name_or_string()?);
         check_name(&name, NameKind::Integration).map_err(|error| self.placed_at(error, token))?;
         Ok(name)
     }
@@ -176,7 +184,7 @@ impl Parser<'_> {
         texts.into_iter().map(filter).collect::<Result<_>>().map(IntegrationSource::Mqtt)
     }
 
-    fn integration_settings(&mut self) -> Result<Vec<IntegrationSetting>> {
+    pub(super) fn integration_settings(&mut self) -> Result<Vec<IntegrationSetting>> {
         self.list_of(
             "write ('key' = value, ..), where a value is a quoted string, a number, true or false",
             |parser| {
@@ -214,7 +222,7 @@ impl Parser<'_> {
         items.map_err(|error| error.hint(usage))
     }
 
-    fn event_type(&mut self) -> Result<Option<String>> {
+    pub(super) fn event_type(&mut self) -> Result<Option<String>> {
         if !self.take_word("TYPE") {
             return Ok(None);
         }
@@ -224,11 +232,11 @@ impl Parser<'_> {
         }
     }
 
-    fn row_limit(&mut self) -> Result<Option<u64>> {
+    pub(super) fn row_limit(&mut self) -> Result<Option<u64>> {
         if self.take_word("LIMIT") { self.integer().map(Some) } else { Ok(None) }
     }
 
-    fn placed_at(&self, error: Error, token: Token) -> Error {
+    pub(super) fn placed_at(&self, error: Error, token: Token) -> Error {
         error.at(Place::of(self.sql, token.start))
     }
 }

@@ -14,6 +14,7 @@ mod mqtt;
 mod options;
 mod parameter;
 mod query;
+mod rules;
 mod show;
 mod statement;
 mod storage;

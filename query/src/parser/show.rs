@@ -81,6 +81,9 @@ impl Parser<'_> {
         if let Some((_, show)) = FIXED.iter().find(|(words, _)| self.take_words(words)) {
             return Ok(show.clone());
         }
+        if let Some(show) = self.show_rules()? {
+            return Ok(Show::Rules(show));
+        }
         if let Some(show) = self.show_integration()? {
             return Ok(Show::Integration(show));
         }

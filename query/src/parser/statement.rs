@@ -90,6 +90,9 @@ impl Parser<'_> {
         if let Some(statement) = self.integration_statement()? {
             return Ok(Statement::Integration(statement));
         }
+        if let Some(statement) = self.rule_statement()? {
+            return Ok(Statement::Rules(statement));
+        }
         if let Some(statement) = self.mqtt_statement()? {
             return Ok(Statement::Mqtt(Box::new(statement)));
         }

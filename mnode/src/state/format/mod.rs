@@ -2,6 +2,7 @@
 
 mod command;
 mod mqtt;
+mod rules;
 mod snapshot;
 #[cfg(test)]
 mod tests;

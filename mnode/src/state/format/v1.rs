@@ -38,6 +38,7 @@ frozen!(struct MnodeState => state::MnodeState {
     integrations: Vec::new(),
     dropped_integrations: Vec::new(),
     mqtt: std::sync::Arc::default(),
+    rules: None,
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

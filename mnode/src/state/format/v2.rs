@@ -22,7 +22,8 @@ message!(
         metadata_version,
         integrations,
         dropped_integrations,
-        mqtt
+        mqtt,
+        rules
     }
 );
 message!(state::Database = pb::Database { info, creator, stables });
@@ -59,6 +60,7 @@ oneof!(state::Command = pb::Command in command {
     Cluster(value),
     Integration { by, change },
     Mqtt { by, change },
+    Rules { by, change },
 });
 oneof!(state::IntegrationChange = pb::IntegrationChange in integration_change {
     Create { integration, if_not_exists, limit },

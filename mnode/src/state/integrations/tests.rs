@@ -174,7 +174,7 @@ fn create_topic(name: &str) -> Command {
     create_topic_on(name, "d")
 }
 
-fn create_topic_on(name: &str, database: &str) -> Command {
+pub(crate) fn create_topic_on(name: &str, database: &str) -> Command {
     let spec = TopicSpec {
         name: name.into(),
         if_not_exists: false,

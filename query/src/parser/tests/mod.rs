@@ -9,6 +9,7 @@ mod integration;
 mod mqtt;
 mod oracle;
 mod queries;
+mod rules;
 
 use model::{Code, Error};
 

@@ -1,0 +1,73 @@
+//! Statements on queues, rule chains and alarms.
+
+use model::integration::SecretJson;
+use model::rules::Uuid;
+
+use super::IntegrationSetting;
+
+/// A statement that changes a queue, a rule chain or an alarm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields repeat the statement")]
+pub enum RuleStatement {
+    /// CREATE QUEUE
+    CreateQueue { if_not_exists: bool, name: String, properties: Vec<IntegrationSetting> },
+    /// ALTER QUEUE
+    AlterQueue { name: String, change: AlterQueue },
+    /// DROP QUEUE
+    DropQueue { if_exists: bool, name: String },
+    /// CREATE RULE CHAIN. Without a name, the chains have those of the file.
+    CreateChain { or_replace: bool, name: Option<String>, file: SecretJson, options: Vec<IntegrationSetting> },
+    /// ALTER RULE CHAIN .. SET ROOT. Without a queue it is Main.
+    SetRoot { name: String, queue: Option<String> },
+    /// DROP RULE CHAIN
+    DropChain { if_exists: bool, name: String },
+    /// ACK ALARM
+    AckAlarm(Uuid),
+    /// CLEAR ALARM
+    ClearAlarm(Uuid),
+}
+
+/// A change of ALTER QUEUE.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields repeat the statement")]
+pub enum AlterQueue {
+    /// SET
+    Set(Vec<IntegrationSetting>),
+    /// BIND TOPIC. `kind` is the message type after AS.
+    Bind { topic: String, kind: Option<String>, from_earliest: bool },
+    /// UNBIND TOPIC
+    Unbind(String),
+    /// SKIP PARTITION. `version` is the first one to process, and `None` is LATEST.
+    Skip { partition: u64, version: Option<u64> },
+}
+
+/// The forms of SHOW for queues, rule chains and alarms.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields repeat the statement")]
+pub enum ShowRules {
+    /// SHOW QUEUES
+    Queues { like: Option<String> },
+    /// SHOW QUEUE .. PARTITIONS
+    Partitions(String),
+    /// SHOW QUEUE .. EVENTS. `kind` is in upper case.
+    Events { queue: String, kind: Option<String>, limit: Option<u64> },
+    /// SHOW DEAD LETTERS FROM QUEUE
+    DeadLetters { queue: String, limit: Option<u64> },
+    /// SHOW RULE CHAINS
+    Chains { like: Option<String> },
+    /// SHOW CREATE RULE CHAIN
+    CreateChain(String),
+    /// SHOW ALARMS
+    Alarms(ShowAlarms),
+}
+
+/// SHOW ALARMS.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShowAlarms {
+    /// `Some(false)` is ACTIVE, and `Some(true)` is CLEARED.
+    pub is_cleared: Option<bool>,
+    /// A pattern for the alarm's type.
+    pub like: Option<String>,
+    /// LIMIT
+    pub limit: Option<u64>,
+}
