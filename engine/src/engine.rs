@@ -1,8 +1,9 @@
 //! The state that all requests share.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use model::rules::ChainCompiler;
 use model::{Clock as _, Origin, Result, Zone};
 use tokio::sync::watch;
 use vnode::VnodeMemory;
@@ -14,10 +15,12 @@ use crate::config::{Components, Limits};
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
 use crate::execution::runtime::QueryRuntime;
 use crate::integration::EventLog;
+use crate::mqtt::SharedStore;
 use crate::mqtt::groups::MqttGroups;
 use crate::mqtt::relay::MqttRelay;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::routing::{CatalogCache, ClusterView, MetadataChange, MnodeClient, VnodeRouter};
+use crate::rules::{RuleCalls, RuleState};
 use crate::schemaless_state::SchemalessState;
 use crate::session::{Session, StatementContext};
 use crate::stream_registry::StreamRegistry;
@@ -40,7 +43,11 @@ pub struct Engine {
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
     pub(crate) event_log: EventLog,
+    pub(crate) chain_compiler: OnceLock<Arc<dyn ChainCompiler>>,
     pub(crate) mqtt_groups: Arc<MqttGroups>,
+    pub(crate) store: SharedStore,
+    pub(crate) rule_calls: RuleCalls,
+    pub(crate) rule_state: RuleState,
     mqtt_relay: Arc<MqttRelay>,
     requests: RequestBudget,
     shutdown: watch::Sender<bool>,
@@ -52,13 +59,22 @@ impl Engine {
     /// # Errors
     /// If the threads cannot be started.
     pub fn new(components: Components, limits: &Limits) -> Result<Arc<Self>> {
-        let Components { mnode, router, cluster, dnodes, clock, storage_memory, endpoint, mqtt_relay } =
-            components;
+        let Components {
+            mnode,
+            router,
+            cluster,
+            leaders,
+            dnodes,
+            clock,
+            storage_memory,
+            endpoint,
+            mqtt_relay,
+        } = components;
         let mut queries = QueryRuntime::new(&limits.queries, limits.blocking_threads)?;
         if let Some(dnodes) = dnodes {
             queries = queries.in_cluster(dnodes);
         }
-        Ok(Arc::new(Self {
+        Ok(Arc::new_cyclic(|engine| Self {
             endpoint,
             started_ns: clock.now_ns(),
             auth: Authenticator::new(Arc::clone(&mnode), Arc::clone(&clock), limits.session_idle_timeout),
@@ -75,7 +91,11 @@ impl Engine {
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
             event_log: EventLog::default(),
+            chain_compiler: OnceLock::new(),
             mqtt_groups: Arc::default(),
+            store: SharedStore::default(),
+            rule_calls: RuleCalls::default(),
+            rule_state: RuleState::new(leaders, engine),
             mqtt_relay,
             shutdown: watch::Sender::new(false),
         }))

@@ -5,7 +5,7 @@
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `prepared`, `ingest`, `statement`, `integration`, `mqtt`, `write`, `subscription`: the requests.
+//! 1. `prepared`, `ingest`, `statement`, `integration`, `mqtt`, `rules`, `write`, `subscription`: the requests.
 //! 2. `ddl`, `system`: schema changes and system tables.
 //! 3. `resolve`, `privileges`, `topic_status`: name resolution, authorization and other lookups.
 //! 4. `engine` and its parts: authentication, sessions, the query runtime, running compactions and streams.
@@ -32,6 +32,7 @@ mod privileges;
 mod request_memory;
 mod resolve;
 pub mod routing;
+mod rules;
 mod schemaless_state;
 mod session;
 mod statement;
@@ -39,6 +40,7 @@ mod statistics;
 mod stream_registry;
 mod subscription;
 mod system;
+mod system_query;
 mod system_stable;
 mod topic_status;
 mod write;
@@ -55,10 +57,12 @@ pub use ingest::{IfExists, Ingest, IngestRequest};
 pub use integration::{Backlog, EventFilter, EventPage, IntegrationStatistics};
 pub use mnode::MqttDevice;
 pub use mqtt::groups::{AcknowledgedRows, GroupPartition, MqttGroups};
+pub use mqtt::relay::rpc::DeviceSender;
 pub use mqtt::relay::{MqttRelay, RelayReceiver, Relayed};
-pub use mqtt::{FilterTrie, MqttClient, MqttLogin, MqttStore, MqttStoreSettings, Stored, is_device_api};
+pub use mqtt::{FilterTrie, MqttClient, MqttLogin, MqttStore, MqttStoreSettings, Stored, is_device_api, scope_of, to_json};
 pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
+pub use rules::{ImportOptions, ImportedChain};
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::Subscriptions;

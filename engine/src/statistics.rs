@@ -5,7 +5,7 @@ use model::{Result, VgroupId};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
-use crate::integration::IntegrationStatistics;
+use crate::integration::{Backlog, IntegrationStatistics};
 use crate::session::Session;
 use crate::system::{ClusterStatistics, STATUS_TIMEOUT};
 
@@ -29,6 +29,8 @@ pub struct Statistics {
     pub lags: Vec<ConsumerLag>,
     /// The integrations' backlog and state.
     pub integrations: IntegrationStatistics,
+    /// A queue's name and its backlog, for each vgroup that this node leads. Only super users get them.
+    pub queues: Vec<(String, VgroupId, Backlog)>,
     /// `None` without a cluster.
     pub cluster: Option<ClusterStatistics>,
 }
@@ -86,6 +88,9 @@ impl Engine {
             totals.data_file_bytes += status.counts.file_bytes;
         }
         totals.integrations = self.integration_statistics(&metadata, session, &led).await;
+        if session.is_none_or(|session| metadata.privileges(&session.user).is_super()) {
+            totals.queues = self.queue_statistics(&metadata.rules().queues, &led).await;
+        }
         let user = session.map_or(ROOT, |session| &session.user);
         if !self.is_clustered() {
             totals.lags = self.lags(user, &led).await?;

@@ -10,6 +10,7 @@
 //! 3. `http`: connections, limits, credentials and the origin check.
 //! 4. `batch`, `state`: what the protocols share.
 
+mod api;
 mod batch;
 mod flight;
 mod http;
@@ -22,11 +23,12 @@ mod opentsdb;
 mod prometheus;
 mod rest;
 mod routes;
+mod rules;
 mod state;
 mod ws;
 
 pub use flight::FlightSqlServer;
 pub use monitoring::install_metrics;
-pub use mqtt::{MqttNumbers, MqttServer, MqttSettings};
+pub use mqtt::{MqttIngest, MqttNumbers, MqttServer, MqttSettings};
 pub use routes::{serve, serve_metrics};
 pub use state::Settings;

@@ -149,6 +149,11 @@ fn render(statistics: Statistics) -> String {
             ];
             gauge!("tidemark_consumer_lag_versions", &labels).set(lag.versions as f64);
         }
+        for (name, vgroup, backlog) in statistics.queues {
+            let labels = [("queue", name), ("vgroup", vgroup.to_string())];
+            gauge!("tidemark_queue_lag_versions", &labels).set(backlog.versions as f64);
+            gauge!("tidemark_queue_oldest_seconds", &labels).set(backlog.oldest_ms as f64 / 1e3);
+        }
         for (name, vgroup, backlog) in statistics.integrations.backlogs {
             let labels = [("integration", label(name)), ("vgroup", vgroup.to_string())];
             gauge!("tidemark_integration_lag_versions", &labels).set(backlog.versions as f64);

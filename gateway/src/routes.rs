@@ -31,6 +31,7 @@ pub async fn serve(
         .merge(crate::opentsdb::routes())
         .merge(crate::prometheus::routes())
         .merge(crate::rest::routes())
+        .merge(crate::rules::routes())
         .merge(crate::ws::routes())
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)

@@ -1,7 +1,6 @@
 //! Executor sessions, and the calls that only they may make.
 
 use model::executor::{Event, Orders, Process, Report};
-use model::integration::IntegrationId;
 use model::{Code, Error, Result};
 
 use crate::engine::Engine;
@@ -47,12 +46,9 @@ impl Engine {
         self.store_events(&timed).await
     }
 
-    /// Keeps clients out of the consumer group of an existing integration.
+    /// Keeps clients out of the consumer group of an existing integration or queue.
     pub(crate) fn require_group_access(&self, session: &Session, group: &str) -> Result<()> {
-        let Some(id) = IntegrationId::of_group(group).filter(|_| !session.is_executor()) else {
-            return Ok(());
-        };
-        if self.cache.metadata().integration_by_id(id).is_some() {
+        if !session.is_executor() && self.cache.metadata().is_managed_group(group) {
             return Err(Error::with(Code::ManagedGroup, format_args!("group={group}")));
         }
         Ok(())

@@ -1,11 +1,11 @@
-//! How far integrations are behind, for SHOW INTEGRATIONS and the metrics.
+//! How far integrations and queues are behind, for SHOW and the metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mnode::Metadata;
-use model::integration::{Integration, SinkType};
-use model::{Clock as _, Code, Error, Result, VgroupId};
+use model::integration::{Integration, SinkType, StartOffset};
+use model::{Clock as _, Code, Error, Result, Version, VgroupId};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
@@ -13,7 +13,7 @@ use crate::routing::{GroupPosition, GroupProgress, MNODE_GROUP};
 use crate::session::Session;
 use crate::system::STATUS_TIMEOUT;
 
-/// What an integration has yet to deliver.
+/// What an integration or a queue has yet to process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backlog {
     /// WAL versions after the committed offset.
@@ -24,13 +24,30 @@ pub struct Backlog {
 
 impl Backlog {
     /// Unknown if either part is.
-    fn sum(a: Option<Self>, b: Option<Self>) -> Option<Self> {
+    pub(crate) fn sum(a: Option<Self>, b: Option<Self>) -> Option<Self> {
         let (a, b) = a.zip(b)?;
         Some(Self {
             versions: a.versions.saturating_add(b.versions),
             oldest_ms: a.oldest_ms.max(b.oldest_ms),
         })
     }
+}
+
+/// The consumer group of an integration or a queue.
+pub(crate) struct ManagedGroup<'a> {
+    pub name: String,
+    pub topics: Vec<String>,
+    pub start: &'a [StartOffset],
+}
+
+/// The progress of a [`ManagedGroup`] in one vgroup of one topic.
+pub(crate) struct PartitionBacklog {
+    pub topic: String,
+    pub vgroup: VgroupId,
+    /// The next version to process.
+    pub position: Version,
+    /// `None` if the vgroup is offline.
+    pub backlog: Option<Backlog>,
 }
 
 /// This node's share of the integrations' gauges. The sum over all nodes counts everything once.
@@ -92,31 +109,46 @@ impl Engine {
         integrations: &[Arc<Integration>],
         is_wanted: impl Fn(VgroupId) -> bool,
     ) -> Vec<BTreeMap<VgroupId, Option<Backlog>>> {
+        let groups = integrations.iter().map(|integration| ManagedGroup {
+            name: integration.id.group(),
+            topics: if integration.is_backlog_dropped { Vec::new() } else { integration.topics.clone() },
+            start: &integration.start,
+        });
+        let groups = Vec::from_iter(groups);
+        self.partition_backlogs(&groups, is_wanted).await.into_iter().map(by_vgroup).collect()
+    }
+
+    /// For each group, its partitions in the wanted vgroups.
+    pub(crate) async fn partition_backlogs(
+        &self,
+        managed: &[ManagedGroup<'_>],
+        is_wanted: impl Fn(VgroupId) -> bool,
+    ) -> Vec<Vec<PartitionBacklog>> {
         let (mut partitions, mut groups) = (Vec::new(), Vec::new());
-        for (index, integration) in integrations.iter().enumerate() {
-            for partition in self.partitions(&integration.topics).unwrap_or_default() {
-                if is_wanted(partition.vgroup) && !integration.is_backlog_dropped {
-                    let (topic, group) = (partition.topic, integration.id.group());
+        for (index, reader) in managed.iter().enumerate() {
+            for partition in self.partitions(&reader.topics).unwrap_or_default() {
+                if is_wanted(partition.vgroup) {
+                    let (topic, group) = (partition.topic, reader.name.clone());
                     groups.push((
                         partition.vgroup,
                         GroupPosition { topic, group, position: None, wants_oldest: false },
                     ));
-                    partitions.push((index, integration, partition));
+                    partitions.push((index, reader.start, partition, Version::default()));
                 }
             }
         }
         let committed = self.group_progress(groups.clone()).await;
-        for (((_, group), (_, integration, partition)), progress) in
-            groups.iter_mut().zip(&partitions).zip(committed)
+        for (((_, group), (_, start, partition, position)), progress) in
+            groups.iter_mut().zip(&mut partitions).zip(committed)
         {
-            group.position =
-                Some(partition.position(integration, progress.ok().and_then(|known| known.committed)));
+            *position = partition.position(start, progress.ok().and_then(|known| known.committed));
+            group.position = Some(*position);
             group.wants_oldest = true;
         }
         let progress = self.group_progress(groups).await;
         let now_ns = self.clock.now_ns();
-        let mut backlogs = vec![BTreeMap::new(); integrations.len()];
-        for ((index, _, partition), progress) in partitions.iter().zip(progress) {
+        let mut backlogs = Vec::from_iter(managed.iter().map(|_| Vec::new()));
+        for ((index, _, partition, position), progress) in partitions.into_iter().zip(progress) {
             let backlog = progress.ok().and_then(|known| {
                 let age_ns = now_ns.saturating_sub(known.oldest_ns.unwrap_or(now_ns));
                 Some(Backlog {
@@ -124,9 +156,9 @@ impl Engine {
                     oldest_ms: u64::try_from(age_ns / 1_000_000).unwrap_or(0),
                 })
             });
-            if let Some(parts) = backlogs.get_mut(*index) {
-                let sum = parts.entry(partition.vgroup).or_insert(Some(Backlog::default()));
-                *sum = Backlog::sum(*sum, backlog);
+            if let Some(parts) = backlogs.get_mut(index) {
+                let (topic, vgroup) = (partition.name.to_owned(), partition.vgroup);
+                parts.push(PartitionBacklog { topic, vgroup, position, backlog });
             }
         }
         backlogs
@@ -138,4 +170,14 @@ impl Engine {
         });
         progress.await
     }
+}
+
+/// Adds up the topics of each vgroup.
+pub(crate) fn by_vgroup(partitions: Vec<PartitionBacklog>) -> BTreeMap<VgroupId, Option<Backlog>> {
+    let mut sums = BTreeMap::new();
+    for partition in partitions {
+        let sum = sums.entry(partition.vgroup).or_insert(Some(Backlog::default()));
+        *sum = Backlog::sum(*sum, partition.backlog);
+    }
+    sums
 }

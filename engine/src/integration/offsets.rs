@@ -8,8 +8,8 @@ use crate::engine::Engine;
 use crate::session::Session;
 
 /// One vgroup of one topic.
-pub(super) struct Partition<'a> {
-    name: &'a str,
+pub(crate) struct Partition<'a> {
+    pub name: &'a str,
     pub topic: TopicId,
     pub vgroup: VgroupId,
 }
@@ -19,20 +19,20 @@ impl Partition<'_> {
         offset.topic == self.name && offset.vgroup == self.vgroup
     }
 
-    fn at(&self, version: Version) -> StartOffset {
+    pub fn at(&self, version: Version) -> StartOffset {
         StartOffset { topic: self.name.to_owned(), vgroup: self.vgroup, version: version.0 }
     }
 
-    /// The next version that `integration` delivers.
-    pub fn position(&self, integration: &Integration, committed: Option<Version>) -> Version {
-        let start = integration.start.iter().find(|offset| self.matches(offset));
+    /// The next version that a group with these `start` offsets reads.
+    pub fn position(&self, start: &[StartOffset], committed: Option<Version>) -> Version {
+        let start = start.iter().find(|offset| self.matches(offset));
         committed.max(start.map(|offset| Version(offset.version))).unwrap_or_default()
     }
 }
 
 impl Engine {
     /// The next version of each vgroup of `topics`.
-    pub(super) async fn latest_offsets(&self, topics: &[String]) -> Result<Vec<StartOffset>> {
+    pub(crate) async fn latest_offsets(&self, topics: &[String]) -> Result<Vec<StartOffset>> {
         let partitions = self.partitions(topics)?;
         let vgroups = partitions.iter().map(|partition| (partition.vgroup, ())).collect();
         let ends = self.router.scatter(vgroups, |vnode, asked| async move {
@@ -70,17 +70,8 @@ impl Engine {
         let mut start = stored.start.clone();
         for (partition, offsets) in partitions.iter().zip(offsets.await) {
             let offsets = offsets?;
-            let (target, end) = (version.unwrap_or(offsets.log_end), offsets.log_end);
-            if target > end {
-                let detail = format!(
-                    "version={target} is past the end of the WAL: vgroup={} end={end}",
-                    partition.vgroup
-                );
-                return Err(
-                    Error::with(Code::InvalidParameters, detail).hint("give a lower version, or LATEST")
-                );
-            }
-            if target > partition.position(stored, offsets.committed) {
+            let target = skip_target(partition.vgroup, version, offsets.log_end)?;
+            if target > partition.position(&stored.start, offsets.committed) {
                 start.retain(|offset| !partition.matches(offset));
                 start.push(partition.at(target));
             }
@@ -92,7 +83,8 @@ impl Engine {
         self.change_integration(session, stored.id, update, "UPDATED").await.map(|()| true)
     }
 
-    pub(super) fn partitions<'a>(&self, topics: &'a [String]) -> Result<Vec<Partition<'a>>> {
+    /// In the order of `topics`, and then of their vgroups' ids. Retired vgroups come after all live ones.
+    pub(crate) fn partitions<'a>(&self, topics: &'a [String]) -> Result<Vec<Partition<'a>>> {
         let catalog = self.cache.catalog();
         let mut partitions = Vec::new();
         for name in topics {
@@ -103,6 +95,18 @@ impl Engine {
                 vgroup,
             }));
         }
+        let is_retired = |vgroup| catalog.database_of(vgroup).is_some_and(|db| db.info.is_retired(vgroup));
+        partitions.sort_by_cached_key(|partition| is_retired(partition.vgroup));
         Ok(partitions)
     }
+}
+
+/// The version that SKIP moves to: the given one, or else the `end` of the WAL.
+pub(crate) fn skip_target(vgroup: VgroupId, version: Option<Version>, end: Version) -> Result<Version> {
+    let target = version.unwrap_or(end);
+    if target > end {
+        let detail = format!("version={target} is past the end of the WAL: vgroup={vgroup} end={end}");
+        return Err(Error::with(Code::InvalidParameters, detail).hint("give a lower version, or LATEST"));
+    }
+    Ok(target)
 }

@@ -66,6 +66,7 @@ impl MnodeClient for LocalMnode {
             Change::AlterConfig { name, value } => mnode.set(by, &name, &value).await,
             Change::Cluster(change) => mnode.change_cluster(by, change).await,
             Change::Integration(change) => mnode.change_integration(by, change).await,
+            Change::Rules(change) => mnode.change_rules(by, change).await,
             Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
         }
     }

@@ -116,8 +116,8 @@ impl Engine {
         self.mqtt_may_consume(client, filter)?;
         let session = match client {
             MqttClient::User(session) => session.clone(),
-            // A device has no user, and reads with an executor's session, which could join an integration's group.
-            _ if IntegrationId::of_group(group).is_some() => {
+            // A device has no user, and reads with an executor's session, which could join a managed group.
+            _ if IntegrationId::of_group(group).is_some() || self.metadata().is_managed_group(group) => {
                 return Err(Error::with(Code::ManagedGroup, format_args!("group={group}")));
             }
             _ => self.executor_session(),

@@ -121,6 +121,7 @@ pub enum MetadataChange {
     Cluster(ClusterChange),
     Integration(IntegrationChange),
     Mqtt(mnode::MqttChange),
+    Rules(mnode::RuleChange),
 }
 
 impl MetadataChange {
@@ -148,6 +149,7 @@ impl MetadataChange {
                 matches!(change, IntegrationChange::Create { if_not_exists: true, .. })
             }
             Self::Mqtt(change) => change.is_idempotent(),
+            Self::Rules(change) => change.is_idempotent(),
             Self::AlterDatabase { .. }
             | Self::AlterStable { .. }
             | Self::ReloadTopic(_)

@@ -10,6 +10,7 @@ mod select;
 mod show;
 mod show_integration;
 mod show_mqtt;
+mod show_rules;
 mod show_storage;
 mod topic;
 mod validate;
@@ -84,6 +85,7 @@ impl Engine {
                 Box::pin(self.integration_statement(session, statement)).await
             }
             Statement::Mqtt(statement) => Box::pin(self.mqtt_statement(session, cx, *statement)).await,
+            Statement::Rules(statement) => Box::pin(self.rule_statement(session, statement)).await,
             Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
             // No cache can make a query see stale data, so there is nothing to reset.
             Statement::ResetQueryCache => Ok(Outcome::Done),

@@ -76,6 +76,7 @@ impl Engine {
             Show::Transaction(id) => Listing::of("ins_transaction_details").where_id("transaction_id", id),
             Show::Mqtt(show) => return Box::pin(self.show_mqtt(session, cx, show)).await,
             Show::Integration(show) => return Box::pin(self.show_integration(session, cx, show)).await,
+            Show::Rules(show) => return Box::pin(self.show_rules(session, cx, show)).await,
             Show::ClusterAlive => return self.show_cluster_alive(),
             Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
             Show::DiskInfo { database } => {

@@ -53,6 +53,16 @@ impl Engine {
                 (dead_letters_query(self.own_integration(session, &name)?.id)?, limit)
             }
         };
+        self.show_events(cx, query, count).await
+    }
+
+    /// Runs a query on events or dead letters. The caller has checked who may see them.
+    pub(super) async fn show_events(
+        &self,
+        cx: &StatementContext,
+        query: Query,
+        count: Option<u64>,
+    ) -> Result<Outcome> {
         self.ensure_event_tables().await?;
         let limit = count.map(|count| Limit { count: Some(count), offset: 0 });
         // The owner needs no privilege on the database that holds the events.

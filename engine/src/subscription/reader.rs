@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use model::integration::IntegrationId;
 use model::{Clock as _, Code, ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
@@ -164,12 +163,9 @@ impl Reader<'_> {
 
     /// Called when everything up to the end of `range` has been queued.
     fn release_children(&self, range: Range) {
-        // An integration delivers vgroups concurrently, so its children wait until the parent is committed and unassigned.
+        // A managed group reads vgroups concurrently, so its children wait until the parent is committed and unassigned.
         let StreamContext { engine, group, .. } = self.stream;
-        let is_managed = || {
-            IntegrationId::of_group(group)
-                .is_some_and(|id| engine.cache.metadata().integration_by_id(id).is_some())
-        };
+        let is_managed = || engine.cache.metadata().is_managed_group(group);
         if self.retired_end.is_some_and(|end| range.end >= end) && !is_managed() {
             self.stream.split_order.finish(self.key(), self.start.generation);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mnode::ROOT;
 use model::Result;
-use model::integration::{Integration, IntegrationId};
+use model::integration::Integration;
 use query::source::Relation;
 
 use super::table::{Cell, Kind, SystemTable};
@@ -93,13 +93,11 @@ impl Engine {
         table.relation(EXECUTORS)
     }
 
-    /// How many vgroups of integrations' topics each executor reads. Its consumers have its service id as client id.
+    /// How many partitions of integrations and queues each executor reads. Its consumers have its service id as client id.
     async fn partition_counts(&self) -> Result<BTreeMap<String, usize>> {
         let metadata = self.cache.metadata();
-        let is_managed = |group: &str| {
-            IntegrationId::of_group(group).is_some_and(|id| metadata.integration_by_id(id).is_some())
-        };
-        let consumers = self.mnode.consumers(ROOT).await?.into_iter().filter(|row| is_managed(&row.group));
+        let consumers =
+            self.mnode.consumers(ROOT).await?.into_iter().filter(|row| metadata.is_managed_group(&row.group));
         let service_ids = BTreeMap::from_iter(consumers.map(|row| (row.id, row.client_id)));
         let mut counts = BTreeMap::new();
         for row in self.mnode.subscriptions(ROOT).await? {

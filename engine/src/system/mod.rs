@@ -13,6 +13,7 @@ mod integrations;
 mod mqtt;
 mod names;
 mod nodes;
+mod rules;
 mod scope;
 mod storage;
 mod subscriptions;
@@ -37,6 +38,7 @@ pub(crate) use health::STATUS_TIMEOUT;
 pub(crate) use integrations::{EXECUTORS, INTEGRATIONS};
 pub(crate) use mqtt::{MQTT, mqtt_devices, mqtt_grants, mqtt_mappings};
 pub(crate) use names::{database_of, is_system};
+pub(crate) use rules::RULES;
 pub(crate) use scope::Scope;
 pub(crate) use tables::{lists_tables, system_table_names};
 

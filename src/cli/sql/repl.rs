@@ -192,7 +192,8 @@ fn history_file() -> Option<PathBuf> {
     named.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".tidemark_history")))
 }
 
-/// Whether the line may contain a password, a device's token or an integration's settings, also if it is mistyped.
+/// Whether the line may contain a password, a device's token, an integration's settings or a rule chain, also if it is
+/// mistyped.
 fn holds_secret(line: &str) -> bool {
     let has = |text: &str, wanted: &str| {
         text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case(wanted))
@@ -201,7 +202,9 @@ fn holds_secret(line: &str) -> bool {
         let is_integration = has(text, "integration") || (has(text, "type") && has(text, "from"));
         let has_settings = is_integration && ["with", "set", "json"].iter().any(|word| has(text, word));
         let has_token = has(text, "token") && (has(text, "mqtt") || has(text, "device"));
-        has_settings || has_token || (has(text, "set") && has(text, "password"))
+        let has_chain =
+            (has(text, "rule") || has(text, "chain")) && (has(text, "json") || text.contains('{'));
+        has_settings || has_token || has_chain || (has(text, "set") && has(text, "password"))
     };
     has(line, "pass")
         || statements(line)
@@ -250,6 +253,8 @@ mod tests {
             "create integratoin i type http from topic t with ('headers.Authorization' = 'x');",
             "alter integration i set ('otherProperties.sasl.oauthbearer.config' = 'x');",
             "alter integratoin i set ('credentials.password' = 'x');",
+            "create or replace rule chian from json '{}';",
+            "create rule chain c from '{}';",
             "/* new */ check integration from json '{}';",
         ] {
             assert!(holds_secret(line), "{line}");
@@ -258,6 +263,7 @@ mod tests {
             "select passed, token from device;",
             "show create integration i as json;",
             "disable integration i;",
+            "alter rule chain c set root;",
             "create mqtt device 'd' into db.s;",
             "create token t from user ann;",
             "insert into t values (now, 'http://a');",

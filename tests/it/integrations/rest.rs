@@ -9,11 +9,11 @@ use super::Fixture;
 use super::receiver::{Answer, Receiver};
 use crate::support::wait_for;
 
-pub(super) const ROOT: &str = "Basic cm9vdDp0YW9zZGF0YQ==";
+pub(crate) const ROOT: &str = "Basic cm9vdDp0YW9zZGF0YQ==";
 const UNKNOWN: &str = "/api/integration/abababab-abab-4bab-abab-abababababab";
 
 /// Sends `request`, such as `GET /ping`, and returns the status and the body.
-pub(super) fn http(address: &str, authorization: &str, request: &str, body: &str) -> (u16, String) {
+pub(crate) fn http(address: &str, authorization: &str, request: &str, body: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     let head = format!("Host: localhost\r\nConnection: close\r\nAuthorization: {authorization}");
     write!(stream, "{request} HTTP/1.1\r\n{head}\r\nContent-Length: {}\r\n\r\n", body.len()).unwrap();
@@ -28,17 +28,17 @@ pub(super) fn entity(name: &str, receiver: &Receiver) -> Value {
     json!({ "name": name, "type": "HTTP", "configuration": { "topics": ["readings"], "clientConfiguration": client } })
 }
 
-struct Api<'a> {
-    address: &'a str,
-    authorization: &'a str,
+pub(crate) struct Api<'a> {
+    pub(crate) address: &'a str,
+    pub(crate) authorization: &'a str,
 }
 
 impl<'a> Api<'a> {
-    fn of_root(fixture: &'a Fixture) -> Self {
+    pub(crate) fn of_root(fixture: &'a Fixture) -> Self {
         Self { address: fixture.server.http_address(), authorization: ROOT }
     }
 
-    fn ok(&self, request: &str, body: impl ToString) -> Value {
+    pub(crate) fn ok(&self, request: &str, body: impl ToString) -> Value {
         let (status, text) = http(self.address, self.authorization, request, &body.to_string());
         assert_eq!(status, 200, "{request}: {text}");
         serde_json::from_str(&text).unwrap()
@@ -46,7 +46,7 @@ impl<'a> Api<'a> {
 
     /// Checks the status and the code of an error, and returns its message.
     #[track_caller]
-    fn refused(&self, request: &str, body: impl ToString, expected: (u16, &str)) -> String {
+    pub(crate) fn refused(&self, request: &str, body: impl ToString, expected: (u16, &str)) -> String {
         let (status, text) = http(self.address, self.authorization, request, &body.to_string());
         let error: Value = serde_json::from_str(&text).unwrap();
         assert_eq!((status, error["errorCode"].as_str().unwrap_or_default()), expected, "{request}: {text}");

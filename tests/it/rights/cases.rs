@@ -28,6 +28,7 @@ const ALL: [u16; 7] = [OK; 7];
 const ROOT: [u16; 7] = [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, OK];
 /// Another user's token appears not to exist.
 const FOREIGN_TOKEN: [u16; 7] = [0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, OK];
+const FOREIGN_CHAIN: [u16; 7] = [0x7127, 0x7127, 0x7127, 0x7127, 0x7127, 0x7127, OK];
 
 const fn case(sql: &'static str, codes: [u16; 7]) -> Case {
     Case { sql, codes }
@@ -130,6 +131,20 @@ pub const CASES: &[Case] = &[
     case("SHOW COMPACT 99", ALL),
     case("SHOW DNODES", ALL),
     case("SHOW INTEGRATIONS", ALL),
+    case("CREATE QUEUE q WITH ('partitions' = 1)", ROOT),
+    case("ALTER QUEUE q SET ('retries' = 1)", ROOT),
+    case("ALTER QUEUE q BIND TOPIC {topic}", ROOT),
+    case("ALTER QUEUE q SKIP PARTITION 0 TO VERSION 0", ROOT),
+    case("SHOW QUEUES", ROOT),
+    case("SHOW QUEUE q PARTITIONS", ROOT),
+    case("ALTER QUEUE q UNBIND TOPIC {topic}", ROOT),
+    case(r#"CREATE RULE CHAIN c FROM JSON '{"ruleChain":{"name":"c"},"metadata":{"nodes":[]}}'"#, ROOT),
+    case("ALTER RULE CHAIN c SET ROOT OF QUEUE q", ROOT),
+    case("SHOW RULE CHAINS", ALL),
+    case("SHOW CREATE RULE CHAIN c", FOREIGN_CHAIN),
+    case("DROP QUEUE q", ROOT),
+    case("DROP RULE CHAIN c", FOREIGN_CHAIN),
+    case("SHOW ALARMS", ALL),
     case("SHOW FUNCTIONS", ALL),
     case("SHOW STREAMS", ALL),
     case("SHOW VNODES ON DNODE 1", ALL),

@@ -24,12 +24,12 @@ kinds!(STATEMENTS, statement(Statement):
     CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, Compact, KillCompact, CreateStable,
     CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUserPassword, AlterUserEnable,
-    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, AlterConfig, Cluster, Integration, Mqtt);
+    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, AlterConfig, Cluster, Integration, Mqtt, Rules);
 kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, Tags, TableTags, Vgroups, Topics,
     Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,
     SystemTable, Functions, Streams, Indexes, Views, Tsmas, Vnodes, DnodeVariables, Transaction, ClusterAlive, Alive, DiskInfo,
-    TableDistributed, Integration, Mqtt);
+    TableDistributed, Integration, Mqtt, Rules);
 kinds!(RIGHTS, right(Right): Subscribe, Database, CreateIntegration);
 
 fn filled(case: &Case, role: &str, database: &str, topic: &str) -> String {

@@ -131,7 +131,7 @@ impl Engine {
     /// The database of the super table that a device or mapping writes to.
     fn mqtt_target(&self, cx: &StatementContext, stable: &ObjectName) -> Result<Arc<Database>> {
         let name = cx.database_of(stable)?;
-        if SERVER_DATABASES.contains(&name) {
+        if SERVER_DATABASES.contains(&name) || name.starts_with(model::rules::LOG_PREFIX) {
             let error = Error::with(Code::MqttDefinition, format_args!("{name} is a system database"));
             return Err(error.hint("write to a database of your own").or_at(stable.at.0));
         }

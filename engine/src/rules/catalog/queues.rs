@@ -1,0 +1,164 @@
+//! Creates, changes and drops queues, and binds topics to them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use mnode::{QueueChange, RuleChange};
+use model::rules::{Binding, POST_TELEMETRY, Queue, QueueSettings, RuleCatalog, Uuid};
+use model::{Clock as _, Code, Error, Result};
+use tokio::time::Instant;
+
+use super::Object;
+use super::properties::with_properties;
+use crate::auth::secret::random_bytes;
+use crate::engine::Engine;
+use crate::session::Session;
+
+/// How long DROP QUEUE waits for the log to drain.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The log must stay empty this long, because writes that began before the queue was closed may still arrive.
+const DRAIN_QUIET: Duration = Duration::from_secs(1);
+const DRAIN_POLL: Duration = Duration::from_millis(100);
+/// Outlasts a DROP QUEUE, including its wait for other statements.
+const CLOSED_MS: i64 = 60_000;
+
+impl Engine {
+    /// The queue called `name`, if the user is a super user.
+    pub(crate) fn administered_queue(&self, session: &Session, name: &str) -> Result<Arc<Queue>> {
+        self.require_rule_admin(session)?;
+        find_queue(self.metadata().rules(), name).cloned()
+    }
+
+    /// Returns a note for the user.
+    pub(super) async fn create_queue(
+        &self,
+        session: &Session,
+        name: String,
+        properties: Object,
+        if_not_exists: bool,
+    ) -> Result<Option<String>> {
+        self.require_rule_admin(session)?;
+        let label = format!("tb_rule_engine.{:.48}", name.to_ascii_lowercase());
+        let settings = with_properties(&QueueSettings { label, ..QueueSettings::default() }, properties)?;
+        if if_not_exists && self.metadata().rules().queue(&name).is_some() {
+            return Ok(Some(format!("queue {name} exists, nothing was changed")));
+        }
+        let id = Uuid::at(self.clock.now_ns(), random_bytes().first_chunk().copied().unwrap_or_default());
+        let create = RuleChange::CreateQueue { id, name, settings, if_not_exists };
+        self.change_rules(session, create).await.map(|()| None)
+    }
+
+    pub(super) async fn set_queue_properties(
+        &self,
+        session: &Session,
+        queue: &Queue,
+        properties: Object,
+    ) -> Result<()> {
+        let new = with_properties(&queue.settings, properties)?;
+        let partitions = new.partitions;
+        // The log must not be created with the old number of partitions meanwhile.
+        let _turn = self.schemaless.ddl_turn(&queue.log()).await;
+        self.change_queue(session, queue, QueueChange::Set { old: queue.settings.clone(), new }).await?;
+        self.grow_queue_log(&queue.name, partitions).await.map_err(|error| {
+            error.about("(the properties are saved, but the log has fewer partitions: repeat the statement)")
+        })
+    }
+
+    pub(super) async fn bind_topic(
+        &self,
+        session: &Session,
+        queue: &Queue,
+        topic: String,
+        kind: Option<String>,
+        from_earliest: bool,
+    ) -> Result<()> {
+        let skipped = if from_earliest { &[] } else { std::slice::from_ref(&topic) };
+        let start = self.latest_offsets(skipped).await?;
+        let binding = Binding { topic, kind: kind.unwrap_or_else(|| POST_TELEMETRY.to_owned()) };
+        self.change_queue(session, queue, QueueChange::Bind { binding, start }).await
+    }
+
+    /// Returns a note if rows of the topic were not processed.
+    pub(super) async fn unbind_topic(
+        &self,
+        session: &Session,
+        queue: &Queue,
+        topic: String,
+    ) -> Result<Option<String>> {
+        let note = self.unprocessed_note(queue, |bound| bound == topic).await;
+        self.change_queue(session, queue, QueueChange::Unbind(topic)).await.map(|()| note)
+    }
+
+    /// Returns a note if rows of bound topics were not processed. Those stay in their tables, unlike the log's messages.
+    pub(super) async fn drop_queue(&self, session: &Session, queue: &Queue) -> Result<Option<String>> {
+        let until_ms = self.now_ms().saturating_add(CLOSED_MS);
+        self.change_queue(session, queue, QueueChange::Close { until_ms }).await?;
+        let dropped = async {
+            let queue = self.drain_queue_log(&queue.name).await?;
+            let note = self.unprocessed_note(&queue, |topic| topic != queue.log()).await;
+            self.change_queue(session, &queue, QueueChange::Drop).await.map(|()| note)
+        };
+        let dropped = dropped.await;
+        if dropped.is_err() {
+            // If this fails too, the queue reopens by itself.
+            let _ = self.change_queue(session, queue, QueueChange::Close { until_ms: 0 }).await;
+        }
+        dropped
+    }
+
+    /// Waits until the executors have processed the log of a closed queue, and returns the queue.
+    async fn drain_queue_log(&self, name: &str) -> Result<Arc<Queue>> {
+        let started = Instant::now();
+        let mut last_backlog = started;
+        loop {
+            let queue = Arc::clone(find_queue(self.metadata().rules(), name)?);
+            if !queue.has_log {
+                return Ok(queue);
+            }
+            let behind = self.partitions_behind(&queue, |topic| topic == queue.log()).await;
+            if behind.is_empty() && last_backlog.elapsed() >= DRAIN_QUIET {
+                return Ok(queue);
+            }
+            if !behind.is_empty() {
+                last_backlog = Instant::now();
+                if started.elapsed() >= DRAIN_TIMEOUT {
+                    let text = format!("queue {name} has unprocessed messages in the partitions");
+                    let numbers = Vec::from_iter(behind.iter().map(|(number, _)| number.to_string()));
+                    return Err(Error::text(Code::RuleExists, text)
+                        .naming(numbers.iter().map(String::as_str))
+                        .hint(
+                            "try again later, or discard them with ALTER QUEUE .. SKIP PARTITION n TO LATEST",
+                        ));
+                }
+            }
+            tokio::select! {
+                () = tokio::time::sleep(DRAIN_POLL) => {}
+                () = self.shutting_down() => return Err(Error::of(Code::ShuttingDown)),
+            }
+        }
+    }
+
+    async fn unprocessed_note(&self, queue: &Queue, is_removed: impl Fn(&str) -> bool) -> Option<String> {
+        let behind = self.partitions_behind(queue, is_removed).await;
+        let mut topics = Vec::from_iter(behind.into_iter().map(|(_, topic)| topic));
+        topics.dedup();
+        let (name, topics) = (&queue.name, topics.join(", "));
+        (!topics.is_empty()).then(|| format!("queue {name} had not processed all rows of: {topics}"))
+    }
+
+    pub(super) async fn change_queue(
+        &self,
+        session: &Session,
+        queue: &Queue,
+        change: QueueChange,
+    ) -> Result<()> {
+        self.change_rules(session, RuleChange::AlterQueue { id: queue.id, change }).await
+    }
+}
+
+pub(super) fn find_queue<'a>(catalog: &'a RuleCatalog, name: &str) -> Result<&'a Arc<Queue>> {
+    catalog.queue(name).ok_or_else(|| {
+        Error::text(Code::RuleNotExist, format!("queue {name:.64} does not exist"))
+            .hint("SHOW QUEUES lists them")
+    })
+}

@@ -1,0 +1,18 @@
+//! The server's side of the rule engine: the catalog of queues and chains, the queues' logs, and the calls of nodes.
+//!
+//! It runs no chain. Executors do that, and only the [`model::rules::ChainCompiler`] understands a chain's nodes.
+
+mod alarms;
+mod calls;
+mod catalog;
+mod data;
+mod held;
+pub(crate) mod log;
+mod state;
+
+pub(crate) use self::calls::RuleCalls;
+pub(crate) use self::data::device_originator;
+pub(crate) use self::state::RuleState;
+
+pub(crate) use self::catalog::to_properties;
+pub use self::catalog::{ImportOptions, ImportedChain};
