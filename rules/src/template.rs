@@ -75,6 +75,23 @@ impl Template {
         })
     }
 
+    /// Like [`Self::render_text`], for HTML. The values are escaped, also for quoted attributes.
+    pub(crate) fn render_html(&self, message: &Message) -> Result<String> {
+        self.fill(message, |piece, value, text| {
+            for character in value.map_or_else(|| spelling(piece), Cow::from).chars() {
+                match character {
+                    '&' => text.push_str("&amp;"),
+                    '<' => text.push_str("&lt;"),
+                    '>' => text.push_str("&gt;"),
+                    '"' => text.push_str("&quot;"),
+                    '\'' => text.push_str("&#39;"),
+                    _ => text.push(character),
+                }
+            }
+            Ok(())
+        })
+    }
+
     /// Renders an address or a name, with the values as they are.
     ///
     /// # Errors

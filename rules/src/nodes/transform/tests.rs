@@ -90,6 +90,15 @@ async fn split_gives_each_element_an_id() {
 }
 
 #[tokio::test]
+async fn values_stay_text_in_an_html_email() {
+    let config = json!({
+        "fromTemplate": "a@example.com", "toTemplate": "b@example.com", "bodyTemplate": "<b>$[s]</b>", "mailBodyType": true,
+    });
+    let output = node("to email", config).output(message(r#"{"s":"<a href='x'>&"}"#)).await;
+    assert_eq!(output.data.parse::<Value>().unwrap()["body"], "<b>&lt;a href=&#39;x&#39;&gt;&amp;</b>");
+}
+
+#[tokio::test]
 async fn email_addresses_are_strict_and_its_text_is_not() {
     let config = json!({
         "fromTemplate": "a@example.com", "toTemplate": "${to}", "ccTemplate": "", "subjectTemplate": "$[s] ${none}",

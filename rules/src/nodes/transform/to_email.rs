@@ -49,11 +49,10 @@ impl Node for ToEmail {
         }
         let subject = self.subject.render_text(&message)?.replace(char::is_control, " ");
         email.insert("subject".to_owned(), subject.into());
-        email.insert("body".to_owned(), self.body.render_text(&message)?.into());
-        email.insert(
-            "html".to_owned(),
-            self.is_html.render_text(&message)?.eq_ignore_ascii_case("true").into(),
-        );
+        let is_html = self.is_html.render_text(&message)?.eq_ignore_ascii_case("true");
+        let body = if is_html { self.body.render_html(&message) } else { self.body.render_text(&message) };
+        email.insert("body".to_owned(), body?.into());
+        email.insert("html".to_owned(), is_html.into());
         if let Some(json) = message.metadata.get("images").filter(|json| !json.is_empty()) {
             let images = json.parse().ok().filter(Value::is_object);
             email.insert(
