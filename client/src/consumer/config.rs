@@ -144,9 +144,6 @@ pub struct ConsumerConfig {
     pub batch_meta: bool,
     /// `msg.consume.excluded`: skip replicated writes. Default: false.
     pub exclude_replicated: bool,
-    /// For executors: skip the rows that the rule chains of the queue with this mark wrote. Default: 0, which skips none.
-    #[doc(hidden)]
-    pub excluded_mark: u32,
     /// `enable.wal.marker`: each commit also pins the WAL from its offset onwards, overriding retention, until a later
     /// commit or TRIM DATABASE .. WAL. A vgroup has one marker, and the last group to set it wins. Default: false.
     pub wal_marker: bool,
@@ -187,7 +184,6 @@ impl Default for ConsumerConfig {
             enable_replay: false,
             batch_meta: false,
             exclude_replicated: false,
-            excluded_mark: 0,
             wal_marker: false,
             reconnect: true,
             messages_ahead: 16,

@@ -32,6 +32,7 @@ pub(super) struct Shared {
     pub(super) retry: RetryPolicy,
     pub(super) consumer: u64,
     pub(super) config: ConsumerConfig,
+    pub(super) excluded_mark: Mutex<u32>,
     pub(super) started: Instant,
     pub(super) state: Mutex<State>,
     /// Something arrived, or the state is another.
@@ -114,7 +115,7 @@ async fn session(shared: &Arc<Shared>, known: bool, reached: &mut bool) -> End {
 
 /// What goes up the consume stream: the opening, then the state's requests as they come, until another session begins.
 fn requests(shared: Arc<Shared>, number: u64) -> impl Stream<Item = v1::ConsumeRequest> + Send + 'static {
-    let open = wire::open(shared.consumer, &shared.config);
+    let open = wire::open(shared.consumer, &shared.config, *shared.excluded_mark.lock());
     futures::stream::unfold((Some(open), shared), move |(open, shared)| async move {
         if let Some(open) = open {
             return Some((open, (None, shared)));

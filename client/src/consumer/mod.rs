@@ -184,6 +184,7 @@ impl Consumer {
             started: Instant::now(),
             state: Mutex::new(State::new(settings(&config))),
             config,
+            excluded_mark: Mutex::new(0),
             changed: Notify::new(),
             outgoing: Notify::new(),
             background: Background::default(),
@@ -609,6 +610,12 @@ impl Consumer {
         }
         self.shared.changed.notify_waiters();
         Ok(())
+    }
+
+    /// For executors: skips the rows that the rule chains of the queue with this mark wrote. Call it before subscribing.
+    #[doc(hidden)]
+    pub fn exclude_mark(&self, mark: u32) {
+        *self.shared.excluded_mark.lock() = mark;
     }
 
     /// Returns the consumer's configuration.

@@ -159,7 +159,7 @@ pub(super) fn commits(consumer: u64, config: &ConsumerConfig, commits: &[Commit]
 }
 
 /// The stream's first request.
-pub(super) fn open(consumer: u64, config: &ConsumerConfig) -> v1::ConsumeRequest {
+pub(super) fn open(consumer: u64, config: &ConsumerConfig, excluded_mark: u32) -> v1::ConsumeRequest {
     request(Action::Open(v1::ConsumeOpen {
         consumer,
         group: config.group.clone(),
@@ -167,7 +167,7 @@ pub(super) fn open(consumer: u64, config: &ConsumerConfig) -> v1::ConsumeRequest
         fetch_max_wait_ms: config.fetch_max_wait_ms,
         batch_meta: config.batch_meta,
         exclude_replicated: config.exclude_replicated,
-        excluded_mark: config.excluded_mark,
+        excluded_mark,
         replay: config.enable_replay,
     }))
 }

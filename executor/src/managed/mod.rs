@@ -184,6 +184,7 @@ impl<H: Handler> Managed<H> {
         let mut refusals = 0;
         while !self.stop.is_requested() {
             let consumer = Arc::new(host.consumer(self.consumer_config())?);
+            consumer.exclude_mark(self.options.excluded_mark);
             let ended = match self.subscribe(&consumer).await {
                 Ok(()) => {
                     refusals = 0;
@@ -224,7 +225,6 @@ impl<H: Handler> Managed<H> {
             // Both are small against a partition's queue, because a pause discards what was prefetched.
             min_poll_rows: 2_048,
             messages_ahead: 4,
-            excluded_mark: self.options.excluded_mark,
             ..ConsumerConfig::new(self.options.group.clone())
         }
     }
