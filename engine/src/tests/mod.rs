@@ -1,10 +1,12 @@
 //! The engine without a socket, over vnode clients that behave like remote ones.
 
+mod alarms;
 mod consumer;
 mod integrations;
 mod mqtt_catalog;
 mod recording;
 mod routing;
+mod rule_calls;
 mod schemaless;
 mod sessions;
 mod split;

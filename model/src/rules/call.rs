@@ -102,13 +102,13 @@ pub struct Point {
     pub value: String,
 }
 
-/// Selects the values that are not NULL in `start_ms..end_ms`.
+/// Selects the values that are not NULL in `start_ns..end_ns`. Both are rounded down to the table's precision.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names say it all")]
 pub struct HistoryQuery {
     pub keys: Vec<String>,
-    pub start_ms: i64,
-    pub end_ms: i64,
+    pub start_ns: i64,
+    pub end_ns: i64,
     pub is_descending: bool,
     /// For each key.
     pub limit: u32,
@@ -127,18 +127,33 @@ pub enum Aggregation {
     Count,
 }
 
-/// Reads or changes an alarm, atomically.
+/// Reads or changes an alarm, atomically. [`AlarmCall::apply`] has the rules.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AlarmCall {
+    /// What the alarm is about.
+    pub originator: Arc<Originator>,
+    /// Its type.
+    pub kind: String,
+    /// Identifies the message and the node, so that a repeated message gets the same answer.
+    pub cause: u64,
+    /// Whether a change sends no event to Main, because an event has caused it.
+    pub is_quiet: bool,
+    /// What to do.
+    pub action: AlarmAction,
+}
+
+/// What an [`AlarmCall`] does.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the variants describe their fields")]
-pub enum AlarmCall {
-    /// The alarm of this type that is not cleared.
-    Active { originator: Arc<Originator>, kind: String },
-    /// The alarm with this id.
-    Get { originator: Arc<Originator>, kind: String, id: Uuid },
+pub enum AlarmAction {
+    /// Reads the alarm that is not cleared, or else the last one if this cause has cleared it.
+    Current,
+    /// Reads the alarm with this id.
+    Get(Uuid),
     /// Updates the active alarm, or creates one that starts at `start_ms`.
-    Raise { originator: Arc<Originator>, kind: String, severity: Severity, start_ms: i64, details: String },
+    Raise { severity: Severity, start_ms: i64, details: String },
     /// Clears the active alarm.
-    Clear { originator: Arc<Originator>, kind: String, details: Option<String> },
+    Clear { details: Option<String> },
 }
 
 /// An alarm after a call.
@@ -146,7 +161,7 @@ pub enum AlarmCall {
 pub struct AlarmState {
     /// Its values.
     pub alarm: Alarm,
-    /// Whether the call has created it.
+    /// Whether the call's cause has created it.
     pub is_new: bool,
 }
 
@@ -154,12 +169,16 @@ pub struct AlarmState {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum HeldCall {
-    /// `Done`.
-    Hold { due_ms: i64, queued: Box<Queued>, pending_max: u32 },
-    /// `Held`.
-    List,
-    /// `Done`.
-    Release { ids: Vec<i64> },
+    /// Keeps a message, unless `pending_max` are kept for the node, or for the message's originator. `Done`.
+    Hold { due_ms: i64, queue: String, queued: Box<Queued>, pending_max: u32, is_per_originator: bool },
+    /// `Held` with the first messages that are due at `now_ms`, or with all messages of their originators.
+    Due { now_ms: i64, is_per_originator: bool },
+    /// Forgets messages. With an error, they become dead letters of their queues. `Done`.
+    Release { ids: Vec<i64>, error: Option<String> },
+    /// Replaces the node's own state. `Done`.
+    SaveState(String),
+    /// `Json` with the saved state, or `Done` if there is none.
+    LoadState,
 }
 
 /// A message that a node keeps.
@@ -169,6 +188,8 @@ pub struct Held {
     pub id: i64,
     /// When the node is to emit it.
     pub due_ms: i64,
+    /// The queue into which it is to emit it.
+    pub queue: String,
     /// The message.
     pub queued: Queued,
 }
