@@ -90,9 +90,6 @@ impl<'a> Driver<'a> {
     }
 
     async fn run(&self, Step { at, message, is_enqueued }: Step<'a>) -> (Position<'a>, Done) {
-        if self.progress.is_cancelled() && !at.is_detached {
-            return (at, Done::Cancelled);
-        }
         let vertex = at.vertex;
         let cx = Context {
             services: self.services,

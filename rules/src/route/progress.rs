@@ -1,10 +1,7 @@
 //! What the queue and a running message know of each other.
 
-use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 
-use futures::task::AtomicWaker;
 use model::Error;
 use model::rules::NodeId;
 use parking_lot::Mutex;
@@ -18,8 +15,6 @@ pub enum Outcome {
     Unrouted,
     /// A node has failed, and has no `Failure` connection. With several branches, this is the first failure.
     Failed(Box<Failure>),
-    /// It was dropped after [`Progress::cancel`].
-    Cancelled,
 }
 
 /// Where and why a message has failed.
@@ -37,9 +32,7 @@ pub struct Failure {
 #[derive(Debug, Default)]
 pub struct Progress {
     last_node: Mutex<Option<NodeId>>,
-    is_cancelled: AtomicBool,
     is_acknowledged: AtomicBool,
-    waiter: AtomicWaker,
 }
 
 impl Progress {
@@ -49,29 +42,11 @@ impl Progress {
         *self.last_node.lock()
     }
 
-    /// Drops the message before its next node. Branches behind an `acknowledge` node go on.
-    pub fn cancel(&self) {
-        self.is_cancelled.store(true, Ordering::Relaxed);
-    }
-
     /// Whether the message has succeeded for its pack, while branches behind an `acknowledge` node are still running.
     /// It changes only while the message's future is polled. The [`Outcome`] is then that of those branches.
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {
         self.is_acknowledged.load(Ordering::Acquire)
-    }
-
-    /// Waits for [`Self::is_acknowledged`]. Only one task may wait at a time.
-    pub async fn acknowledged(&self) {
-        poll_fn(|cx| {
-            self.waiter.register(cx.waker());
-            if self.is_acknowledged() { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
-    }
-
-    pub(super) fn is_cancelled(&self) -> bool {
-        self.is_cancelled.load(Ordering::Relaxed)
     }
 
     pub(super) fn enter(&self, node: NodeId) {
@@ -80,6 +55,5 @@ impl Progress {
 
     pub(super) fn acknowledge(&self) {
         self.is_acknowledged.store(true, Ordering::Release);
-        self.waiter.wake();
     }
 }

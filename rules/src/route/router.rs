@@ -36,7 +36,6 @@ pub(super) enum Done {
     /// The node has answered. An error comes with the input if the node has a `Failure` connection.
     Ran(Result<Output>, Option<Message>),
     Enqueued(Result<()>),
-    Cancelled,
 }
 
 /// The branches of one message.
@@ -128,7 +127,6 @@ impl<'a> Router<'a> {
             Done::Ran(Err(error), Some(input)) => self.leave_failed(at, input, error),
             Done::Ran(Err(error), None) | Done::Enqueued(Err(error)) => self.fail(&at, error),
             Done::Enqueued(Ok(())) => {}
-            Done::Cancelled => self.end(Outcome::Cancelled, false),
         }
     }
 

@@ -214,12 +214,11 @@ async fn a_singleton_gets_its_messages_through_one_partition_if_there_are_other_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cancelled_message_is_dropped_at_its_next_node() {
+async fn the_last_and_the_slowest_node_are_known() {
     let world = World::of([probe("slow", json!({"sleepMs": 9})), plain("y")], &[(0, S, 1)]);
     let progress = Progress::default();
-    let (trace, ()) = tokio::join!(biased; world.resume(fresh(), &progress), async { progress.cancel() });
-    assert!(matches!(trace.outcome, Outcome::Cancelled) && trace.visited == "slow");
-    assert_eq!(world.chains.node(progress.last_node().unwrap()).unwrap().name, "slow");
+    let (_, running) = tokio::join!(biased; world.resume(fresh(), &progress), async { progress.last_node() });
+    assert_eq!(world.chains.node(running.unwrap()).unwrap().name, "slow");
     assert_eq!(world.chains.timings(world.catalog.queues[0].id)[0].node.name, "slow");
 }
 
@@ -232,12 +231,11 @@ async fn a_message_is_acknowledged_when_its_other_branches_have_succeeded() {
         World::of(nodes, &[(0, S, 1), (0, S, 2), (1, S, 3), (3, S, 4)])
     };
     let (good, progress, started) = (world(false), Progress::default(), Instant::now());
-    let pack = async {
-        progress.acknowledged().await;
-        progress.cancel();
-        started.elapsed()
-    };
-    let (trace, waited) = tokio::join!(good.resume(fresh(), &progress), pack);
+    let pack = std::future::poll_fn(|_| match progress.is_acknowledged() {
+        true => std::task::Poll::Ready(started.elapsed()),
+        false => std::task::Poll::Pending,
+    });
+    let (trace, waited) = tokio::join!(biased; good.resume(fresh(), &progress), pack);
     assert_eq!((trace.succeeded(), waited), ("x side slow end", Duration::from_millis(5)));
 
     let progress = Progress::default();

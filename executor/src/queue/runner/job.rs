@@ -106,7 +106,6 @@ async fn run(queued: Result<Queued>, environment: Arc<Environment>, progress: Ar
             Ok(())
         }
         Ok(Outcome::Failed(failure)) => Err(blame(failure.error, &failure.chain, &failure.node)),
-        Ok(Outcome::Cancelled) => Err(Error::of(Code::PackTimeout)),
         Err(_) => Err(at_last_node(Error::internal("a rule node panicked"), version, &progress)),
     }
 }
