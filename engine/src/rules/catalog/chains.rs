@@ -2,12 +2,14 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::time::Duration;
 
 use mnode::{CHAINS_BYTES_MAX, RootChain, RuleChange};
 use model::fields::Fields;
 use model::rules::{Chain, ChainCompiler, Import, MAIN, RuleCatalog, Uuid};
 use model::{Clock as _, Code, Error, Result};
 use query::ast::IntegrationSetting;
+use tokio::time::{sleep, timeout};
 
 use super::to_object;
 use crate::auth::secret::random_bytes;
@@ -17,6 +19,9 @@ use crate::session::Session;
 const NAME_BYTES_MAX: usize = 255;
 /// The list of a file's problems must fit into the message of one error.
 const PROBLEMS_BYTES_MAX: usize = 4_900;
+/// How long a change of the chains waits for the executors.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(3);
+const ARRIVAL_POLL: Duration = Duration::from_millis(5);
 
 /// How a rule chain file is imported.
 #[derive(Clone, Debug, Default)]
@@ -109,7 +114,7 @@ impl Engine {
             Ok((saved, RuleChange::SaveChains { chains: imported.chains, root }))
         };
         let (saved, change) = self.with_compiler(compile).await?;
-        self.change_rules(session, change).await.map(|()| saved)
+        self.save_chains(session, change).await.map(|()| saved)
     }
 
     /// Makes a chain the root chain of a queue.
@@ -118,7 +123,23 @@ impl Engine {
     /// If either is missing, or the user is not a super user.
     pub async fn set_root_chain(&self, session: &Session, chain: Uuid, queue: &str) -> Result<()> {
         let root = Some(RootChain { queue: self.administered_queue(session, queue)?.id, chain });
-        self.change_rules(session, RuleChange::SaveChains { chains: Vec::new(), root }).await
+        self.save_chains(session, RuleChange::SaveChains { chains: Vec::new(), root }).await
+    }
+
+    /// Returns once the live executors have the change, so that a message that is written next meets the new chains.
+    async fn save_chains(&self, session: &Session, change: RuleChange) -> Result<()> {
+        self.change_rules(session, change).await?;
+        let revision = self.metadata().rules().revision;
+        let arrival = async {
+            while let Ok(live) = self.mnode.executors().await
+                && live.executors.iter().any(|executor| executor.rules.revision < revision)
+            {
+                sleep(ARRIVAL_POLL).await;
+            }
+        };
+        // The change is stored either way, and SHOW RULE CHAINS has it as Pending.
+        let _ = timeout(ARRIVAL_TIMEOUT, arrival).await;
+        Ok(())
     }
 
     /// Drops a chain.
