@@ -23,6 +23,7 @@ mod placement;
 mod precision;
 pub mod rules;
 mod schema;
+pub mod secrets;
 pub mod template;
 mod time;
 pub mod truncate;
