@@ -84,6 +84,9 @@ impl Engine {
             return Ok(());
         }
         let _creating = self.event_log.creating.lock().await;
+        if self.has_event_tables()? {
+            return Ok(());
+        }
         let replica = self.system_database_replicas();
         let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
         let database = format!(

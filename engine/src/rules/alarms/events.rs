@@ -32,7 +32,7 @@ pub(in crate::rules) struct Outbox {
 }
 
 impl Engine {
-    /// Sends an event, and waits until it is stored unless Main's log has to be created first.
+    /// Sends an event, and waits until it is stored. An offline vgroup of Main delays an alarm by at most [`STORE_WAIT`].
     pub(super) async fn send_alarm_event(&self, kind: &str, alarm: &Alarm, executions: u32) {
         // A chain can hide that a message is an event. Doubling the counter ends such a loop after a few rounds, even
         // if each round causes several events.
@@ -48,9 +48,8 @@ impl Engine {
             tokio::spawn(run(self.rule_state.engine.clone(), events));
             sender
         });
-        let has_log = self.metadata().rules().queue(MAIN).is_some_and(|main| main.has_log);
         let (done, stored) = oneshot::channel();
-        if events.send((queued, done)).await.is_ok() && has_log {
+        if events.send((queued, done)).await.is_ok() {
             let _ = tokio::time::timeout(STORE_WAIT, stored).await;
         }
     }
