@@ -110,7 +110,6 @@ mod tests {
     use model::rules::{Binding, QueueSettings, Uuid};
     use model::{Code, VgroupId};
 
-    use super::*;
     use crate::coordinator::world::World;
     use crate::spec::ConsumerSpec;
     use crate::state::{ClusterCommand, Command, QueueChange, RuleChange};
