@@ -4,12 +4,14 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::AsArray as _;
 use model::DataType::{Int, Timestamp, Varbinary};
-use model::rules::{MAIN, Originator, Queued};
-use model::{Code, Result, Value};
+use model::rules::{MAIN, Originator, Queued, Uuid};
+use model::{Code, Error, Result, Value};
 use query::ast::ObjectName;
+use tokio::time::Instant;
 
 use crate::engine::Engine;
 use crate::mqtt::{MqttStore, Stored, SystemRows};
@@ -17,6 +19,8 @@ use crate::system_stable::{CheckedStable, SystemStable};
 
 /// The number of child tables. It is far above the number of partitions, so that they get equal shares.
 const SLOTS: u16 = 1_024;
+/// A closed queue's log must stay empty this long before it is dropped, because earlier writes may still arrive.
+pub(super) const DRAIN_QUIET: Duration = Duration::from_secs(1);
 
 /// The super table in the log `database`.
 pub(crate) const fn stable(database: &str) -> SystemStable<&str> {
@@ -36,27 +40,52 @@ impl Engine {
         for queued in &messages {
             writes.push(self.start_enqueue(&store, queue, queued).await?);
         }
-        for stored in writes {
-            stored.all().await?;
+        for write in writes {
+            write.finish(self).await?;
         }
         Ok(())
     }
 
     /// Queues the write of a message. No later message of its originator can overtake it.
-    pub(super) async fn start_enqueue(
+    pub(crate) async fn start_enqueue(
         &self,
         store: &MqttStore,
         queue: &str,
         queued: &Queued,
-    ) -> Result<Stored> {
-        let (_, log) = match self.ensure_queue_log(queue).await {
+    ) -> Result<LogWrite> {
+        let started = Instant::now();
+        let (queue, log) = match self.ensure_queue_log(queue).await {
             Err(error) if error.code() == Code::RuleNotExist => {
                 self.rule_calls.warn_of_missing_queue(queue);
                 self.ensure_queue_log(MAIN).await?
             }
             log => log?,
         };
-        store.queue_system_rows(rows(log, &queued.message.originator, std::slice::from_ref(queued))?).await
+        let rows = rows(log, &queued.message.originator, std::slice::from_ref(queued))?;
+        Ok(LogWrite { stored: store.queue_system_rows(rows).await?, queue: queue.id, started })
+    }
+}
+
+/// The write of one message.
+pub(crate) struct LogWrite {
+    stored: Stored,
+    queue: Uuid,
+    started: Instant,
+}
+
+impl LogWrite {
+    /// DROP QUEUE waits only [`DRAIN_QUIET`] for writes in flight. A slower one may have gone unseen, so it fails with a
+    /// retryable error, and its retry goes to Main.
+    pub(crate) async fn finish(self, engine: &Engine) -> Result<()> {
+        let stored = self.stored.all().await;
+        if self.started.elapsed() >= DRAIN_QUIET / 2 {
+            let metadata = engine.metadata();
+            let queue = metadata.rules().queues.iter().find(|queue| queue.id == self.queue);
+            if queue.is_none_or(|queue| metadata.is_queue_closed(queue, || engine.now_ms())) {
+                return Err(Error::with(Code::Conflict, "the queue was dropped during the write"));
+            }
+        }
+        stored
     }
 }
 
@@ -99,7 +128,7 @@ pub(crate) async fn latest_time_ns(
     Ok(latest)
 }
 
-fn slot(id: model::rules::Uuid) -> u16 {
+fn slot(id: Uuid) -> u16 {
     let (pairs, _) = id.0.as_chunks::<2>();
     pairs.iter().fold(0, |hash, pair| hash ^ u16::from_be_bytes(*pair)) % SLOTS
 }

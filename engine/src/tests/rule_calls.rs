@@ -9,6 +9,7 @@ use model::rules::{
 use model::{Code, Result};
 
 use super::Fixture;
+use crate::mqtt::MqttStore;
 
 const MS: i64 = 1_000_000;
 const T0: i64 = 1_700_000_000_000;
@@ -165,4 +166,18 @@ async fn queued_messages_and_debug_events_are_rows_that_chains_cannot_forge() {
         ["NodeFailed"; 2]
     );
     assert_eq!(db.engine.rule_calls(&db.root, Vec::new()).await.unwrap_err().code(), Code::PermissionDenied);
+}
+
+#[tokio::test]
+async fn a_write_that_outlasts_its_queue_must_be_retried() {
+    let db = Fixture::new().await;
+    db.sql("CREATE QUEUE q WITH ('partitions' = 1)").await;
+    let queued = Queued { message: message("1"), route: Route::default() };
+    let write = db.engine.start_enqueue(&MqttStore::of(&db.engine), "q", &queued).await.unwrap();
+    while db.sql("SELECT COUNT(*) FROM _queue_q.messages").await != ["1"] {
+        tokio::task::yield_now().await;
+    }
+    db.sql("ALTER QUEUE q SKIP PARTITION 0 TO LATEST").await;
+    db.sql("DROP QUEUE q").await;
+    assert!(write.finish(&db.engine).await.unwrap_err().may_retry());
 }

@@ -4,8 +4,16 @@ use model::rules::{Call, Reply, Request};
 use model::{Code, Error, Result};
 
 use super::{Batch, Owner, debug, rpc};
+use crate::engine::Engine;
 use crate::mqtt::Stored;
 use crate::rules::data::{self, TableAccess};
+use crate::rules::log::LogWrite;
+
+/// A write that has been queued.
+enum Write {
+    Rows(Stored),
+    Log(LogWrite),
+}
 
 pub(super) struct Sequence<'a> {
     batch: &'a Batch<'a>,
@@ -40,7 +48,7 @@ impl<'a> Sequence<'a> {
                 Some(Err(error)) => replies.push((position, Err(of_store(error)))),
                 None => {
                     if !writes.is_empty() {
-                        finish(&mut writes, &mut replies).await;
+                        finish(self.batch.engine, &mut writes, &mut replies).await;
                         self.table.rows_written();
                     }
                     // Boxed, so that the many sequences that only write stay small.
@@ -48,7 +56,7 @@ impl<'a> Sequence<'a> {
                 }
             }
         }
-        finish(&mut writes, &mut replies).await;
+        finish(self.batch.engine, &mut writes, &mut replies).await;
         replies
     }
 
@@ -78,14 +86,18 @@ impl<'a> Sequence<'a> {
     }
 
     /// `None` unless the call is a write of rows.
-    async fn queue_write(&mut self, owner: &Owner, request: &Request) -> Option<Result<Stored>> {
+    async fn queue_write(&mut self, owner: &Owner, request: &Request) -> Option<Result<Write>> {
         let Batch { engine, store, .. } = self.batch;
         Some(match &request.call {
             Call::SaveTelemetry { originator, ts_ns, data } => {
-                self.table.save_telemetry(originator, data, *ts_ns, request.mark).await
+                self.table.save_telemetry(originator, data, *ts_ns, request.mark).await.map(Write::Rows)
             }
-            Call::Enqueue { queue, queued } => engine.start_enqueue(store, queue, queued).await,
-            Call::Debug(event) => Box::pin(debug::queue(engine, store, &owner.chain, event)).await,
+            Call::Enqueue { queue, queued } => {
+                engine.start_enqueue(store, queue, queued).await.map(Write::Log)
+            }
+            Call::Debug(event) => {
+                Box::pin(debug::queue(engine, store, &owner.chain, event)).await.map(Write::Rows)
+            }
             _ => return None,
         })
     }
@@ -153,9 +165,17 @@ pub(super) async fn look_up_tables(batch: &Batch<'_>, sequences: &mut [Sequence<
     }
 }
 
-async fn finish(writes: &mut Vec<(usize, Stored)>, replies: &mut Vec<(usize, Result<Reply>)>) {
-    for (position, stored) in writes.drain(..) {
-        replies.push((position, stored.all().await.map(|()| Reply::Done).map_err(of_store)));
+async fn finish(
+    engine: &Engine,
+    writes: &mut Vec<(usize, Write)>,
+    replies: &mut Vec<(usize, Result<Reply>)>,
+) {
+    for (position, write) in writes.drain(..) {
+        let written = match write {
+            Write::Rows(stored) => stored.all().await,
+            Write::Log(write) => write.finish(engine).await,
+        };
+        replies.push((position, written.map(|()| Reply::Done).map_err(of_store)));
     }
 }
 

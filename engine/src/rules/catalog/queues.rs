@@ -12,12 +12,11 @@ use super::Object;
 use super::properties::with_properties;
 use crate::auth::secret::random_bytes;
 use crate::engine::Engine;
+use crate::rules::log::DRAIN_QUIET;
 use crate::session::Session;
 
 /// How long DROP QUEUE waits for the log to drain.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
-/// The log must stay empty this long, because writes that began before the queue was closed may still arrive.
-const DRAIN_QUIET: Duration = Duration::from_secs(1);
 const DRAIN_POLL: Duration = Duration::from_millis(100);
 /// Outlasts a DROP QUEUE, including its wait for other statements.
 const CLOSED_MS: i64 = 60_000;
