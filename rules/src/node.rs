@@ -14,6 +14,8 @@ use crate::script::ScriptSettings;
 pub const SUCCESS: &str = "Success";
 /// The relation of a node that has failed.
 pub const FAILURE: &str = "Failure";
+/// The relations of [`Output::verdict`].
+pub(crate) const VERDICTS: &[&str] = &["True", "False"];
 
 /// One node of a chain. It serves all queues and partitions of an executor, so calls run concurrently.
 #[async_trait]
@@ -26,6 +28,21 @@ pub trait Node: Send + Sync {
 
     /// Whether the message counts as done before [`Self::process`] starts, so that its pack does not wait for the node.
     fn acknowledges(&self, _message: &Message) -> bool {
+        false
+    }
+
+    /// Its relations besides [`FAILURE`], if an import is to warn about connections of other types.
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        None
+    }
+
+    /// Whether it can tell the event about an alarm from a reading.
+    fn checks_type(&self) -> bool {
+        false
+    }
+
+    /// Whether it creates or clears alarms. It then gets alarm events only behind a node that [`Self::checks_type`].
+    fn changes_alarms(&self) -> bool {
         false
     }
 

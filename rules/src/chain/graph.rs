@@ -29,6 +29,8 @@ pub(crate) struct Vertex {
     pub debug: DebugSettings,
     /// Whether all of its messages are to reach one executor.
     pub is_singleton: bool,
+    /// Whether a path of this chain leads to it from a node that [`Node::checks_type`].
+    pub follows_type_check: bool,
     pub stats: NodeStats,
 }
 
@@ -67,15 +69,18 @@ impl Graph {
             // Background nodes keep their messages on the server, so it does not matter which executor takes them in.
             let is_singleton = node.is_singleton && built.background().is_none();
             let stats = NodeStats::default();
-            vertices.push(Arc::new(Vertex {
+            vertices.push(Vertex {
                 info,
                 node: built,
                 links,
                 debug: node.debug,
                 is_singleton,
+                follows_type_check: false,
                 stats,
-            }));
+            });
         }
+        mark_type_checks(&mut vertices);
+        let vertices = vertices.into_iter().map(Arc::new).collect();
         Ok(Self { vertices, first: definition.first, indexes: ids.into_iter().zip(0..).collect() })
     }
 
@@ -89,6 +94,17 @@ impl Graph {
 
     pub(crate) fn get(&self, index: usize) -> Option<&Vertex> {
         self.vertices.get(index).map(Arc::as_ref)
+    }
+}
+
+fn mark_type_checks(vertices: &mut [Vertex]) {
+    let checks = vertices.iter().filter(|vertex| vertex.node.checks_type());
+    let mut open: Vec<_> = checks.flat_map(|vertex| &vertex.links).map(|link| link.to).collect();
+    while let Some(index) = open.pop() {
+        if let Some(vertex) = vertices.get_mut(index).filter(|vertex| !vertex.follows_type_check) {
+            vertex.follows_type_check = true;
+            open.extend(vertex.links.iter().map(|link| link.to));
+        }
     }
 }
 

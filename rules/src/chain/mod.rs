@@ -94,7 +94,7 @@ impl Chains {
     /// The node with this id, unless it has been deleted.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeInfo> {
-        self.chain(id.chain)?.graph.as_ref().ok()?.find(id).map(|vertex| &vertex.info)
+        self.vertex(id).map(|vertex| &vertex.info)
     }
 
     /// The nodes that messages of the queue have passed, from a sample. The highest average time comes first.
@@ -105,6 +105,10 @@ impl Chains {
 
     pub(crate) fn chain(&self, id: Uuid) -> Option<&Compiled> {
         self.chains.get(&id)
+    }
+
+    pub(crate) fn vertex(&self, id: NodeId) -> Option<&Vertex> {
+        self.chain(id.chain)?.graph.as_ref().ok()?.find(id)
     }
 
     pub(crate) fn root_of(&self, queue: &Queue) -> Option<Uuid> {

@@ -13,10 +13,14 @@ use super::definition::{self, Definition, Findings, NodeDefinition};
 use super::references::References;
 use super::shapes::{self, Document, EXTERNAL_ID, id_text, malformed};
 use crate::chain::{NodeTypes, build_node};
+use crate::context::NodeInfo;
+use crate::node::{FAILURE, Node};
 use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY};
 
 /// The limit for the listed problems, and for the listed warnings.
 const LISTED_MAX: usize = 100;
+/// Many root chains of ThingsBoard start with a `device profile` node.
+const SKIP_FIRST: &str = "it is the first node, so set firstNodeIndex to the node behind it";
 /// The members of a configuration that decide who can read what its node sends.
 const DESTINATION: [&str; 11] = [
     "restEndpointUrlPattern",
@@ -169,7 +173,11 @@ impl<'a> Importer<'a> {
             } else if self.types.has_secrets(&node.kind) {
                 self.restore_secrets(node, stored.get(&id), replaced, findings);
             }
-            self.check_node(node, id, &name, findings);
+            let own = definition.connections.iter().filter(|connection| connection.from == node.index);
+            let mut relations = BTreeSet::from_iter(own.map(|connection| connection.relation.as_str()));
+            relations.retain(|relation| !relation.eq_ignore_ascii_case(FAILURE));
+            let is_first = definition.first == Some(node.index);
+            self.check_node(node, &node.info(id, &name), &relations, is_first, findings);
         }
         for (stored, node) in document.nodes_mut().zip(definition.nodes) {
             stored.insert("configuration".to_owned(), Value::Object(node.config));
@@ -185,13 +193,32 @@ impl<'a> Importer<'a> {
         }
     }
 
-    fn check_node(&self, node: &NodeDefinition, id: NodeId, chain_name: &str, findings: &mut Findings) {
-        match build_node(node, &node.info(id, chain_name), self.types) {
-            Ok((_, warnings)) => findings.warnings.extend(warnings),
+    /// `relations` are the types of the node's connections, without Failure.
+    fn check_node(
+        &self,
+        node: &NodeDefinition,
+        info: &NodeInfo,
+        relations: &BTreeSet<&str>,
+        is_first: bool,
+        findings: &mut Findings,
+    ) {
+        let blocks_chain = is_first && !relations.is_empty();
+        match build_node(node, info, self.types) {
+            Ok((built, warnings)) => {
+                findings.warnings.extend(warnings);
+                findings.warnings.extend(unused_relations(node, built.as_ref(), relations));
+            }
             Err(error) if error.code() == Code::NodeUnsupported && self.import.stubs_unsupported => {
-                return findings
-                    .warnings
-                    .push(format!("{}; it sends every message to Failure", error.message()));
+                let mut warning = format!("{}; it sends every message to Failure", error.message());
+                if blocks_chain {
+                    warning = format!("{warning}; {SKIP_FIRST}");
+                }
+                return findings.warnings.push(warning);
+            }
+            Err(error) if error.code() == Code::NodeUnsupported && blocks_chain => {
+                findings
+                    .problems
+                    .push(error.hint(format!("{SKIP_FIRST}, and import with --unsupported stub")));
             }
             Err(error) => findings.problems.push(error),
         }
@@ -267,6 +294,16 @@ impl<'a> Importer<'a> {
             }
         }
     }
+}
+
+/// A warning for each of `relations` by which the node sends no message.
+fn unused_relations(node: &NodeDefinition, built: &dyn Node, relations: &BTreeSet<&str>) -> Vec<String> {
+    let Some(known) = built.relations() else { return Vec::new() };
+    let unused = relations.iter().filter(|relation| !known.iter().any(|k| k.eq_ignore_ascii_case(relation)));
+    let known = known.join(", ");
+    unused
+        .map(|relation| format!("{node}: no message leaves by \"{relation}\"; use {known} or {FAILURE}"))
+        .collect()
 }
 
 /// The id by which files of the same origin refer to this chain. Replacing the chain with its own export keeps it.

@@ -185,3 +185,22 @@ fn secrets_are_masked_on_export_and_kept_on_overwrite() {
     file["metadata"]["nodes"][0]["configuration"]["host"] = "b".into();
     assert_eq!(problems(&file, &Import { user: "bob", ..stubs })[0].0, Code::NoPrivilege);
 }
+
+#[test]
+fn a_connection_that_no_message_can_follow_gets_a_warning() {
+    let nodes = [node_json("if", "message type filter", json!({})), node_json("a", "acknowledge", json!({}))];
+    let file = chain_file("a", nodes, &[(0, "true", 1), (0, "failure", 1), (0, "Success", 1)]);
+    let [warning] = <[String; 1]>::try_from(store(&mut catalog(), &file).warnings).unwrap();
+    assert!(warning.ends_with("by \"Success\"; use True, False or Failure"), "{warning}");
+}
+
+#[test]
+fn an_unsupported_first_node_is_to_be_skipped() {
+    let profile = node_json("p", "profile.TbDeviceProfileNode", json!({}));
+    let mut file = chain_file("a", [profile, node_json("a", "acknowledge", json!({}))], &[(0, "Success", 1)]);
+    let problems = compiler().import(&file.to_string(), &import_of(&catalog())).unwrap_err();
+    assert!(problems[0].help().contains("firstNodeIndex"));
+    assert!(store(&mut catalog(), &file).warnings[0].contains("firstNodeIndex"));
+    file["metadata"]["firstNodeIndex"] = 1.into();
+    assert!(!store(&mut catalog(), &file).warnings[0].contains("firstNodeIndex"));
+}

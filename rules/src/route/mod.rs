@@ -5,6 +5,7 @@ mod router;
 #[cfg(test)]
 mod tests;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use model::Result;
-use model::rules::{Call, DebugEvent, Message, Queue, Queued, Route, Target};
+use model::rules::{ALARM_EVENT_KEY, Call, DebugEvent, Message, Queue, Queued, Route, Target};
 use tokio::time::Instant;
 
 pub use self::progress::{Failure, Outcome, Progress};
@@ -68,14 +69,23 @@ struct Driver<'a> {
 impl<'a> Driver<'a> {
     async fn run_branches(&self, first: Step<'a>, router: &mut Router<'a>, slice: &mut Slice) {
         let mut running = FuturesUnordered::new();
+        let mut nodes = VecDeque::from([first.at.vertex.info.id]);
         running.push(self.run(first));
         loop {
             while running.len() < RUNNING_MAX
                 && let Some(step) = router.next_step()
             {
+                nodes.push_back(step.at.vertex.info.id);
                 running.push(self.run(step));
             }
             let Some((at, done)) = running.next().await else { return };
+            if let Some(index) = nodes.iter().position(|node| *node == at.vertex.info.id) {
+                nodes.remove(index);
+            }
+            // A timeout names a node that is still running.
+            if let Some(oldest) = nodes.front() {
+                self.progress.enter(*oldest);
+            }
             self.finish(router, at, done, !running.is_empty());
             slice.count_step().await;
         }
@@ -106,7 +116,11 @@ impl<'a> Driver<'a> {
         // A kept input makes the node copy the metadata that it changes.
         let input = (vertex.debug.is_set() || at.handles_failure()).then(|| message.clone());
         let started = vertex.stats.is_sampled().then(Instant::now);
-        let result = vertex.node.process(message, &cx).await;
+        let result = if self.is_taken_for_reading(&at, &message) {
+            Ok(Output::verdict(message, false))
+        } else {
+            vertex.node.process(message, &cx).await
+        };
         let elapsed = started.map(|started| started.elapsed());
         let has_failed = matches!(result, Err(_) | Ok(Output::Failure(..)));
         vertex.stats.record(&vertex.info, has_failed, elapsed);
@@ -121,6 +135,16 @@ impl<'a> Driver<'a> {
             Box::pin(self.record_debug(debug_events(&vertex.info.name, input, &result), &cx)).await;
         }
         (at, Done::Ran(result, input))
+    }
+
+    /// Whether the event about an alarm has reached an alarm node without a check of its type. The chain has then found
+    /// a reading without values in it, and would clear or raise the originator's other alarms.
+    fn is_taken_for_reading(&self, at: &Position<'a>, message: &Message) -> bool {
+        let mut callers = at.callers.iter().filter_map(|caller| self.chains.vertex(*caller));
+        !at.vertex.follows_type_check
+            && at.vertex.node.changes_alarms()
+            && message.metadata.get(ALARM_EVENT_KEY).is_some()
+            && !callers.any(|caller| caller.follows_type_check)
     }
 
     async fn enqueue(&self, at: &Position<'a>, message: Message, cx: &Context<'_>) -> Result<()> {

@@ -36,7 +36,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// The node that the message has entered last. [`Chains::node`](crate::Chains::node) has its name.
+    /// The node that the message has entered last, or with branches one that is still running.
+    /// [`Chains::node`](crate::Chains::node) has its name.
     #[must_use]
     pub fn last_node(&self) -> Option<NodeId> {
         *self.last_node.lock()

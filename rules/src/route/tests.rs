@@ -273,3 +273,41 @@ async fn debug_settings_choose_the_recorded_executions() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn with_branches_the_last_node_is_one_that_still_runs() {
+    let nodes = [plain("x"), probe("slow", json!({"sleepMs": 9})), plain("quick")];
+    let (world, progress) = (World::of(nodes, &[(0, S, 1), (0, S, 2)]), Progress::default());
+    assert!(tokio::time::timeout(Duration::from_millis(5), world.resume(fresh(), &progress)).await.is_err());
+    assert_eq!(world.chains.node(progress.last_node().unwrap()).unwrap().name, "slow");
+}
+
+#[tokio::test]
+async fn an_alarm_event_reaches_an_alarm_node_only_behind_a_check_of_its_type() {
+    let script = |source: &str| node_json("if", "script filter", json!({"jsScript": source}));
+    let alarms =
+        ["create alarm", "clear alarm"].map(|kind| node_json("n", kind, json!({"alarmType": "Hot"})));
+    let firsts = [
+        (script("return !(msg.temperature > 50);"), "True", false),
+        (script("return msgType == 'ENTITY_CREATED';"), "True", true),
+        (node_json("if", "message type filter", json!({"messageTypes": ["ENTITY_CREATED"]})), "True", true),
+        (node_json("if", "message type switch", json!({})), "Entity Created", true),
+    ];
+    let mut event = Message { kind: "ENTITY_CREATED".into(), ..message(r#"{"type":"Dry"}"#) };
+    event.metadata.set(ALARM_EVENT_KEY, event.id.to_string());
+    for (first, relation, is_reached) in firsts {
+        for alarm in &alarms {
+            let links = [(0, relation, 1)];
+            let direct = World::of([first.clone(), alarm.clone()], &links);
+            let nested = World::new(&[
+                chain_file("a", [first.clone(), call("b")], &links),
+                chain_file("b", [alarm.clone()], &[]),
+            ]);
+            for world in [direct, nested] {
+                let queued = Queued { message: event.clone(), ..fresh() };
+                let calls = world.resume(queued, &Progress::default()).await.calls;
+                assert_eq!(calls.iter().any(|call| matches!(call, Call::Alarm(_))), is_reached, "{first}");
+            }
+        }
+    }
+}

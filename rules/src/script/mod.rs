@@ -124,6 +124,12 @@ impl Script {
         Ok(Self { program, faults: AtomicU32::new(0), refused_until: Mutex::new(None) })
     }
 
+    /// Whether it may read the message's type.
+    pub(crate) fn reads_type(&self) -> bool {
+        let [.., reads_type] = self.program.reads;
+        reads_type
+    }
+
     /// Runs the script on the calling thread, and converts its result.
     pub(crate) fn call<T: ScriptResult>(&self, message: &Message) -> Result<T> {
         self.check_arguments(message)?;

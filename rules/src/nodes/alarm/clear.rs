@@ -40,4 +40,12 @@ impl Node for ClearAlarm {
             None => Output::verdict(message, false),
         })
     }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(&["Cleared", "False"])
+    }
+
+    fn changes_alarms(&self) -> bool {
+        true
+    }
 }

@@ -59,6 +59,10 @@ impl Node for CreateAlarm {
             Some((kind, _)) => (Value::Null, Arc::clone(&message.originator), kind.render(&message)?),
             None => alarm_in(&message)?,
         };
+        if kind.is_empty() {
+            let error = Error::with(Code::NodeFailed, format_args!("{TYPE_KEY} is empty for this message"));
+            return Err(error.hint("correct the template, or filter such messages out before this node"));
+        }
         let subject = Subject { message: &message, cx, originator, kind };
         if subject.is_own_event() {
             return Ok(Output::verdict(message, false));
@@ -86,5 +90,13 @@ impl Node for CreateAlarm {
         let [new, existing, _] = FLAGS;
         let (flag, relation) = if state.is_new { (new, "Created") } else { (existing, "Updated") };
         Ok(output(message, &state.alarm, flag, relation))
+    }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(&["Created", "Updated", "False"])
+    }
+
+    fn changes_alarms(&self) -> bool {
+        true
     }
 }

@@ -6,7 +6,7 @@ use model::{Code, Error, Result};
 
 use super::{Subject, alarm_in, not_an_alarm};
 use crate::context::Context;
-use crate::node::{Node, Output, Setup};
+use crate::node::{Node, Output, Setup, VERDICTS};
 
 const KEY: &str = "alarmStatusList";
 
@@ -36,5 +36,13 @@ impl Node for StatusFilter {
         let state = state.ok_or_else(|| Error::with(Code::AlarmNotExist, format_args!("id={id}")))?;
         let is_listed = self.statuses.iter().any(|status| status == state.alarm.status());
         Ok(Output::verdict(message, is_listed))
+    }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(VERDICTS)
+    }
+
+    fn checks_type(&self) -> bool {
+        true
     }
 }

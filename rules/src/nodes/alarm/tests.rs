@@ -155,3 +155,10 @@ fn invalid_names_are_refused_at_import() {
         assert_eq!(TestNode::build(kind, config).err().unwrap().code(), Code::NodeConfig);
     }
 }
+
+#[tokio::test]
+async fn an_alarm_needs_a_type() {
+    let node = TestNode::build("create alarm", json!({"alarmType": "$[kind]"})).unwrap();
+    let error = node.process(message(r#"{"kind":""}"#), &server()).await.unwrap_err();
+    assert_eq!(error.code(), Code::NodeFailed);
+}

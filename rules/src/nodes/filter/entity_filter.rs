@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::{EntityType, Message};
 
+use crate::node::VERDICTS;
 use crate::{Context, Node, Output, Setup};
 
 struct EntityFilter(Vec<EntityType>);
@@ -26,5 +27,9 @@ impl Node for EntityFilter {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
         let is_listed = self.0.contains(&message.originator.entity);
         Ok(Output::verdict(message, is_listed))
+    }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(VERDICTS)
     }
 }

@@ -5,6 +5,7 @@ use model::Result;
 use model::rules::Message;
 use serde_json::Map;
 
+use crate::node::VERDICTS;
 use crate::nodes::common::config::flag;
 use crate::nodes::common::data;
 use crate::{Context, Node, Output, Setup};
@@ -32,5 +33,9 @@ impl Node for FieldsPresence {
             in_data.chain(self.metadata_keys.iter().map(|key| message.metadata.get(key).is_some()));
         let is_present = if self.needs_all { found.all(|has| has) } else { found.any(|has| has) };
         Ok(Output::verdict(message, is_present))
+    }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(VERDICTS)
     }
 }

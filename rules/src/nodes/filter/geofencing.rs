@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::Message;
 
+use crate::node::VERDICTS;
 use crate::nodes::common::geofence::Geofence;
 use crate::{Context, Node, Output, Setup};
 
@@ -18,5 +19,9 @@ impl Node for GeofencingFilter {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
         let is_inside = self.0.contains(&message)?;
         Ok(Output::verdict(message, is_inside))
+    }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(VERDICTS)
     }
 }

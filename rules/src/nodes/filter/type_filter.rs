@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use model::Result;
 use model::rules::{Message, POST_ATTRIBUTES, POST_TELEMETRY};
 
+use crate::node::VERDICTS;
 use crate::{Context, Node, Output, Setup};
 
 struct TypeFilter(Vec<String>);
@@ -18,5 +19,13 @@ impl Node for TypeFilter {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
         let is_listed = self.0.iter().any(|kind| **kind == *message.kind);
         Ok(Output::verdict(message, is_listed))
+    }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(VERDICTS)
+    }
+
+    fn checks_type(&self) -> bool {
+        true
     }
 }

@@ -19,6 +19,10 @@ impl Node for TypeSwitch {
         let relation = label(&message.kind);
         Ok(Output::Next(message, relation.into()))
     }
+
+    fn checks_type(&self) -> bool {
+        true
+    }
 }
 
 fn label(kind: &str) -> &'static str {

@@ -30,4 +30,9 @@ impl Node for Enter {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
         Ok(Output::Enter(message, self.0))
     }
+
+    /// The called chain may do so before the message returns.
+    fn checks_type(&self) -> bool {
+        true
+    }
 }

@@ -5,7 +5,7 @@ use model::Result;
 use model::rules::Message;
 
 use crate::context::Context;
-use crate::node::{Node, Output, Setup};
+use crate::node::{Node, Output, Setup, VERDICTS};
 use crate::script::Script;
 
 struct Filter(Script);
@@ -19,5 +19,13 @@ impl Node for Filter {
     async fn process(&self, message: Message, _: &Context<'_>) -> Result<Output> {
         let is_true = self.0.call(&message)?;
         Ok(Output::verdict(message, is_true))
+    }
+
+    fn relations(&self) -> Option<&'static [&'static str]> {
+        Some(VERDICTS)
+    }
+
+    fn checks_type(&self) -> bool {
+        self.0.reads_type()
     }
 }

@@ -20,4 +20,8 @@ impl Node for Switch {
         let Relations(relations) = self.0.call(&message)?;
         Ok(if relations.is_empty() { Output::Done } else { Output::Switch(message, relations) })
     }
+
+    fn checks_type(&self) -> bool {
+        self.0.reads_type()
+    }
 }

@@ -51,6 +51,11 @@ function $radix(text, radix) {
   return chosen;
 }
 
+function $safeInteger(big) {
+  if (!Number.isSafeInteger(Number(big))) $fail('the integer is beyond 2^53; keep it as text, or parse it as a double');
+  return Number(big);
+}
+
 function $strictInteger(text, radix, bits) {
   const [, sign, digits] = /^([+-]?)(\w+)$/.exec(text) ?? $fail('the text is not an integer');
   let value = 0n;
@@ -61,14 +66,14 @@ function $strictInteger(text, radix, bits) {
     if (value >> 64n) break;
   }
   if (sign === '-') value = -value;
-  return BigInt.asIntN(bits, value) === value ? Number(value) : $fail(`the integer does not fit ${bits} bits`);
+  return BigInt.asIntN(bits, value) === value ? $safeInteger(value) : $fail(`the integer does not fit ${bits} bits`);
 }
 
 function $parseInteger(text, radix, bits) {
   if ($isBlank(text)) return null;
   const [digits, chosen] = [$digits(text), $radix(text, radix)];
   // Binary digits of the full width are a two's complement.
-  if (chosen === 2 && digits.length === bits) return Number(BigInt.asIntN(bits, BigInt(`0b${digits}`)));
+  if (chosen === 2 && digits.length === bits) return $safeInteger(BigInt.asIntN(bits, BigInt(`0b${digits}`)));
   return $strictInteger(digits, chosen, bits);
 }
 
@@ -173,7 +178,7 @@ const $helpers = {
   parseBytesToInt: (bytes, offset = 0, length = null, isBigEndian = true) =>
     $view($bytes(bytes), offset, length, isBigEndian, 4).getInt32(0),
   parseBytesToLong: (bytes, offset = 0, length = null, isBigEndian = true) =>
-    Number($view($bytes(bytes), offset, length, isBigEndian, 8).getBigInt64(0)),
+    $safeInteger($view($bytes(bytes), offset, length, isBigEndian, 8).getBigInt64(0)),
   parseBytesToFloat: (bytes, offset = 0, length = null, isBigEndian = true) =>
     $notNaN($real($view($bytes(bytes), offset, length, isBigEndian, 4))),
   parseBytesToDouble: (bytes, offset = 0, length = null, isBigEndian = true) =>

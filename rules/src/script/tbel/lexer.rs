@@ -126,16 +126,21 @@ impl<'a> Lexer<'a> {
         let text = self.advance(bytes.iter().enumerate().take_while(|item| continues(*item)).count());
         let digits = text.strip_suffix(['l', 'L']).unwrap_or(text);
         let is_long = digits.len() < text.len();
-        let integer = |digits, radix| u64::from_str_radix(digits, radix).ok().map(|value| value as f64);
+        let integer = |digits, radix| match u64::from_str_radix(digits, radix).ok() {
+            Some(value) if value as f64 as u128 != u128::from(value) => {
+                Err(at.unsupported("an integer of more than 53 significant bits"))
+            }
+            value => Ok(value.map(|value| value as f64)),
+        };
         let value = if is_hex {
             // MVEL reads this one literal as a negative integer.
             if text == "0x80000000" {
                 Some(f64::from(i32::MIN))
             } else {
-                integer(digits.get(2..).unwrap_or(""), 16)
+                integer(digits.get(2..).unwrap_or(""), 16)?
             }
         } else if digits.bytes().all(|byte| byte.is_ascii_digit()) {
-            integer(digits, if digits.starts_with('0') { 8 } else { 10 })
+            integer(digits, if digits.starts_with('0') { 8 } else { 10 })?
         } else {
             text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text).parse().ok()
         };

@@ -127,7 +127,10 @@ const $pow = (a, b) => $number(a) ** $number(b);
 // Bit operations use 32 bits, unless an operand is a long.
 const $isInt = (x) => (x | 0) === x;
 const $big = (x) => BigInt($integer(x));
-const $long = (big) => Number(BigInt.asIntN(64, big));
+function $long(big) {
+  const value = BigInt.asIntN(64, big);
+  return BigInt(Number(value)) === value ? Number(value) : $fail('the result would lose bits beyond 2^53');
+}
 const $and = (a, b) => ($isInt(a) && $isInt(b) ? a & b : $long($big(a) & $big(b)));
 const $or = (a, b) => ($isInt(a) && $isInt(b) ? a | b : $long($big(a) | $big(b)));
 const $xor = (a, b) => ($isInt(a) && $isInt(b) ? a ^ b : $long($big(a) ^ $big(b)));
