@@ -172,11 +172,21 @@ async fn a_log_is_created_at_first_use_grows_and_drains_before_it_is_dropped() {
     fixture.write(10..20).await;
     await_posted(&receiver, 20).await;
 
-    // A backlog that cannot drain keeps the queue.
+    // A backlog that cannot drain keeps the queue, which takes new messages meanwhile.
     receiver.answer(|_| Answer::Status(500));
-    fixture.write(20..30).await;
+    fixture.write(20..22).await;
     fixture.drain("q").await;
-    assert_refused(&fixture, &[("DROP QUEUE side", Code::RuleExists, "SKIP PARTITION")]).await;
+    let writes = async {
+        for value in 22..30 {
+            fixture.write(value..value + 1).await;
+            fixture.drain("q").await;
+        }
+    };
+    tokio::join!(
+        assert_refused(&fixture, &[("DROP QUEUE side", Code::RuleExists, "SKIP PARTITION")]),
+        writes
+    );
+    assert_eq!(logs(&fixture).await, ["_queue_side"; 2]);
 
     // What is written during the drop goes to the queue, or else to Main.
     receiver.answer(|_| OK);

@@ -1,5 +1,6 @@
 //! The partitions of queues: their backlog, and SKIP PARTITION.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mnode::QueueChange;
@@ -36,15 +37,27 @@ impl Engine {
         named.collect()
     }
 
+    /// The version after the backlog in each online vgroup of the queue's log.
+    pub(super) async fn log_ends(&self, queue: &Queue) -> BTreeMap<VgroupId, Version> {
+        let partitions = self.partition_backlogs(&[managed(queue)], |_| true).await.into_iter().flatten();
+        let ends = partitions.filter(|partition| partition.topic == queue.log()).filter_map(|partition| {
+            Some((
+                partition.vgroup,
+                Version(partition.position.0.saturating_add(partition.backlog?.versions)),
+            ))
+        });
+        ends.collect()
+    }
+
     /// The number and topic of each partition that has a backlog or is offline.
     pub(super) async fn partitions_behind(
         &self,
         queue: &Queue,
-        is_wanted: impl Fn(&str) -> bool,
+        is_wanted: impl Fn(&PartitionBacklog) -> bool,
     ) -> Vec<(usize, String)> {
         let partitions = self.partition_backlogs(&[managed(queue)], |_| true).await.into_iter().flatten();
         let behind = partitions.enumerate().filter(|(_, partition)| {
-            is_wanted(&partition.topic) && partition.backlog.is_none_or(|backlog| backlog.versions > 0)
+            is_wanted(partition) && partition.backlog.is_none_or(|backlog| backlog.versions > 0)
         });
         behind.map(|(number, partition)| (number, partition.topic)).collect()
     }

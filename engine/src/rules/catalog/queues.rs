@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mnode::{QueueChange, RuleChange};
-use model::rules::{Binding, POST_TELEMETRY, Queue, QueueSettings, RuleCatalog, Uuid};
+use model::rules::{Binding, MAIN, POST_TELEMETRY, Queue, QueueSettings, RuleCatalog, Uuid};
 use model::{Clock as _, Code, Error, Result};
 use tokio::time::Instant;
 
@@ -12,6 +12,7 @@ use super::Object;
 use super::properties::with_properties;
 use crate::auth::secret::random_bytes;
 use crate::engine::Engine;
+use crate::integration::PartitionBacklog;
 use crate::rules::log::DRAIN_QUIET;
 use crate::session::Session;
 
@@ -90,10 +91,21 @@ impl Engine {
 
     /// Returns a note if rows of bound topics were not processed. Those stay in their tables, unlike the log's messages.
     pub(super) async fn drop_queue(&self, session: &Session, queue: &Queue) -> Result<Option<String>> {
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
+        // Closing diverts messages to Main, where they lose their order and retries. So a queue that cannot process
+        // its present backlog is never closed. The mnode refuses to close Main.
+        if queue.name != MAIN {
+            let ends = self.log_ends(queue).await;
+            let is_old = |partition: &PartitionBacklog| {
+                partition.backlog.is_none()
+                    || ends.get(&partition.vgroup).is_none_or(|end| partition.position < *end)
+            };
+            self.drain_queue_log(&queue.name, deadline, Duration::ZERO, is_old).await?;
+        }
         let until_ms = self.now_ms().saturating_add(CLOSED_MS);
         self.change_queue(session, queue, QueueChange::Close { until_ms }).await?;
         let dropped = async {
-            let queue = self.drain_queue_log(&queue.name).await?;
+            let queue = self.drain_queue_log(&queue.name, deadline, DRAIN_QUIET, |_| true).await?;
             let note = self.unprocessed_note(&queue, |topic| topic != queue.log()).await;
             self.change_queue(session, &queue, QueueChange::Drop).await.map(|()| note)
         };
@@ -105,22 +117,29 @@ impl Engine {
         dropped
     }
 
-    /// Waits until the executors have processed the log of a closed queue, and returns the queue.
-    async fn drain_queue_log(&self, name: &str) -> Result<Arc<Queue>> {
-        let started = Instant::now();
-        let mut last_backlog = started;
+    /// Waits until the wanted partitions of a queue's log have had no backlog for `quiet`, and returns the queue.
+    async fn drain_queue_log(
+        &self,
+        name: &str,
+        deadline: Instant,
+        quiet: Duration,
+        is_wanted: impl Fn(&PartitionBacklog) -> bool,
+    ) -> Result<Arc<Queue>> {
+        let mut last_backlog = Instant::now();
         loop {
             let queue = Arc::clone(find_queue(self.metadata().rules(), name)?);
             if !queue.has_log {
                 return Ok(queue);
             }
-            let behind = self.partitions_behind(&queue, |topic| topic == queue.log()).await;
-            if behind.is_empty() && last_backlog.elapsed() >= DRAIN_QUIET {
+            let behind = self
+                .partitions_behind(&queue, |partition| partition.topic == queue.log() && is_wanted(partition))
+                .await;
+            if behind.is_empty() && last_backlog.elapsed() >= quiet {
                 return Ok(queue);
             }
             if !behind.is_empty() {
                 last_backlog = Instant::now();
-                if started.elapsed() >= DRAIN_TIMEOUT {
+                if last_backlog >= deadline {
                     let text = format!("queue {name} has unprocessed messages in the partitions");
                     let numbers = Vec::from_iter(behind.iter().map(|(number, _)| number.to_string()));
                     return Err(Error::text(Code::RuleExists, text)
@@ -138,7 +157,7 @@ impl Engine {
     }
 
     async fn unprocessed_note(&self, queue: &Queue, is_removed: impl Fn(&str) -> bool) -> Option<String> {
-        let behind = self.partitions_behind(queue, is_removed).await;
+        let behind = self.partitions_behind(queue, |partition| is_removed(&partition.topic)).await;
         let mut topics = Vec::from_iter(behind.into_iter().map(|(_, topic)| topic));
         topics.dedup();
         let (name, topics) = (&queue.name, topics.join(", "));
