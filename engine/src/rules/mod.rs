@@ -8,6 +8,7 @@ mod catalog;
 mod data;
 mod held;
 pub(crate) mod log;
+mod replicas;
 mod state;
 
 pub(crate) use self::calls::RuleCalls;

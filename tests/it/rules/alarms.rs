@@ -145,3 +145,27 @@ async fn each_device_has_one_active_alarm_across_queues_nodes_and_a_failover() {
     session.read_out(0..3 * DEVICES, 4, &[64]).await;
     check(&session, 3 * DEVICES).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn databases_created_while_a_node_is_down_are_replicated_when_it_returns() {
+    let mut cluster = Cluster::start().await;
+    let session = Session(cluster.connect_to(1).await);
+    session.prepare("VGROUPS 1 REPLICA 3").await;
+    session.run("ALTER QUEUE Main SET ('partitions' = 1)").await;
+    session.set_root("Main", &Chain::new("nothing")).await;
+    session.create_queue("q", "", &thermostat()).await;
+    cluster.kill(3);
+    wait_for("the node's executor is gone", || async {
+        session.column::<String>("SHOW EXECUTORS", "service_id").await.len() == 2
+    })
+    .await;
+    session.read_out(0..1, 0, &[60]).await;
+    let sql =
+        "SELECT `replica` FROM information_schema.ins_databases WHERE name IN ('_executor', '_queue_main')";
+    wait_for("both databases exist", || async { session.column::<i64>(sql, "replica").await == [1, 1] })
+        .await;
+
+    cluster.restart(3);
+    wait_for("both are replicated", || async { session.column::<i64>(sql, "replica").await == [3, 3] }).await;
+    session.await_alarms("SHOW ALARMS", "status", &["ACTIVE_UNACK"]).await;
+}

@@ -49,6 +49,7 @@ impl Engine {
         }
         if !queue.has_log {
             self.change_queue(&self.executor_session(), &queue, QueueChange::AttachLog).await?;
+            self.replicate_when_online(name.clone());
         }
         Ok(())
     }

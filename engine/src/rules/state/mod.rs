@@ -112,6 +112,7 @@ impl Engine {
             if T::STABLE.find(&self.metadata())?.is_none() {
                 self.ensure_event_tables().await?;
                 self.run_as_system(&T::STABLE.create_statement()).await?;
+                self.replicate_when_online(DATABASE.to_owned());
             }
         }
         Ok(())
