@@ -127,7 +127,7 @@ impl<'a> Lexer<'a> {
         let digits = text.strip_suffix(['l', 'L']).unwrap_or(text);
         let is_long = digits.len() < text.len();
         let integer = |digits, radix| match u64::from_str_radix(digits, radix).ok() {
-            Some(value) if value as f64 as u128 != u128::from(value) => {
+            Some(value) if value.leading_zeros() + value.trailing_zeros() < 64 - f64::MANTISSA_DIGITS => {
                 Err(at.unsupported("an integer of more than 53 significant bits"))
             }
             value => Ok(value.map(|value| value as f64)),
