@@ -23,7 +23,7 @@ use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
 use crate::workload::{
-    Bench, acked, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance, sinks,
+    Bench, acked, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance, rules, sinks,
     storage, stream,
 };
 
@@ -100,6 +100,8 @@ enum Row {
     HangingSink,
     /// All of those four.
     Integrations,
+    /// Rule chains: against direct ingest and the bare script call, write to alarm, and memory under a backlog.
+    Rules,
     /// Every row.
     All,
     /// The bare gRPC server, as a process of its own.
@@ -134,7 +136,7 @@ async fn run(args: Args) -> Result<()> {
     let bench = Bench { tidemark, rounds, percent, vgroups, databases };
     let rows = match row {
         Row::ServeReference => return peer::reference::serve().await,
-        Row::All => [&QUEUE[..], &STORAGE, &[Row::Cluster], &INTEGRATIONS].concat(),
+        Row::All => [&QUEUE[..], &STORAGE, &[Row::Cluster], &INTEGRATIONS, &[Row::Rules]].concat(),
         Row::Integrations => INTEGRATIONS.to_vec(),
         Row::Storage => STORAGE.to_vec(),
         row => vec![row],
@@ -166,6 +168,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::MqttIdle => vec![mqtt::idle(bench).await?],
         Row::Sinks => sinks::run(bench).await?,
         Row::HangingSink => hanging_sink::run(bench).await?,
+        Row::Rules => rules::run(bench).await?,
         Row::All | Row::Storage | Row::Integrations | Row::ServeReference => Vec::new(),
     };
     lines.iter().try_for_each(print_line)

@@ -8,6 +8,7 @@ pub mod driver;
 pub mod mosquitto;
 pub mod mqtt_client;
 pub mod nats;
+pub mod quickjs;
 pub mod reference;
 pub mod sink;
 pub mod tidemark;

@@ -33,10 +33,10 @@ impl Tidemark {
         Self::start_with(binary, |_| {})
     }
 
-    /// Starts it with an MQTT listener, and returns that listener's address too.
-    pub fn start_with_mqtt(binary: &Path) -> Result<(Self, String)> {
+    /// Starts it with an MQTT listener whose `ingest` is `table` or `queue`, and returns that listener's address too.
+    pub fn start_with_mqtt(binary: &Path, ingest: &str) -> Result<(Self, String)> {
         let server = Self::start_with(binary, |command| {
-            command.args(["--mqtt", "127.0.0.1:0"]);
+            command.args(["--mqtt", "127.0.0.1:0"]).env("TIDEMARK_EXECUTOR_MQTT_INGEST", ingest);
         })?;
         let address = server.mqtt_address.clone();
         Ok((server, address.ok_or_else(|| Error::Odd("the ready line has no mqtt=".into()))?))

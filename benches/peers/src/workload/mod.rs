@@ -12,6 +12,7 @@ pub mod latency;
 pub mod mqtt;
 pub mod publish;
 pub mod rebalance;
+pub mod rules;
 pub mod sinks;
 pub mod storage;
 pub mod stream;

@@ -9,16 +9,18 @@ use tokio::task::JoinSet;
 
 use super::Bench;
 use crate::error::{Error, Result};
-use crate::figures::{Cost, Line, Meter, float, note};
+use crate::figures::{Cost, Line, Meter, float, note, now};
 use crate::peer::mosquitto::Mosquitto;
 use crate::peer::mqtt_client::MqttClient;
 use crate::peer::tidemark::{DATABASE, STABLE, Tidemark, run};
 use crate::process::Process;
 
-const CLIENTS: u64 = 100;
+pub(super) const CLIENTS: u64 = 100;
 /// Unacknowledged messages per client, with the messages that each client sends. 20 is the default of libmosquitto.
 const WINDOWS: [(u64, u64); 2] = [(1, 2_000), (20, 8_000)];
 const TELEMETRY: &str = "v1/devices/me/telemetry";
+const ROWS_POLL: Duration = Duration::from_millis(100);
+const ROWS_TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_CONNECTIONS: u64 = 10_000;
 const IDLE_AIM_MIB: f64 = 300.0;
 const CONNECTING_AT_ONCE: usize = 64;
@@ -55,14 +57,14 @@ pub async fn ingest(bench: &Bench) -> Result<Vec<Line>> {
 
 /// What each client sends.
 #[derive(Clone, Copy)]
-struct Load {
-    in_flight: u64,
-    messages: u64,
+pub(super) struct Load {
+    pub in_flight: u64,
+    pub messages: u64,
 }
 
 impl Load {
-    async fn store(self, bench: &Bench, is_telemetry: bool) -> Result<Cost> {
-        let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark)?;
+    pub async fn store(self, bench: &Bench, is_telemetry: bool) -> Result<Cost> {
+        let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark, "table")?;
         let connection = server.connect().await?;
         create_devices(&connection, bench.vgroups, CLIENTS).await?;
         let clients = connect(&address, CLIENTS).await?;
@@ -72,12 +74,7 @@ impl Load {
         self.publish(clients, is_telemetry).await?;
         let cost = meter.stop()?;
         let table = if is_telemetry { format!("{DATABASE}.{STABLE}") } else { "_mqtt.messages".to_owned() };
-        let rows = connection.sql(&format!("SELECT COUNT(*) FROM {table}")).await?.rows().await?;
-        let stored: Option<u64> = rows.iter().next().map(|row| row.get(0)).transpose()?;
-        if stored != Some((self.messages + 1) * CLIENTS) {
-            return Err(Error::Odd(format!("{table} has {stored:?} rows")));
-        }
-        Ok(cost)
+        await_rows(&connection, &table, (self.messages + 1) * CLIENTS).await.map(|()| cost)
     }
 
     async fn relay(self) -> Result<Cost> {
@@ -92,18 +89,38 @@ impl Load {
         meter.stop()
     }
 
-    async fn publish(self, clients: Vec<MqttClient>, is_telemetry: bool) -> Result<Vec<MqttClient>> {
+    pub async fn publish(self, clients: Vec<MqttClient>, is_telemetry: bool) -> Result<Vec<MqttClient>> {
         let mut tasks = JoinSet::new();
         for (number, mut client) in clients.into_iter().enumerate() {
             let topic = if is_telemetry { TELEMETRY.to_owned() } else { format!("meters/d{number}") };
-            let payloads = (0..self.messages).map(|n| {
-                format!(r#"{{"current":{}.25,"voltage":{},"phase":0.{}}}"#, n % 17, 198 + n % 44, n % 1_000)
-            });
+            let payloads = (0..self.messages).map(payload);
             tasks.spawn(
                 async move { client.publish(&topic, payloads, self.in_flight).await.map(|()| client) },
             );
         }
         tasks.join_all().await.into_iter().collect()
+    }
+}
+
+pub(super) fn payload(n: u64) -> String {
+    format!(r#"{{"current":{}.25,"voltage":{},"phase":0.{}}}"#, n % 17, 198 + n % 44, n % 1_000)
+}
+
+/// Waits until `table` exists and has `expected` rows.
+pub(super) async fn await_rows(connection: &Connection, table: &str, expected: u64) -> Result<()> {
+    let count = async || {
+        let rows = connection.sql(&format!("SELECT COUNT(*) FROM {table}")).await?.rows().await?;
+        rows.iter().next().map(|row| row.get::<u64>(0)).transpose()
+    };
+    let started = now();
+    loop {
+        match count().await {
+            Ok(Some(stored)) if stored == expected => return Ok(()),
+            stored if started.elapsed() > ROWS_TIMEOUT => {
+                return Err(Error::Odd(format!("{table} should have {expected} rows: {stored:?}")));
+            }
+            _ => tokio::time::sleep(ROWS_POLL).await,
+        }
     }
 }
 
@@ -114,7 +131,7 @@ pub async fn idle(bench: &Bench) -> Result<Line> {
     setrlimit(Resource::Nofile, limit).map_err(Error::peer("the limit on open files"))?;
     let count = bench.amount(IDLE_CONNECTIONS);
 
-    let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark)?;
+    let (server, address) = Tidemark::start_with_mqtt(&bench.tidemark, "table")?;
     create_devices(&server.connect().await?, bench.vgroups, count).await?;
     let ours = idle_mib(&server.process, &address, count).await?;
     let broker = Mosquitto::start().await?;
@@ -135,7 +152,7 @@ async fn idle_mib(server: &Process, address: &str, count: u64) -> Result<f64> {
     Ok(server.anon_bytes()? / float(1 << 20))
 }
 
-async fn create_devices(connection: &Connection, vgroups: u32, count: u64) -> Result<()> {
+pub(super) async fn create_devices(connection: &Connection, vgroups: u32, count: u64) -> Result<()> {
     run(connection, &format!("CREATE DATABASE {DATABASE} VGROUPS {vgroups}")).await?;
     for n in 0..count {
         let into = format!("{DATABASE}.{STABLE}");
@@ -147,7 +164,7 @@ async fn create_devices(connection: &Connection, vgroups: u32, count: u64) -> Re
     Ok(())
 }
 
-async fn connect(address: &str, count: u64) -> Result<Vec<MqttClient>> {
+pub(super) async fn connect(address: &str, count: u64) -> Result<Vec<MqttClient>> {
     let connecting = stream::iter(0..count)
         .map(|n| async move { MqttClient::connect(address, &format!("d{n}"), &token(n)).await });
     connecting.buffered(CONNECTING_AT_ONCE).try_collect().await
