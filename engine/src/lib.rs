@@ -59,7 +59,9 @@ pub use mnode::MqttDevice;
 pub use mqtt::groups::{AcknowledgedRows, GroupPartition, MqttGroups};
 pub use mqtt::relay::rpc::DeviceSender;
 pub use mqtt::relay::{MqttRelay, RelayReceiver, Relayed};
-pub use mqtt::{FilterTrie, MqttClient, MqttLogin, MqttStore, MqttStoreSettings, Stored, is_device_api, scope_of, to_json};
+pub use mqtt::{
+    FilterTrie, MqttClient, MqttLogin, MqttStore, MqttStoreSettings, Stored, is_device_api, scope_of, to_json,
+};
 pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
 pub use rules::{ImportOptions, ImportedChain};

@@ -10,9 +10,9 @@ use model::Result;
 use model::integration::{SecretJson, SinkType};
 use model::mqtt::Filter;
 
-pub(crate) use model::fields::Fields;
 use crate::sink::{Context, SinkConfig};
 use crate::{AckStrategy, Settings};
+pub(crate) use model::fields::Fields;
 
 const DAY_SEC: u32 = 86_400;
 const DAY_MS: u32 = DAY_SEC * 1000;

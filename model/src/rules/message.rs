@@ -62,7 +62,8 @@ pub enum EntityType {
 
 impl EntityType {
     /// Every type.
-    pub const ALL: [Self; 5] = [Self::Device, Self::EntityView, Self::RuleNode, Self::RuleChain, Self::Tenant];
+    pub const ALL: [Self; 5] =
+        [Self::Device, Self::EntityView, Self::RuleNode, Self::RuleChain, Self::Tenant];
 
     /// As JSON spells it.
     #[must_use]

@@ -62,7 +62,8 @@ mod tests {
             is_stored: true,
         };
         let node = |node| NodeId { chain: Uuid([8; 16]), node };
-        let route = Route { after: Some((node(2), "R".into())), before: None, callers: vec![node(3)], executions: 4 };
+        let route =
+            Route { after: Some((node(2), "R".into())), before: None, callers: vec![node(3)], executions: 4 };
         Queued { message, route }
     }
 

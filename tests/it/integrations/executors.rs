@@ -21,7 +21,12 @@ impl Executor {
         Self::join(server.address(), service_id, settings, &[])
     }
 
-    pub(crate) fn join(addresses: &str, service_id: &str, settings: &str, environment: &[(&str, &str)]) -> Self {
+    pub(crate) fn join(
+        addresses: &str,
+        service_id: &str,
+        settings: &str,
+        environment: &[(&str, &str)],
+    ) -> Self {
         let config = config_file(&format!("service_id = '{service_id}'\n{SHORT_SESSION}\n{settings}"));
         let mut command = tidemark();
         command.args(["serve", "--roles", "executor", "--join", addresses, "--config"]).arg(config.path());

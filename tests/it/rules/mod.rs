@@ -2,19 +2,19 @@
 //!
 //! A [`Fixture`] has the super table `d.m (ts, v, site)` with ten tables, and the topic `readings` on it.
 
-mod ingest;
-mod rpc;
 mod alarms;
+mod catalog;
 mod cli;
 mod executors;
 mod external;
 mod files;
-mod routing;
-mod catalog;
 mod first_chain;
+mod ingest;
 mod nodes;
 mod queues;
 mod rest;
+mod routing;
+mod rpc;
 mod scripts;
 mod timed;
 
