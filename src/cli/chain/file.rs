@@ -16,7 +16,7 @@ pub(super) struct FileArgs {
     /// JSON file; `-` is stdin
     #[arg(value_name = "FILE")]
     path: String,
-    /// Refuse a node that is not supported, or let it send every message to Failure
+    /// What an unsupported node becomes
     #[arg(long, value_name = "ACTION", value_parser = ["error", "stub"], default_value = "error")]
     pub unsupported: String,
 }
