@@ -44,7 +44,16 @@ impl Tidemark {
 
     /// Like [`Self::start`], with further arguments or variables.
     pub(super) fn start_with(binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
-        let folder = folder("tidemark")?;
+        Self::start_in(folder("tidemark")?, binary, configure)
+    }
+
+    /// Kills it, and starts it again on the same data.
+    pub fn restart(self, binary: &Path) -> Result<Self> {
+        drop(self.process);
+        Self::start_in(self.folder, binary, |_| {})
+    }
+
+    fn start_in(folder: TempDir, binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
         let log = std::fs::File::create(folder.path().join("log"));
         let log = log.map_err(Error::io("cannot make the server's log"))?;
         let mut command = Command::new(binary);

@@ -15,8 +15,6 @@ use crate::workload::Bench;
 const AIM: f64 = 1.2;
 const ROWS: [u64; 2] = [10_000_000, 1_000_000];
 const ROWS_PER_WRITE: u64 = 100;
-/// Lets the allocator return the flushed memtable.
-const SETTLE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_secs(600);
 
@@ -53,7 +51,9 @@ async fn peak_mib(bench: &Bench, rows: u64) -> Result<f64> {
         Load { schema: Schema::Meters, tables: 100, writes: rows / ROWS_PER_WRITE, rows: ROWS_PER_WRITE };
     load.write(&server.writer(16).await?, 0).await?;
     tidemark::run(&connection, &format!("FLUSH DATABASE {DATABASE}")).await?;
-    tokio::time::sleep(SETTLE).await;
+    // Otherwise the memory that writing has left behind would count.
+    let server = server.restart(&bench.tidemark)?;
+    let connection = server.connect().await?;
 
     set_root(&connection, &[type_switch(), filter("return msg.voltage > 100;"), save()]).await?;
     let bind = format!("ALTER QUEUE Main BIND TOPIC {} FROM EARLIEST", Topic::Stable.name());
