@@ -33,10 +33,10 @@ impl Tidemark {
         Self::start_with(binary, |_| {})
     }
 
-    /// Starts it with an MQTT listener, and returns that listener's address too.
-    pub fn start_with_mqtt(binary: &Path) -> Result<(Self, String)> {
+    /// Starts it with an MQTT listener whose `ingest` is `table` or `queue`, and returns that listener's address too.
+    pub fn start_with_mqtt(binary: &Path, ingest: &str) -> Result<(Self, String)> {
         let server = Self::start_with(binary, |command| {
-            command.args(["--mqtt", "127.0.0.1:0"]);
+            command.args(["--mqtt", "127.0.0.1:0"]).env("TIDEMARK_EXECUTOR_MQTT_INGEST", ingest);
         })?;
         let address = server.mqtt_address.clone();
         Ok((server, address.ok_or_else(|| Error::Odd("the ready line has no mqtt=".into()))?))
@@ -44,7 +44,16 @@ impl Tidemark {
 
     /// Like [`Self::start`], with further arguments or variables.
     pub(super) fn start_with(binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
-        let folder = folder("tidemark")?;
+        Self::start_in(folder("tidemark")?, binary, configure)
+    }
+
+    /// Kills it, and starts it again on the same data.
+    pub fn restart(self, binary: &Path) -> Result<Self> {
+        drop(self.process);
+        Self::start_in(self.folder, binary, |_| {})
+    }
+
+    fn start_in(folder: TempDir, binary: &Path, configure: impl FnOnce(&mut Command)) -> Result<Self> {
         let log = std::fs::File::create(folder.path().join("log"));
         let log = log.map_err(Error::io("cannot make the server's log"))?;
         let mut command = Command::new(binary);
