@@ -103,6 +103,8 @@ async fn a_generator_makes_its_count_once_on_two_executors() {
     let (f, receiver) = (without_executor("").await, Receiver::start());
     let executors = ["a", "b"].map(|id| Executor::start(&f.server, id, ""));
     await_executors(&f, &["a", "b"]).await;
+    // With BURST, messages that have waited for a hand-over would be posted concurrently.
+    f.run("ALTER QUEUE Main SET ('submitStrategy.type' = 'SEQUENTIAL')").await;
     f.run("ALTER QUEUE Main SET ('partitions' = 1, 'packProcessingTimeout' = 60000)").await;
     let script = "return {msg: {n: (prevMsg.n || 0) + 1}, metadata: {}, msgType: 'TICK'};";
     let config = |count| json!({"msgCount": count, "scriptLang": "JS", "jsScript": script});
