@@ -78,3 +78,25 @@ fn the_examples_are_valid() {
         assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     }
 }
+
+#[tokio::test]
+async fn validate_and_import_have_the_same_size_limits() {
+    let fixture = Fixture::start().await;
+    let padded = |bytes: usize| {
+        let mut file = Chain::new("Large").json();
+        file["metadata"]["notes"] = "x".repeat(bytes).into();
+        file.to_string()
+    };
+    let long_file = padded(0) + &" ".repeat(8 << 20);
+    for command in ["validate", "import"] {
+        for (file, limit) in [(&padded(1 << 20), "bytes_max=1048576"), (&long_file, "bytes_max=8388608")] {
+            let (status, _, stderr) = with_file(&fixture.server, command, file, &[]);
+            assert!(
+                status == 1 && stderr.contains("0x712c") && stderr.contains(limit),
+                "{command}: {stderr}"
+            );
+        }
+        let (status, _, stderr) = with_file(&fixture.server, command, padded((1 << 20) - 200), &[]);
+        assert_eq!(status, 0, "{command}: {stderr}");
+    }
+}
