@@ -8,10 +8,10 @@ use model::rules::{Chain, Import, Imported, NodeId, Uuid};
 use model::{Code, Error, Result, secrets};
 use serde_json::Value;
 
-use super::Object;
 use super::definition::{self, Definition, Findings, NodeDefinition};
 use super::references::References;
 use super::shapes::{self, Document, EXTERNAL_ID, id_text, malformed};
+use super::{Object, limits};
 use crate::chain::{NodeTypes, build_node};
 use crate::context::NodeInfo;
 use crate::node::{FAILURE, Node};
@@ -65,7 +65,8 @@ pub(super) fn run(
     types: &NodeTypes,
     missing: Missing,
 ) -> Result<Imported, Vec<Error>> {
-    let documents = shapes::split(file).map_err(|problem| vec![problem])?;
+    let documents =
+        limits::check_file(file).and_then(|()| shapes::split(file)).map_err(|problem| vec![problem])?;
     let is_bulk = documents.len() > 1;
     let mut all = Findings::default();
     if is_bulk && import.name.is_some() {
@@ -98,6 +99,7 @@ pub(super) fn run(
         all.warnings.extend(own.warnings);
         chains.push(chain);
     }
+    all.check(limits::check_total(&chains));
     if all.problems.is_empty() {
         return Ok(Imported {
             chains,
@@ -182,13 +184,15 @@ impl<'a> Importer<'a> {
         for (stored, node) in document.nodes_mut().zip(definition.nodes) {
             stored.insert("configuration".to_owned(), Value::Object(node.config));
         }
+        let document = document.into_json().to_string();
+        findings.check(limits::check_document(&document));
         Chain {
             id,
             name,
             owner: replaced.map_or(self.import.user, |replaced| &replaced.owner).to_owned(),
             created_ms: replaced.map_or(self.import.now_ns / 1_000_000, |replaced| replaced.created_ms),
             revision: 0,
-            document: SecretJson(document.into_json().to_string()),
+            document: SecretJson(document),
             calls: calls.into_iter().collect(),
         }
     }

@@ -4,6 +4,7 @@
 
 mod definition;
 mod import;
+mod limits;
 mod references;
 mod shapes;
 #[cfg(test)]

@@ -12,7 +12,6 @@ use crate::nodes::flow::{RULE_CHAIN_CLASS, TARGET_KEY};
 
 /// The member of a stored header with the id that the chain had in its file.
 pub(super) const EXTERNAL_ID: &str = "externalId";
-const FILE_BYTES_MAX: usize = 16 << 20;
 const CHAINS_MAX: usize = 1_000;
 /// The members that belong to the server that has exported a chain or a node.
 const FOREIGN_KEYS: [&str; 8] =
@@ -38,10 +37,6 @@ pub(super) fn id_text(value: Option<&Value>) -> Option<&str> {
 
 /// The chains of `file`. A problem of its outline ends the import, because the chains cannot be told apart.
 pub(super) fn split(file: &str) -> Result<Vec<Document>> {
-    if file.len() > FILE_BYTES_MAX {
-        let detail = format_args!("the file has more than {FILE_BYTES_MAX} bytes");
-        return Err(Error::with(Code::RuleLimit, detail).hint("import its chains one by one"));
-    }
     let json = serde_json::from_str(file.trim_start_matches('\u{feff}'));
     let mut root = match json.map_err(|error| malformed(format_args!("not valid JSON: {error}")))? {
         Value::Object(root) => root,
