@@ -204,3 +204,45 @@ fn an_unsupported_first_node_is_to_be_skipped() {
     file["metadata"]["firstNodeIndex"] = 1.into();
     assert!(!store(&mut catalog(), &file).warnings[0].contains("firstNodeIndex"));
 }
+
+/// `levels` arrays inside each other.
+fn nested(levels: usize) -> Value {
+    (1..levels).fold(json!([]), |inner, _| json!([inner]))
+}
+
+/// The configuration is the fifth level of the file.
+fn with_nested_configuration(levels: usize) -> Value {
+    chain_file("a", [node_json("ack", "acknowledge", json!({"x": nested(levels)}))], &[])
+}
+
+#[test]
+fn a_chain_that_is_nested_too_deeply_is_refused() {
+    let mut notes = acknowledging("a");
+    notes["metadata"]["notes"] = nested(99);
+    for (file, place) in [
+        (with_nested_configuration(96), "nodes[0]"),
+        (with_nested_configuration(122), "nodes[0]"),
+        (notes, "the rule chain"),
+    ] {
+        let (code, text) = problems(&file, &import_of(&catalog())).remove(0);
+        assert!(code == Code::RuleLimit && text.contains(place) && text.contains("depth_max=100"), "{text}");
+    }
+}
+
+#[test]
+fn the_deepest_chain_imports_from_its_bulk_export() {
+    let mut catalog = catalog();
+    let chain = store(&mut catalog, &with_nested_configuration(95)).chains.remove(0);
+    let mut file = exported(&catalog, &chain);
+    file["metadata"]["ruleChainId"] = file["ruleChain"]["id"].clone();
+    let bulk = json!({"ruleChains": [file["ruleChain"]], "metadata": [file["metadata"]]});
+    assert_eq!(store(&mut catalog, &bulk).chains, [chain]);
+}
+
+#[test]
+fn a_stored_chain_loads_beyond_the_depth_limit() {
+    let mut chain = store(&mut catalog(), &acknowledging("a")).chains.remove(0);
+    chain.document.0 = with_nested_configuration(122).to_string();
+    assert_eq!(compiler().node_ids(&chain).unwrap().len(), 1);
+    assert!(compiler().export(&chain, &catalog()).is_ok());
+}
