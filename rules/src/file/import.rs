@@ -184,7 +184,9 @@ impl<'a> Importer<'a> {
         for (stored, node) in document.nodes_mut().zip(definition.nodes) {
             stored.insert("configuration".to_owned(), Value::Object(node.config));
         }
-        let document = document.into_json().to_string();
+        let document = document.into_json();
+        findings.check(limits::check_depth(&document));
+        let document = document.to_string();
         findings.check(limits::check_document(&document));
         Chain {
             id,
