@@ -25,6 +25,10 @@ async fn run(nodes: &[(&str, Value)], readings: &[(&str, i64, &str)]) -> Report 
         nodes.iter().map(|(kind, config)| json!({"type": kind, "name": kind, "configuration": config})),
     );
     let file = json!({"ruleChain": {"name": "a"}, "metadata": {"firstNodeIndex": 0, "nodes": nodes, "connections": connections}});
+    run_file(&file, readings).await
+}
+
+async fn run_file(file: &Value, readings: &[(&str, i64, &str)]) -> Report {
     let (catalog, settings) = (&RuleCatalog::default(), Settings::default());
     let import = Import {
         catalog,
@@ -85,4 +89,21 @@ async fn saved_attributes_are_read_back_and_failures_are_counted() {
         run(&nodes, &[("a", 0, r#"{"limit":5}"#), ("a", 1, r#"{"x":1}"#), ("b", 2, r#"{"x":1}"#)]).await;
     assert_eq!((inputs(&report), report.failed), (vec![3, 3, 3], 1));
     assert_eq!(report.first_failure.unwrap().node, "originator attributes");
+}
+
+#[tokio::test]
+async fn a_rule_chain_node_counts_the_relations_of_returns_and_loops() {
+    let metadata = |kind: &str, name: &str, config: Value| {
+        let node = json!({"type": kind, "name": name, "configuration": config});
+        json!({"firstNodeIndex": 0, "nodes": [node]})
+    };
+    let readings = [("a", 0, "{}"), ("a", 1, "{}")];
+    for (target, relation) in [("inner", "Checked"), ("outer", "Failure")] {
+        let call = metadata("rule chain", "call", json!({"ruleChainId": target}));
+        let output = metadata("output", "Checked", json!({}));
+        let chains = json!([{"name": "outer", "root": true}, {"name": "inner"}]);
+        let report = run_file(&json!({"ruleChains": chains, "metadata": [call, output]}), &readings).await;
+        let (_, counts) = report.nodes.into_iter().find(|(node, _)| node.name == "call").unwrap();
+        assert_eq!((counts.messages, Vec::from_iter(counts.relations)), (2, vec![(relation.to_owned(), 2)]));
+    }
 }
