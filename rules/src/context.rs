@@ -41,6 +41,9 @@ pub trait Services: Send + Sync {
 
     /// Is told what each node has done with a message.
     fn observe(&self, _node: &NodeInfo, _result: &Result<Output>) {}
+
+    /// Is told that a message has returned to the `rule chain` node `caller`, and leaves it by `relation`.
+    fn observe_return(&self, _caller: NodeId, _relation: &str) {}
 }
 
 /// The identity of a node.

@@ -243,4 +243,8 @@ impl Services for Memory<'_> {
     fn observe(&self, node: &NodeInfo, result: &Result<Output>) {
         self.state.lock().counts.entry(node.id).or_default().count(result);
     }
+
+    fn observe_return(&self, caller: NodeId, relation: &str) {
+        self.state.lock().counts.entry(caller).or_default().add(relation, 1);
+    }
 }

@@ -119,7 +119,7 @@ impl<'a> Driver<'a> {
         let result = if self.is_taken_for_reading(&at, &message) {
             Ok(Output::verdict(message, false))
         } else {
-            vertex.node.process(message, &cx).await
+            vertex.node.process(message, &cx).await.map(|output| at.refuse_loop(output))
         };
         let elapsed = started.map(|started| started.elapsed());
         let has_failed = matches!(result, Err(_) | Ok(Output::Failure(..)));
@@ -128,6 +128,9 @@ impl<'a> Driver<'a> {
             self.chains.timings.record(self.queue.id, vertex.info.id, elapsed);
         }
         self.services.observe(&vertex.info, &result);
+        if let (Ok(Output::Leave(_)), Some(caller)) = (&result, at.callers.last()) {
+            self.services.observe_return(*caller, &vertex.info.name);
+        }
         if let Some(input) = &input
             && vertex.debug.is_set()
             && vertex.debug.records(has_failed, self.services.now_ns())

@@ -144,11 +144,7 @@ impl<'a> Router<'a> {
                 self.leave(Position { is_detached: true, ..at }, message, &[SUCCESS])
             }
             Output::Enter(message, chain) => {
-                let id = at.vertex.info.id;
-                if chain == id.chain || at.callers.contains(&id) {
-                    return self.leave_failed(at, message, Error::of(Code::ChainLoop));
-                }
-                at.callers.push(id);
+                at.callers.push(at.vertex.info.id);
                 self.enter(chain, message, at.into_trail());
             }
             Output::Leave(message) => {
@@ -296,6 +292,17 @@ impl<'a> Router<'a> {
 impl Position<'_> {
     pub(super) fn handles_failure(&self) -> bool {
         self.vertex.links.iter().any(|link| link.is(FAILURE))
+    }
+
+    /// Fails a node that enters its own chain, or that the message has entered and not left.
+    pub(super) fn refuse_loop(&self, output: Output) -> Output {
+        let id = &self.vertex.info.id;
+        match output {
+            Output::Enter(message, chain) if chain == id.chain || self.callers.contains(id) => {
+                Output::Failure(message, Error::of(Code::ChainLoop))
+            }
+            other => other,
+        }
     }
 
     fn into_trail(self) -> Trail {
