@@ -235,3 +235,21 @@ fn test_script_answers_with_output_or_error() {
     assert_has(answer("update", "return (;").unwrap()["error"].as_str().unwrap(), "0x7123");
     assert_eq!(answer("other", "1").unwrap_err().code(), Code::InvalidParameters);
 }
+
+#[test]
+fn a_thrown_null_names_both_causes() {
+    let text = problem::<bool>(&js("throw null;"), "{}");
+    assert_has(&text, "it threw null");
+    assert_has(&text, "more than 8388608 bytes");
+}
+
+#[test]
+fn values_that_read_like_out_of_memory_are_exceptions() {
+    for thrown in ["'null'", "['null']", "'InternalError: mine'"] {
+        let script = js(&format!("throw {thrown};"));
+        for _ in 0..4 {
+            let text = problem::<bool>(&script, "{}");
+            assert!(!text.contains("memory") && !text.contains("refused"), "{thrown}: {text}");
+        }
+    }
+}
