@@ -100,10 +100,16 @@ impl Sandbox {
         let fault = if self.heap.timer.has_expired.get() {
             failed(format_args!("it ran longer than {timeout_ms} ms"))
                 .hint("look for an endless loop, or raise executor.script.timeout_ms")
-        } else if thrown.is_out_of_memory() {
+        } else if thrown.kind == ThrownKind::Null {
+            failed(format_args!("it threw null, or it needs more than {max_memory_bytes} bytes of memory")).hint(
+                "throw an Error instead of null; otherwise build smaller values, or raise executor.script.max_memory_bytes",
+            )
+        } else if thrown.kind == ThrownKind::Object && thrown.text.starts_with("InternalError: ") {
             failed(format_args!("it needs more than {max_memory_bytes} bytes of memory"))
                 .hint("build smaller values, or raise executor.script.max_memory_bytes")
-        } else if thrown.text == "RangeError: Maximum call stack size exceeded" {
+        } else if thrown.kind == ThrownKind::Object
+            && thrown.text == "RangeError: Maximum call stack size exceeded"
+        {
             failed("stack overflow").hint("look for an endless recursion")
         } else {
             return Failure::Exception(failed(thrown.describe(program)));
@@ -178,16 +184,31 @@ fn string<'js>(ctx: &Ctx<'js>, text: &str) -> rquickjs::Result<Value<'js>> {
 /// An exception, as text.
 struct Thrown {
     text: String,
+    kind: ThrownKind,
     /// The line and the column in [`Program::function`].
     place: Option<(u32, u32)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ThrownKind {
+    /// QuickJS throws `null` when it has no memory for an error object. It keeps no record of the refused allocation,
+    /// so this cannot be told from a script's `throw null`.
+    Null,
+    Object,
+    Other,
 }
 
 impl Thrown {
     fn catch(ctx: &Ctx<'_>, error: &rquickjs::Error) -> Self {
         if !ctx.has_exception() {
-            return Self { text: error.to_string(), place: None };
+            return Self { text: error.to_string(), kind: ThrownKind::Other, place: None };
         }
         let value = ctx.catch();
+        let kind = match value.as_object() {
+            Some(_) => ThrownKind::Object,
+            None if value.is_null() => ThrownKind::Null,
+            None => ThrownKind::Other,
+        };
         let stack = value.as_object().and_then(|error| error.get::<_, String>("stack").ok());
         let text = Coerced::<String>::from_js(ctx, value).map(|text| text.0);
         // Both conversions can run the script's code, which can throw again.
@@ -196,12 +217,7 @@ impl Thrown {
             let mut numbers = stack.split_once(FILE)?.1.split([':', ')', '\n']).skip(1).map(str::parse);
             Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
         });
-        Self { text: text.unwrap_or_else(|_| "an exception without a text".to_owned()), place }
-    }
-
-    /// QuickJS throws `null` when it has no memory for an error object.
-    fn is_out_of_memory(&self) -> bool {
-        self.text == "null" || self.text.starts_with("InternalError: ")
+        Self { text: text.unwrap_or_else(|_| "an exception without a text".to_owned()), kind, place }
     }
 
     fn describe(&self, program: &Program) -> String {
