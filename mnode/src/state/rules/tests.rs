@@ -205,3 +205,30 @@ fn chains_keep_their_owner_and_what_they_depend_on() {
     fixture.run(drop_chain("ann", 1)).unwrap();
     fixture.run(drop_chain("ann", 2)).unwrap();
 }
+
+#[test]
+fn the_remedy_for_dropping_a_log_is_to_drop_its_queue() {
+    let mut fixture = fixture();
+    let spec = DatabaseSpec {
+        name: "_queue_main".into(),
+        if_not_exists: false,
+        options: DatabaseOptions::default(),
+    };
+    let main = fixture.0.rules().queues[0].id;
+    for step in [
+        Command::CreateDatabase { by: ROOT.into(), spec, replicas: Vec::new() },
+        create_topic_on("_queue_main", "_queue_main"),
+        command(ROOT, RuleChange::AlterQueue { id: main, change: QueueChange::AttachLog }),
+    ] {
+        fixture.finish(step).unwrap();
+    }
+    for (log, remedy) in [("_queue_q", "run DROP QUEUE q"), ("_queue_main", "Main cannot be dropped")] {
+        let drop_database = Command::DropDatabase { by: ROOT.into(), name: log.into(), if_exists: false };
+        for step in [drop_topic(log), drop_database] {
+            let error = fixture.run(step).unwrap_err();
+            assert!(error.help().contains(remedy) && !error.help().contains("UNBIND"), "{error}");
+        }
+    }
+    fixture.run(bind("t")).unwrap();
+    assert!(fixture.run(drop_topic("t")).unwrap_err().help().contains("UNBIND TOPIC"));
+}
