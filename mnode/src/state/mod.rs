@@ -216,15 +216,17 @@ impl MnodeState {
                 self.check_database_placement(spec, replicas)
             }
             Command::AlterDatabase { by, name, changes } => self.check_alter_database(by, name, changes),
-            Command::DropDatabase { by, name, if_exists } => self.check_drop_database(by, name, *if_exists),
+            Command::DropDatabase { by, name, if_exists } => self
+                .check_drop_database(by, name, *if_exists)
+                .map_err(|error| self.with_log_remedy(name, error)),
             Command::CreateStable { by, spec } => self.check_create_stable(by, spec),
             Command::AlterStable { by, database, name, change } => {
                 self.check_alter_stable(by, database, name, change)?;
                 self.check_database_has_no_queue(database)
             }
-            Command::DropStable { by, database, name, if_exists } => {
-                self.check_drop_stable(by, database, name, *if_exists)
-            }
+            Command::DropStable { by, database, name, if_exists } => self
+                .check_drop_stable(by, database, name, *if_exists)
+                .map_err(|error| self.with_log_remedy(database, error)),
             Command::CreateTopic { by, spec } => self.check_create_topic(by, spec),
             Command::ReloadTopic { by, spec } => self.check_reload_topic(by, spec),
             Command::DropTopic { by, spec } => self.check_drop_topic(by, spec),

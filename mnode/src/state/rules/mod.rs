@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use model::integration::StartOffset;
-use model::rules::{Binding, Chain, Queue, QueueSettings, RuleCatalog, Uuid};
+use model::rules::{Binding, Chain, MAIN, Queue, QueueSettings, RuleCatalog, Uuid};
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -179,6 +179,10 @@ impl MnodeState {
 
     /// Fails if a queue reads the topic.
     pub(super) fn check_topic_has_no_queue(&self, topic: &str) -> Result<()> {
+        if let Some(queue) = self.queue_with_log(topic) {
+            let text = format!("topic {topic} is the log of the queue {}", queue.name);
+            return Err(Error::text(Code::RuleExists, text).hint(log_remedy(queue)));
+        }
         let readers = self.rules().queues.iter().filter(|queue| queue.topics().iter().any(|t| t == topic));
         refuse(
             readers.map(|queue| queue.name.as_str()),
@@ -187,11 +191,23 @@ impl MnodeState {
         )
     }
 
+    /// Replaces the advice to drop the topics of `database` first, if one of them is a queue's log.
+    pub(super) fn with_log_remedy(&self, database: &str, error: Error) -> Error {
+        match self.queue_with_log(database) {
+            Some(queue) if error.code() == Code::TopicMustDrop => error.hint(log_remedy(queue)),
+            _ => error,
+        }
+    }
+
+    /// The queue whose log is the topic and the database `name`.
+    fn queue_with_log(&self, name: &str) -> Option<&Arc<Queue>> {
+        self.rules().queues.iter().find(|queue| queue.has_log && queue.log() == name)
+    }
+
     /// Fails for the super table of a queue's log, whose schema the server relies on.
     pub(super) fn check_database_has_no_queue(&self, database: &str) -> Result<()> {
-        let owners = self.rules().queues.iter().filter(|queue| queue.has_log && queue.log() == database);
         refuse(
-            owners.map(|queue| queue.name.as_str()),
+            self.queue_with_log(database).into_iter().map(|queue| queue.name.as_str()),
             format!("database {database} is the log of the queue"),
             "the server defines its tables",
         )
@@ -204,6 +220,17 @@ impl MnodeState {
             format!("user {user} owns the rule chains"),
             "run DROP RULE CHAIN first",
         )
+    }
+}
+
+fn log_remedy(queue: &Queue) -> String {
+    let (name, log) = (&queue.name, queue.log());
+    if name == MAIN {
+        format!(
+            "the queue Main cannot be dropped, and always keeps {log}; ALTER DATABASE can shorten its retention"
+        )
+    } else {
+        format!("run DROP QUEUE {name}, which also drops {log}")
     }
 }
 
