@@ -151,3 +151,25 @@ fn ms_at(row: &Row<'_>, index: usize) -> Option<i64> {
         None
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_ends_at_the_clock_and_has_the_limit_of_the_server() {
+        let query = HistoryQuery {
+            keys: Vec::new(),
+            start_ns: 1,
+            end_ns: 9,
+            is_descending: true,
+            limit: u32::MAX,
+            aggregation: None,
+        };
+        assert_eq!(
+            history_sql("d.a", "c", &query, 4, Precision::Ns),
+            "SELECT c, _rowts FROM d.a WHERE _rowts >= 1 AND _rowts < 5 AND c IS NOT NULL \
+             ORDER BY _rowts DESC LIMIT 10000"
+        );
+    }
+}
