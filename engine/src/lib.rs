@@ -64,7 +64,7 @@ pub use mqtt::{
 };
 pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
-pub use rules::{ImportOptions, ImportedChain};
+pub use rules::{ImportOptions, ImportedChain, history_sql};
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::Subscriptions;

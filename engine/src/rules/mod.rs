@@ -17,3 +17,4 @@ pub(crate) use self::state::RuleState;
 
 pub(crate) use self::catalog::to_properties;
 pub use self::catalog::{ImportOptions, ImportedChain};
+pub use self::data::history_sql;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use client::{Column, Connection, Row, Rows};
 use executor::dry_run::Storage;
-use model::rules::{Aggregation, Device, EntityType, HistoryQuery, Originator, Point, Scope};
+use model::rules::{Device, EntityType, HistoryQuery, Originator, Point, Scope};
 use model::{Code, DataType, Precision, Result, Value};
 use tokio::sync::Mutex;
 
@@ -111,23 +111,11 @@ impl Storage for SqlStorage {
     }
 }
 
-/// Selects a value, and then its time unless it aggregates. The names are quoted.
+/// The server's query, up to `now_ns`. The names are quoted.
 fn history_sql(table: &str, column: &str, query: &HistoryQuery, now_ns: i64, precision: Precision) -> String {
     let ticks = |ns| precision.ticks_from_ns(ns).clamp(-precision.max_ticks(), precision.max_ticks());
     let (start, end) = (ticks(query.start_ns), ticks(query.end_ns).min(ticks(now_ns).saturating_add(1)));
-    let rows = format!("FROM {table} WHERE _rowts >= {start} AND _rowts < {end} AND {column} IS NOT NULL");
-    let function = match query.aggregation {
-        Some(Aggregation::Min) => "MIN",
-        Some(Aggregation::Max) => "MAX",
-        Some(Aggregation::Avg) => "AVG",
-        Some(Aggregation::Sum) => "SUM",
-        Some(Aggregation::Count) => "COUNT",
-        None => {
-            let order = if query.is_descending { "DESC" } else { "ASC" };
-            return format!("SELECT {column}, _rowts {rows} ORDER BY _rowts {order} LIMIT {}", query.limit);
-        }
-    };
-    format!("SELECT {function}({column}) {rows}")
+    engine::history_sql(query, table, column, &start.to_string(), &end.to_string())
 }
 
 fn qualified(database: &str, name: &str) -> String {

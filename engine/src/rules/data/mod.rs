@@ -10,6 +10,7 @@ use mnode::{Metadata, MqttDevice};
 use model::rules::{EntityType, Originator, Point};
 use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind};
 
+pub use self::telemetry::history_sql;
 use crate::engine::Engine;
 use crate::mqtt::{ChainTable, MqttStore, SchemaOwner, normal_owner};
 use crate::privileges::writable;

@@ -55,7 +55,7 @@ impl TableAccess<'_> {
         let precision = table.database.options.precision;
         let ticks =
             |ns| Value::Int(precision.ticks_from_ns(ns).clamp(-precision.max_ticks(), precision.max_ticks()));
-        let (sql, mut points) = (history_sql(query), Vec::new());
+        let (sql, mut points) = (history_sql(query, "t", "v", "?", "?"), Vec::new());
         for key in &query.keys {
             points.extend(
                 self.read(&table, key, &sql, vec![ticks(query.start_ns), ticks(query.end_ns)]).await?,
@@ -98,8 +98,10 @@ impl TableAccess<'_> {
     }
 }
 
-fn history_sql(query: &HistoryQuery) -> String {
-    const ROWS: &str = "FROM t WHERE _rowts >= ? AND _rowts < ? AND v IS NOT NULL";
+/// Selects a value of `column` in `start..end`, and then its time unless it aggregates. The texts are inserted as SQL.
+#[must_use]
+pub fn history_sql(query: &HistoryQuery, table: &str, column: &str, start: &str, end: &str) -> String {
+    let rows = format!("FROM {table} WHERE _rowts >= {start} AND _rowts < {end} AND {column} IS NOT NULL");
     let function = match query.aggregation {
         Some(Aggregation::Min) => "MIN",
         Some(Aggregation::Max) => "MAX",
@@ -109,10 +111,10 @@ fn history_sql(query: &HistoryQuery) -> String {
         None => {
             let (order, limit) =
                 (if query.is_descending { "DESC" } else { "ASC" }, query.limit.min(POINTS_MAX));
-            return format!("SELECT v, _rowts {ROWS} ORDER BY _rowts {order} LIMIT {limit}");
+            return format!("SELECT {column}, _rowts {rows} ORDER BY _rowts {order} LIMIT {limit}");
         }
     };
-    format!("SELECT {function}(v) {ROWS}")
+    format!("SELECT {function}({column}) {rows}")
 }
 
 fn check_size(points: &[Point]) -> Result<()> {
