@@ -122,3 +122,40 @@ async fn a_generator_makes_its_count_once_on_two_executors() {
     assert_eq!(numbers, [1, 2, 3, 4, 5]);
     assert_eq!(number(&f.0, "SELECT COUNT(*) FROM _queue_main.messages").await, 5);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pending_messages_and_active_alarms_are_not_dropped() {
+    let f = Fixture::start().await;
+    let chain = Chain::new("c")
+        .node("raise", "action.TbCreateAlarmNode", json!({"alarmType": "Hot"}))
+        .node("wait", DELAY, json!({"periodInSeconds": 3_600}))
+        .link("raise", "Created", "wait");
+    // Main gets the events of the alarm.
+    f.run("ALTER QUEUE Main SET ('partitions' = 1)").await;
+    f.create_queue("q", "", &chain).await;
+    f.write(0..1).await;
+    f.await_queue("q", "successful", 1).await;
+    f.drain("q").await;
+    let assert_refused = async |statement: &str, remedy: &str| {
+        let error = f.error(statement).await;
+        assert!(
+            error.code() == model::Code::RuleExists && error.help().contains(remedy),
+            "{statement}: {error}"
+        );
+    };
+    for (table, remedy) in [("alarms", "CLEAR ALARM"), ("held", "DELETE FROM _executor.held")] {
+        assert_refused(&format!("DROP STABLE _executor.{table}"), remedy).await;
+        assert_refused(&format!("DROP TABLE _executor.{table}"), remedy).await;
+        assert_refused(&format!("DROP TABLE d.t9, _executor.{table}_0"), remedy).await;
+    }
+    assert_refused("DROP DATABASE _executor", "CLEAR ALARM").await;
+    assert_eq!(number(&f.0, HELD).await, 1);
+
+    // Each remedy works, and a cleared alarm is no obstacle.
+    let id = f.column::<String>("SHOW ALARMS ACTIVE", "id").await.remove(0);
+    f.run(&format!("CLEAR ALARM '{id}'")).await;
+    assert_refused("DROP DATABASE IF EXISTS _executor", "DELETE FROM _executor.held").await;
+    f.run("DROP STABLE _executor.alarms").await;
+    f.run("DELETE FROM _executor.held").await;
+    f.run("DROP DATABASE _executor").await;
+}
