@@ -35,6 +35,13 @@ impl Engine {
             Statement::DropStable { if_exists, name } => {
                 self.drop_stable(session, cx, &name, if_exists).await
             }
+            Statement::DropDatabase { ref name, .. } => {
+                // The mnode answers a user who may not drop it.
+                if self.require_owner(session, name).is_ok() {
+                    self.check_drop_of_rule_state(name, None).await?;
+                }
+                self.change_metadata(session, metadata_change(statement)?).await
+            }
             Statement::AlterToken { name, options } => self.alter_token(session, name, options).await,
             Statement::AlterUserPassword { ref name, .. } => {
                 tokens::check_credential_change(session, name)?;

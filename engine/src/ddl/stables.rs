@@ -48,6 +48,7 @@ impl Engine {
     ) -> Result<()> {
         let database = cx.database_of(name)?;
         self.require_write(session, database)?;
+        self.check_drop_of_rule_state(database, Some(name.name.as_str())).await?;
         let change =
             MetadataChange::DropStable { database: database.to_owned(), name: name.name.clone(), if_exists };
         match self.change_metadata(session, change).await {

@@ -152,6 +152,7 @@ impl Engine {
                 true => return Err(Error::of(Code::DropStableInBatch)),
                 false => names.push((database.info.id, name.name.as_str())),
             }
+            self.check_drop_of_rule_state(&database.info.name, Some(name.name.as_str())).await?;
         }
         let found = self.lookup_tables(&names).await?;
         let mut drops = Vec::with_capacity(tables.len());

@@ -4,6 +4,7 @@
 //! order to what it holds in memory, and answers them once their rows are written. Its writes are bound to its Raft
 //! term, so a former leader cannot change what the next one has loaded.
 
+mod drop_guard;
 mod rows;
 mod writer;
 
