@@ -113,3 +113,31 @@ async fn a_chain_is_built_renamed_exported_and_kept_from_other_users() {
     ann.ok(&format!("DELETE {own}"), "");
     fixture.run("DROP USER ann").await;
 }
+
+#[tokio::test]
+async fn a_change_with_an_unknown_parameter_is_refused() {
+    let fixture = Fixture::start().await;
+    let api = Api::of_root(&fixture);
+    // ThingsBoard's clients send `serviceType` and `updateRelated`.
+    let queue = api.ok("POST /api/queues?serviceType=TB_RULE_ENGINE", json!({"name": "Slow"}));
+    let chain = api.ok("POST /api/ruleChain", json!({"name": "c"}));
+    let metadata = json!({"ruleChainId": chain["id"], "nodes": []});
+    api.ok("POST /api/ruleChain/metadata?updateRelated=true", &metadata);
+
+    let (own, none) = (path("/api/ruleChain", &chain), "takes no parameters");
+    for (request, body, known) in [
+        ("POST /api/ruleChains/import".to_owned(), Chain::new("new").json().to_string(), "overwrite, root"),
+        ("POST /api/ruleChain".to_owned(), json!({"name": "new"}).to_string(), none),
+        ("POST /api/ruleChain/metadata".to_owned(), metadata.to_string(), "unsupported"),
+        (format!("POST {own}/root"), String::new(), "queue"),
+        (format!("DELETE {own}"), String::new(), none),
+        ("POST /api/queues".to_owned(), json!({"name": "New"}).to_string(), "serviceType"),
+        (path("DELETE /api/queues", &queue), String::new(), none),
+    ] {
+        let message = api.refused(&format!("{request}?overwrit=true"), body, (400, "0x0118"));
+        assert!(message.contains("parameter overwrit") && message.contains(known), "{request}: {message}");
+    }
+    assert_eq!(names(&api.ok("GET /api/ruleChains?sortProperty=name&other=1", "")), ["Default", "c"]);
+    assert_eq!(api.ok(&format!("GET {own}"), "")["root"], false);
+    assert_eq!(api.ok(&path("GET /api/queues", &queue), ""), queue);
+}
