@@ -11,6 +11,17 @@ impl Params {
         Self(form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned().collect())
     }
 
+    /// Like [`Self::of`], but fails for a parameter that is not one of `known`.
+    pub fn only(uri: &Uri, known: &[&str]) -> Result<Self> {
+        let params = Self::of(uri);
+        if let Some((name, _)) = params.0.iter().find(|(name, _)| !known.contains(&name.as_str())) {
+            let names = if known.is_empty() { "no parameters".to_owned() } else { known.join(", ") };
+            return Err(Error::with(Code::InvalidParameters, format!("unknown parameter {name}"))
+                .hint(format!("this route takes {names}")));
+        }
+        Ok(params)
+    }
+
     /// The first value of a parameter. An empty value counts as absent.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(key, value)| key == name && !value.is_empty()).map(|(_, value)| value.as_str())

@@ -40,7 +40,14 @@ async fn show_metadata(State(gateway): State<Gateway>, User(session): User, Path
     Ok(ok(&gateway.engine.chain_parts(&session, id.parse()?).await?.1))
 }
 
-async fn save(State(gateway): State<Gateway>, User(session): User, headers: HeaderMap, body: Body) -> Reply {
+async fn save(
+    State(gateway): State<Gateway>,
+    User(session): User,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Reply {
+    Params::only(&uri, &[])?;
     let entity = read_entity(&gateway, &headers, body).await?;
     let id = gateway.engine.save_chain_entity(&session, entity).await?;
     Ok(ok(&gateway.engine.chain_parts(&session, id).await?.0))
@@ -53,7 +60,8 @@ async fn save_metadata(
     headers: HeaderMap,
     body: Body,
 ) -> Reply {
-    let stubs = stubs_unsupported(&Params::of(&uri))?;
+    // ThingsBoard's clients send `updateRelated`, which has no effect here.
+    let stubs = stubs_unsupported(&Params::only(&uri, &["unsupported", "updateRelated"])?)?;
     let metadata = read_entity(&gateway, &headers, body).await?;
     let id = gateway.engine.save_chain_metadata(&session, metadata, stubs).await?;
     Ok(ok(&gateway.engine.chain_parts(&session, id).await?.1))
@@ -65,12 +73,18 @@ async fn set_root(
     Path(id): Path<String>,
     uri: Uri,
 ) -> Reply {
-    let (id, params) = (id.parse()?, Params::of(&uri));
+    let (id, params) = (id.parse()?, Params::only(&uri, &["queue"])?);
     gateway.engine.set_root_chain(&session, id, params.get("queue").unwrap_or(MAIN)).await?;
     Ok(ok(&gateway.engine.chain_parts(&session, id).await?.0))
 }
 
-async fn delete(State(gateway): State<Gateway>, User(session): User, Path(id): Path<String>) -> Reply {
+async fn delete(
+    State(gateway): State<Gateway>,
+    User(session): User,
+    Path(id): Path<String>,
+    uri: Uri,
+) -> Reply {
+    Params::only(&uri, &[])?;
     gateway.engine.drop_chain(&session, id.parse()?).await?;
     Ok(ok(&json!({})))
 }
@@ -94,7 +108,7 @@ async fn import(
     headers: HeaderMap,
     body: Body,
 ) -> Reply {
-    let params = Params::of(&uri);
+    let params = Params::only(&uri, &["overwrite", "root", "queue", "unsupported"])?;
     let options = ImportOptions {
         name: None,
         overwrites: params.flag("overwrite")?,

@@ -10,6 +10,7 @@ use model::{Code, Error};
 use serde_json::{Value, json};
 
 use crate::api::{ListQuery, Reply, User, ok, read_entity};
+use crate::http::Params;
 use crate::state::Gateway;
 
 pub(super) fn routes() -> Router<Gateway> {
@@ -30,12 +31,26 @@ async fn show(State(gateway): State<Gateway>, User(session): User, Path(id): Pat
     Ok(ok(queues.iter().find(|queue| queue.pointer("/id/id") == Some(&id)).ok_or_else(missing)?))
 }
 
-async fn save(State(gateway): State<Gateway>, User(session): User, headers: HeaderMap, body: Body) -> Reply {
+async fn save(
+    State(gateway): State<Gateway>,
+    User(session): User,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Body,
+) -> Reply {
+    // ThingsBoard's clients send `serviceType`, which has no effect here.
+    Params::only(&uri, &["serviceType"])?;
     let entity = read_entity(&gateway, &headers, body).await?;
     Ok(ok(&gateway.engine.save_queue(&session, entity).await?))
 }
 
-async fn delete(State(gateway): State<Gateway>, User(session): User, Path(id): Path<String>) -> Reply {
+async fn delete(
+    State(gateway): State<Gateway>,
+    User(session): User,
+    Path(id): Path<String>,
+    uri: Uri,
+) -> Reply {
+    Params::only(&uri, &[])?;
     let note = gateway.engine.delete_queue(&session, id.parse()?).await?;
     Ok(ok(&json!({ "warnings": Vec::from_iter(note) })))
 }
