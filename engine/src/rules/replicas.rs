@@ -15,7 +15,11 @@ impl Engine {
             return;
         }
         let Some(engine) = self.rule_state.engine.upgrade() else { return };
-        tracing::warn!(database, "the database has REPLICA 1 until three nodes are online");
+        tracing::warn!(
+            database,
+            "the database has REPLICA 1 until three nodes are online; if this node restarts first, \
+             run ALTER DATABASE {database} REPLICA {REPLICAS}"
+        );
         tokio::spawn(async move {
             tokio::select! {
                 () = engine.add_replicas(&database) => {}
