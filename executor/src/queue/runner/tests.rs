@@ -330,3 +330,16 @@ async fn a_shared_pack_has_one_order_and_drops_a_partition_that_has_moved() {
     assert_eq!(results, [(failed(1), None), (vec![], Some(0)), (failed(0), None)]);
     assert_eq!(test.ended(), ["sleep 1 at 1", "last at 1"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_answer_succeeds_within_the_pack_timeout_and_is_repeated_beyond_it() {
+    let patient = QueueSettings { pack_timeout_ms: 20_000, retries: 1, ..settings(Burst, RetryTimedOut) };
+    let test = Test::start(patient.clone()).await;
+    let settled = test.run(&["sleep 15"]).await;
+    assert_eq!((given_up(&settled), settled.first_unsettled), (vec![], None));
+    assert_eq!(test.ended(), ["sleep 15 at 15"]);
+
+    let test = Test::start(patient).await;
+    assert_eq!(given_up(&test.run(&["sleep 25"]).await), [(0, Code::PackTimeout)]);
+    assert_eq!(test.second() / 20, 2, "two attempts have timed out");
+}
