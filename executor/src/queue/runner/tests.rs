@@ -1,3 +1,5 @@
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use async_trait::async_trait;
 use futures::future::join_all;
 use model::Result;
@@ -342,4 +344,33 @@ async fn a_slow_answer_succeeds_within_the_pack_timeout_and_is_repeated_beyond_i
     let test = Test::start(patient).await;
     assert_eq!(given_up(&test.run(&["sleep 25"]).await), [(0, Code::PackTimeout)]);
     assert_eq!(test.second() / 20, 2, "two attempts have timed out");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_chain_is_initialized_again_until_it_works() {
+    let mut test = Test::start(settings(Burst, SkipAllFailures)).await;
+    let is_broken = Arc::new(AtomicBool::new(true));
+    let node_type: NodeType<(Arc<World>, Arc<AtomicBool>)> = NodeType {
+        class: "test",
+        alias: "test",
+        build: |_, (world, is_broken)| {
+            if is_broken.load(Ordering::SeqCst) {
+                return Err(Error::of(Code::NodeConfig));
+            }
+            Ok(Box::new(TestNode(Arc::clone(world))))
+        },
+    };
+    let environment = (Arc::clone(&test.world), Arc::clone(&is_broken));
+    let types = NodeTypes::new(ScriptSettings::default()).with(&[node_type], environment);
+    test.loader = Loader::new(Arc::clone(&test.runner.shared), types);
+    test.loader.load(catalog(&test.runner.queue, &["end"]));
+
+    // No further catalog arrives, so each later version is a new attempt.
+    for is_working in [false, false, true] {
+        is_broken.store(!is_working, Ordering::SeqCst);
+        tokio::time::timeout(Duration::from_secs(600), test.loader.loaded()).await.unwrap();
+        assert_eq!(test.loader.version.as_ref().unwrap().chains.failed().is_empty(), is_working);
+        assert_eq!(test.run(&["fine"]).await.given_up.is_empty(), is_working);
+    }
+    assert_eq!(test.ended().len(), 1);
 }
