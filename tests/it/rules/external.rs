@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
+use super::mail::{MailServer, compose};
 use super::{Chain, Fixture};
 use crate::integrations::receiver::{Answer, OK, Receiver};
 use crate::support::wait_for;
@@ -103,4 +104,36 @@ async fn kafka_gets_keys_and_headers_and_reports_offsets() {
         assert_eq!(metadata["partition"], record.partition().to_string());
         assert_eq!(metadata["offset"], record.offset().to_string());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn high_priority_skips_no_email_while_the_mail_server_is_down() {
+    let smtp = MailServer::closed();
+    let fixture = Fixture::start_with(&smtp.settings("alarms@example.com")).await;
+    // Its strategy and its unlimited retries stay as they are.
+    fixture
+        .run(
+            "ALTER QUEUE HighPriority SET ('packProcessingTimeout' = 60000, \
+             'processingStrategy.pauseBetweenRetries' = 1, 'processingStrategy.maxPauseBetweenRetries' = 1)",
+        )
+        .await;
+    let chain = Chain::new("c")
+        .script("compose", "transform.TbTransformMsgNode", &compose("'' + msg.v"))
+        .node("send", "mail.TbSendEmailNode", json!({}))
+        .link("compose", "Success", "send");
+    fixture.set_root("HighPriority", &chain).await;
+    fixture.run("ALTER QUEUE HighPriority BIND TOPIC readings FROM EARLIEST").await;
+    fixture.write(0..5).await;
+    wait_for("an attempt has failed", || async {
+        fixture.of_queue("HighPriority", "tmp_failed").await > Some(0_i64)
+    })
+    .await;
+
+    fixture.write(5..10).await;
+    smtp.open().await;
+    fixture.await_queue("HighPriority", "successful", 10).await;
+    let mut values = Vec::from_iter(smtp.mails().iter().map(|mail| mail.subject.parse::<i64>().unwrap()));
+    values.sort_unstable();
+    assert_eq!(values, Vec::from_iter(0..10_i64));
+    assert!(fixture.column::<String>("SHOW DEAD LETTERS FROM QUEUE HighPriority", "error").await.is_empty());
 }

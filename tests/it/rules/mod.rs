@@ -10,6 +10,7 @@ mod external;
 mod files;
 mod first_chain;
 mod ingest;
+mod mail;
 mod nodes;
 mod queues;
 mod rest;
