@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use rustix::process::Signal;
 
+use super::mail::{MailServer, compose};
 use super::{Chain, Fixture, Session};
 use crate::integrations::TABLES;
 use crate::integrations::executors::{Executor, await_executors, without_executor};
@@ -188,4 +189,41 @@ async fn a_cluster_processes_every_partition_also_after_its_mnode_leader_is_kill
     receiver.answer(|_| OK);
     wait_for("all rows arrive", || async { BTreeSet::from_iter(values(&receiver)).len() == 200 }).await;
     await_all(&session, &receiver, 200).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_singleton_node_runs_on_one_of_two_executors() {
+    let (fixture, smtp) = (without_executor("").await, MailServer::closed());
+    smtp.open().await;
+    // The sender of an e-mail tells which executor has sent it.
+    let _executors = ["a", "b"]
+        .map(|id| Executor::start(&fixture.server, id, &smtp.settings(&format!("{id}@example.com"))));
+    await_executors(&fixture, &["a", "b"]).await;
+    let (transform, send) = ("transform.TbTransformMsgNode", "mail.TbSendEmailNode");
+    let chain = Chain::new("c")
+        .script("first", transform, &compose("'any ' + msg.v"))
+        .node("anywhere", send, serde_json::json!({}))
+        .script("second", transform, &compose("msg.subject.replace('any', 'one')"))
+        .node("singleton", send, serde_json::json!({}))
+        .with("singletonMode", true)
+        .link("first", "Success", "anywhere")
+        .link("anywhere", "Success", "second")
+        .link("second", "Success", "singleton");
+    fixture.create_queue("q", ORDERED_RETRIES, &chain).await;
+    let senders = |node: &str, values: Range<i64>| {
+        let subjects = Vec::from_iter(values.map(|value| format!("{node} {value}")));
+        let mails = smtp.mails().into_iter().filter(|mail| subjects.contains(&mail.subject));
+        Vec::from_iter(mails.map(|mail| mail.sender))
+    };
+
+    // The first message creates the queue's log, whose partitions are then assigned.
+    await_owners(&fixture, "ab").await;
+    fixture.write(0..1).await;
+    wait_for("the first message has passed", || async { !senders("one", 0..1).is_empty() }).await;
+    await_owners(&fixture, "abab").await;
+
+    fixture.write(10..20).await;
+    wait_for("all messages have passed", || async { senders("one", 10..20).len() >= 10 }).await;
+    let executors = |node: &str| BTreeSet::from_iter(senders(node, 10..20)).len();
+    assert_eq!((executors("any"), executors("one")), (2, 1), "{:?}", smtp.mails());
 }
