@@ -82,6 +82,8 @@ fn the_examples_are_valid() {
 #[tokio::test]
 async fn validate_and_import_have_the_same_size_limits() {
     let fixture = Fixture::start().await;
+    // An import sends the file in one statement.
+    fixture.run("ALTER ALL DNODES 'maxSQLLength' '16777216'").await;
     let padded = |bytes: usize| {
         let mut file = Chain::new("Large").json();
         file["metadata"]["notes"] = "x".repeat(bytes).into();
