@@ -180,6 +180,23 @@ async fn thousands_of_refused_rows_in_one_write_do_not_hold_up_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_late_row_that_is_refused_or_needs_text_repeats_no_earlier_one() {
+    // 40,000 has no binary form for a smallint, so its row is sent as text.
+    for column in ["int CHECK (v <> 40000)", "smallint"] {
+        let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
+        postgres.run(&format!("CREATE TABLE readings (ts timestamptz, v {column}, site text)")).await;
+        for values in [0..3000, 40_000..40_001, 3000..4000] {
+            fixture.write(values).await;
+        }
+        let keys = "'table' = 'readings', 'ackStrategy' = 'SKIP_ALL', 'from' = 'earliest'";
+        create(&fixture, "pg", "TOPIC readings", postgres.port(), keys).await;
+        fixture.await_count("pg", "errors", 1).await;
+        fixture.await_count("pg", "processed", 4000).await;
+        assert_eq!(postgres.rows("SELECT count(*), count(DISTINCT v) FROM readings").await, ["4000|4000"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn values_are_converted_after_a_column_changes_its_type() {
     let (fixture, postgres) = (Fixture::start().await, Postgres::start().await);
     postgres.run("CREATE TABLE readings (ts timestamptz, v int, site text)").await;

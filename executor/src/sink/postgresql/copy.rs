@@ -67,6 +67,38 @@ pub(super) async fn insert(
     Ok(())
 }
 
+/// Sends runs with one statement in one COPY. Each is taken from `rest` while PostgreSQL reads those before it.
+///
+/// Returns false if a run is `None` or needs another statement, or if a row is refused. The transaction must then be
+/// rolled back.
+pub(super) async fn stream(
+    connection: &mut Connection,
+    first: Run,
+    rest: impl Iterator<Item = Option<Run>> + Send,
+) -> Result<bool> {
+    let statement = connection.statement(&first.sql).await?;
+    let mut sink = pin!(connection.client.copy_in(&statement).await.map_err(describe)?);
+    let (header, trailer) = if first.is_binary { (HEADER, TRAILER) } else { Default::default() };
+    sink.feed(Bytes::from(header)).await.map_err(describe)?;
+    let mut is_whole = true;
+    let rest = rest.map(|run| run.filter(|run| run.sql == first.sql).map(|run| run.data));
+    for data in std::iter::once(Some(first.data)).chain(rest) {
+        let Some(data) = data else {
+            is_whole = false;
+            break;
+        };
+        sink.send(data).await.map_err(describe)?;
+        // The connection's task may share this thread.
+        tokio::task::yield_now().await;
+    }
+    sink.feed(trailer.into()).await.map_err(describe)?;
+    match sink.finish().await {
+        Ok(_) => Ok(is_whole),
+        Err(error) if error.as_db_error().is_some_and(is_about_row) => Ok(false),
+        Err(error) => Err(describe(error)),
+    }
+}
+
 /// The inner error is the refusal of a row.
 async fn copy(
     connection: &Connection,

@@ -65,6 +65,16 @@ pub(super) fn encode<'a>(
 }
 
 impl Encoded {
+    /// The run, if one holds all of the items.
+    pub(super) fn into_only_run(mut self) -> Option<Run> {
+        self.runs.pop().filter(|_| self.runs.is_empty() && self.failed.is_empty())
+    }
+
+    /// Whether the table has every column that the rows may need.
+    pub(super) const fn is_complete(&self) -> bool {
+        self.missing.is_empty()
+    }
+
     fn note_missing(&mut self, cells: &[Cell<'_>], columns: &Columns) {
         for cell in cells.iter().filter(|cell| !columns.contains_key(cell.column)) {
             if self.missing.iter().all(|(name, _)| name != cell.column) {

@@ -153,7 +153,11 @@ impl Database {
                 Some(session) => session,
                 None => self.connect().await?,
             };
-            let mut written = Ok(());
+            let mut written = self.writer.stream(&mut session, &rows).await.map(|is_written| {
+                if is_written {
+                    results.set_delivered(rows.drain(..).map(|(index, _)| index));
+                }
+            });
             while written.is_ok() && !rows.is_empty() {
                 written = self.writer.write(&mut session, first_version, &mut rows, results).await;
             }

@@ -85,6 +85,11 @@ impl Position {
         Due { rows, lost: if is_whole { pending.len() } else { 0 } }
     }
 
+    /// Whether no row of the record `version` or of a later one has been delivered before.
+    pub(super) const fn is_new(&self, version: u64) -> bool {
+        version >= self.next_version
+    }
+
     /// Notes a row that is covered but not inserted.
     pub(super) fn add_pending(&mut self, version: u64, id: RowId) {
         self.pending.entry(version).or_default().insert(id);

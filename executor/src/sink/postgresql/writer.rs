@@ -21,6 +21,8 @@ use crate::sink::Results;
 
 /// How long a session relies on what it has read about the table's columns.
 const COLUMNS_LIFETIME: Duration = Duration::from_secs(1);
+/// The rows that are encoded before they are sent, when a pack is streamed.
+const STREAM_CHUNK_ROWS: usize = 250;
 
 /// What to write where. The table names are quoted.
 pub(super) struct Writer {
@@ -71,6 +73,37 @@ impl Writer {
         Ok(warnings.filter(|_| !self.creates_table).collect())
     }
 
+    /// Inserts the `rows` of an attempt in one COPY, and encodes most of them while PostgreSQL is reading.
+    ///
+    /// Returns false, with nothing written, unless all are new, have the same columns and are accepted. [`Self::write`]
+    /// handles the other cases.
+    ///
+    /// # Errors
+    /// As for [`Self::write`].
+    pub(super) async fn stream(&self, session: &mut Session, rows: &Remaining<'_>) -> Result<bool> {
+        let (Some((_, first)), Some((_, last))) =
+            (rows.first(), rows.get(STREAM_CHUNK_ROWS..).and_then(<[_]>::last))
+        else {
+            return Ok(false);
+        };
+        let (first_version, last) = (first.position().version, last.position());
+        let partition = Partition { topic: last.topic, vgroup: last.vgroup };
+        self.refresh_columns(session).await?;
+        let Session { connection, columns, .. } = session;
+        let mut runs = rows.chunks(STREAM_CHUNK_ROWS).map(|chunk| {
+            let encoded = encode(chunk.iter().copied(), &self.mapping, &self.table, columns);
+            Some(encoded).filter(|encoded| encoded.is_complete() || !self.creates_table)?.into_only_run()
+        });
+        let Some(run) = runs.next().flatten() else { return Ok(false) };
+        let mut position = self.offsets.begin(connection, partition).await?;
+        if !position.is_new(first_version) || !copy::stream(connection, run, runs).await? {
+            return connection.client.batch_execute("ROLLBACK").await.map(|()| false).map_err(describe);
+        }
+        self.check_columns(session).await?;
+        position.cover(first_version, last.version);
+        self.offsets.commit(&mut session.connection, partition, &position).await.map(|()| true)
+    }
+
     /// Runs one transaction, which settles at least one of the `remaining` items. The attempt began at `first_version`.
     ///
     /// # Errors
@@ -99,11 +132,8 @@ impl Writer {
             Err(error) => drop(failed.insert(index, error.clone())),
         })
         .await?;
-        // PostgreSQL reads binary values as the column's present type. COPY has locked the table, so that is settled now.
-        if encoded.runs.iter().any(|run| run.is_binary)
-            && table::columns(&session.connection, &self.table).await? != session.columns
-        {
-            return Err(failure(format_args!("the columns of {} changed during the write", self.table)));
+        if encoded.runs.iter().any(|run| run.is_binary) {
+            self.check_columns(session).await?;
         }
         let mut next_inserted = inserted.iter().peekable();
         due.retain(|(index, _)| next_inserted.next_if_eq(&index).is_none());
@@ -118,6 +148,14 @@ impl Writer {
         results.set_delivered(done.into_iter().map(|(index, _)| index).chain(inserted));
         failed.into_iter().for_each(|(index, error)| results.set(index, Err(error)));
         Ok(())
+    }
+
+    /// PostgreSQL reads binary values as the column's present type. That is settled once COPY has locked the table.
+    async fn check_columns(&self, session: &Session) -> Result<()> {
+        if table::columns(&session.connection, &self.table).await? == session.columns {
+            return Ok(());
+        }
+        Err(failure(format_args!("the columns of {} changed during the write", self.table)))
     }
 
     /// Returns the items that have yet to be inserted, and the others. Notes the pending rows that cannot be found.
@@ -151,11 +189,9 @@ impl Writer {
 
     async fn encode(&self, session: &mut Session, items: &Remaining<'_>) -> Result<Encoded> {
         let encode = |columns: &Columns| encode(items.iter().copied(), &self.mapping, &self.table, columns);
-        if session.columns_read.elapsed() >= COLUMNS_LIFETIME {
-            self.read_columns(session).await?;
-        }
+        self.refresh_columns(session).await?;
         let encoded = encode(&session.columns);
-        if encoded.missing.is_empty() || (!self.creates_table && encoded.failed.is_empty()) {
+        if encoded.is_complete() || (!self.creates_table && encoded.failed.is_empty()) {
             return Ok(encoded);
         }
         if self.creates_table {
@@ -163,6 +199,13 @@ impl Writer {
         }
         self.read_columns(session).await?;
         Ok(encode(&session.columns))
+    }
+
+    async fn refresh_columns(&self, session: &mut Session) -> Result<()> {
+        if session.columns_read.elapsed() >= COLUMNS_LIFETIME {
+            self.read_columns(session).await?;
+        }
+        Ok(())
     }
 
     async fn read_columns(&self, session: &mut Session) -> Result<()> {
