@@ -15,6 +15,8 @@ pub(super) struct Layout {
     pub columns: Vec<Column>,
     /// Each column's name as a JSON string.
     keys: Vec<String>,
+    /// The positions of the columns whose values differ in size.
+    variable: Vec<usize>,
     pub stable: Option<String>,
 }
 
@@ -35,7 +37,12 @@ pub(crate) struct Row<'a> {
 impl Layout {
     pub(super) fn new(columns: Vec<Column>) -> Self {
         let keys = columns.iter().map(|column| serde_json::Value::from(&*column.name).to_string()).collect();
-        Self { columns, keys, stable: None }
+        let is_variable = |column: &Column| {
+            column.data_type == DataType::Json || column.data_type.is_string() || column.data_type.is_binary()
+        };
+        let variable =
+            (0..).zip(&columns).filter(|(_, column)| is_variable(column)).map(|(index, _)| index).collect();
+        Self { columns, keys, variable, stable: None }
     }
 }
 
@@ -47,18 +54,15 @@ impl Batch {
     /// The approximate size of the values in `rows`.
     pub(super) fn bytes(&self, rows: Range<usize>) -> usize {
         let of_array = |array: &ArrayRef| {
-            if array.data_type().is_primitive() {
-                return rows.len() * size_of::<u64>();
-            }
             let offsets = array.as_string_opt::<i32>().map(|texts| texts.value_offsets());
             let offsets =
                 offsets.or_else(|| array.as_binary_opt::<i32>().map(|values| values.value_offsets()));
             let variable =
                 offsets.and_then(|offsets| offsets.get(rows.end)?.checked_sub(*offsets.get(rows.start)?));
-            rows.len() * size_of::<u64>()
-                + variable.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(0)
+            variable.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(0)
         };
-        self.arrays.iter().map(of_array).sum()
+        let variable = self.layout.variable.iter().filter_map(|column| self.arrays.get(*column));
+        self.arrays.len() * rows.len() * size_of::<u64>() + variable.map(of_array).sum::<usize>()
     }
 }
 

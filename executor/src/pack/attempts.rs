@@ -109,14 +109,14 @@ async fn attempt<S: Sender>(
             running.extend(finished.into_iter().filter_map(|call| Some((*call.0.first()?, call))));
             break false;
         }
-        finished.into_iter().for_each(|(batch, results)| finish(pack, &batch, results.take()));
+        finished.into_iter().for_each(|(batch, results)| finish(pack, &batch, &results));
     };
     // This cancels the calls in flight, so a late reply cannot reach the pack.
     drop(calls);
     let is_outage = outage.has_begun();
     for (batch, results) in running.into_values() {
         let counted = |result: Option<Result<()>>| result.filter(|result| result.is_ok() || !is_outage);
-        pack.finish_batch(&batch, results.take().into_iter().map(counted));
+        pack.finish_batch(&batch, results.take().map(counted));
     }
     if is_outage || !is_timed_out {
         return pack.cancel_attempt();
@@ -136,12 +136,12 @@ fn select<'a, I: Clone>(items: &'a [I], batch: &[usize]) -> Cow<'a, [I]> {
 }
 
 /// Takes the results of a call that has returned.
-fn finish(pack: &mut Pack, batch: &[usize], mut results: Vec<Option<Result<()>>>) {
+fn finish(pack: &mut Pack, batch: &[usize], results: &Results) {
     // Otherwise the last attempt would repeat the call for ever.
-    if results.iter().all(Option::is_none) {
-        results.fill(Some(Err(Error::internal("the sink reported no result"))));
+    if results.is_empty() {
+        results.set_rest(&Err(Error::internal("the sink reported no result")));
     }
-    pack.finish_batch(batch, results);
+    pack.finish_batch(batch, results.take());
     pack.hold_back(batch);
 }
 

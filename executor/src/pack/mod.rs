@@ -111,11 +111,14 @@ pub(crate) struct Pack {
 impl Pack {
     /// Takes the originator of each message, in order.
     pub(crate) fn new<'a>(policy: Policy, originators: impl Iterator<Item = Option<&'a str>>) -> Self {
-        let mut numbers = BTreeMap::new();
+        let (mut numbers, mut previous) = (BTreeMap::new(), None);
         let slot = |name: Option<&'a str>| {
             let next = numbers.len();
-            let originator =
-                name.filter(|_| policy.is_ordered).map(|name| *numbers.entry(name).or_insert(next));
+            // The rows of one write share their name, so most need no search.
+            let originator = name.filter(|_| policy.is_ordered).map(|name| match previous {
+                Some((same, number)) if std::ptr::eq(same, name) => number,
+                _ => previous.insert((name, *numbers.entry(name).or_insert(next))).1,
+            });
             Slot { originator, state: State::Waiting, attempts: 0 }
         };
         let slots = originators.map(slot).collect();

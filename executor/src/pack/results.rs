@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use model::Result;
+use model::{Error, Result};
 use parking_lot::Mutex;
 
 /// One result for each message of a call. Clones share them, so another task or thread can report.
 #[derive(Clone, Debug)]
-pub(crate) struct Results(Arc<Mutex<Vec<Option<Result<()>>>>>);
+pub(crate) struct Results(Arc<Mutex<Vec<Option<Outcome>>>>);
+
+/// The error is boxed, because a pack can have many thousands of results.
+type Outcome = Result<(), Box<Error>>;
 
 impl Results {
     pub(crate) fn new(len: usize) -> Self {
@@ -17,7 +20,7 @@ impl Results {
     /// `index` counts from the call's first message. Has no effect once the call has ended.
     pub(crate) fn set(&self, index: usize, result: Result<()>) {
         if let Some(slot) = self.0.lock().get_mut(index) {
-            *slot = Some(result);
+            *slot = Some(result.map_err(Box::new));
         }
     }
 
@@ -33,11 +36,20 @@ impl Results {
 
     /// Sets the result of every message that has none.
     pub(crate) fn set_rest(&self, result: &Result<()>) {
-        self.0.lock().iter_mut().filter(|slot| slot.is_none()).for_each(|slot| *slot = Some(result.clone()));
+        self.0
+            .lock()
+            .iter_mut()
+            .filter(|slot| slot.is_none())
+            .for_each(|slot| *slot = Some(result.clone().map_err(Box::new)));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.lock().iter().all(Option::is_none)
     }
 
     /// Ends the call.
-    pub(crate) fn take(&self) -> Vec<Option<Result<()>>> {
-        std::mem::take(&mut self.0.lock())
+    pub(crate) fn take(&self) -> impl Iterator<Item = Option<Result<()>>> + use<> {
+        let slots = std::mem::take(&mut *self.0.lock());
+        slots.into_iter().map(|slot| slot.map(|outcome| outcome.map_err(|error| *error)))
     }
 }

@@ -10,7 +10,7 @@ mod tests;
 use std::fmt::Display;
 
 use async_trait::async_trait;
-use http::{Method, StatusCode};
+use http::{Method, StatusCode, Uri};
 use model::{Code, Result};
 use percent_encoding::AsciiSet;
 
@@ -29,11 +29,16 @@ pub(super) struct HttpSink {
     encoder: Encoder,
     renderer: Renderer,
     client: HttpClient,
+    /// The URL, if it has no placeholders.
+    fixed_uri: Option<Uri>,
 }
 
 impl HttpSink {
     pub(super) fn open(config: &HttpConfig, context: &OpenContext<'_>) -> Result<Self> {
+        let endpoint = &config.client.endpoint;
+        let fixed = (!endpoint.target.has_placeholders()).then(|| endpoint.target.sample());
         Ok(Self {
+            fixed_uri: fixed.and_then(|target| endpoint.uri(&target).ok()),
             config: config.clone(),
             encoder: Encoder::new(config.format, context),
             renderer: Renderer::new(config.is_missing_empty, context),
@@ -57,7 +62,7 @@ impl HttpSink {
         if !self.config.has_body() {
             return Some(Body::default());
         }
-        let mut bytes = Vec::with_capacity(256 * items.len());
+        let mut bytes = Vec::with_capacity(512 * items.len());
         if self.config.batch_size == 1 {
             let encoded = self.encoder.encode(items.first()?, &mut bytes);
             let media_type = encoded.map_err(|error| results.set(0, Err(error))).ok()?;
@@ -78,8 +83,13 @@ impl HttpSink {
 
     fn request(&self, method: Method, scope: &Scope<'_>, body: Body) -> Result<Request> {
         let ClientConfig { endpoint, headers, .. } = &self.config.client;
-        let target = render(&URL_KEY, &endpoint.target, scope, URL_VALUE)?;
-        let uri = endpoint.uri(&target).map_err(|problem| scope.unusable(&URL_KEY, problem))?;
+        let uri = match &self.fixed_uri {
+            Some(uri) => uri.clone(),
+            None => {
+                let target = render(&URL_KEY, &endpoint.target, scope, URL_VALUE)?;
+                endpoint.uri(&target).map_err(|problem| scope.unusable(&URL_KEY, problem))?
+            }
+        };
         let values = headers
             .iter()
             .map(|(name, template)| render(&format_args!("headers.{name}"), template, scope, HEADER_VALUE));

@@ -39,7 +39,7 @@ async fn send(sink: &HttpSink, site: Option<&str>) -> Result<()> {
 async fn send_all(sink: &HttpSink, items: Vec<Item>) -> Vec<Result<()>> {
     let results = Results::new(items.len());
     sink.send(&items, &results).await;
-    results.take().into_iter().map(Option::unwrap).collect()
+    results.take().map(Option::unwrap).collect()
 }
 
 /// Answers the request that `call` makes.

@@ -30,6 +30,8 @@ use crate::item::Item;
 use crate::template::Renderer;
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+/// The records that are encoded before they are queued.
+const ENCODED_MAX: usize = 64;
 
 pub(super) struct KafkaSink {
     config: KafkaConfig,
@@ -136,28 +138,34 @@ impl KafkaSink {
         results: &Results,
         reports: mpsc::Sender<Report>,
     ) {
-        let (mut encoded, mut held_back) = (Encoded::default(), BTreeSet::new());
-        for (index, item) in items {
-            if held_back.contains(&item.originator()) {
-                continue;
-            }
-            if let Err(error) = self.encode(producer, item, &mut encoded) {
-                results.set(index, Err(error));
-                continue;
-            }
-            let result = loop {
-                let ticket = Ticket { number: index, reports: reports.clone() };
-                match producer.send(self.record(item, &encoded).with_ticket(ticket)) {
-                    Err(RDKafkaErrorCode::QueueFull) => tokio::time::sleep(BUFFER_POLL_INTERVAL).await,
-                    result => break result,
+        let (mut buffers, mut held_back) = (Vec::new(), BTreeSet::new());
+        for chunk in items.chunks(ENCODED_MAX) {
+            // Records that are queued in quick succession share a produce request.
+            buffers.resize_with(chunk.len(), Encoded::default);
+            let encode = |((_, item), encoded)| self.encode(producer, item, encoded);
+            let outcomes = Vec::from_iter(chunk.iter().copied().zip(&mut buffers).map(encode));
+            for ((&(index, item), encoded), outcome) in chunk.iter().zip(&buffers).zip(outcomes) {
+                if held_back.contains(&item.originator()) {
+                    continue;
                 }
-            };
-            let Err(code) = result else { continue };
-            let error = self.client.refused(producer, Code::DeliveryFailed, code);
-            results.set(index, Err(error.about(format_args!("topic={}", encoded.topic))));
-            // A retry of this record can succeed, so it must not be overtaken.
-            if self.config.keeps_records && code != RDKafkaErrorCode::MessageSizeTooLarge {
-                held_back.insert(item.originator());
+                if let Err(error) = outcome {
+                    results.set(index, Err(error));
+                    continue;
+                }
+                let result = loop {
+                    let ticket = Ticket { number: index, reports: reports.clone() };
+                    match producer.send(self.record(item, encoded).with_ticket(ticket)) {
+                        Err(RDKafkaErrorCode::QueueFull) => tokio::time::sleep(BUFFER_POLL_INTERVAL).await,
+                        result => break result,
+                    }
+                };
+                let Err(code) = result else { continue };
+                let error = self.client.refused(producer, Code::DeliveryFailed, code);
+                results.set(index, Err(error.about(format_args!("topic={}", encoded.topic))));
+                // A retry of this record can succeed, so it must not be overtaken.
+                if self.config.keeps_records && code != RDKafkaErrorCode::MessageSizeTooLarge {
+                    held_back.insert(item.originator());
+                }
             }
         }
     }
@@ -170,6 +178,7 @@ impl KafkaSink {
         }
         encoded.key = self.config.key.as_ref().map(|key| scope.render(&"key", key)).transpose()?;
         encoded.value.clear();
+        encoded.value.reserve(512);
         self.encoder.encode(item, &mut encoded.value)?;
         if item.mqtt().is_some() && std::str::from_utf8(&encoded.value).is_err() {
             encoded.value = STANDARD.encode(&encoded.value).into();
