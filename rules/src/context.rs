@@ -79,11 +79,9 @@ impl Context<'_> {
     ///
     /// # Errors
     /// The server refuses the call, or cannot be reached.
-    pub async fn call(&self, call: Call) -> Result<Reply> {
+    pub fn call(&self, call: Call) -> impl Future<Output = Result<Reply>> + Send + '_ {
         let mark = self.queue.map_or(0, |queue| queue.mark);
-        self.services
-            .call(Request { chain: self.node.id.chain, mark, executions: self.executions, call })
-            .await
+        self.services.call(Request { chain: self.node.id.chain, mark, executions: self.executions, call })
     }
 
     /// `message` at the position behind this node's `relation`.

@@ -8,7 +8,7 @@ mod trie;
 
 pub use catalog::{MqttClient, MqttLogin, is_device_api};
 pub(crate) use store::{
-    ChainTable, SchemaOwner, SharedStore, SystemRows, named_tags, normal_owner, tag_name,
+    ChainTable, SchemaOwner, SharedStore, SystemRows, Telemetry, named_tags, normal_owner, tag_name,
 };
 pub use store::{MqttStore, MqttStoreSettings, Stored, scope_of, to_json};
 pub use trie::FilterTrie;

@@ -61,7 +61,7 @@ impl Engine {
             }
             log => log?,
         };
-        let rows = rows(log, &queued.message.originator, std::slice::from_ref(queued))?;
+        let rows = rows(log, queued.partition_key(), vec![queued.encode()?]);
         Ok(LogWrite { stored: store.queue_system_rows(rows).await?, queue: queue.id, started })
     }
 }
@@ -89,16 +89,10 @@ impl LogWrite {
     }
 }
 
-/// The rows for messages of one originator.
-pub(crate) fn rows(
-    stable: CheckedStable,
-    originator: &Originator,
-    messages: &[Queued],
-) -> Result<SystemRows> {
-    let rows =
-        messages.iter().map(|queued| Ok(vec![Value::Bytes(queued.encode()?)])).collect::<Result<_>>()?;
-    let slot = slot(messages.first().map_or_else(|| originator.id(), Queued::partition_key));
-    Ok(SystemRows { stable, table: table_name(slot), tag: Value::Int(slot.into()), rows })
+/// The rows for encoded messages that have one [`Queued::partition_key`].
+pub(crate) fn rows(stable: CheckedStable, key: Uuid, messages: Vec<Vec<u8>>) -> SystemRows {
+    let (slot, rows) = (slot(key), messages.into_iter().map(|bytes| vec![Value::Bytes(bytes)]).collect());
+    SystemRows { stable, table: table_name(slot), tag: Value::Int(slot.into()), rows }
 }
 
 /// The latest time within `range_ns` of the originator's messages, or 0. It reads those that were stored no longer

@@ -181,3 +181,28 @@ async fn a_write_that_outlasts_its_queue_must_be_retried() {
     db.sql("DROP QUEUE q").await;
     assert!(write.finish(&db.engine).await.unwrap_err().may_retry());
 }
+
+#[tokio::test]
+async fn saves_of_one_table_have_their_own_results() {
+    let db = Fixture::new().await;
+    let a = table("d", "a", "s");
+    // A bad or unusual message comes late, and the last one overwrites the first.
+    let batch = |first: i64, odd: &str| {
+        let data = |n| if n == 70 { odd.to_owned() } else { format!(r#"{{"v": {n}}}"#) };
+        Vec::from_iter((0..100).map(|n| save(&a, Some((T0 + first + n % 99) * MS), &data(n))))
+    };
+    for (first, odd, reply, rows) in [
+        (0, r#"[{"v": 1, "v": 70}]"#, "Done", "99"),
+        (100, r#"{"v": 1, "v": 70}"#, "Done", "99"),
+        (200, r#"{"v": "text"}"#, "NodeFailed", "98"),
+        (300, "not json", "NodeFailed", "98"),
+        (400, r#"{"v": 70, "added": 1}"#, "Done", "99"),
+    ] {
+        let expected = Vec::from_iter((0..100).map(|n| if n == 70 { reply } else { "Done" }));
+        assert_eq!(db.calls(batch(first, odd)).await, expected, "{odd}");
+        let range = format!("FROM d.a WHERE _rowts >= {}", T0 + first);
+        assert_eq!(db.sql(&format!("SELECT COUNT(*) {range}")).await, [rows], "{odd}");
+        assert_eq!(db.sql(&format!("SELECT CAST(FIRST(v) AS INT) {range}")).await, ["99"], "{odd}");
+        assert_eq!(db.sql(&format!("SELECT COUNT(*) {range} AND v = 1")).await, ["1"], "{odd}");
+    }
+}

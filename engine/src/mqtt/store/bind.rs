@@ -9,7 +9,7 @@ use model::{
     Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, TableSchema, Value,
 };
 
-use super::datum::{Datum, Field, Point, Series};
+use super::datum::{Field, Point, Series};
 use super::{MESSAGE_BYTES_MAX, MqttStoreSettings, bad_payload, check_size};
 
 /// The timestamp column of a new super table.
@@ -130,14 +130,19 @@ impl<'a> Binder<'a> {
                 return Err(bad_payload("a row has two timestamps"));
             }
         }
-        let tick = time.map(|time| self.tick(time)).transpose()?;
+        let tick = time.map(|time| self.accept(time.ticks(self.precision))).transpose()?;
         cells.sort_unstable_by_key(|(position, _)| *position);
         match (self.schema.key(), cells.first()) {
             (_, None) => Ok(None),
             (Some(key), Some((2.., _))) => {
                 Err(bad_payload(format_args!("the primary key is missing: key={}", key.name)))
             }
-            _ => Ok(Some(Row { tick, cells })),
+            _ => {
+                let default = point.default_ns.filter(|_| tick.is_none());
+                let default =
+                    default.map(|ns| self.accept(Some(self.precision.ticks_from_ns(ns)))).transpose()?;
+                Ok(Some(Row { tick: tick.or(default), cells }))
+            }
         }
     }
 
@@ -146,8 +151,8 @@ impl<'a> Binder<'a> {
             || (name == TIME && self.schema.column(TIME).is_none())
     }
 
-    fn tick(&self, time: &Datum<'_>) -> Result<i64> {
-        time.ticks(self.precision).filter(|tick| self.accepted.contains(tick)).ok_or_else(invalid_timestamp)
+    fn accept(&self, tick: Option<i64>) -> Result<i64> {
+        tick.filter(|tick| self.accepted.contains(tick)).ok_or_else(invalid_timestamp)
     }
 
     /// The position and value of a field, or `None` if it is dropped. `guess` is the likely position.

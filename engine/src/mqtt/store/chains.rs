@@ -1,17 +1,24 @@
 //! The writes of rule chains. They follow the rules for MQTT devices, and share their lanes.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use mnode::MqttDevice;
 use model::{Clock as _, Result, StableInfo, Value};
 use serde_json::{Map, Value as Json};
 
-use super::bind::{Bound, ChildRows, Row, invalid_timestamp};
-use super::datum::Series;
+use super::bind::{Bound, ChildRows, Row};
+use super::datum::{Point, Series};
 use super::evolve::Destination;
 use super::receipt::Receipt;
-use super::{MqttStore, Stored, json};
+use super::{MESSAGE_ROWS_MAX, MqttStore, Stored, json};
 use crate::system_stable::CheckedStable;
+
+/// The messages that are parsed before they are bound.
+const PARSED_MAX: usize = 32;
+
+/// JSON text, and the time of its values that have none. With `None`, they get a unique server time.
+pub(crate) type Telemetry<'a> = (&'a str, Option<i64>);
 
 /// A table that a chain writes to.
 pub(crate) struct ChainTable {
@@ -67,30 +74,52 @@ impl SystemRows {
 }
 
 impl MqttStore {
-    /// Queues JSON telemetry in a write with `mark`. Values without a time get `ts_ns`, or else a unique server time.
+    /// Queues telemetry in a write with `mark`.
     pub(crate) async fn queue_telemetry(
         &self,
         table: &ChainTable,
-        data: &str,
-        ts_ns: Option<i64>,
+        (data, ts_ns): Telemetry<'_>,
         mark: u32,
     ) -> Result<Stored> {
         let document = json::parse(data.as_bytes())?;
-        let series = Series { points: json::telemetry(&document)?, ..table.series() };
+        let series = Series { points: points(&document, ts_ns)?.collect(), ..table.series() };
         let bound = self.0.bind(&table.destination(self.0.settings.auto_columns), &[series]).await?.pop();
-        let Some(mut bound) = bound else { return Ok(Receipt::new(1).1) };
-        bound.mark = mark;
-        if let Some(ts_ns) = ts_ns {
-            let options = &bound.database.options;
-            let tick = options.precision.ticks_from_ns(ts_ns);
-            for row in bound.child.rows.iter_mut().filter(|row| row.tick.is_none()) {
-                if !options.accepted_ticks(bound.checked_ns).contains(&tick) {
-                    return Err(invalid_timestamp());
+        let Some(bound) = bound else { return Ok(Receipt::new(1).1) };
+        self.queue_bound(Bound { mark, ..bound }).await
+    }
+
+    /// Queues the telemetry of many messages as one job, which costs much less than a job for each. Returns `None`, and
+    /// queues nothing, if a message is invalid or needs a schema change.
+    pub(crate) async fn queue_all_telemetry(
+        &self,
+        table: &ChainTable,
+        all: &[Telemetry<'_>],
+        mark: u32,
+    ) -> Option<Stored> {
+        let (destination, mut joined) = (table.destination(self.0.settings.auto_columns), None::<Bound>);
+        // Few documents are alive at a time, so that their memory is reused while it is in the CPU cache.
+        for chunk in all.chunks(PARSED_MAX) {
+            let documents = Vec::from_iter(chunk.iter().map(|_| OnceCell::new()));
+            let mut series = table.series();
+            for (document, &(data, default_ns)) in documents.iter().zip(chunk) {
+                if let Some(fields) = json::flat_object(data.as_bytes()).and_then(json::flat_fields) {
+                    series.points.push(Point { time: None, default_ns, fields });
+                } else {
+                    let parsed = json::parse(data.as_bytes()).ok()?;
+                    series.points.extend(points(document.get_or_init(|| parsed), default_ns).ok()?);
                 }
-                row.tick = Some(tick);
+            }
+            let bound = self.0.bind_unchanged(&destination, series).ok()??;
+            match &mut joined {
+                Some(joined) if Arc::ptr_eq(&joined.stable, &bound.stable) => {
+                    joined.child.rows.extend(bound.child.rows);
+                }
+                Some(_) => return None,
+                None => joined = Some(bound),
             }
         }
-        self.queue_bound(bound).await
+        let bound = joined.filter(|bound| (1..=MESSAGE_ROWS_MAX).contains(&bound.child.rows.len()))?;
+        self.queue_bound(Bound { mark, ..bound }).await.ok()
     }
 
     /// Queues rows behind those that were queued for their table before.
@@ -114,4 +143,8 @@ impl MqttStore {
         self.0.queue(table, bound, received_ns, receipt.ticket(0)).await?;
         Ok(stored)
     }
+}
+
+fn points(document: &Json, default_ns: Option<i64>) -> Result<impl Iterator<Item = Point<'_>>> {
+    Ok(json::telemetry(document)?.into_iter().map(move |point| Point { default_ns, ..point }))
 }

@@ -26,6 +26,8 @@ pub(super) struct Series<'a> {
 pub(super) struct Point<'a> {
     /// A field may hold the timestamp instead.
     pub time: Option<Datum<'a>>,
+    /// Its time if neither holds one. With `None`, the server assigns one.
+    pub default_ns: Option<i64>,
     pub fields: Vec<Field<'a>>,
 }
 

@@ -75,6 +75,14 @@ impl Store {
         }
     }
 
+    /// Like [`Self::bind_all`] for one series, but `None` if the super table would have to change.
+    pub(super) fn bind_unchanged(&self, to: &Destination<'_>, series: Series<'_>) -> Result<Option<Bound>> {
+        Ok(match self.plan(to, &[series])? {
+            Plan::Ready(mut bound) => bound.pop(),
+            Plan::Define(_) => None,
+        })
+    }
+
     async fn evolve(&self, to: &Destination<'_>, series: &[Series<'_>]) -> Result<Vec<Bound>> {
         let engine = &self.engine;
         let (session, cx) = (engine.executor_session(), engine.context(None, Zone::UTC));

@@ -7,27 +7,29 @@ use mnode::MqttDevice;
 use model::mqtt::Message as Published;
 use model::rules::{MAIN, Message, Originator, POST_ATTRIBUTES, POST_TELEMETRY, Queued, Route, Uuid};
 use model::{Clock as _, Code, DatabaseInfo, Error, Precision, Result};
-use rand::Rng as _;
 use serde_json::{Map, Value as Json, json};
 
 use super::attributes::client_attributes;
 use super::bind::{Bound, Row, TIME, invalid_timestamp};
 use super::datum::Datum;
 use super::receipt::Receipt;
-use super::routes::Target;
+use super::routes::{Routes, Target};
 use super::tables::Table;
 use super::{MqttStore, Store, Stored, bad_payload, json};
 use crate::mqtt::relay::rpc;
 use crate::rules::{device_originator, log};
 
 const RPC_REQUEST: &str = "TO_SERVER_RPC_REQUEST";
+/// The payloads of the messages that are queued as one job. It keeps their rows below the limit of one message.
+const RUN_BYTES_MAX: usize = 64 << 10;
 
 /// The values of a device at one time.
 #[derive(Debug, PartialEq)]
 struct Reading {
     /// `None` if the device has sent none.
     ts_ns: Option<i64>,
-    values: Map<String, Json>,
+    /// A JSON object.
+    values: Arc<str>,
 }
 
 impl MqttStore {
@@ -46,16 +48,54 @@ impl MqttStore {
             ("DISCONNECT_EVENT", "lastDisconnectTime")
         };
         let data = json!({"active": is_connected, key: Precision::Ms.ticks_from_ns(now_ns)});
-        let event = message(&Arc::new(device_originator(device)), kind, now_ns, now_ns, data.to_string());
+        let event = message(Arc::new(device_originator(device)), kind, now_ns, data.to_string());
         let (receipt, stored) = Receipt::new(1);
-        for bound in self.0.bind_messages(vec![event]).await? {
-            self.0.queue(self.0.table(&bound).await?, bound, now_ns, receipt.ticket(0)).await?;
-        }
+        let bound = self.0.bind_encoded(&event, vec![encode(&event)?]).await?;
+        self.0.queue(self.0.table(&bound).await?, bound, now_ns, receipt.ticket(0)).await?;
         Ok(Some(stored))
     }
 }
 
 impl Store {
+    /// How many of the first `messages` are telemetry from one socket read that goes only to Main.
+    pub(super) fn queued_run_length(
+        &self,
+        is_device: bool,
+        routes: &Routes,
+        messages: &[Arc<Published>],
+    ) -> usize {
+        let is_queued = |first: &&Arc<Published>| {
+            self.settings.ingests_into_queue
+                && matches!(routes.target(is_device, &first.topic), Target::Telemetry)
+                && !routes.has_integration(&first.topic)
+        };
+        let Some(first) = messages.first().filter(is_queued) else { return 0 };
+        let mut bytes = 0;
+        let belongs = |message: &&Arc<Published>| {
+            bytes += message.payload.len();
+            bytes <= RUN_BYTES_MAX && message.received_ns == first.received_ns && message.topic == first.topic
+        };
+        messages.iter().take_while(belongs).count()
+    }
+
+    /// Queues such a run as one job, or none of it. Its first message has the index `first` in `receipt`.
+    pub(super) async fn queue_run(
+        &self,
+        device: &MqttDevice,
+        run: &[Arc<Published>],
+        receipt: &Arc<Receipt>,
+        first: usize,
+    ) -> Result<()> {
+        let (mut all, now_ns) =
+            (Vec::with_capacity(run.len()), run.first().map_or(0, |first| first.received_ns));
+        for published in run {
+            push_readings(&published.payload, &mut all)?;
+        }
+        let Some(bound) = self.bind_readings(device, all, now_ns).await? else { return Ok(()) };
+        let table = self.table(&bound).await?;
+        self.queue(table, bound, now_ns, receipt.shared_ticket(first..first + run.len())).await
+    }
+
     /// The rows in the log of Main for a message of the device API.
     pub(super) async fn bind_queued(
         &self,
@@ -63,51 +103,63 @@ impl Store {
         device: &MqttDevice,
         published: &Published,
     ) -> Result<Vec<Bound>> {
-        let (document, now_ns) = (json::parse(&published.payload)?, published.received_ns);
-        let originator = Arc::new(device_originator(device));
-        let received = |kind, data: &Json| message(&originator, kind, now_ns, now_ns, data.to_string());
-        let messages = match target {
-            Target::Attributes => {
-                client_attributes(&document)?;
-                vec![received(POST_ATTRIBUTES, &document)]
-            }
+        let now_ns = published.received_ns;
+        if matches!(target, Target::Telemetry) {
+            let mut readings = Vec::new();
+            push_readings(&published.payload, &mut readings)?;
+            return Ok(Vec::from_iter(self.bind_readings(device, readings, now_ns).await?));
+        }
+        let document = json::parse(&published.payload)?;
+        let received =
+            |kind| message(Arc::new(device_originator(device)), kind, now_ns, document.to_string());
+        let queued = match target {
             Target::RpcRequest(id) => {
                 rpc::check_request_id(id).map_err(|error| bad_payload(error.message()))?;
                 if !document.get("method").is_some_and(Json::is_string) {
                     return Err(bad_payload("an RPC request needs the string \"method\""));
                 }
-                let mut request = received(RPC_REQUEST, &document);
-                request.message.metadata.set("requestId", id);
-                request.message.metadata.set("serviceId", &self.engine.endpoint);
-                request.message.metadata.set("sessionId", originator.id().to_string());
-                vec![request]
+                let mut request = received(RPC_REQUEST);
+                let Message { metadata, originator, .. } = &mut request.message;
+                metadata.set("requestId", id);
+                metadata.set("serviceId", &self.engine.endpoint);
+                metadata.set("sessionId", originator.id().to_string());
+                request
             }
             _ => {
-                let readings = readings(document)?;
-                let times = self.reading_times(&originator, &readings, now_ns).await?;
-                let telemetry = |(reading, ts_ns): (Reading, i64)| {
-                    message(
-                        &originator,
-                        POST_TELEMETRY,
-                        now_ns,
-                        ts_ns,
-                        Json::Object(reading.values).to_string(),
-                    )
-                };
-                readings.into_iter().zip(times).map(telemetry).collect()
+                client_attributes(&document)?;
+                received(POST_ATTRIBUTES)
             }
         };
-        self.bind_messages(messages).await
+        Ok(vec![self.bind_encoded(&queued, vec![encode(&queued)?]).await?])
     }
 
-    /// The messages have one originator.
-    async fn bind_messages(&self, messages: Vec<Queued>) -> Result<Vec<Bound>> {
-        let Some(first) = messages.first() else { return Ok(Vec::new()) };
+    /// One row for each reading, if there is any.
+    async fn bind_readings(
+        &self,
+        device: &MqttDevice,
+        readings: Vec<Reading>,
+        now_ns: i64,
+    ) -> Result<Option<Bound>> {
+        if readings.is_empty() {
+            return Ok(None);
+        }
+        let mut queued = message(Arc::new(device_originator(device)), POST_TELEMETRY, now_ns, String::new());
+        let times = self.reading_times(&queued.message.originator, &readings, now_ns).await?;
+        let mut encoded = Vec::with_capacity(readings.len());
+        for (reading, ts_ns) in readings.into_iter().zip(times) {
+            let message = &mut queued.message;
+            (message.id, message.ts_ns) = (new_id(now_ns), ts_ns);
+            message.data = reading.values;
+            message.metadata.set("ts", message.ts_ms().to_string());
+            encoded.push(encode(&queued)?);
+        }
+        self.bind_encoded(&queued, encoded).await.map(Some)
+    }
+
+    /// The `encoded` messages have the originator of `sample`.
+    async fn bind_encoded(&self, sample: &Queued, encoded: Vec<Vec<u8>>) -> Result<Bound> {
         let (_, stable) = self.engine.ensure_queue_log(MAIN).await?;
-        let rows = log::rows(stable, &first.message.originator, &messages).map_err(|error| {
-            Error::text(Code::MqttTooLarge, error.message()).hint("send less in one message")
-        })?;
-        Ok(vec![rows.bind(self.engine.clock.now_ns())])
+        Ok(log::rows(stable, sample.partition_key(), encoded).bind(self.engine.clock.now_ns()))
     }
 
     /// A reading without a time gets one that no other reading of the device has, in its database's precision.
@@ -154,17 +206,28 @@ impl Store {
     }
 }
 
-fn message(originator: &Arc<Originator>, kind: &str, now_ns: i64, ts_ns: i64, data: String) -> Queued {
+fn encode(queued: &Queued) -> Result<Vec<u8>> {
+    let too_large = |error: Error| Error::text(Code::MqttTooLarge, error.message());
+    queued.encode().map_err(|error| too_large(error).hint("send less in one message"))
+}
+
+fn new_id(now_ns: i64) -> Uuid {
+    let mut random = [0; 10];
+    rand::fill(&mut random);
+    Uuid::at(now_ns, random)
+}
+
+fn message(originator: Arc<Originator>, kind: &str, ts_ns: i64, data: String) -> Queued {
     let metadata = [
         ("deviceName", originator.name.clone()),
         ("deviceType", originator.stable.clone()),
         ("ts", Precision::Ms.ticks_from_ns(ts_ns).to_string()),
     ];
     let message = Message {
-        id: Uuid::at(now_ns, rand::rng().random()),
+        id: new_id(ts_ns),
         ts_ns,
         kind: kind.into(),
-        originator: Arc::clone(originator),
+        originator,
         data: data.into(),
         metadata: metadata.into_iter().collect(),
         is_stored: false,
@@ -172,11 +235,19 @@ fn message(originator: &Arc<Originator>, kind: &str, now_ns: i64, ts_ns: i64, da
     Queued { message, route: Route::default() }
 }
 
+fn push_readings(payload: &[u8], all: &mut Vec<Reading>) -> Result<()> {
+    match json::flat_object(payload) {
+        Some(values) => all.push(Reading { ts_ns: None, values: values.into() }),
+        None => all.extend(readings(json::parse(payload)?)?),
+    }
+    Ok(())
+}
+
 /// One reading for each timestamp, and one for each entry without a time. Entries without values are left out.
 fn readings(document: Json) -> Result<Vec<Reading>> {
     json::telemetry(&document)?;
     let entries = if let Json::Array(entries) = document { entries } else { vec![document] };
-    let (mut readings, mut by_time) = (Vec::<Reading>::new(), BTreeMap::new());
+    let (mut readings, mut by_time) = (Vec::<(_, Map<_, _>)>::new(), BTreeMap::new());
     for entry in entries {
         let Json::Object(mut values) = entry else { continue };
         let mut time = values.remove(TIME);
@@ -197,11 +268,12 @@ fn readings(document: Json) -> Result<Vec<Reading>> {
         }
         let index = ts_ns.map_or(readings.len(), |ts_ns| *by_time.entry(ts_ns).or_insert(readings.len()));
         match readings.get_mut(index) {
-            Some(reading) => reading.values.extend(values.into_iter().filter(|(_, value)| !value.is_null())),
-            None => readings.push(Reading { ts_ns, values }),
+            Some((_, known)) => known.extend(values.into_iter().filter(|(_, value)| !value.is_null())),
+            None => readings.push((ts_ns, values)),
         }
     }
-    Ok(readings)
+    let reading = |(ts_ns, values)| Reading { ts_ns, values: Json::Object(values).to_string().into() };
+    Ok(readings.into_iter().map(reading).collect())
 }
 
 #[cfg(test)]
@@ -209,7 +281,10 @@ mod tests {
     use super::*;
 
     fn read(document: Json) -> Result<Vec<(Option<i64>, Json)>> {
-        Ok(readings(document)?.into_iter().map(|reading| (reading.ts_ns, reading.values.into())).collect())
+        Ok(readings(document)?
+            .into_iter()
+            .map(|reading| (reading.ts_ns, reading.values.parse().unwrap()))
+            .collect())
     }
 
     #[test]

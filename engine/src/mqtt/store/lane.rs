@@ -31,7 +31,7 @@ struct State {
     has_task: bool,
 }
 
-/// The rows of one message for one table.
+/// Rows for one table, which are written or refused together.
 pub(super) struct Job {
     pub table: Arc<Table>,
     pub bound: Bound,

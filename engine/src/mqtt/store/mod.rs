@@ -35,7 +35,7 @@ use parking_lot::Mutex;
 pub(crate) use self::attributes::{named_tags, tag_name};
 pub use self::attributes::{scope_of, to_json};
 use self::bind::Bound;
-pub(crate) use self::chains::{ChainTable, SchemaOwner, SystemRows};
+pub(crate) use self::chains::{ChainTable, SchemaOwner, SystemRows, Telemetry};
 use self::datum::Series;
 use self::evolve::Destination;
 pub(crate) use self::evolve::normal_owner;
@@ -137,10 +137,21 @@ impl MqttStore {
     /// schema is extended.
     pub async fn submit(&self, device: Option<&Arc<MqttDevice>>, messages: Vec<Arc<Message>>) -> Stored {
         let (receipt, stored) = Receipt::new(messages.len());
-        for (index, message) in messages.iter().enumerate() {
-            let queued = self.0.queue_message(device.map(Arc::as_ref), message, &receipt, index).await;
-            if let Err(error) = queued {
-                receipt.fail(index, error);
+        let (device, mut rest) = (device.map(Arc::as_ref), messages.as_slice());
+        while !rest.is_empty() {
+            let (first, routes) = (messages.len() - rest.len(), self.0.routes());
+            let length = self.0.queued_run_length(device.is_some(), &routes, rest);
+            let run = rest.split_off(..length.max(1)).unwrap_or_default();
+            if let Some(device) = device.filter(|_| length > 0)
+                && self.0.queue_run(device, run, &receipt, first).await.is_ok()
+            {
+                continue;
+            }
+            // A run that has failed comes here too, so that each message gets its own result.
+            for (index, message) in (first..).zip(run) {
+                if let Err(error) = self.0.queue_message(device, &routes, message, &receipt, index).await {
+                    receipt.fail(index, error);
+                }
             }
         }
         stored
@@ -152,11 +163,11 @@ impl Store {
     async fn queue_message(
         &self,
         device: Option<&MqttDevice>,
+        routes: &Routes,
         message: &Message,
         receipt: &Arc<Receipt>,
         index: usize,
     ) -> Result<()> {
-        let routes = self.routes();
         let target = routes.target(device.is_some(), &message.topic);
         let is_queued = self.settings.ingests_into_queue;
         let is_unmatched = self.settings.store_unmatched

@@ -1,5 +1,6 @@
 //! Collects the outcomes of the messages of one `submit`.
 
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -59,7 +60,12 @@ impl Receipt {
     }
 
     pub fn ticket(self: &Arc<Self>, index: usize) -> Ticket {
-        Ticket { receipt: Arc::clone(self), index, is_written: false }
+        self.shared_ticket(index..index + 1)
+    }
+
+    /// For a write that holds the rows of several messages.
+    pub fn shared_ticket(self: &Arc<Self>, indexes: Range<usize>) -> Ticket {
+        Ticket { receipt: Arc::clone(self), indexes, is_written: false }
     }
 }
 
@@ -72,10 +78,10 @@ impl Drop for Receipt {
     }
 }
 
-/// One write that a message waits for. The message fails if this is dropped without an outcome.
+/// One write that messages wait for. They fail if this is dropped without an outcome.
 pub(super) struct Ticket {
     receipt: Arc<Receipt>,
-    index: usize,
+    indexes: Range<usize>,
     is_written: bool,
 }
 
@@ -83,15 +89,19 @@ impl Ticket {
     pub fn finish(&mut self, outcome: Result<()>) {
         match outcome {
             Ok(()) => self.is_written = true,
-            Err(error) => self.receipt.fail(self.index, error),
+            Err(error) => self.fail(&error),
         }
+    }
+
+    fn fail(&self, error: &Error) {
+        self.indexes.clone().for_each(|index| self.receipt.fail(index, error.clone()));
     }
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
         if !self.is_written {
-            self.receipt.fail(self.index, Error::of(Code::ShuttingDown));
+            self.fail(&Error::of(Code::ShuttingDown));
         }
     }
 }

@@ -69,7 +69,7 @@ struct Owner {
 }
 
 /// Identifies a sequence. Calls in different sequences cannot observe each other.
-#[derive(PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Key<'a> {
     /// The database and name of a table.
     Table(&'a str, &'a str),
@@ -169,9 +169,13 @@ impl Engine {
 }
 
 fn divide<'a>(batch: &'a Batch<'a>, requests: &'a [Request]) -> Vec<Sequence<'a>> {
-    let (mut sequences, mut indexes) = (Vec::new(), HashMap::new());
+    let (mut sequences, mut indexes, mut previous) = (Vec::new(), HashMap::new(), None);
     for (position, request) in requests.iter().enumerate() {
-        let index = *indexes.entry(Key::of(position, &request.call)).or_insert(sequences.len());
+        let key = Key::of(position, &request.call);
+        let index = match previous {
+            Some((same, index)) if same == key => index,
+            _ => previous.insert((key, *indexes.entry(key).or_insert(sequences.len()))).1,
+        };
         if index == sequences.len() {
             sequences.push(Sequence::new(batch));
         }

@@ -34,6 +34,10 @@ impl<'a> Sequence<'a> {
     /// Returns each result with the position of its request.
     pub async fn run(mut self) -> Vec<(usize, Result<Reply>)> {
         let requests = std::mem::take(&mut self.requests);
+        if let Some(written) = self.save_together(&requests).await {
+            let reply = written.map(|()| Reply::Done);
+            return requests.iter().map(|(position, _)| (*position, reply.clone())).collect();
+        }
         let (mut replies, mut writes) = (Vec::with_capacity(requests.len()), Vec::new());
         for (position, request) in requests {
             let owner = match self.authorize(request) {
@@ -58,6 +62,24 @@ impl<'a> Sequence<'a> {
         }
         finish(self.batch.engine, &mut writes, &mut replies).await;
         replies
+    }
+
+    /// The common result of several calls that all save telemetry. `None` if they need to run one by one.
+    async fn save_together(&mut self, requests: &[(usize, &Request)]) -> Option<Result<()>> {
+        let [(_, first), _, ..] = requests else { return None };
+        let Call::SaveTelemetry { originator: common, .. } = &first.call else { return None };
+        let (mut all, mut authorized) = (Vec::with_capacity(requests.len()), None);
+        for (_, request) in requests {
+            let Call::SaveTelemetry { originator, ts_ns, data } = &request.call else { return None };
+            if originator != common || request.mark != first.mark {
+                return None;
+            }
+            if authorized.replace(request.chain) != Some(request.chain) {
+                self.authorize(request).ok()?;
+            }
+            all.push((&**data, *ts_ns));
+        }
+        self.table.save_all_telemetry(common, &all, first.mark).await
     }
 
     /// Alarms and held messages check their own privileges.
@@ -90,7 +112,7 @@ impl<'a> Sequence<'a> {
         let Batch { engine, store, .. } = self.batch;
         Some(match &request.call {
             Call::SaveTelemetry { originator, ts_ns, data } => {
-                self.table.save_telemetry(originator, data, *ts_ns, request.mark).await.map(Write::Rows)
+                self.table.save_telemetry(originator, (data, *ts_ns), request.mark).await.map(Write::Rows)
             }
             Call::Enqueue { queue, queued } => {
                 engine.start_enqueue(store, queue, queued).await.map(Write::Log)

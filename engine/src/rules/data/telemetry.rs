@@ -7,7 +7,7 @@ use proto::value::value_at;
 use query::ast::ObjectName;
 
 use super::{Lookup, Table, TableAccess};
-use crate::mqtt::{Stored, to_json};
+use crate::mqtt::{Stored, Telemetry, to_json};
 
 /// The most values of one key that a call reads.
 const POINTS_MAX: u32 = 10_000;
@@ -18,12 +18,24 @@ impl TableAccess<'_> {
     pub async fn save_telemetry(
         &mut self,
         originator: &Originator,
-        data: &str,
-        ts_ns: Option<i64>,
+        telemetry: Telemetry<'_>,
         mark: u32,
     ) -> Result<Stored> {
         let table = self.destination(originator).await?;
-        self.store.queue_telemetry(&table, data, ts_ns, mark).await
+        self.store.queue_telemetry(&table, telemetry, mark).await
+    }
+
+    /// Saves many messages in one write. `None` means that none is saved, and that they need to be saved one by one.
+    pub async fn save_all_telemetry(
+        &mut self,
+        originator: &Originator,
+        all: &[Telemetry<'_>],
+        mark: u32,
+    ) -> Option<Result<()>> {
+        let table = self.destination(originator).await.ok()?;
+        let written = self.store.queue_all_telemetry(&table, all, mark).await?.all().await;
+        // A refusal may concern only some of the messages.
+        Some(written).filter(|written| !written.as_ref().is_err_and(|error| !error.may_retry()))
     }
 
     /// Forgets what a write of rows can have changed.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::channel::oneshot;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use model::rules::{ProcessingStrategy, Queue, SubmitStrategy};
+use model::rules::{Originator, ProcessingStrategy, Queue, Queued, SubmitStrategy};
 use model::{Code, Error};
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
@@ -131,7 +131,7 @@ impl Runner {
         let (mut running, mut deadline) = (FuturesUnordered::new(), Deadline::new(&self.activity));
         let expired = stop.expired();
         tokio::pin!(expired);
-        let mut slice_start = Instant::now();
+        let (mut slice_start, mut originator) = (Instant::now(), None);
         while plan.has_next() || !running.is_empty() {
             let now = Instant::now();
             if now >= slice_start + TIME_SLICE {
@@ -147,7 +147,8 @@ impl Runner {
                     .filter(|(part, _)| !part.reply.as_ref().is_some_and(oneshot::Sender::is_canceled))
                 {
                     Some((_, entry)) => {
-                        running.push(Job::new(index, entry.queued(), environment, &self.detached, now))
+                        let queued = entry.queued().map(|queued| share_originator(queued, &mut originator));
+                        running.push(Job::new(index, queued, environment, &self.detached, now))
                     }
                     None => plan.withdraw(index),
                 }
@@ -201,4 +202,13 @@ impl Runner {
         pack.0.iter().for_each(|(_, part)| self.monitor.set_problem(Some(&part.id), outage.clone()));
         calls.is_waiting()
     }
+}
+
+/// Consecutive messages often have the same originator. Sharing it keeps the running messages small.
+fn share_originator(mut queued: Queued, previous: &mut Option<Arc<Originator>>) -> Queued {
+    match previous {
+        Some(same) if *same == queued.message.originator => queued.message.originator = Arc::clone(same),
+        _ => *previous = Some(Arc::clone(&queued.message.originator)),
+    }
+    queued
 }

@@ -41,6 +41,10 @@ impl Persistence {
         Ok(Self { strategy, saved: States::default() })
     }
 
+    pub(super) fn saves_all(&self) -> bool {
+        self.strategy == Strategy::Always
+    }
+
     /// Runs `save` unless the message is to be skipped. An interval counts as saved only after `save` has succeeded.
     pub(super) async fn save(
         &self,

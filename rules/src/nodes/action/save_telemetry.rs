@@ -52,9 +52,15 @@ impl Node for SaveTelemetry {
         let ts_ns = (!self.uses_server_time).then(|| message.event_ns());
         if !message.is_stored || ts_ns != Some(message.ts_ns) {
             let (originator, data) = (Arc::clone(&message.originator), Arc::clone(&message.data));
-            let save = async { cx.call(Call::SaveTelemetry { originator, ts_ns, data }).await.map(drop) };
-            let at_ns = ts_ns.unwrap_or_else(|| cx.services.now_ns());
-            self.persistence.save(&message.originator, at_ns, save).await?;
+            let call = Call::SaveTelemetry { originator, ts_ns, data };
+            if self.persistence.saves_all() {
+                cx.call(call).await?;
+            } else {
+                let at_ns = ts_ns.unwrap_or_else(|| cx.services.now_ns());
+                let save = async { cx.call(call).await.map(drop) };
+                // Boxed, so that the future of the usual case stays small.
+                Box::pin(self.persistence.save(&message.originator, at_ns, save)).await?;
+            }
         }
         Ok(Output::success(message))
     }
