@@ -17,7 +17,9 @@ const ROWS_PER_WRITE: u64 = 10;
 /// Each sink with the rows of its backlog, which take a few seconds.
 const SINKS: [(Kind, u64); 4] =
     [(Kind::Http, 100_000), (Kind::Mqtt, 300_000), (Kind::Kafka, 300_000), (Kind::Postgresql, 1_000_000)];
-const POLL: Duration = Duration::from_millis(20);
+/// The pause between two polls is half the estimated time that is left, within these bounds. Each poll costs the server time.
+const POLL_MIN: Duration = Duration::from_millis(10);
+const POLL_MAX: Duration = Duration::from_millis(250);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Measures every sink with its default settings and with others.
@@ -90,18 +92,26 @@ async fn forward(
 }
 
 async fn wait_for(connection: &Connection, column: &str, expected: u64) -> Result<()> {
-    let started = now();
+    let (started, mut first_distance) = (now(), None);
     loop {
         let shown = connection.sql("SHOW INTEGRATIONS").await?.rows().await?;
         let row = shown.iter().next().ok_or_else(|| Error::Odd("the integration is gone".into()))?;
-        if row.by_name::<Option<u64>>(column)? == Some(expected) {
+        let distance = row.by_name::<Option<u64>>(column)?.map(|value| value.abs_diff(expected));
+        if distance == Some(0) {
             return Ok(());
         }
         if started.elapsed() > DELIVERY_TIMEOUT {
             let row = Vec::from_iter(row.values());
             return Err(Error::Odd(format!("{column} has not reached {expected}: {row:?}")));
         }
-        tokio::time::sleep(POLL).await;
+        first_distance = first_distance.or(distance);
+        let progress = first_distance.zip(distance).filter(|(first, now)| first > now);
+        let left = progress
+            .map_or(0.0, |(first, now)| started.elapsed().as_secs_f64() * now as f64 / (first - now) as f64);
+        tokio::time::sleep(Duration::from_secs_f64(
+            (left / 2.0).clamp(POLL_MIN.as_secs_f64(), POLL_MAX.as_secs_f64()),
+        ))
+        .await;
     }
 }
 
