@@ -252,7 +252,7 @@ codes! {
     DeleteWhere = 0x2655, Invalid, false, "The DELETE statement must only have a definite time window range",
         "filter only on a primary timestamp range (ts >= .. AND ts < ..) and on the tags of a super table";
     FillNotAllowed = 0x2657, Invalid, false, "Fill not allowed", "";
-    WindowPseudoColumn = 0x2658, Invalid, false, "Window pseudo column invalid", "_wstart, _wend and _wduration require INTERVAL";
+    WindowPseudoColumn = 0x2658, Invalid, false, "Window pseudo column invalid", "_wstart, _wend and _wduration require a window clause";
     WindowNotAllowed = 0x2659, Invalid, false, "Window not allowed", "";
     GroupByNotAllowed = 0x265B, Invalid, false, "Group by not allowed", "";
     InterpClause = 0x265D, Invalid, false, "Invalid interp clause", "";
@@ -268,6 +268,8 @@ codes! {
     SystemTable = 0x2669, Invalid, false, "System table not allowed", "";
     InvalidVarbinary = 0x266A, Invalid, false, "Invalid varbinary value",
         "use \\x followed by an even number of hexadecimal digits, or plain text";
+    JsonMisplaced = 0x072D, Invalid, false, "Json not support in this place", "compare a member, such as tag->'key'";
+    WindowOffsetUnit = 0x2673, Invalid, false, "Invalid WINDOW_OFFSET unit", "use a unit of fixed length, such as 1d";
     PrimaryTimestampRequired = 0x2674, Invalid, false, "Valid primary timestamp required", "";
     OrderByExpression = 0x2675, Invalid, false, "Invalid expr in order by clause", "";
     KeyPosition = 0x2678, Invalid, false, "primary key column must be second column", "";
@@ -276,6 +278,9 @@ codes! {
         "the key is fixed by CREATE TABLE; create a new table and copy the rows";
     KeyNull = 0x267B, Invalid, false, "Primary key column should not be null", "";
     RegexSyntax = 0x2681, Invalid, false, "Syntax error in regular expression", "";
+    TrueForNegative = 0x2687, Invalid, false, "True_for duration cannot be negative", "";
+    TrueForUnit = 0x2688, Invalid, false, "Cannot use 'year' or 'month' as true_for duration",
+        "use a unit of fixed length, such as 30d";
     JoinCondition = 0x2701, Invalid, false, "primary timestamp equal condition is expected in join conditions",
         "join with ON a.ts = b.ts and add other conditions with AND";
     CrossJoin = 0x2702, Unsupported, false, "not support cross join",

@@ -6,13 +6,23 @@ use model::{Code, Error, Result};
 
 use super::registry::{Category, Function, Kind, Registry};
 use super::{
-    aggregate, cast, coerce, conditional, decimal, encoding, hyperloglog, json, long_integers, math, pattern,
-    percentile, random, string, sum, system, time, time_format, unsupported, week, window,
+    aggregate, cast, cipher, coerce, conditional, decimal, encoding, geometry, hash, hyperloglog, json,
+    long_integers, mask, math, multi_row, ordered, over, pattern, percentile, random, sequence, statistics,
+    string, sum, system, time, time_format, unsupported, week, window,
 };
 
 pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
     let mut registry = Registry::default();
     aggregate::register(&mut registry);
+    hash::register(&mut registry);
+    cipher::register(&mut registry);
+    geometry::register(&mut registry);
+    mask::register(&mut registry);
+    sequence::register(&mut registry);
+    ordered::register(&mut registry);
+    multi_row::register(&mut registry);
+    statistics::register(&mut registry);
+    over::register(&mut registry);
     cast::register(&mut registry);
     coerce::register(&mut registry);
     conditional::register(&mut registry);

@@ -5,10 +5,14 @@ pub(crate) mod aggregate;
 pub(crate) mod barrier;
 pub(crate) mod cooperative;
 pub(crate) mod fill;
+pub(crate) mod interp;
+pub(crate) mod join;
 pub(crate) mod node;
 pub(crate) mod partition;
 pub(crate) mod pushdown;
 pub(crate) mod scan;
+pub(crate) mod sequence;
 mod values;
+pub(crate) mod window;
 
 pub use scan::table_batch;

@@ -11,10 +11,15 @@ mod fill;
 mod from;
 mod group;
 mod input;
+mod interp;
+mod join;
 mod output;
+mod over;
 mod parameterize;
 mod query;
 mod select;
+mod sequence;
+mod subquery;
 mod union;
 mod window;
 

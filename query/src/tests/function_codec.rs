@@ -51,6 +51,17 @@ const CORPUS: &[&str] = &[
     "SELECT _wstart, _wend, count(*) FROM t INTERVAL(2d, 1h) SLIDING(1d)",
 ];
 
+/// More of the corpus, with one query on each line.
+const CORPUS_FILES: &[&str] = &[
+    include_str!("corpus/scalars.sql"),
+    include_str!("corpus/windows.sql"),
+    include_str!("corpus/interp.sql"),
+    include_str!("corpus/sequences.sql"),
+    include_str!("corpus/aggregates.sql"),
+    include_str!("corpus/joins.sql"),
+    include_str!("corpus/over.sql"),
+];
+
 /// The columns of every table. Empty text stands for NULL.
 const COLUMNS: [(&str, DataType, [&str; 3]); 5] = [
     ("ts", DataType::Timestamp, ["2024-03-30T23:30:00", "2024-03-31T22:30:00", "2024-04-02T01:00:00"]),
@@ -125,7 +136,9 @@ fn corpus() -> impl Iterator<Item = String> {
     let terms: Vec<_> = (10..310).map(|n| format!("i = {n}")).collect();
     CORPUS
         .iter()
-        .map(|sql| (*sql).to_owned())
+        .copied()
+        .chain(CORPUS_FILES.iter().flat_map(|file| file.lines()))
+        .map(str::to_owned)
         .chain([format!("SELECT i FROM t WHERE NOT ({})", terms.join(" OR "))])
 }
 
@@ -182,10 +195,7 @@ fn corpus_covers_the_registry() {
         } else {
             vec![format!(" {name}("), format!("({name}(")]
         };
-        assert!(
-            CORPUS.iter().any(|sql| calls.iter().any(|call| sql.contains(call))),
-            "no query calls {name}"
-        );
+        assert!(corpus().any(|sql| calls.iter().any(|call| sql.contains(call))), "no query calls {name}");
     }
     let encoded = Encoded::of(corpus(), "UTC");
     for name in udfs {
@@ -229,7 +239,7 @@ fn functions_with_different_parameters_are_not_equal() {
 
 #[test]
 fn unknown_names_are_rejected() {
-    for name in ["", "[", "no_such_function", "md5", "pi"] {
+    for name in ["", "[", "no_such_function", "forecast", "pi"] {
         assert_eq!(decode_udf(name, b"null").unwrap_err().code(), Code::FunctionNotExist);
         assert_eq!(decode_udaf(name, b"null").unwrap_err().code(), Code::FunctionNotExist);
     }

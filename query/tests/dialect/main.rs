@@ -2,22 +2,32 @@
 #![cfg(test)]
 
 mod acceptance;
+mod aggregates;
 mod cluster;
 mod comparisons;
 mod cooperative;
 mod decimals;
 mod distributed;
+mod fill;
 mod functions;
 mod groups;
 mod insert;
+mod interp;
+mod joins;
 mod local_days;
 mod numbers;
 mod oracle;
+mod over;
 mod plans;
+mod reference_docs;
 mod refusals;
+mod scalars;
+mod sequences;
 mod store;
+mod subqueries;
 mod sums;
 mod topics;
 mod type_sweep;
 mod vnode;
 mod wide;
+mod windows;

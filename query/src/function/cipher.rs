@@ -1,0 +1,3 @@
+//! TODO
+
+pub(super) fn register(_: &mut super::registry::Registry) {}
