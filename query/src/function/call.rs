@@ -20,12 +20,12 @@ pub(crate) struct Call<'c> {
 }
 
 impl Call<'_> {
-    pub(super) fn zone(&self) -> Zone {
+    pub(crate) fn zone(&self) -> Zone {
         self.cx.session.zone
     }
 
     /// The calendar of the session for ticks of `precision`.
-    pub(super) fn calendar(&self, precision: Precision) -> Calendar {
+    pub(crate) fn calendar(&self, precision: Precision) -> Calendar {
         Calendar { precision, zone: self.zone() }
     }
 
@@ -61,7 +61,7 @@ impl Call<'_> {
     }
 
     /// An optional argument that must be the constant 0 or 1.
-    pub(super) fn flag(&self, index: usize, default: bool) -> Result<bool> {
+    pub(crate) fn flag(&self, index: usize, default: bool) -> Result<bool> {
         match self.args.get(index).map(Typed::integer) {
             None => Ok(default),
             Some(Some(0)) => Ok(false),
@@ -81,7 +81,7 @@ pub(crate) struct Aggregation<'a> {
 
 impl Aggregation<'_> {
     /// Adds a UDAF call to the aggregation and returns its output column.
-    pub(super) fn add(&mut self, aggregate: DfExpr) -> DfExpr {
+    pub(crate) fn add(&mut self, aggregate: DfExpr) -> DfExpr {
         (self.sink)(aggregate)
     }
 }
@@ -90,24 +90,24 @@ fn error(code: Code, name: &str) -> Error {
     Error::text(code, format!("{} : {name}", code.message()))
 }
 
-pub(super) fn count_error(name: &str) -> Error {
+pub(crate) fn count_error(name: &str) -> Error {
     error(Code::ParameterCount, name)
 }
 
-pub(super) fn type_error(name: &str) -> Error {
+pub(crate) fn type_error(name: &str) -> Error {
     error(Code::ParameterType, name)
 }
 
-pub(super) fn value_error(name: &str) -> Error {
+pub(crate) fn value_error(name: &str) -> Error {
     error(Code::ParameterValue, name)
 }
 
-pub(super) fn range_error(name: &str) -> Error {
+pub(crate) fn range_error(name: &str) -> Error {
     error(Code::ParameterRange, name)
 }
 
 /// The length of a unit such as `1s` in ticks. It must have a fixed length of at least one tick.
-pub(super) fn unit_ticks(name: &str, unit: DurationLiteral, precision: Precision) -> Result<i64> {
+pub(crate) fn unit_ticks(name: &str, unit: DurationLiteral, precision: Precision) -> Result<i64> {
     let Some(ns) = unit.unit.fixed_ns().filter(|_| unit.count == 1) else {
         return Err(error(Code::UnitInvalid, name));
     };

@@ -66,7 +66,7 @@ pub(crate) fn category(name: &str) -> Option<Category> {
     kind(name).map(|kind| match kind {
         Kind::Scalar(_) => Category::Scalar,
         Kind::Aggregate(_) | Kind::Selector { .. } => Category::Aggregate,
-        Kind::Unsupported(category) => *category,
+        Kind::Planned(category) | Kind::Unsupported(category) => *category,
     })
 }
 
@@ -75,9 +75,16 @@ pub(crate) fn is_non_scalar(name: &str) -> bool {
     category(name).is_some_and(|category| category != Category::Scalar)
 }
 
-/// Whether `name` is an implemented aggregate or selector.
+/// Whether `name` is an implemented function that reduces a group to one or several rows.
 pub(crate) fn is_aggregate(name: &str) -> bool {
-    matches!(kind(name), Some(Kind::Aggregate(_) | Kind::Selector { .. }))
+    matches!(
+        kind(name),
+        Some(
+            Kind::Aggregate(_)
+                | Kind::Selector { .. }
+                | Kind::Planned(Category::Aggregate | Category::MultiRow)
+        )
+    )
 }
 
 pub(crate) fn is_selector(name: &str) -> bool {

@@ -10,7 +10,7 @@
 //! registry.scalar("sqrt", 1..=1, bind_doubles, |(), args| unary(args, f64::sqrt));
 //! ```
 //!
-//! Then remove the name from `unsupported.rs` and add a call to the corpus in `src/tests/function_codec.rs`.
+//! Then add a call to a file in `src/tests/corpus`, which the codec test reads.
 
 mod aggregate;
 mod call;
@@ -52,7 +52,7 @@ mod unsupported;
 mod week;
 pub(crate) mod window;
 
-pub(crate) use call::{Aggregation, Call};
+pub(crate) use call::{Aggregation, Call, count_error, range_error, type_error, unit_ticks, value_error};
 #[cfg(test)]
 pub(crate) use catalog::registered_names;
 pub(crate) use catalog::{category, is_aggregate, is_count, is_non_scalar, is_selector, lookup};

@@ -43,6 +43,8 @@ pub(crate) enum Kind {
         /// A cheaper aggregate for queries that use no other column of the row.
         value_only: Option<BindAggregate>,
     },
+    /// Evaluated by a step of the planner, such as a window or sequence operator.
+    Planned(Category),
     /// Part of the dialect, but not implemented.
     Unsupported(Category),
 }
@@ -57,6 +59,10 @@ pub(crate) enum Category {
     MultiRow,
     /// Works on a sequence of rows. Not allowed with windows or GROUP BY.
     Sequence,
+    /// INTERP, which returns one row per point of its RANGE.
+    Interp,
+    /// Allowed only with OVER.
+    Window,
 }
 
 impl Function {
@@ -127,6 +133,11 @@ impl Registry {
         value_only: Option<BindAggregate>,
     ) {
         self.function(name, 1..=1, Kind::Selector { order, key, value_only });
+    }
+
+    /// Adds a function that a step of the planner evaluates itself.
+    pub(super) fn planned(&mut self, name: &'static str, arity: Arity, category: Category) -> &mut Function {
+        self.function(name, arity, Kind::Planned(category))
     }
 
     pub(super) fn unsupported(&mut self, category: Category, names: &[&'static str]) {
