@@ -1,10 +1,11 @@
 //! Searches in unbound expressions.
 
-use crate::ast::Expr;
+use crate::ast::{Expr, FrameBound, SubqueryKind};
 use crate::function;
 
-/// Visits `expr` in pre-order. The children of a node are skipped if `f` returns false.
-pub(crate) fn walk(expr: &Expr, f: &mut dyn FnMut(&Expr) -> bool) {
+/// Visits `expr` in pre-order. The children of a node are skipped if `f` returns false. The queries of subqueries
+/// are not entered.
+pub(crate) fn walk<'e>(expr: &'e Expr, f: &mut dyn FnMut(&'e Expr) -> bool) {
     if !f(expr) {
         return;
     }
@@ -16,9 +17,11 @@ pub(crate) fn walk(expr: &Expr, f: &mut dyn FnMut(&Expr) -> bool) {
         | Expr::HexText(_)
         | Expr::TypedTimestamp(_)
         | Expr::Star => {}
-        Expr::Negate(e) | Expr::Not(e) | Expr::IsNull { expr: e, .. } | Expr::Cast { expr: e, .. } => {
-            walk(e, f)
-        }
+        Expr::Negate(e)
+        | Expr::Not(e)
+        | Expr::Distinct(e)
+        | Expr::IsNull { expr: e, .. }
+        | Expr::Cast { expr: e, .. } => walk(e, f),
         Expr::Binary { left, right, .. } => {
             walk(left, f);
             walk(right, f);
@@ -37,6 +40,19 @@ pub(crate) fn walk(expr: &Expr, f: &mut dyn FnMut(&Expr) -> bool) {
             walk(pattern, f);
         }
         Expr::Function { args, .. } => args.iter().for_each(|e| walk(e, f)),
+        Expr::Over { args, window, .. } => {
+            let order = window.order_by.iter().map(|by| &by.expr);
+            args.iter().chain(&window.partition_by).chain(order).for_each(|e| walk(e, f));
+            for bound in window.frame.iter().flat_map(|frame| [&frame.start, &frame.end]) {
+                if let FrameBound::Preceding(Some(e)) | FrameBound::Following(Some(e)) = bound {
+                    walk(e, f);
+                }
+            }
+        }
+        Expr::Subquery { kind, .. } => match &**kind {
+            SubqueryKind::In { expr, .. } | SubqueryKind::Quantified { expr, .. } => walk(expr, f),
+            SubqueryKind::Scalar | SubqueryKind::Exists => {}
+        },
         Expr::Case { operand, branches, otherwise } => {
             if let Some(e) = operand {
                 walk(e, f);
@@ -52,24 +68,25 @@ pub(crate) fn walk(expr: &Expr, f: &mut dyn FnMut(&Expr) -> bool) {
     }
 }
 
-/// Whether `expr` calls an aggregate function.
-pub(crate) fn has_aggregate(expr: &Expr) -> bool {
+/// Whether `test` holds for `expr` or any part of it.
+pub(crate) fn any(expr: &Expr, test: impl Fn(&Expr) -> bool) -> bool {
     let mut found = false;
     walk(expr, &mut |e| {
-        found |= matches!(e, Expr::Function { name, .. } if function::is_aggregate(name));
+        found = found || test(e);
         !found
     });
     found
 }
 
+/// Whether `expr` calls an aggregate function.
+pub(crate) fn has_aggregate(expr: &Expr) -> bool {
+    any(expr, |e| matches!(e, Expr::Function { name, .. } if function::is_aggregate(name)))
+}
+
 /// Whether `expr` has a window pseudo column.
 pub(crate) fn has_window_column(expr: &Expr) -> bool {
-    let mut found = false;
-    walk(expr, &mut |e| {
-        found |= matches!(e, Expr::Column { name, quoted: false, .. } if matches!(&**name, "_wstart" | "_wend" | "_wduration"));
-        !found
-    });
-    found
+    const NAMES: [&str; 3] = ["_wstart", "_wend", "_wduration"];
+    any(expr, |e| matches!(e, Expr::Column { name, quoted: false, .. } if NAMES.contains(&name.as_str())))
 }
 
 /// The calls of aggregate functions in `exprs`, each as often as it is written.

@@ -26,14 +26,17 @@ pub(super) struct PlanCacheKey {
 }
 
 impl PlanCacheKey {
-    /// Splits a query into key and parameters. `None` if it is too wide to cache, or reads a system table, whose rows
-    /// are part of the plan.
+    /// Splits a query into key and parameters. `None` if it is too wide to cache, reads a system table, whose rows
+    /// are part of the plan, or has a subquery outside FROM, whose result must not outlive one execution.
     pub(super) fn split(
         query: &Query,
         relations: &Relations,
         session: &Session,
     ) -> Option<(Self, ScanParameters)> {
         relations.width().filter(|columns| *columns <= COLUMNS_MAX)?;
+        if query.has_subquery_outside_from() {
+            return None;
+        }
         let (mut query, mut relations) = (query.clone(), relations.without_vnodes());
         let parameters = parameterize(&mut query, &mut relations, session);
         Some((Self { query, relations, session: session.clone() }, parameters))

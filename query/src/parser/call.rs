@@ -3,7 +3,7 @@
 use model::{Result, Value};
 
 use super::expr::Tree;
-use super::{Parser, words};
+use super::{NameKind, Parser, words};
 use crate::ast::{At, Expr};
 use crate::lexer::TokenKind;
 
@@ -42,11 +42,13 @@ impl Parser<'_> {
         let at = self.spot(self.peek());
         self.next += 2;
         let args = self.arguments(&name)?;
-        if self.at_word("OVER") && self.peek_at(1).kind == TokenKind::LeftParen {
-            return Err(self.unsupported("OVER (window function)"));
-        }
-        let height = self.above(args.iter().map(|a| a.height).max().unwrap_or(0))?;
+        let over = self.over()?;
+        let heights = args.iter().map(|a| a.height).chain(over.as_ref().map(|(_, height)| *height));
+        let height = self.above(heights.max().unwrap_or(0))?;
         let mut args: Vec<Expr> = args.into_iter().map(|a| a.expr).collect();
+        if let Some((window, _)) = over {
+            return Ok(Tree { expr: Expr::Over { name, args, window: Box::new(window), at }, height });
+        }
         if matches!(name.as_str(), "isnull" | "isnotnull") && args.len() == 1 {
             let expr = Box::new(args.pop().ok_or_else(|| self.unexpected())?);
             return Ok(Tree { expr: Expr::IsNull { expr, negated: name == "isnotnull" }, height });
@@ -64,22 +66,14 @@ impl Parser<'_> {
             self.expect(TokenKind::RightParen)?;
             return Ok(vec![Tree::leaf(Expr::Star)]);
         }
-        if matches!(name, "first" | "last" | "last_row")
-            && self.at_name()
-            && self.peek_at(1).kind == TokenKind::Dot
-            && self.peek_at(2).kind == TokenKind::Star
-        {
-            return Err(self.unsupported(format_args!("{}(t.*)", name.to_uppercase())));
-        }
         if self.at_word("DISTINCT") && words::is_aggregate(name) {
-            let call = name.to_uppercase();
-            let hint = format!(
-                "DISTINCT is not supported in aggregates: for a column c, write SELECT {call}(c) FROM \
-                 (SELECT DISTINCT c FROM ..)"
-            );
-            return Err(self.unexpected().hint(hint));
+            return self.distinct_argument(name).map(|argument| vec![argument]);
         }
-        let first = self.tree()?;
+        let first = if matches!(name, "first" | "last" | "last_row") && self.at_qualified_star() {
+            self.qualified_star()?
+        } else {
+            self.tree()?
+        };
         let mut args = vec![first];
         if matches!(name, "substr" | "substring") && self.take_word("FROM") {
             args.push(self.tree()?);
@@ -93,6 +87,29 @@ impl Parser<'_> {
         }
         self.expect(TokenKind::RightParen)?;
         Ok(args)
+    }
+
+    /// `DISTINCT x)`, which only COUNT takes.
+    fn distinct_argument(&mut self, name: &str) -> Result<Tree> {
+        if name != "count" {
+            let call = name.to_uppercase();
+            let hint = format!(
+                "only COUNT takes DISTINCT: for a column c, write SELECT {call}(c) FROM (SELECT DISTINCT c FROM ..)"
+            );
+            return Err(self.unexpected().hint(hint));
+        }
+        self.bump();
+        let inner = self.tree()?;
+        self.expect(TokenKind::RightParen)?;
+        Ok(Tree { height: self.above(inner.height)?, expr: Expr::Distinct(Box::new(inner.expr)) })
+    }
+
+    /// `t.*` as an argument.
+    fn qualified_star(&mut self) -> Result<Tree> {
+        let at = self.spot(self.peek());
+        let qualifier = Some(self.name(NameKind::Table)?);
+        self.next += 2;
+        Ok(Tree::leaf(Expr::Column { qualifier, name: "*".into(), quoted: false, at }))
     }
 
     fn cast(&mut self) -> Result<Tree> {
@@ -138,7 +155,7 @@ impl Parser<'_> {
         self.call("position", vec![needle, haystack], at)
     }
 
-    fn call(&self, name: &str, args: Vec<Tree>, at: At) -> Result<Tree> {
+    pub(super) fn call(&self, name: &str, args: Vec<Tree>, at: At) -> Result<Tree> {
         let height = self.above(args.iter().map(|a| a.height).max().unwrap_or(0))?;
         let args = args.into_iter().map(|a| a.expr).collect();
         Ok(Tree { expr: Expr::Function { name: name.into(), args, at }, height })

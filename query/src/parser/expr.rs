@@ -6,7 +6,7 @@
 use model::{Result, Value};
 
 use super::{DEPTH_MAX, NameKind, Parser, words};
-use crate::ast::{At, BinaryOp, Expr, JSON_MEMBER};
+use crate::ast::{At, BinaryOp, Expr, JSON_CONTAINS, JSON_MEMBER, SubqueryKind};
 use crate::lexer::{TokenKind, fold, unquote_text};
 
 /// An expression with the height of its tree. The height is bounded: whoever walks the tree recurses that deep.
@@ -28,7 +28,10 @@ impl Parser<'_> {
     }
 
     pub(super) fn tree(&mut self) -> Result<Tree> {
-        self.nested(|p| p.chain("OR", BinaryOp::Or, |p| p.chain("AND", BinaryOp::And, Self::not)))
+        let tree =
+            self.nested(|p| p.chain("OR", BinaryOp::Or, |p| p.chain("AND", BinaryOp::And, Self::not)))?;
+        self.tallest = self.tallest.max(tree.height);
+        Ok(tree)
     }
 
     /// Operands joined by OR or AND, as a balanced tree: generated conditions run to thousands of operands.
@@ -67,8 +70,7 @@ impl Parser<'_> {
     }
 
     fn not(&mut self) -> Result<Tree> {
-        if self.at_word("NOT") && !self.is_word(self.peek_at(1), "EXISTS") {
-            self.bump();
+        if self.take_word("NOT") {
             let inner = self.nested(Self::not)?;
             return Ok(Tree { height: self.above(inner.height)?, expr: Expr::Not(Box::new(inner.expr)) });
         }
@@ -76,8 +78,8 @@ impl Parser<'_> {
     }
 
     fn predicate(&mut self) -> Result<Tree> {
-        if self.at_word("EXISTS") || self.at_words(&["NOT", "EXISTS"]) {
-            return Err(self.subquery("EXISTS (subquery)"));
+        if self.take_word("EXISTS") {
+            return self.subquery_expr(SubqueryKind::Exists, 0);
         }
         let left = self.bits()?;
         let op = match self.peek().kind {
@@ -91,10 +93,10 @@ impl Parser<'_> {
             _ => return Ok(left),
         };
         self.bump();
-        if ["ANY", "SOME", "ALL"].iter().any(|w| self.at_word(w))
-            && self.peek_at(1).kind == TokenKind::LeftParen
-        {
-            return Err(self.subquery("ANY, SOME and ALL (subquery)"));
+        if ["ANY", "SOME", "ALL"].iter().any(|word| self.at_call(word)) {
+            let is_all = self.at_word("ALL");
+            self.bump();
+            return self.subquery_expr(SubqueryKind::Quantified { expr: left.expr, op, is_all }, left.height);
         }
         let right = self.bits()?;
         self.binary(left, op, right)
@@ -130,7 +132,10 @@ impl Parser<'_> {
             return self.pattern(left, |expr, pattern| Expr::Match { expr, negated: true, pattern });
         }
         if is("CONTAINS") && !negated {
-            return Err(self.unsupported("CONTAINS on JSON tags"));
+            let word = self.bump();
+            let at = self.spot(word);
+            let key = self.bits()?;
+            return self.call(JSON_CONTAINS, vec![left, key], at);
         }
         if is("IS") && !negated {
             self.bump();
@@ -149,10 +154,10 @@ impl Parser<'_> {
     }
 
     fn in_list(&mut self, left: Tree, negated: bool) -> Result<Tree> {
-        self.expect(TokenKind::LeftParen)?;
-        if self.at_word("SELECT") {
-            return Err(self.subquery("IN (subquery)"));
+        if self.at_subquery() {
+            return self.subquery_expr(SubqueryKind::In { expr: left.expr, negated }, left.height);
         }
+        self.expect(TokenKind::LeftParen)?;
         let items = self.comma_separated(Self::tree)?;
         self.expect(TokenKind::RightParen)?;
         let tallest = items.iter().map(|item| item.height).max().unwrap_or(0);
@@ -248,10 +253,10 @@ impl Parser<'_> {
     }
 
     fn parenthesised(&mut self) -> Result<Tree> {
-        self.bump();
-        if self.at_word("SELECT") {
-            return Err(self.subquery("scalar subquery"));
+        if self.at_subquery() {
+            return self.subquery_expr(SubqueryKind::Scalar, 0);
         }
+        self.bump();
         let tree = self.tree()?;
         self.expect(TokenKind::RightParen)?;
         Ok(tree)
@@ -298,7 +303,7 @@ impl Parser<'_> {
     }
 
     /// `c`, `t.c`, `t.tbname`.
-    fn column_ref(&mut self) -> Result<Tree> {
+    pub(super) fn column_ref(&mut self) -> Result<Tree> {
         let first = self.peek();
         let at = self.spot(first);
         let name = self.name(NameKind::Table)?;
@@ -340,38 +345,7 @@ fn float_literal(text: &str) -> Expr {
     }
 }
 
-/// Whether `expr` calls a function that makes one row of several.
-pub(super) fn has_aggregate(expr: &Expr) -> bool {
-    find(expr, &|e| matches!(e, Expr::Function { name, .. } if words::is_aggregate(name)))
-}
-
 /// Whether a string token, quotes included, begins with `\x`.
 pub(super) fn is_hex_text(source: &str) -> bool {
     source.get(1..).is_some_and(|inner| inner.starts_with("\\x"))
-}
-
-/// Whether `test` holds for `expr` or anything inside it. The tree's height is bounded.
-pub(super) fn find(expr: &Expr, test: &dyn Fn(&Expr) -> bool) -> bool {
-    let any = |items: &[&Expr]| items.iter().any(|e| find(e, test));
-    test(expr)
-        || match expr {
-            Expr::Column { .. }
-            | Expr::Literal(_)
-            | Expr::LongNumber { .. }
-            | Expr::Duration(_)
-            | Expr::HexText(_)
-            | Expr::TypedTimestamp(_)
-            | Expr::Star => false,
-            Expr::Negate(e) | Expr::Not(e) => find(e, test),
-            Expr::Cast { expr, .. } | Expr::IsNull { expr, .. } => find(expr, test),
-            Expr::Binary { left, right, .. } => any(&[left, right]),
-            Expr::Between { expr, low, high, .. } => any(&[expr, low, high]),
-            Expr::InList { expr, list, .. } => find(expr, test) || list.iter().any(|e| find(e, test)),
-            Expr::Like { expr, pattern, .. } | Expr::Match { expr, pattern, .. } => any(&[expr, pattern]),
-            Expr::Function { args, .. } => args.iter().any(|e| find(e, test)),
-            Expr::Case { operand, branches, otherwise } => {
-                operand.iter().chain(otherwise).any(|e| find(e, test))
-                    || branches.iter().any(|(when, then)| any(&[when, then]))
-            }
-        }
 }

@@ -8,20 +8,26 @@ mod call;
 mod cluster;
 mod database;
 mod expr;
+mod fill;
+mod from;
 mod grant;
 mod integration;
 mod mqtt;
 mod options;
+mod over;
 mod parameter;
 mod query;
 mod rules;
+mod select_list;
 mod show;
 mod statement;
 mod storage;
+mod subquery;
 mod table;
 mod topic;
 mod types;
 mod user;
+mod window;
 pub(crate) mod words;
 
 use model::{Code, Error, Place, Result};
@@ -42,6 +48,8 @@ pub const SQL_BYTES_MAX_LIMIT: usize = model::limits::STATEMENT_BYTES_MAX;
 /// Levels of nesting (parentheses, subqueries, chains of operators): bounds the stack of the parser and of everyone
 /// who walks the tree.
 const DEPTH_MAX: usize = 128;
+/// Tokens that named windows and COLS may repeat in the tree: bounds its size.
+const COPIED_TOKENS_MAX: usize = 100_000;
 /// Bytes of the statement that an error shows.
 const NEAR_BYTES_MAX: usize = 256;
 
@@ -218,6 +226,19 @@ pub(crate) struct Parser<'a> {
     /// A byte of the text and its place: the next one asked for is counted from there.
     placed: (usize, Place),
     parameters: Parameters,
+    /// The first token after the keyword of the SELECT that is being read.
+    select_start: usize,
+    /// The height of the tallest expression so far; see [`Self::with_height`].
+    tallest: usize,
+    usage: Usage,
+}
+
+/// What a statement has used of the resources that are limited per statement.
+#[derive(Debug, Default)]
+struct Usage {
+    subqueries: usize,
+    windows: usize,
+    copied_tokens: usize,
 }
 
 impl<'a> Parser<'a> {
@@ -235,6 +256,9 @@ impl<'a> Parser<'a> {
             in_topic: false,
             placed,
             parameters: Parameters::Refused,
+            select_start: 0,
+            tallest: 0,
+            usage: Usage::default(),
         }
     }
 
@@ -267,6 +291,27 @@ impl<'a> Parser<'a> {
 
     fn is_word(&self, token: Token, word: &str) -> bool {
         token.kind == TokenKind::Word && self.text_of(token).eq_ignore_ascii_case(word)
+    }
+
+    /// Whether `word` and an opening parenthesis are next.
+    fn at_call(&self, word: &str) -> bool {
+        self.at_word(word) && self.peek_at(1).kind == TokenKind::LeftParen
+    }
+
+    /// The tokens from index `start` to the end of the enclosing parentheses or statement, with their indexes. Inner
+    /// parentheses and their contents are skipped.
+    fn tokens_outside_parentheses(&self, start: usize) -> impl Iterator<Item = (usize, Token)> {
+        let tokens = self.tokens.get(start..).unwrap_or_default().iter().copied();
+        let outside = (start..).zip(tokens).scan(0_usize, |depth, (index, token)| {
+            match token.kind {
+                TokenKind::LeftParen => *depth += 1,
+                TokenKind::RightParen => *depth = depth.checked_sub(1)?,
+                TokenKind::Semicolon | TokenKind::End => return None,
+                _ => return Some((*depth == 0).then_some((index, token))),
+            }
+            Some(None)
+        });
+        outside.flatten()
     }
 
     /// Source from `start` to the last token taken.
@@ -351,6 +396,24 @@ impl<'a> Parser<'a> {
             items.push(item(self)?);
         }
         Ok(items)
+    }
+
+    /// `[, item]`.
+    fn after_comma<T>(&mut self, item: impl FnOnce(&mut Self) -> Result<T>) -> Result<Option<T>> {
+        if self.take(TokenKind::Comma) { item(self).map(Some) } else { Ok(None) }
+    }
+
+    /// `(inner)`.
+    fn in_parentheses<T>(&mut self, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.expect(TokenKind::LeftParen)?;
+        let parsed = inner(self)?;
+        self.expect(TokenKind::RightParen)?;
+        Ok(parsed)
+    }
+
+    /// `[word(inner)]`.
+    fn clause<T>(&mut self, word: &str, inner: impl FnOnce(&mut Self) -> Result<T>) -> Result<Option<T>> {
+        if self.take_word(word) { self.in_parentheses(inner).map(Some) } else { Ok(None) }
     }
 
     /// An optional semicolon, and nothing behind it.
@@ -489,13 +552,13 @@ impl<'a> Parser<'a> {
         error.hint(format!("{word} is a reserved word: if it is meant as an alias, write AS `{name}`"))
     }
 
-    /// Of a query inside an expression: a topic has none, whatever is built.
-    fn subquery(&self, what: &str) -> Error {
-        match self.in_topic {
-            true => Error::with(Code::InvalidTopicQuery, "a subquery is not allowed")
-                .at(Place::of(self.sql, self.peek().start)),
-            false => self.unsupported(what),
+    /// Fails if `construct`, which starts at `token`, is part of a topic.
+    fn refuse_in_topic(&self, construct: &str, token: Token) -> Result<()> {
+        if self.in_topic {
+            return Err(Error::with(Code::InvalidTopicQuery, format_args!("{construct} is not allowed"))
+                .at(Place::of(self.sql, token.start)));
         }
+        Ok(())
     }
 
     /// The dialect has it, Tidemark does not.
@@ -516,6 +579,26 @@ impl<'a> Parser<'a> {
         let result = parse(self);
         self.depth -= 1;
         result
+    }
+
+    /// Runs `parse`, and also returns the height of the tallest expression that it read.
+    fn with_height<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<(T, usize)> {
+        let outer = std::mem::take(&mut self.tallest);
+        let parsed = parse(self)?;
+        let height = self.tallest;
+        self.tallest = outer.max(height);
+        Ok((parsed, height))
+    }
+
+    /// Accounts for `tokens` that appear in the tree once more.
+    fn count_copied(&mut self, tokens: usize) -> Result<()> {
+        self.usage.copied_tokens += tokens;
+        if self.usage.copied_tokens > COPIED_TOKENS_MAX {
+            let what =
+                format_args!("named windows or COLS that expand to more than {COPIED_TOKENS_MAX} tokens");
+            return Err(self.unsupported(what));
+        }
+        Ok(())
     }
 
     fn too_deep(&self) -> Error {

@@ -1,6 +1,8 @@
 //! The `?` of prepared queries. The parser puts each bound constant into the tree where its `?` stands.
 
-use model::{Code, DurationLiteral, Error, Place, Result, Value};
+use std::collections::BTreeMap;
+
+use model::{Code, DurationLiteral, Error, Place, Result, TimeUnit, Value};
 
 use super::{Parser, check_length};
 use crate::ast::{Expr, Statement, WindowDuration};
@@ -14,7 +16,8 @@ pub(super) enum Parameters {
     Refused,
     /// A stand-in, to check the statement before values are bound.
     Unbound,
-    Bound(std::vec::IntoIter<Expr>),
+    /// The constants by the byte offset of their `?`. A `?` in a named window is read more than once.
+    Bound(BTreeMap<usize, Expr>),
 }
 
 /// Counts the `?` outside quotes and comments.
@@ -43,8 +46,9 @@ pub fn count_parameters(sql: &str, sql_bytes_max: usize) -> Result<usize> {
 /// Syntax errors, and [`Code::NotSupported`] for other statements.
 pub fn parse_prepared(sql: &str, constants: Option<Vec<Expr>>) -> Result<Statement> {
     let mut parser = Parser::new(sql);
-    parser.parameters =
-        constants.map_or(Parameters::Unbound, |constants| Parameters::Bound(constants.into_iter()));
+    let offsets = parser.tokens.iter().filter(|t| t.kind == TokenKind::Placeholder).map(|t| t.start);
+    parser.parameters = constants
+        .map_or(Parameters::Unbound, |constants| Parameters::Bound(offsets.zip(constants).collect()));
     let statement = parser.statement()?;
     parser.end()?;
     match statement {
@@ -60,12 +64,22 @@ impl Parser<'_> {
         self.parameter(Expr::Literal(Value::Null), "a value", Some)
     }
 
+    /// A value where NULL would be refused, so that the stand-in is an integer.
+    pub(super) fn integer_parameter(&mut self) -> Result<Expr> {
+        self.parameter(Expr::Literal(Value::Int(1)), "a value", Some)
+    }
+
     /// The number after LIMIT or OFFSET.
     pub(super) fn row_count(&mut self) -> Result<u64> {
+        self.count_or(1)
+    }
+
+    /// An integer without a sign. An unbound `?` yields `stand_in`.
+    pub(super) fn count_or(&mut self, stand_in: u64) -> Result<u64> {
         if !self.at_parameter() {
             return self.integer();
         }
-        self.parameter(1, "an integer that is not negative", |constant| match constant {
+        self.parameter(stand_in, "an integer that is not negative", |constant| match constant {
             Expr::Literal(Value::Int(count)) => count.try_into().ok(),
             Expr::Literal(Value::UInt(count)) => Some(count),
             _ => None,
@@ -82,15 +96,25 @@ impl Parser<'_> {
         })
     }
 
+    /// One end of WINDOW_OFFSET.
+    pub(super) fn offset_parameter(&mut self) -> Result<DurationLiteral> {
+        let stand_in = DurationLiteral { count: 0, unit: TimeUnit::Second };
+        self.parameter(stand_in, "a duration such as '-10s'", |constant| {
+            let Expr::Literal(Value::Text(text)) = constant else { return None };
+            let (sign, digits) = text.trim().strip_prefix('-').map_or((1, text.trim()), |rest| (-1, rest));
+            DurationLiteral::parse(digits).map(|d| DurationLiteral { count: sign * d.count, ..d })
+        })
+    }
+
     pub(super) fn at_parameter(&self) -> bool {
         self.at(TokenKind::Placeholder) && !matches!(self.parameters, Parameters::Refused)
     }
 
     fn parameter<T>(&mut self, stand_in: T, expected: &str, read: fn(Expr) -> Option<T>) -> Result<T> {
-        let value = match &mut self.parameters {
+        let value = match &self.parameters {
             Parameters::Refused => return Err(self.unsupported("? outside a prepared statement")),
             Parameters::Unbound => Some(stand_in),
-            Parameters::Bound(constants) => constants.next().and_then(read),
+            Parameters::Bound(constants) => constants.get(&self.peek().start).cloned().and_then(read),
         };
         let start = self.bump().start;
         value.ok_or_else(|| {

@@ -2,12 +2,12 @@
 
 use model::{Code, Error, Result};
 
-use super::expr::{find, has_aggregate};
 use super::{NameKind, Parser, words};
 use crate::ast::{
     CreateTopic, Expr, Query, ReloadTopic, SelectItem, SetExpr, Statement, TableRef, TopicMeta, TopicSource,
     Window,
 };
+use crate::binder::visit::walk;
 use crate::lexer::TokenKind;
 
 impl Parser<'_> {
@@ -49,8 +49,9 @@ impl Parser<'_> {
         }
         if self.take_word("STABLE") {
             let name = self.object_name(NameKind::Table)?;
+            self.in_topic = true;
             let filter = if self.take_word("WHERE") { Some(self.expr()?) } else { None };
-            if filter.as_ref().is_some_and(has_aggregate) {
+            if filter.as_ref().and_then(aggregate_in).is_some() {
                 return Err(Error::of(Code::NoAggregation));
             }
             return Ok(TopicSource::Stable { name, filter });
@@ -94,17 +95,17 @@ fn check_query(query: &Query) -> Result<()> {
         SetExpr::Union { .. } => return refuse("UNION"),
         SetExpr::Nested(_) => return refuse("a query in parentheses"),
     };
-    if select.filter.as_ref().is_some_and(has_aggregate) {
+    if select.filter.as_ref().and_then(aggregate_in).is_some() {
         return Err(Error::of(Code::NoAggregation));
     }
-    if select.fill.is_some() && select.filter.is_none() {
+    if select.fill.is_some() && select.window.is_some() && select.filter.is_none() {
         return Err(Error::of(Code::FillRange));
     }
     if select.having.is_some() && select.group_by.is_empty() && select.partition_by.is_empty() {
         return Err(Error::of(Code::NotGroupBy).hint(words::HAVING_HINT));
     }
     if let Some(name) = select.items.iter().find_map(aggregate_of) {
-        if name == "interp" {
+        if name == "interp" && (select.interp.is_none() || select.fill.is_none()) {
             let text = "Missing RANGE clause, EVERY clause or FILL clause";
             return Err(Error::text(Code::InterpClause, text));
         }
@@ -121,6 +122,8 @@ fn check_query(query: &Query) -> Result<()> {
         (select.tags_only, "SELECT TAGS"),
         (!select.partition_by.is_empty(), "PARTITION BY"),
         (select.window.is_some(), select.window.as_ref().map_or("", Window::name)),
+        (select.interp.is_some(), "RANGE or EVERY"),
+        (select.fill.is_some(), "FILL"),
         (!select.group_by.is_empty(), "GROUP BY"),
         (select.having.is_some(), "HAVING"),
         (!query.order_by.is_empty(), "ORDER BY"),
@@ -134,15 +137,21 @@ fn check_query(query: &Query) -> Result<()> {
 }
 
 /// The aggregate that an item calls, if any.
-fn aggregate_of(item: &SelectItem) -> Option<String> {
+fn aggregate_of(item: &SelectItem) -> Option<&str> {
     let SelectItem::Expr { expr, .. } = item else { return None };
-    let name = std::cell::RefCell::new(None);
-    find(expr, &|e| match e {
-        Expr::Function { name: f, .. } if words::is_aggregate(f) => {
-            *name.borrow_mut() = Some(f.clone());
-            true
+    aggregate_in(expr)
+}
+
+/// The first function in `expr` that reads more than one row.
+fn aggregate_in(expr: &Expr) -> Option<&str> {
+    let mut found = None;
+    walk(expr, &mut |part| {
+        if let Expr::Function { name, .. } = part
+            && words::is_aggregate(name)
+        {
+            found.get_or_insert(name.as_str());
         }
-        _ => false,
+        found.is_none()
     });
-    name.into_inner()
+    found
 }

@@ -26,13 +26,7 @@ const TYPES: &str = "types are TIMESTAMP, BOOL, TINYINT, SMALLINT, INT and BIGIN
 impl Parser<'_> {
     /// The type behind AS in CAST; VARCHAR and NCHAR may omit their length.
     pub(super) fn cast_type(&mut self) -> Result<DataType> {
-        let token = self.peek();
-        match self.written_type(TypePlace::Cast)? {
-            other @ (DataType::Json | DataType::Varbinary(_) | DataType::Geometry(_)) => {
-                Err(self.unsupported_at(format_args!("CAST to {}", other.name()), token))
-            }
-            known => Ok(known),
-        }
+        self.written_type(TypePlace::Cast)
     }
 
     /// A type.

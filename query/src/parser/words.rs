@@ -61,13 +61,14 @@ const NAMES_TOO: &[&str] = &[
 /// Words that begin a clause of SELECT.
 #[rustfmt::skip]
 const CLAUSES: &[&str] = &[
-    "FILL", "FROM", "GROUP", "HAVING", "INTERVAL", "LIMIT", "OFFSET", "ORDER", "PARTITION", "SLIDING", "SLIMIT",
-    "SOFFSET", "UNION", "WHERE",
+    "COUNT_WINDOW", "EVENT_WINDOW", "EVERY", "FILL", "FROM", "GROUP", "HAVING", "INTERVAL", "LIMIT", "OFFSET",
+    "ORDER", "PARTITION", "RANGE", "SESSION", "SLIDING", "SLIMIT", "SOFFSET", "STATE_WINDOW", "UNION", "WHERE",
+    "WINDOW",
 ];
 
 /// How the clauses of SELECT follow each other.
-pub(crate) const CLAUSE_ORDER: &str = "clauses must be in this order: FROM, WHERE, PARTITION BY, INTERVAL with SLIDING and FILL, GROUP BY, \
-     HAVING, UNION, ORDER BY, SLIMIT with SOFFSET, LIMIT with OFFSET";
+pub(crate) const CLAUSE_ORDER: &str = "clauses must be in this order: FROM, WHERE, PARTITION BY, RANGE with EVERY and FILL, \
+     one window (only INTERVAL takes SLIDING and FILL), GROUP BY, HAVING, WINDOW, UNION, ORDER BY, SLIMIT with SOFFSET, LIMIT with OFFSET";
 
 /// What HAVING without groups is told.
 pub(crate) const HAVING_HINT: &str =
@@ -91,8 +92,8 @@ const FUNCTIONS: &[&str] = &[
 /// Functions that are called with nothing in the parentheses.
 #[rustfmt::skip]
 const WITHOUT_ARGUMENTS: &[&str] = &[
-    "client_version", "current_user", "database", "now", "pi", "rand", "server_status", "server_version",
-    "timezone", "today", "user",
+    "client_version", "cume_dist", "current_user", "database", "dense_rank", "now", "percent_rank", "pi", "rand",
+    "rank", "row_number", "server_status", "server_version", "timezone", "today", "user",
 ];
 
 /// Functions that take `*`.

@@ -6,7 +6,7 @@ use model::{Code, DataType, Error, Precision, Result, StableInfo, Value};
 
 use crate::ast::{BinaryOp, Expr};
 use crate::binder::scope::Scope;
-use crate::binder::visit::walk;
+use crate::binder::visit::{any, walk};
 use crate::binder::{BindContext, Binder, Clause};
 use crate::error::from_datafusion;
 use crate::expr::{Typed, conjuncts};
@@ -34,8 +34,11 @@ pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session
     let cx = BindContext::new(session);
     let (source, table) = vnode_table(relation, 0, Reading::Rows)?;
     let Some(filter) = filter else { return Ok(DeletePlan { range: TimeRange::ALL, children: None }) };
+    if any(filter, |part| matches!(part, Expr::Subquery { .. } | Expr::Over { .. })) {
+        return Err(Error::of(Code::DeleteWhere).hint("a subquery or OVER cannot select rows to delete"));
+    }
     refuse_text_for_numbers(filter, relation)?;
-    let scope = Scope { tables: vec![table], driving: Some(0) };
+    let scope = Scope { tables: vec![table], driving: Some(0), ..Scope::default() };
     let bound = Binder::rows(&cx, &scope, Clause::Where).condition(filter, true)?;
     if bound.is_volatile() {
         return Err(Error::of(Code::DeleteWhere).hint("RAND cannot select rows to delete"));
@@ -186,6 +189,9 @@ mod tests {
     fn nothing_else() {
         for condition in [
             "where v > 1",
+            "where ts < (select now)",
+            "where g in (select 1)",
+            "where max(g) over () > 1",
             "where rand() < 2",
             "where g > rand()",
             "where ts = 1 or ts = 3",

@@ -28,50 +28,19 @@ pub use crate::source::{Relations, no_table};
 pub use delete::{DeletePlan, plan_delete};
 pub(crate) use parameterize::parameterize;
 
+use std::collections::BTreeSet;
+
 use datafusion::logical_expr::LogicalPlan;
 use model::{DataType, Precision, Result};
 
-use crate::ast::{ObjectName, Query, Select, SetExpr, TableRef};
+use crate::ast::{ObjectName, Query};
 use context::Context;
 
-/// The tables that a query reads, each once, in the order of their first appearance.
+/// The tables that a query and all of its subqueries read, each once. Those of FROM come first.
 #[must_use]
 pub fn relations_named(query: &Query) -> Vec<ObjectName> {
-    fn query_names(query: &Query, names: &mut Vec<ObjectName>) {
-        set_names(&query.body, names);
-    }
-    fn set_names(set: &SetExpr, names: &mut Vec<ObjectName>) {
-        match set {
-            SetExpr::Select(select) => select_names(select, names),
-            SetExpr::Union { left, right, .. } => {
-                set_names(left, names);
-                set_names(right, names);
-            }
-            SetExpr::Nested(query) => query_names(query, names),
-        }
-    }
-    fn select_names(select: &Select, names: &mut Vec<ObjectName>) {
-        if let Some(from) = &select.from {
-            table_names(from, names);
-        }
-    }
-    fn table_names(table: &TableRef, names: &mut Vec<ObjectName>) {
-        match table {
-            TableRef::Table { name, .. } => {
-                if !names.contains(name) {
-                    names.push(name.clone());
-                }
-            }
-            TableRef::Subquery { query, .. } => query_names(query, names),
-            TableRef::Join { left, right, .. } => {
-                table_names(left, names);
-                table_names(right, names);
-            }
-        }
-    }
-    let mut names = Vec::new();
-    query_names(query, &mut names);
-    names
+    let mut seen = BTreeSet::new();
+    query.tables().into_iter().filter(|name| seen.insert((&name.database, &name.name))).cloned().collect()
 }
 
 /// A column of a result.

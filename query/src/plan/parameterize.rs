@@ -13,7 +13,7 @@ use crate::ast::{
     WindowDuration,
 };
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
-use crate::binder::visit::walk;
+use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
 use crate::expr::Ty;
 use crate::operator::pushdown::time_range;
@@ -22,6 +22,7 @@ use crate::session::Session;
 use crate::source::{Relation, RelationKind, Relations, TimeRange};
 
 /// Removes the parameters from `query` and `relations` and returns them. Only single-table queries have any.
+/// `query` must have no subquery outside FROM.
 pub(crate) fn parameterize(
     query: &mut Query,
     relations: &mut Relations,
@@ -46,18 +47,20 @@ pub(crate) fn parameterize(
 
 /// Whether the time range affects more of the plan than its scans.
 fn plan_depends_on_range(select: &Select, order_by: &[OrderBy]) -> bool {
-    let fits_to_time = matches!(
-        select.window,
-        Some(Window::NotBuilt(_) | Window::Interval { offset: Some(WindowDuration::Auto), .. })
-    );
-    let mut names_time = false;
-    for expr in expressions(select, order_by) {
-        walk(expr, &mut |part| {
-            names_time |= matches!(part, Expr::Column { name, quoted: false, .. } if name.starts_with("_q"));
-            !names_time
-        });
-    }
-    fits_to_time || names_time || select.fill.is_some() || select.distinct || select.tags_only
+    let fits_to_time =
+        matches!(select.window, Some(Window::Interval { offset: Some(WindowDuration::Auto), .. }));
+    let reads_range = |part: &Expr| match part {
+        Expr::Column { name, quoted: false, .. } => name.starts_with("_q"),
+        // These interpolate at the edges of windows.
+        Expr::Function { name, .. } => select.window.is_some() && matches!(name.as_str(), "twa" | "elapsed"),
+        _ => false,
+    };
+    fits_to_time
+        || select.fill.is_some()
+        || select.interp.is_some()
+        || select.distinct
+        || select.tags_only
+        || expressions(select, order_by).any(|expr| any(expr, reads_range))
 }
 
 /// A scope with only the primary timestamp, so that conditions on other columns fail to bind.
@@ -82,7 +85,7 @@ fn timestamp_scope(relation: &Relation, select: &Select) -> Option<Scope> {
         precision,
         names: ColumnNames::default(),
     };
-    Some(Scope { tables: vec![table], driving: Some(0) })
+    Some(Scope { tables: vec![table], driving: Some(0), ..Scope::default() })
 }
 
 /// Moves the time bounds of `condition` into `time` and returns the rest.
@@ -146,23 +149,11 @@ fn extract_child(select: &mut Select, order_by: &[OrderBy], relations: &mut Rela
 
 /// Whether a column or wildcard is qualified with a table name.
 fn has_qualifiers(select: &Select, order_by: &[OrderBy]) -> bool {
-    let mut found = select.items.iter().any(|item| matches!(item, SelectItem::QualifiedWildcard(_)));
-    for expr in expressions(select, order_by) {
-        walk(expr, &mut |part| {
-            found |= matches!(part, Expr::Column { qualifier: Some(_), .. });
-            !found
-        });
-    }
-    found
+    let is_qualified = |part: &Expr| matches!(part, Expr::Column { qualifier: Some(_), .. });
+    select.items.iter().any(|item| matches!(item, SelectItem::QualifiedWildcard(_)))
+        || expressions(select, order_by).any(|expr| any(expr, is_qualified))
 }
 
-/// The expressions of the select list, WHERE, the keys, HAVING and ORDER BY.
 fn expressions<'q>(select: &'q Select, order_by: &'q [OrderBy]) -> impl Iterator<Item = &'q Expr> {
-    let items = select.items.iter().filter_map(|item| match item {
-        SelectItem::Expr { expr, .. } => Some(expr),
-        SelectItem::Wildcard | SelectItem::QualifiedWildcard(_) => None,
-    });
-    let keys = select.partition_by.iter().map(|part| &part.expr).chain(&select.group_by);
-    let exprs = items.chain(&select.filter).chain(keys).chain(&select.having);
-    exprs.chain(order_by.iter().map(|by| &by.expr))
+    select.expressions().into_iter().chain(order_by.iter().map(|by| &by.expr))
 }

@@ -149,7 +149,7 @@ impl TopicDefinition {
             precision: self.precision,
             names: ColumnNames::default(),
         };
-        (Scope { tables: vec![table], driving: Some(0) }, sources)
+        (Scope { tables: vec![table], driving: Some(0), ..Scope::default() }, sources)
     }
 }
 

@@ -9,10 +9,10 @@ use datafusion::common::DFSchema;
 use datafusion::physical_expr::PhysicalExpr;
 use model::{Code, Error, Result};
 
-use crate::ast::{Expr, ObjectName, Query, Select, SelectItem, SetExpr, TableRef};
+use crate::ast::{Expr, ObjectName, Query, Select, SetExpr, TableRef};
 use crate::binder::clauses::bind_items;
 use crate::binder::items::expand;
-use crate::binder::visit::walk;
+use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
 use crate::error::from_datafusion;
 use crate::expr::physical_expr;
@@ -185,21 +185,15 @@ fn topic_select(query: &Query) -> Result<(&Select, &ObjectName)> {
         || !select.group_by.is_empty()
         || select.having.is_some()
         || select.window.is_some()
+        || select.interp.is_some()
         || select.fill.is_some();
-    if clauses {
+    let reads_other_rows = |part: &Expr| match part {
+        Expr::Function { name, .. } => function::is_non_scalar(name),
+        Expr::Over { .. } | Expr::Subquery { .. } => true,
+        _ => false,
+    };
+    if clauses || select.expressions().into_iter().any(|expr| any(expr, reads_other_rows)) {
         return Err(refused());
-    }
-    for item in &select.items {
-        if let SelectItem::Expr { expr, .. } = item {
-            let mut several = false;
-            walk(expr, &mut |e| {
-                several |= matches!(e, Expr::Function { name, .. } if function::is_non_scalar(name));
-                !several
-            });
-            if several {
-                return Err(refused());
-            }
-        }
     }
     Ok((select, name))
 }

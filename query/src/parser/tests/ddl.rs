@@ -491,7 +491,7 @@ fn a_reloaded_topic_has_another_query() {
 fn a_topic_has_no_window_of_any_kind() {
     for (window, name) in [
         ("INTERVAL(1s)", "INTERVAL"),
-        ("SESSION(ts, 1s)", "SESSION window"),
+        ("SESSION(ts, 1s)", "SESSION"),
         ("STATE_WINDOW(CASE WHEN v > 1 THEN 1 ELSE 0 END) TRUE_FOR(2s)", "STATE_WINDOW"),
         ("EVENT_WINDOW START WITH v > 0 END WITH v < 0", "EVENT_WINDOW"),
         ("COUNT_WINDOW(3, 1, v)", "COUNT_WINDOW"),

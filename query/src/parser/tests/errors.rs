@@ -68,7 +68,6 @@ fn hints_tell_how_to_mend_it() {
         ("DROP TABLE d.order", "write `order`"),
         ("DROP TOPIC from", "write `from`"),
         // Other aggregates than there are.
-        ("SELECT COUNT(DISTINCT v) FROM t", "SELECT COUNT(c) FROM (SELECT DISTINCT c FROM ..)"),
         ("SELECT SUM(distinct v) FROM t", "SELECT SUM(c) FROM (SELECT DISTINCT c FROM ..)"),
         // Rights.
         ("GRANT READ ON iot TO u", "write iot.*"),

@@ -37,6 +37,9 @@ fn show(expr: &Expr) -> String {
             format!("({} {}match {})", show(expr), not(negated), show(pattern))
         }
         Expr::Function { name, args, .. } => format!("{name}({})", list(args)),
+        Expr::Distinct(e) => format!("distinct {}", show(e)),
+        Expr::Over { name, args, .. } => format!("{name}({}) over (..)", list(args)),
+        Expr::Subquery { .. } => "(select ..)".into(),
         Expr::Star => "*".into(),
         Expr::Cast { expr, data_type } => format!("cast({} as {data_type})", show(expr)),
         Expr::Case { operand, branches, otherwise } => {

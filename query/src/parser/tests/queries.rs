@@ -142,26 +142,13 @@ fn hints_and_small_forms() {
 #[test]
 fn what_is_not_built_says_its_name_and_place() {
     for (sql, construct) in [
-        ("SELECT count(*) FROM t SESSION(ts, 1s)", "SESSION window"),
-        ("SELECT count(*) FROM t STATE_WINDOW(v)", "STATE_WINDOW"),
-        ("SELECT count(*) FROM t EVENT_WINDOW START WITH a END WITH b", "EVENT_WINDOW"),
-        ("SELECT count(*) FROM t COUNT_WINDOW(3)", "COUNT_WINDOW"),
-        ("SELECT interp(v) FROM t RANGE('a', 'b') EVERY(1s) FILL(PREV)", "RANGE (INTERP)"),
-        ("SELECT x.ts FROM a x LEFT ASOF JOIN b y ON x.ts>=y.ts", "ASOF JOIN"),
-        ("SELECT x.ts FROM a x LEFT WINDOW JOIN b y WINDOW_OFFSET(-1s,1s)", "WINDOW JOIN"),
-        ("SELECT avg(v) FROM t INTERVAL(1s) FILL(NEAR)", "FILL(NEAR)"),
-        ("SELECT avg(v) FROM t INTERVAL(1s) FILL(PREV) SURROUND(1s, 0)", "SURROUND"),
-        ("SELECT 1 FROM t WHERE j CONTAINS 'k'", "CONTAINS on JSON tags"),
-        ("SELECT (SELECT 1)", "scalar subquery"),
-        ("SELECT 1 FROM t WHERE a IN (SELECT 1)", "IN (subquery)"),
-        ("SELECT 1 FROM t WHERE NOT EXISTS (SELECT 1)", "EXISTS (subquery)"),
-        ("SELECT 1 FROM t WHERE a > ALL (SELECT 1)", "ANY, SOME and ALL (subquery)"),
-        ("SELECT sum(v) OVER (ORDER BY ts) FROM t", "OVER (window function)"),
+        ("SELECT count(*) FROM t ANOMALY_WINDOW(v)", "ANOMALY_WINDOW"),
+        ("SELECT sum(v) OVER (ORDER BY ts GROUPS 1 PRECEDING) FROM t", "GROUPS frame"),
         ("SELECT * FROM t WHERE a = ?", "? outside a prepared statement"),
-        ("SELECT CAST(a AS VARBINARY(8)) FROM t", "CAST to VARBINARY"),
+        ("SELECT CAST(a AS BLOB) FROM t", "type BLOB"),
     ] {
         assert_eq!(unsupported(sql), construct, "{sql}");
     }
-    let error = error("SELECT count(*)\n  FROM t SESSION(ts, 1s)");
+    let error = error("SELECT count(*)\n  FROM t ANOMALY_WINDOW(v)");
     assert_eq!(error.place(), Some(Place { line: 2, column: 10 }));
 }

@@ -1,0 +1,86 @@
+//! The SHOW statements.
+
+use super::{ObjectName, ShowIntegration, ShowMqtt, ShowRules};
+
+/// SHOW.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each is the statement of the same words")]
+pub enum Show {
+    Databases {
+        user: bool,
+        system: bool,
+    },
+    Stables {
+        database: Option<String>,
+        like: Option<String>,
+    },
+    Tables {
+        kind: Option<ShowTableKind>,
+        database: Option<String>,
+        like: Option<String>,
+    },
+    CreateDatabase(String),
+    CreateTable(ObjectName),
+    CreateStable(ObjectName),
+    CreateTopic(String),
+    Tags(ObjectName),
+    /// Names of tags, or `tbname`, each with its alias; all in order where there are none.
+    TableTags {
+        tags: Vec<(String, Option<String>)>,
+        stable: ObjectName,
+    },
+    Vgroups {
+        database: Option<String>,
+    },
+    Integration(ShowIntegration),
+    Mqtt(ShowMqtt),
+    Rules(ShowRules),
+    Topics,
+    Consumers,
+    Subscriptions,
+    Users,
+    UserPrivileges,
+    /// TOKENS
+    Tokens,
+    Variables {
+        like: Option<String>,
+    },
+    Compacts,
+    Compact(u64),
+    /// A form that lists this system table whole, such as SHOW DNODES.
+    SystemTable(&'static str),
+    Functions,
+    Streams,
+    Indexes(ObjectName),
+    Views {
+        database: Option<String>,
+    },
+    Tsmas {
+        database: Option<String>,
+    },
+    Vnodes {
+        dnode: u64,
+    },
+    DnodeVariables {
+        dnode: u64,
+        like: Option<String>,
+    },
+    Transaction(u64),
+    ClusterAlive,
+    Alive {
+        database: Option<String>,
+    },
+    DiskInfo {
+        database: Option<String>,
+    },
+    TableDistributed(ObjectName),
+}
+
+/// The word before TABLES in SHOW.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum ShowTableKind {
+    Normal,
+    Child,
+    Virtual,
+}

@@ -1,0 +1,268 @@
+//! The statements.
+
+use model::{DatabaseChange, DatabaseOptions};
+
+use super::{
+    AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DropTable, Expr,
+    IntegrationStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement, Show, TableOptions,
+};
+
+/// One statement.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Statement {
+    /// CREATE DATABASE
+    CreateDatabase {
+        /// IF NOT EXISTS
+        if_not_exists: bool,
+        /// Name.
+        name: String,
+        /// Options as given; the rest are defaults.
+        options: Box<DatabaseOptions>,
+    },
+    /// ALTER DATABASE: the changes in the order given.
+    AlterDatabase {
+        /// Name.
+        name: String,
+        /// Each applied to the options in force; ranges are checked by the parser.
+        changes: Vec<DatabaseChange>,
+    },
+    /// DROP DATABASE
+    DropDatabase {
+        /// IF EXISTS
+        if_exists: bool,
+        /// Name.
+        name: String,
+    },
+    /// USE
+    Use(String),
+    /// FLUSH DATABASE
+    FlushDatabase(String),
+    /// TRIM DATABASE
+    TrimDatabase(String),
+    /// COMPACT DATABASE or COMPACT VGROUPS
+    Compact(Compact),
+    /// KILL COMPACT
+    KillCompact(u64),
+    /// TRIM DATABASE .. WAL
+    TrimDatabaseWal(String),
+    /// CREATE STABLE, or CREATE TABLE with TAGS
+    CreateStable {
+        /// IF NOT EXISTS
+        if_not_exists: bool,
+        /// Name.
+        name: ObjectName,
+        /// Data columns.
+        columns: Vec<ColumnSpec>,
+        /// Tags.
+        tags: Vec<ColumnSpec>,
+        /// Options.
+        options: TableOptions,
+    },
+    /// CREATE TABLE without TAGS
+    CreateTable {
+        /// IF NOT EXISTS
+        if_not_exists: bool,
+        /// Name.
+        name: ObjectName,
+        /// Data columns.
+        columns: Vec<ColumnSpec>,
+        /// Options.
+        options: TableOptions,
+    },
+    /// CREATE TABLE .. USING .., one or many
+    CreateChildren(Vec<CreateChild>),
+    /// DROP TABLE, one or many
+    DropTables(Vec<DropTable>),
+    /// DROP STABLE
+    DropStable {
+        /// IF EXISTS
+        if_exists: bool,
+        /// Name.
+        name: ObjectName,
+    },
+    /// ALTER TABLE or ALTER STABLE
+    AlterTable {
+        /// Written as ALTER STABLE: the name must be a super table.
+        stable: bool,
+        /// Name.
+        name: ObjectName,
+        /// What.
+        change: AlterTable,
+    },
+    /// DESCRIBE
+    Describe(ObjectName),
+    /// DELETE
+    Delete {
+        /// Table.
+        table: ObjectName,
+        /// WHERE.
+        filter: Option<Expr>,
+    },
+    /// SELECT or UNION
+    Query(Box<Query>),
+    /// EXPLAIN
+    Explain {
+        /// ANALYZE
+        analyze: bool,
+        /// Of.
+        query: Box<Query>,
+    },
+    /// CREATE TOPIC
+    CreateTopic(CreateTopic),
+    /// RELOAD TOPIC
+    ReloadTopic(ReloadTopic),
+    /// DROP TOPIC
+    DropTopic {
+        /// IF EXISTS
+        if_exists: bool,
+        /// FORCE
+        force: bool,
+        /// Name.
+        name: String,
+    },
+    /// DROP CONSUMER GROUP
+    DropConsumerGroup {
+        /// IF EXISTS
+        if_exists: bool,
+        /// FORCE
+        force: bool,
+        /// Group.
+        group: String,
+        /// Topic.
+        topic: String,
+    },
+    /// SHOW ..
+    Show(Show),
+    /// CREATE USER
+    CreateUser {
+        /// Name.
+        name: String,
+        /// Password in clear text; never logged.
+        password: String,
+    },
+    /// ALTER USER .. PASS
+    AlterUserPassword {
+        /// Name.
+        name: String,
+        /// Password in clear text; never logged.
+        password: String,
+    },
+    /// ALTER USER .. ENABLE
+    AlterUserEnable {
+        /// Name.
+        name: String,
+        /// Whether the user may log in.
+        enable: bool,
+    },
+    /// CREATE TOKEN
+    CreateToken {
+        /// IF NOT EXISTS
+        if_not_exists: bool,
+        /// Name.
+        name: String,
+        /// FROM USER
+        user: String,
+        /// The options given.
+        options: TokenOptions,
+    },
+    /// ALTER TOKEN
+    AlterToken {
+        /// Name.
+        name: String,
+        /// At least one is given.
+        options: TokenOptions,
+    },
+    /// DROP TOKEN
+    DropToken {
+        /// IF EXISTS
+        if_exists: bool,
+        /// Name.
+        name: String,
+    },
+    /// DROP USER
+    DropUser {
+        /// IF EXISTS
+        if_exists: bool,
+        /// Name.
+        name: String,
+    },
+    /// GRANT and REVOKE
+    Grant {
+        /// GRANT, else REVOKE.
+        give: bool,
+        /// What.
+        right: Right,
+        /// To or from whom.
+        user: String,
+    },
+    /// A statement on dnodes, mnodes or the placement of vgroups.
+    Cluster(ClusterStatement),
+    /// A statement that changes or checks an integration.
+    Integration(IntegrationStatement),
+    /// A statement that changes MQTT devices, mappings or grants.
+    Mqtt(Box<MqttStatement>),
+    /// A statement that changes a queue, a rule chain or an alarm.
+    Rules(RuleStatement),
+    /// RESET QUERY CACHE: succeeds and does nothing.
+    ResetQueryCache,
+    /// ALTER ALL DNODES 'name' 'value'; the value is empty where none was given.
+    AlterConfig {
+        /// Setting.
+        name: String,
+        /// Value.
+        value: String,
+    },
+}
+
+/// The options of CREATE TOKEN and ALTER TOKEN.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TokenOptions {
+    /// ENABLE
+    pub enable: Option<bool>,
+    /// TTL
+    pub ttl_days: Option<u64>,
+    /// PROVIDER
+    pub provider: Option<String>,
+    /// EXTRA_INFO
+    pub extra_info: Option<String>,
+}
+
+/// A right of GRANT and REVOKE.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Right {
+    /// SUBSCRIBE ON topic
+    Subscribe(String),
+    /// READ, WRITE or ALL on `db.*`, or on `*.*` where there is no name.
+    Database {
+        /// Database.
+        name: Option<String>,
+        /// READ
+        read: bool,
+        /// WRITE
+        write: bool,
+    },
+    /// CREATE INTEGRATION
+    CreateIntegration,
+}
+
+/// What COMPACT merges.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Compact {
+    /// Database; `None` for the current one.
+    pub database: Option<String>,
+    /// VGROUPS IN; `None` for all.
+    pub vgroups: Option<Vec<u64>>,
+    /// START WITH
+    pub start: Option<TimeText>,
+    /// END WITH
+    pub end: Option<TimeText>,
+}
+
+/// A time as it is written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TimeText {
+    /// Without quotes.
+    pub text: String,
+    /// Whether it stood in quotes.
+    pub quoted: bool,
+}

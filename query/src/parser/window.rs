@@ -1,0 +1,121 @@
+//! Window clauses: INTERVAL, SESSION, STATE_WINDOW, EVENT_WINDOW, COUNT_WINDOW and EXTERNAL_WINDOW.
+
+use model::{Code, DurationLiteral, Error, Place, Result};
+
+use super::expr::Tree;
+use super::{NameKind, Parser};
+use crate::ast::{TrueFor, Window, WindowDuration};
+use crate::lexer::{TokenKind, unquote_text};
+
+impl Parser<'_> {
+    pub(super) fn window(&mut self) -> Result<Option<Window>> {
+        let word = self.text_of(self.peek()).to_ascii_uppercase();
+        let rest = match word.as_str() {
+            "INTERVAL" => Self::interval,
+            "SESSION" => Self::session,
+            "STATE_WINDOW" => Self::state_window,
+            "EVENT_WINDOW" => Self::event_window,
+            "COUNT_WINDOW" => Self::count_window,
+            "EXTERNAL_WINDOW" => Self::external_window,
+            "ANOMALY_WINDOW" => return Err(self.unsupported(word)),
+            _ => return Ok(None),
+        };
+        self.bump();
+        rest(self).map(Some)
+    }
+
+    fn interval(&mut self) -> Result<Window> {
+        self.expect(TokenKind::LeftParen).map_err(|e| e.hint("write INTERVAL(1m)"))?;
+        let interval = self.window_duration()?;
+        let offset = self.after_comma(|p| {
+            if p.take_word("AUTO") { Ok(WindowDuration::Auto) } else { p.window_duration() }
+        })?;
+        self.expect(TokenKind::RightParen)?;
+        Ok(Window::Interval { interval, offset, sliding: self.clause("SLIDING", Self::window_duration)? })
+    }
+
+    fn session(&mut self) -> Result<Window> {
+        self.in_parentheses(|p| {
+            let column = p.expr()?;
+            p.expect(TokenKind::Comma).map_err(|e| e.hint("write SESSION(ts, 10s)"))?;
+            Ok(Window::Session { column, gap: p.window_duration()? })
+        })
+    }
+
+    fn state_window(&mut self) -> Result<Window> {
+        self.expect(TokenKind::LeftParen)?;
+        let Tree { expr, height } = self.bits()?;
+        self.tallest = self.tallest.max(height);
+        let extend = self.after_comma(|p| p.whole_number(0))?;
+        let zeroth = self.after_comma(Self::expr)?;
+        self.expect(TokenKind::RightParen)
+            .map_err(|e| e.hint("a condition needs its own parentheses, as in STATE_WINDOW((v > 1))"))?;
+        Ok(Window::State { expr, extend, zeroth, true_for: self.clause("TRUE_FOR", Self::true_for)? })
+    }
+
+    fn event_window(&mut self) -> Result<Window> {
+        let mut condition = |edge| {
+            self.expect_word(edge)
+                .and_then(|()| self.expect_word("WITH"))
+                .map_err(|e| e.hint("write EVENT_WINDOW START WITH condition END WITH condition"))?;
+            self.expr()
+        };
+        let (start, end) = (condition("START")?, condition("END")?);
+        Ok(Window::Event { start, end, true_for: self.clause("TRUE_FOR", Self::true_for)? })
+    }
+
+    fn count_window(&mut self) -> Result<Window> {
+        self.in_parentheses(|p| {
+            let size = p.whole_number(2)?;
+            let has_slide = !matches!(p.peek_at(1).kind, TokenKind::Word | TokenKind::Quoted);
+            let slide = if has_slide { p.after_comma(|p| p.whole_number(1))? } else { None };
+            let columns = p.after_comma(|p| p.comma_separated(|p| Ok(p.column_ref()?.expr)))?;
+            Ok(Window::Count { size, slide, columns: columns.unwrap_or_default() })
+        })
+    }
+
+    fn external_window(&mut self) -> Result<Window> {
+        self.in_parentheses(|p| {
+            let (query, _) = p.subquery()?;
+            p.take_word("AS");
+            Ok(Window::External { query, alias: p.name(NameKind::Table)? })
+        })
+    }
+
+    /// `d`, `COUNT n`, `d AND COUNT n` or `d OR COUNT n`.
+    fn true_for(&mut self) -> Result<TrueFor> {
+        if self.at(TokenKind::Minus) {
+            return Err(Error::of(Code::TrueForNegative).at(Place::of(self.sql, self.peek().start)));
+        }
+        let duration = if self.at_word("COUNT") { None } else { Some(self.window_duration()?) };
+        let needs_both = self.take_word("AND");
+        let mut rows = None;
+        if duration.is_none() || needs_both || self.take_word("OR") {
+            self.expect_word("COUNT")?;
+            rows = Some(self.whole_number(1)?);
+        }
+        Ok(TrueFor { duration, rows, needs_both })
+    }
+
+    /// An integer without a sign, clipped to 63 bits. An unbound `?` yields `stand_in`.
+    fn whole_number(&mut self, stand_in: u64) -> Result<i64> {
+        Ok(i64::try_from(self.count_or(stand_in)?).unwrap_or(i64::MAX))
+    }
+
+    pub(super) fn window_duration(&mut self) -> Result<WindowDuration> {
+        if self.at_parameter() {
+            return self.duration_parameter();
+        }
+        let token = self.peek();
+        let text = self.text_of(token);
+        let duration = match token.kind {
+            TokenKind::Duration => DurationLiteral::parse(text).map(WindowDuration::Literal),
+            TokenKind::Text => DurationLiteral::parse(unquote_text(text).trim()).map(WindowDuration::Literal),
+            TokenKind::Integer => text.parse().ok().map(WindowDuration::Ticks),
+            _ => None,
+        };
+        let duration = duration.ok_or_else(|| self.unexpected())?;
+        self.bump();
+        Ok(duration)
+    }
+}
