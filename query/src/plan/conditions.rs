@@ -11,6 +11,7 @@ use crate::expr::{all_of, conjuncts};
 use crate::function::conditional::opaque;
 use crate::plan::build;
 use crate::plan::context::Context;
+use crate::plan::join::push_into_join;
 
 /// Parts that DataFusion could make of a condition, as it moves NOT inwards.
 fn width(condition: &Expr, negated: bool) -> usize {
@@ -30,6 +31,14 @@ impl Context<'_> {
     pub(super) fn filter(&self, mut plan: LogicalPlan, condition: &Expr) -> Result<LogicalPlan> {
         let mut parts = Vec::new();
         conjuncts(condition, &mut parts);
+        let count = parts.len();
+        plan = push_into_join(self, plan, &mut parts)?;
+        if parts.len() < count {
+            return match all_of(parts.into_iter().cloned().collect()) {
+                Some(rest) => self.filter(plan, &rest),
+                None => Ok(plan),
+            };
+        }
         let select = |volatile| {
             all_of(parts.iter().copied().filter(|part| part.is_volatile() == volatile).cloned().collect())
         };

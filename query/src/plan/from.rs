@@ -1,19 +1,17 @@
-//! FROM: tables, subqueries and joins.
+//! FROM: tables and subqueries.
 
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field, Schema, TimeUnit as ArrowUnit};
-use datafusion::common::{Column, JoinType};
+use datafusion::common::Column;
 use datafusion::datasource::{MemTable, TableProvider, provider_as_source};
-use datafusion::logical_expr::{BinaryExpr, Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator};
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableKind};
 
-use crate::ast::{Expr, JoinKind, ObjectName, TableRef};
+use crate::ast::ObjectName;
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind, TBNAME};
-use crate::binder::{Binder, Clause};
 use crate::error::from_datafusion;
-use crate::expr::{Ty, conjuncts};
-use crate::function::time;
+use crate::expr::Ty;
 use crate::operator::scan::{Reading, VnodeTable};
 use crate::plan::context::Context;
 use crate::plan::output::Planned;
@@ -25,6 +23,8 @@ pub(crate) struct From {
     pub(crate) scope: Scope,
     /// An inner join still without equality of timestamps: WHERE has to give it.
     pub(crate) needs_time_equality: bool,
+    /// The query of EXTERNAL_WINDOW.
+    pub(crate) external: Option<Planned>,
 }
 
 pub(super) fn plan_table(
@@ -47,7 +47,8 @@ pub(super) fn plan_table(
         .and_then(LogicalPlanBuilder::build)
         .map_err(from_datafusion)?;
     let driving = table.timeline.map(|_| 0);
-    Ok(From { plan, scope: Scope { tables: vec![table], driving }, needs_time_equality: false })
+    let scope = Scope { tables: vec![table], driving, ..Scope::default() };
+    Ok(From { plan, scope, needs_time_equality: false, external: None })
 }
 
 /// The relation as a table of DataFusion, under column names that end in `number`.
@@ -234,7 +235,7 @@ fn declared_type(arrow: &Arrow) -> Result<Ty> {
 /// The single empty row of a SELECT without FROM.
 pub(super) fn plan_no_table() -> Result<From> {
     let plan = LogicalPlanBuilder::empty(true).build().map_err(from_datafusion)?;
-    Ok(From { plan, scope: Scope::default(), needs_time_equality: false })
+    Ok(From { plan, scope: Scope::default(), needs_time_equality: false, external: None })
 }
 
 pub(super) fn plan_subquery(planned: Planned, alias: Option<&str>) -> From {
@@ -261,125 +262,6 @@ pub(super) fn plan_subquery(planned: Planned, alias: Option<&str>) -> From {
         precision,
         names: ColumnNames::default(),
     };
-    let scope = Scope { tables: vec![table], driving: timeline.map(|_| 0) };
-    From { plan: planned.plan, scope, needs_time_equality: false }
-}
-
-/// Rejects nested joins unless all are inner joins.
-pub(super) fn check_nesting(left: &TableRef, right: &TableRef, kind: JoinKind) -> Result<()> {
-    let nested = |t: &TableRef| matches!(t, TableRef::Join { .. });
-    let outer = |t: &TableRef| matches!(t, TableRef::Join { kind, .. } if *kind != JoinKind::Inner);
-    if (kind != JoinKind::Inner && (nested(left) || nested(right))) || outer(left) || outer(right) {
-        return Err(Error::text(Code::JoinInput, "unsupported nested join type"));
-    }
-    Ok(())
-}
-
-pub(super) fn plan_join(
-    cx: &Context<'_>,
-    l: From,
-    r: From,
-    kind: JoinKind,
-    on: Option<&Expr>,
-) -> Result<From> {
-    if l.scope.driving.is_none() || r.scope.driving.is_none() {
-        return Err(Error::of(Code::JoinInput));
-    }
-    let left_tables = l.scope.tables.len();
-    let mut tables = l.scope.tables;
-    tables.extend(r.scope.tables);
-    for (index, table) in tables.iter().enumerate() {
-        if table.alias.is_some() && tables.iter().take(index).any(|t| t.alias == table.alias) {
-            return Err(Error::of(Code::DuplicateAlias));
-        }
-    }
-    let driving = match kind {
-        JoinKind::FullOuter => None,
-        JoinKind::RightOuter | JoinKind::RightSemi | JoinKind::RightAnti => Some(left_tables),
-        _ => Some(0),
-    };
-    let mut scope = Scope { tables, driving };
-    let Some(on) = on else {
-        if kind != JoinKind::Inner {
-            return Err(Error::of(Code::CrossJoin));
-        }
-        let plan = LogicalPlanBuilder::from(l.plan)
-            .cross_join(r.plan)
-            .and_then(LogicalPlanBuilder::build)
-            .map_err(from_datafusion)?;
-        return Ok(From { plan, scope, needs_time_equality: true });
-    };
-    let condition = Binder::rows(&cx.bind, &scope, Clause::On).condition(on, true)?;
-    let has_time = check_condition(&condition, &scope)?;
-    if !has_time {
-        return Err(Error::of(Code::JoinCondition));
-    }
-    let (join, anti) = match kind {
-        JoinKind::Inner => (JoinType::Inner, None),
-        JoinKind::LeftOuter => (JoinType::Left, None),
-        JoinKind::RightOuter => (JoinType::Right, None),
-        JoinKind::FullOuter => (JoinType::Full, None),
-        JoinKind::LeftSemi => (JoinType::LeftSemi, None),
-        JoinKind::RightSemi => (JoinType::RightSemi, None),
-        // The other side's columns are selectable and NULL: an outer join less its matches.
-        JoinKind::LeftAnti => (JoinType::Left, scope.tables.get(left_tables)),
-        JoinKind::RightAnti => (JoinType::Right, scope.tables.first()),
-    };
-    let mut parts = Vec::new();
-    let condition = cx.bounded(&condition);
-    conjuncts(&condition, &mut parts);
-    let parts: Vec<DfExpr> = parts.into_iter().cloned().collect();
-    let mut builder =
-        LogicalPlanBuilder::from(l.plan).join_on(r.plan, join, parts).map_err(from_datafusion)?;
-    if let Some(column) = anti.and_then(|t| t.timeline.and_then(|i| t.columns.get(i))) {
-        builder = builder.filter(DfExpr::Column(column.column.clone()).is_null()).map_err(from_datafusion)?;
-    }
-    match kind {
-        JoinKind::LeftSemi => scope.tables.truncate(left_tables),
-        JoinKind::RightSemi => {
-            scope.tables.drain(..left_tables);
-            scope.driving = Some(0);
-        }
-        _ => {}
-    }
-    let needs_time_equality = l.needs_time_equality || r.needs_time_equality;
-    Ok(From { plan: builder.build().map_err(from_datafusion)?, scope, needs_time_equality })
-}
-
-/// Whether the condition equates the timestamps of two tables. Alternatives are refused.
-pub(super) fn check_condition(condition: &DfExpr, scope: &Scope) -> Result<bool> {
-    let mut parts = Vec::new();
-    conjuncts(condition, &mut parts);
-    let mut found = false;
-    for part in parts {
-        if let DfExpr::BinaryExpr(BinaryExpr { op: Operator::Or, .. }) = part {
-            return Err(Error::of(Code::JoinConditionUnsupported));
-        }
-        found |= is_time_equality(part, scope);
-    }
-    Ok(found)
-}
-
-/// `a.ts = b.ts`, each side possibly inside a function of time.
-pub(super) fn is_time_equality(expr: &DfExpr, scope: &Scope) -> bool {
-    let DfExpr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = expr else { return false };
-    let side = |e: &DfExpr| {
-        // The timestamp itself, or inside TIMETRUNCATE; arithmetic on it is no equality of timestamps.
-        let bare = match e {
-            DfExpr::Cast(cast) => cast.expr.as_ref(),
-            e => e,
-        };
-        match bare {
-            DfExpr::Column(_) => {}
-            DfExpr::ScalarFunction(f) if !time::is_shift(&f.func) => {}
-            _ => return None,
-        }
-        let refs = e.column_refs();
-        let mut refs = refs.into_iter();
-        match (refs.next(), refs.next()) {
-            (Some(c), None) if scope.is_timeline(c) => Some(c.clone()),
-            _ => None,
-        }
-    };
-    matches!((side(left), side(right)), (Some(a), Some(b)) if a != b)
+    let scope = Scope { tables: vec![table], driving: timeline.map(|_| 0), ..Scope::default() };
+    From { plan: planned.plan, scope, needs_time_equality: false, external: None }
 }

@@ -1,0 +1,117 @@
+//! The rows of the other input that match the current driving row.
+
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+
+use arrow::record_batch::RecordBatch;
+use arrow::row::{OwnedRow, Row};
+use datafusion::common::Result as DfResult;
+
+use super::input::Cursor;
+use super::{Keep, Matching};
+use crate::error::to_datafusion;
+use crate::memory::Reservation;
+
+#[derive(Clone, Copy)]
+struct Match {
+    time: i64,
+    /// Counted from the start of the input.
+    batch: usize,
+    row: usize,
+}
+
+/// A window that slides over the other input. It holds only the batches that it overlaps.
+pub(super) struct Window {
+    matching: Matching,
+    /// The keys of all rows in `matches`.
+    group: Option<OwnedRow>,
+    matches: VecDeque<Match>,
+    /// Each with its size in bytes. The last one is the batch of `cursor`.
+    batches: VecDeque<(RecordBatch, usize)>,
+    /// Batches that were dropped from the front of `batches`.
+    released: usize,
+    held_bytes: usize,
+    /// The first row that has not entered the window.
+    cursor: Option<Cursor>,
+    is_exhausted: bool,
+    memory: Reservation,
+}
+
+impl Window {
+    pub(super) fn new(matching: Matching, memory: Reservation) -> Self {
+        Self {
+            matching,
+            group: None,
+            matches: VecDeque::new(),
+            batches: VecDeque::new(),
+            released: 0,
+            held_bytes: 0,
+            cursor: None,
+            is_exhausted: false,
+            memory,
+        }
+    }
+
+    /// Moves the window to a driving row. Returns false if that needs another batch; call it again after [`Self::load`].
+    pub(super) fn slide_to(&mut self, key: Option<Row<'_>>, time: i64) -> bool {
+        if self.group.as_ref().map(OwnedRow::row) != key {
+            self.group = key.map(|key| key.owned());
+            self.matches.clear();
+        }
+        let shifted = |offset: i64| i128::from(time) + i128::from(offset);
+        let first = self.matching.first.map_or(i128::MIN, shifted);
+        let last = self.matching.last_inclusive.map_or(i128::MAX, shifted);
+        while self.matches.front().is_some_and(|oldest| i128::from(oldest.time) < first) {
+            self.matches.pop_front();
+        }
+        let batch = (self.released + self.batches.len()).saturating_sub(1);
+        let Some(cursor) = &mut self.cursor else { return self.is_exhausted };
+        loop {
+            if matches!(self.matching.keep, Keep::Earliest(count) if self.matches.len() >= count) {
+                return true;
+            }
+            let Some(time) = cursor.time() else { return false };
+            let group = if cursor.has_null() { Ordering::Less } else { cursor.key().cmp(&key) };
+            match group {
+                Ordering::Greater => return true,
+                Ordering::Equal if i128::from(time) > last => return true,
+                Ordering::Equal if i128::from(time) >= first => {
+                    self.matches.push_back(Match { time, batch, row: cursor.row });
+                    if matches!(self.matching.keep, Keep::Latest(count) if self.matches.len() > count) {
+                        self.matches.pop_front();
+                    }
+                }
+                Ordering::Equal | Ordering::Less => {}
+            }
+            cursor.row += 1;
+        }
+    }
+
+    /// Takes the next batch, or `None` at the end of the input. Invalidates the positions from [`Self::position`].
+    pub(super) fn load(&mut self, next: Option<Cursor>) -> DfResult<()> {
+        let unused = self.matches.front().map_or(self.batches.len(), |oldest| oldest.batch - self.released);
+        self.held_bytes -= self.batches.drain(..unused).map(|(_, bytes)| bytes).sum::<usize>();
+        self.released += unused;
+        if let Some(Cursor { batch, .. }) = &next {
+            // A batch may be a slice of a larger one, and any of its rows may become a match.
+            let mut bytes = batch.num_rows() * size_of::<Match>();
+            for column in batch.columns() {
+                bytes += column.to_data().get_slice_memory_size()?;
+            }
+            self.held_bytes += bytes;
+            self.batches.push_back((batch.clone(), bytes));
+        }
+        self.is_exhausted = next.is_none();
+        self.cursor = next;
+        self.memory.resize(self.held_bytes).map_err(to_datafusion)
+    }
+
+    /// Where a match is: an index into [`Self::batches`], and a row.
+    pub(super) fn position(&self, index: usize) -> Option<(usize, usize)> {
+        self.matches.get(index).map(|found| (found.batch - self.released, found.row))
+    }
+
+    pub(super) fn batches(&self) -> impl ExactSizeIterator<Item = &RecordBatch> {
+        self.batches.iter().map(|(batch, _)| batch)
+    }
+}
