@@ -5,7 +5,9 @@ use datafusion::logical_expr::{Expr as DfExpr, Operator, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, Value};
 
 use crate::ast::{BinaryOp, Expr};
+use crate::binder::calls::{misplaced, misplaced_over};
 use crate::binder::groups::Groups;
+use crate::binder::items::star_qualifier;
 use crate::binder::scope::Scope;
 use crate::expr::{Ty, Typed, binary};
 use crate::function::coerce::{self, to_double};
@@ -55,11 +57,18 @@ impl<'a> Binder<'a, '_> {
         self.scope.precision()
     }
 
+    /// The value of `expr` if a planner step or the aggregation evaluates it as a whole.
+    fn evaluated(&mut self, expr: &Expr) -> Result<Option<Typed>> {
+        match self.scope.computed_value(expr) {
+            Some(value) => Ok(Some(value.clone())),
+            None if self.groups.is_some() => self.grouped(expr),
+            None => Ok(None),
+        }
+    }
+
     /// Binds a value.
     pub(crate) fn value(&mut self, expr: &Expr) -> Result<Typed> {
-        if self.groups.is_some()
-            && let Some(found) = self.grouped(expr)?
-        {
+        if let Some(found) = self.evaluated(expr)? {
             return Ok(found);
         }
         match expr {
@@ -95,10 +104,16 @@ impl<'a> Binder<'a, '_> {
             Expr::Star => Err(Error::text(Code::Syntax, "syntax error near \"*\"")),
             Expr::Cast { expr, data_type } => {
                 let value = self.value(expr)?;
-                cast::cast(value, Ty::of(*data_type, self.precision()), self.cx.session.zone)
+                cast::explicit(value, Ty::of(*data_type, self.precision()), self.cx.session.zone)
             }
             Expr::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise.as_deref())
+            }
+            Expr::Distinct(_) => Err(Error::text(Code::Syntax, "syntax error near \"distinct\"")
+                .hint("DISTINCT is allowed only as the argument of an aggregate function")),
+            Expr::Over { name, at, .. } => Err(misplaced_over(name).or_at(at.0)),
+            Expr::Subquery { kind, query, at } => {
+                self.subquery(kind, query).map_err(|error| error.or_at(at.0))
             }
         }
     }
@@ -216,6 +231,7 @@ impl<'a> Binder<'a, '_> {
         let Kind::Scalar(bind) = &function.kind else {
             return Err(match self.clause {
                 Clause::Argument => Error::with(Code::NestedAggregates, name),
+                _ if !function::is_aggregate(name) => misplaced(name),
                 Clause::Where | Clause::GroupBy | Clause::On => Error::with(Code::NoAggregation, name),
                 _ => Error::of(Code::NotSingleGroup),
             });
@@ -225,19 +241,31 @@ impl<'a> Binder<'a, '_> {
         bind(&self.call(function, source, args))?.folded()
     }
 
-    pub(super) fn arguments(&mut self, function: &Function, source: &[Expr]) -> Result<Vec<Typed>> {
+    pub(crate) fn arguments(&mut self, function: &Function, source: &[Expr]) -> Result<Vec<Typed>> {
         let mut args = Vec::with_capacity(source.len());
         for (index, arg) in source.iter().enumerate() {
             args.push(match arg {
                 // The function reads its unit from the source.
                 Expr::Duration(_) if function.unit_argument == Some(index) => Typed::null(),
-                _ => self.value(arg)?,
+                _ => match star_qualifier(arg) {
+                    Some(Some(table)) if function.name == "count" => self.row_marker(table)?,
+                    _ => self.value(arg)?,
+                },
             });
         }
         Ok(args)
     }
 
-    pub(super) fn call<'c>(&self, function: &Function, source: &'c [Expr], args: Vec<Typed>) -> Call<'c>
+    /// What `COUNT(table.*)` counts: a value that is NULL only where an outer join has found no row of the table.
+    fn row_marker(&self, table: &str) -> Result<Typed> {
+        if self.scope.tables_called(Some(table)).next().is_none() {
+            return Err(Error::with(Code::TableNotExist, table));
+        }
+        let time = self.scope.timeline(Some(table));
+        Ok(time.map_or_else(|| Typed::bigint(lit(1_i64)), |time| self.scope.typed(time)))
+    }
+
+    pub(crate) fn call<'c>(&self, function: &Function, source: &'c [Expr], args: Vec<Typed>) -> Call<'c>
     where
         'a: 'c,
     {
@@ -249,9 +277,7 @@ impl<'a> Binder<'a, '_> {
     pub(crate) fn condition(&mut self, expr: &Expr, loose: bool) -> Result<DfExpr> {
         let zone = self.cx.session.zone;
         let settle = |e: DfExpr| if loose { e } else { null_as_false(e) };
-        if self.groups.is_some()
-            && let Some(found) = self.grouped(expr)?
-        {
+        if let Some(found) = self.evaluated(expr)? {
             return Ok(settle(to_condition(found)?));
         }
         Ok(match expr {

@@ -88,21 +88,12 @@ fn expression(
 ) -> Result<()> {
     match expr {
         Expr::Function { name, args, .. } if matches!(&**name, "first" | "last" | "last_row") => {
-            if matches!(args.as_slice(), [Expr::Star]) {
-                for column in scope.tables.iter().flat_map(|t| &t.columns).filter(|c| c.role == Role::Data) {
-                    let arg = Expr::Column {
-                        qualifier: None,
-                        name: column.name.to_string(),
-                        quoted: true,
-                        at: At::default(),
-                    };
-                    into.push(call_of(name, arg, &column.name));
-                }
-                return Ok(());
-            }
-            if args.len() > 1 {
+            if args.len() > 1 || args.iter().any(|arg| star_qualifier(arg).is_some()) {
                 for arg in args {
-                    into.push(call_of(name, arg.clone(), &argument_text(arg)));
+                    match star_qualifier(arg) {
+                        Some(qualifier) => calls_of_star(name, qualifier, scope, into)?,
+                        None => into.push(call_of(name, arg.clone(), &argument_text(arg))),
+                    }
                 }
                 return Ok(());
             }
@@ -141,6 +132,38 @@ fn expression(
         nameless,
         source: ItemSource::Expr(expr.clone()),
     });
+    Ok(())
+}
+
+/// `Some` if `arg` is `*` or `t.*`.
+pub(super) fn star_qualifier(arg: &Expr) -> Option<Option<&str>> {
+    match arg {
+        Expr::Star => Some(None),
+        Expr::Column { qualifier, name, quoted: false, .. } if name == "*" => Some(qualifier.as_deref()),
+        _ => None,
+    }
+}
+
+/// One call of `function` for each data column of the table `qualifier`, or of all tables.
+fn calls_of_star(function: &str, qualifier: Option<&str>, scope: &Scope, into: &mut Vec<Item>) -> Result<()> {
+    if scope.tables_called(qualifier).next().is_none() {
+        return Err(match qualifier {
+            Some(name) => Error::with(Code::TableNotExist, name),
+            None => Error::text(Code::Syntax, "syntax error near \"*\""),
+        });
+    }
+    for table in scope.tables_called(qualifier) {
+        let qualifier = table.alias.as_deref().filter(|_| scope.tables.len() > 1);
+        for column in table.columns.iter().filter(|c| c.role == Role::Data) {
+            let arg = Expr::Column {
+                qualifier: qualifier.map(str::to_owned),
+                name: column.name.to_string(),
+                quoted: true,
+                at: At::default(),
+            };
+            into.push(call_of(function, arg, &column.name));
+        }
+    }
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use datafusion::common::Column;
 use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, Precision, Result};
 
+use crate::ast;
 use crate::expr::{Ty, Typed};
 
 /// How `tbname` is declared: a name has at most 192 bytes, TDengine's clients are told 270.
@@ -90,9 +91,22 @@ pub(crate) struct Scope {
     pub(crate) tables: Vec<ScopeTable>,
     /// The table that gives the result its timeline; `None` for a full join.
     pub(crate) driving: Option<usize>,
+    /// Expressions that a planner step has evaluated already, such as subqueries and time-series functions.
+    pub(crate) computed: Vec<(ast::Expr, Typed)>,
+    /// Grouping keys that a WINDOW JOIN implies: the driving row, then what may be selected beside aggregates.
+    pub(crate) implicit_keys: Vec<Typed>,
+    /// The non-driving table of an ASOF or WINDOW JOIN. Its timestamp is not a timeline of the result.
+    pub(crate) matched_table: Option<usize>,
+    /// Orders the rows that an ASOF or WINDOW JOIN produces for one driving timestamp.
+    pub(crate) match_order: Option<Column>,
 }
 
 impl Scope {
+    /// The value of `expr`, if a planner step has evaluated it.
+    pub(crate) fn computed_value(&self, expr: &ast::Expr) -> Option<&Typed> {
+        self.computed.iter().find(|(source, _)| source == expr).map(|(_, value)| value)
+    }
+
     /// Precision of times without one of their own.
     pub(crate) fn precision(&self) -> Precision {
         self.tables.first().map_or(Precision::Ms, |t| t.precision)
@@ -169,6 +183,11 @@ impl Scope {
     /// The column that tells rows of one instant apart, where `time` is the timeline of a table with a composite key.
     pub(crate) fn key_beside(&self, time: &Expr) -> Option<Expr> {
         let Expr::Column(time) = time else { return None };
+        if let Some(order) = &self.match_order
+            && self.timeline(None).is_some_and(|driving| driving.column == *time)
+        {
+            return Some(Expr::Column(order.clone()));
+        }
         let is_time =
             |t: &&ScopeTable| t.timeline.and_then(|i| t.columns.get(i)).is_some_and(|c| c.column == *time);
         let table = self.tables.iter().find(is_time)?;
@@ -189,7 +208,10 @@ impl Scope {
 
     /// The bound column.
     pub(crate) fn typed(&self, column: &ScopeColumn) -> Typed {
-        let timeline = self.is_timeline(&column.column);
+        let matched = self.matched_table.and_then(|index| self.tables.get(index));
+        let is_matched =
+            matched.and_then(|t| t.columns.get(t.timeline?)).is_some_and(|c| c.column == column.column);
+        let timeline = self.is_timeline(&column.column) && !is_matched;
         Typed { timeline, ..Typed::column(column.column.clone(), column.ty) }
     }
 

@@ -5,6 +5,7 @@ use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 use crate::ast::{Expr, Limit, OrderBy, Select};
 use crate::binder::items::Item;
 use crate::binder::scope::Scope;
+use crate::plan::output::Planned;
 use crate::source::TimeRange;
 
 /// A SELECT and its trailing clauses. `plan` produces the rows that pass WHERE.
@@ -19,6 +20,8 @@ pub(crate) struct SelectInput<'a> {
     /// WHERE, bound.
     pub(crate) filter: Option<DfExpr>,
     pub(crate) range: TimeRange,
+    /// The query of EXTERNAL_WINDOW.
+    pub(crate) external: Option<Planned>,
 }
 
 impl SelectInput<'_> {

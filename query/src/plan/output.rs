@@ -43,7 +43,7 @@ pub(crate) struct Tail {
     pub(crate) plan: LogicalPlan,
     pub(crate) items: Vec<BoundItem>,
     pub(crate) distinct: bool,
-    /// ORDER BY.
+    /// ORDER BY. Without that clause, keys that sort the rows of each partition before `natural` does.
     pub(crate) order: Vec<SortKey>,
     /// ORDER BY was there, even if nothing in it sorts.
     pub(crate) ordered: bool,
@@ -77,19 +77,21 @@ pub(super) fn finish(cx: &Context<'_>, tail: Tail) -> Result<Planned> {
     }
     let per_partition = !ordered && !keys.is_empty() && (limit.is_some() || slimit.is_some());
     let mut sort = Vec::new();
+    let mut partition_keys = Vec::new();
+    if !ordered && (per_partition || cluster) {
+        for key in keys {
+            let key =
+                hidden.sort(SortKey { json_member: key.ty.json_member, ..SortKey::ascending(key.expr) })?;
+            partition_keys.extend(key.expr.column_refs().into_iter().cloned());
+            sort.push(key);
+        }
+    }
+    // An ORDER BY of constants does not sort, and leaves the rows in their natural order.
+    let is_natural = !ordered || order.is_empty();
     for key in order {
         sort.push(hidden.sort(key)?);
     }
-    let mut partition_keys = Vec::new();
-    if !ordered {
-        if per_partition || cluster {
-            for key in keys {
-                let key = hidden
-                    .sort(SortKey { json_member: key.ty.json_member, ..SortKey::ascending(key.expr) })?;
-                partition_keys.extend(key.expr.column_refs().into_iter().cloned());
-                sort.push(key);
-            }
-        }
+    if is_natural {
         for natural in natural.into_iter().filter(|_| !distinct) {
             sort.push(hidden.sort(SortKey::ascending(natural))?);
         }

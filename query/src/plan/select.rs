@@ -2,13 +2,13 @@
 
 use datafusion::logical_expr::Expr as DfExpr;
 use model::limits::COLUMNS_MAX;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, Value};
 
-use crate::ast::{Expr, Limit, OrderBy, Select, SelectItem, TableRef};
+use crate::ast::{At, BinaryOp, Expr, Limit, OrderBy, Select, SelectItem, TableRef};
 use crate::binder::calls::check_calls;
 use crate::binder::clauses::{SortKey, bind_items, bind_key, bind_order};
 use crate::binder::items::{Item, expand};
-use crate::binder::scope::Scope;
+use crate::binder::scope::{Scope, SourceKind};
 use crate::binder::visit::{has_aggregate, walk};
 use crate::binder::{Binder, Clause};
 use crate::expr::conjuncts;
@@ -16,10 +16,14 @@ use crate::function;
 use crate::operator::pushdown::time_range;
 use crate::parser::words;
 use crate::plan::context::Context;
-use crate::plan::from::{From, is_time_equality};
+use crate::plan::from::From;
 use crate::plan::group::plan_groups;
 use crate::plan::input::SelectInput;
+use crate::plan::interp::plan_interp;
+use crate::plan::join::check_where;
 use crate::plan::output::{Planned, Tail, finish};
+use crate::plan::over::plan_over;
+use crate::plan::sequence::plan_sequences;
 use crate::source::{RelationKind, TimeRange};
 
 /// Plans a SELECT over its planned FROM clause.
@@ -31,7 +35,7 @@ pub(super) fn plan_select(
     limit: Option<Limit>,
     slimit: Option<Limit>,
 ) -> Result<Planned> {
-    let From { plan, scope, needs_time_equality } = from;
+    let From { mut plan, scope, needs_time_equality, external } = from;
     let items = expand(&select.items, &scope)?;
     if items.len() > COLUMNS_MAX {
         let detail = format!("{} in the result, at most {COLUMNS_MAX} are allowed", items.len());
@@ -43,17 +47,20 @@ pub(super) fn plan_select(
         None => None,
     };
     if needs_time_equality {
-        check_where_join(filter.as_ref(), &scope)?;
+        check_where(select, &plan, filter.as_ref(), &scope)?;
     }
     let range = query_range(filter.as_ref(), &scope);
-    let plan = match &filter {
-        Some(filter) => cx.filter(plan, filter)?,
-        None => plan,
-    };
+    for condition in listed_child(cx, select, &scope)?.iter().chain(&filter) {
+        plan = cx.filter(plan, condition)?;
+    }
+    let is_window_join = !scope.implicit_keys.is_empty();
     let grouped = select.window.is_some()
         || !select.group_by.is_empty()
         || items.iter().filter_map(Item::expr).any(has_aggregate)
-        || order_by.iter().any(|o| has_aggregate(&o.expr) && !select.partition_by.is_empty());
+        || order_by
+            .iter()
+            .any(|o| has_aggregate(&o.expr) && (is_window_join || !select.partition_by.is_empty()))
+        || (is_window_join && select.having.as_ref().is_some_and(has_aggregate));
     if slimit.is_some() && select.partition_by.is_empty() && select.group_by.is_empty() {
         return Err(Error::of(Code::SlimitWithoutPartition));
     }
@@ -61,22 +68,33 @@ pub(super) fn plan_select(
         && select.group_by.is_empty()
         && select.window.is_none()
         && select.partition_by.is_empty()
+        && !is_window_join
     {
         return Err(Error::of(Code::NotGroupBy).hint(words::HAVING_HINT));
     }
-    let input = SelectInput { select, order_by, limit, slimit, items, plan, scope, filter, range };
-    if grouped { plan_groups(cx, input) } else { plan_rows(cx, input) }
+    let mut input =
+        SelectInput { select, order_by, limit, slimit, items, plan, scope, filter, range, external };
+    plan_interp(cx, &mut input)?;
+    let sequence = plan_sequences(cx, &mut input)?;
+    if grouped {
+        return plan_groups(cx, input);
+    }
+    plan_over(cx, &mut input)?;
+    plan_rows(cx, input, sequence)
 }
 
-/// A comma join's timestamps have to be equated in WHERE.
-fn check_where_join(filter: Option<&DfExpr>, scope: &Scope) -> Result<()> {
-    let Some(filter) = filter else { return Err(Error::of(Code::CrossJoin)) };
-    let mut parts = Vec::new();
-    conjuncts(filter, &mut parts);
-    if parts.into_iter().any(|p| is_time_equality(p, scope)) {
-        return Ok(());
+/// A listing of children covers the whole super table. This is the condition that narrows it to the child in FROM.
+fn listed_child(cx: &Context<'_>, select: &Select, scope: &Scope) -> Result<Option<DfExpr>> {
+    let (Some(TableRef::Table { name, .. }), [table]) = (&select.from, scope.tables.as_slice()) else {
+        return Ok(None);
+    };
+    if table.kind != SourceKind::Child || table.timeline.is_some() {
+        return Ok(None);
     }
-    Err(Error::of(Code::JoinCondition))
+    let tbname = Expr::Column { qualifier: None, name: "tbname".into(), quoted: false, at: At::default() };
+    let child = Expr::Literal(Value::Text(name.name.clone()));
+    let is_child = Expr::Binary { left: Box::new(tbname), op: BinaryOp::Eq, right: Box::new(child) };
+    Binder::rows(&cx.bind, scope, Clause::Where).condition(&is_child, true).map(Some)
 }
 
 /// Bounds that WHERE sets on the timeline.
@@ -97,10 +115,11 @@ fn query_range(filter: Option<&DfExpr>, scope: &Scope) -> TimeRange {
 pub(super) fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> bool {
     let Some(TableRef::Table { name, .. }) = &select.from else { return false };
     let Ok(relation) = cx.relations.get(name) else { return false };
-    let RelationKind::Stable(stable) = &relation.kind else { return false };
-    if !select.tags_only && !select.distinct {
-        return false;
-    }
+    let stable = match &relation.kind {
+        RelationKind::Stable(stable) if select.tags_only || select.distinct => stable,
+        RelationKind::Child { stable, .. } if select.tags_only => stable,
+        _ => return false,
+    };
     let grouped = select.window.is_some() || !select.group_by.is_empty() || !select.partition_by.is_empty();
     if grouped {
         return false;
@@ -118,6 +137,7 @@ pub(super) fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[Orde
                 Expr::Function { name, .. } => {
                     only_tags &= !function::is_non_scalar(name);
                 }
+                Expr::Over { .. } => only_tags &= select.tags_only,
                 _ => {}
             }
             true
@@ -146,8 +166,8 @@ pub(super) fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[Orde
     only_tags && (select.tags_only || tbname)
 }
 
-/// A SELECT whose result has a row for each row.
-fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>) -> Result<Planned> {
+/// A SELECT without aggregation. `sequence` is the order in which a time-series function has read the rows, if any.
+fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: Vec<SortKey>) -> Result<Planned> {
     let SelectInput { select, order_by, limit, slimit, items, plan, scope, range, .. } = input;
     if select.having.is_some() {
         return Err(Error::of(Code::NotGroupBy).hint(words::HAVING_HINT));
@@ -162,9 +182,16 @@ fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>) -> Result<Planned> {
     let mut order = bind_order(&mut binder, order_by, &bound)?;
     if !select.distinct {
         order = with_key(order, &scope);
+        let ties: Vec<SortKey> = sequence
+            .iter()
+            .filter(|key| order.iter().all(|other| other.value != key.value))
+            .cloned()
+            .collect();
+        order.extend(ties);
     }
     let single = scope.tables.iter().all(|t| t.ordered);
     let natural = match scope.timeline(None) {
+        _ if !sequence.is_empty() => Vec::new(),
         Some(column) if single && !scope.tables.is_empty() || !keys.is_empty() => {
             let time = DfExpr::Column(column.column.clone());
             let key = scope.key_beside(&time);

@@ -1,1 +1,187 @@
-//! TODO
+//! Plans the functions over a sequence of rows: DIFF and the other time-series functions, UNIQUE and TAIL.
+//!
+//! The rows are projected to the columns that the query needs, sorted and passed through an operator. Each call
+//! becomes a computed expression of the scope, so the rest of the SELECT is planned as a plain projection.
+
+mod calls;
+mod layout;
+
+use std::sync::Arc;
+
+use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, SortExpr};
+use model::{Code, Error, Result};
+
+use crate::ast::{Expr, Limit};
+use crate::binder::clauses::{SortKey, bind_items, bind_key, bind_order};
+use crate::binder::scope::SourceKind;
+use crate::binder::{Binder, Clause};
+use crate::error::from_datafusion;
+use crate::expr::Typed;
+use crate::function::sequence::{Algorithm, Fold};
+use crate::operator::node::{Operator, OperatorNode};
+use crate::operator::partition::PartitionLimit;
+use crate::operator::sequence::{EqualTimes, FoldCall, Folds, Shift, Unique};
+use crate::plan::build;
+use crate::plan::context::Context;
+use crate::plan::input::SelectInput;
+use calls::{BoundCall, bind_calls, result_order};
+use layout::Layout;
+
+/// Evaluates the sequence functions of the select list. Returns the order of the rows within a partition, which is
+/// empty if there are no such functions.
+pub(super) fn plan_sequences(cx: &Context<'_>, input: &mut SelectInput<'_>) -> Result<Vec<SortKey>> {
+    let calls = bind_calls(cx, input)?;
+    let Some(first) = calls.first() else { return Ok(Vec::new()) };
+    let mut layout = Layout::new(cx.unique());
+    let order = evaluation_order(cx, input, first)?;
+    let keys = add_keys(cx, input, &mut layout)?;
+    let mut sort: Vec<SortExpr> = keys.iter().map(|&key| layout.column(key).sort(true, true)).collect();
+    for key in &order {
+        let column = layout.add_sort_key(key);
+        sort.push(layout.column(column).sort(!key.descending, key.nulls_first));
+    }
+
+    let mut operators: Vec<Arc<dyn Operator>> = Vec::new();
+    let mut folds = Vec::new();
+    let mut tail = None;
+    for BoundCall { source, call } in &calls {
+        let column = layout.add(call.input.clone());
+        let (output, mut result) = layout.output(call.result);
+        match &call.algorithm {
+            Algorithm::Fold(fold) => folds.push(FoldCall { fold: *fold, input: column, output }),
+            Algorithm::Shift { rows, is_lead, default } => {
+                let (keys, default) = (keys.clone(), layout.add((**default).clone()));
+                operators.push(Arc::new(Shift {
+                    keys,
+                    rows: *rows,
+                    is_lead: *is_lead,
+                    input: column,
+                    default,
+                    output,
+                }));
+            }
+            Algorithm::Unique => {
+                operators.push(Arc::new(Unique { keys: keys.clone(), input: column }));
+                result = layout.column(column);
+            }
+            Algorithm::Tail { rows, offset } => {
+                tail = Some((*rows, *offset));
+                result = layout.column(column);
+            }
+        }
+        input.scope.computed.push((source.clone(), Typed::new(result, call.result)));
+    }
+    if let Some(FoldCall { fold, .. }) = folds.first() {
+        let equal_times = equal_times(input, *fold, &mut layout);
+        let time = layout.add(timeline(input)?);
+        operators.push(Arc::new(Folds { keys: keys.clone(), time, equal_times, calls: folds }));
+    }
+
+    add_used_columns(cx, input, &order, &mut layout)?;
+    let mut plan = layout.project(std::mem::take(&mut input.plan))?;
+    for operator in operators {
+        plan = OperatorNode::plan(plan, sort.clone(), operator).map_err(from_datafusion)?;
+    }
+    input.plan = match tail {
+        Some((rows, offset)) => plan_tail(plan, keys, sort, rows, offset)?,
+        None => plan,
+    };
+    Ok(order)
+}
+
+fn timeline(input: &SelectInput<'_>) -> Result<DfExpr> {
+    let column = input.scope.timeline(None).ok_or_else(|| {
+        Error::of(Code::PrimaryTimestampRequired)
+            .hint("select the primary timestamp or _wstart in the subquery")
+    })?;
+    Ok(DfExpr::Column(column.column.clone()))
+}
+
+/// The order in which the functions see the rows of a partition.
+fn evaluation_order(cx: &Context<'_>, input: &SelectInput<'_>, first: &BoundCall) -> Result<Vec<SortKey>> {
+    let mut order = result_order(cx, input);
+    if !order.is_empty() && input.scope.timeline(None).is_none() {
+        return Ok(order);
+    }
+    let time = timeline(input)?;
+    let descending = matches!(first.call.algorithm, Algorithm::Tail { .. })
+        || order.iter().any(|key| key.value == time && key.descending);
+    let key = input.scope.key_beside(&time);
+    for value in [time].into_iter().chain(key) {
+        if order.iter().all(|key| key.value != value) {
+            order.push(SortKey { descending, nulls_first: !descending, ..SortKey::ascending(value) });
+        }
+    }
+    Ok(order)
+}
+
+/// Adds the keys of PARTITION BY and returns their columns.
+fn add_keys(cx: &Context<'_>, input: &mut SelectInput<'_>, layout: &mut Layout) -> Result<Vec<usize>> {
+    let mut columns = Vec::new();
+    let mut computed = Vec::new();
+    for part in &input.select.partition_by {
+        let key = bind_key(&cx.bind, &input.scope, &part.expr, &input.items, &[])?;
+        let column = layout.add(key.expr.clone());
+        // The result is sorted by the same columns, which DataFusion then finds in order.
+        if !matches!(part.expr, Expr::Literal(_)) {
+            computed.push((part.expr.clone(), Typed { expr: layout.column(column), ..key }));
+        }
+        if !columns.contains(&column) {
+            columns.push(column);
+        }
+    }
+    input.scope.computed.extend(computed);
+    Ok(columns)
+}
+
+/// Of rows that differ only in their composite key, DIFF and DERIVATIVE use the first.
+fn equal_times(input: &SelectInput<'_>, fold: Fold, layout: &mut Layout) -> EqualTimes {
+    let scope = &input.scope;
+    let table = scope.driving.and_then(|index| scope.tables.get(index)).filter(|table| table.key.is_some());
+    match (fold, table) {
+        (Fold::FillForward, _) => EqualTimes::Keep,
+        (Fold::Diff { .. } | Fold::Derivative { .. }, Some(table)) => {
+            let name = scope.tbname(table.alias.as_deref()).ok().filter(|_| table.kind == SourceKind::Stable);
+            EqualTimes::KeepFirst { table: name.map(|name| layout.add(DfExpr::Column(name.column.clone()))) }
+        }
+        _ => EqualTimes::Reject,
+    }
+}
+
+/// Adds the input columns that the select list, PARTITION BY and ORDER BY use outside the calls.
+fn add_used_columns(
+    cx: &Context<'_>,
+    input: &SelectInput<'_>,
+    order: &[SortKey],
+    layout: &mut Layout,
+) -> Result<()> {
+    let mut binder = Binder { range: input.range, ..Binder::rows(&cx.bind, &input.scope, Clause::Select) };
+    let items = bind_items(&mut binder, &input.items)?;
+    let order_by = bind_order(&mut binder, input.order_by, &items)?;
+    let mut used: Vec<DfExpr> = order.iter().cloned().chain(order_by).map(|key| key.value).collect();
+    for part in &input.select.partition_by {
+        used.push(bind_key(&cx.bind, &input.scope, &part.expr, &input.items, &items)?.expr);
+    }
+    used.extend(items.into_iter().map(|item| item.value.expr));
+    // ORDER BY of a timestamp also sorts by the composite key of its table.
+    let keys: Vec<DfExpr> = used.iter().filter_map(|expr| input.scope.key_beside(expr)).collect();
+    layout.keep(input.plan.schema(), used.iter().chain(&keys));
+    Ok(())
+}
+
+/// `sort` is by the keys and then by time, latest first.
+fn plan_tail(
+    plan: LogicalPlan,
+    keys: Vec<usize>,
+    sort: Vec<SortExpr>,
+    rows: usize,
+    offset: usize,
+) -> Result<LogicalPlan> {
+    if keys.is_empty() {
+        let latest = LogicalPlanBuilder::from(build::sort(plan, sort, Some(offset + rows)));
+        return latest.limit(offset, Some(rows)).and_then(LogicalPlanBuilder::build).map_err(from_datafusion);
+    }
+    let limit = Some(Limit { count: Some(rows as u64), offset: offset as u64 });
+    OperatorNode::plan(plan, sort, Arc::new(PartitionLimit { keys, limit, partitions: None }))
+        .map_err(from_datafusion)
+}
