@@ -76,9 +76,8 @@ impl TryFrom<GridSpec> for Grid {
 impl Grid {
     /// Reads the clause. `first` is the lower bound that WHERE sets, for an offset of AUTO.
     pub(crate) fn new(window: &Window, precision: Precision, zone: Zone, first: i64) -> Result<Self> {
-        let (interval, offset, sliding) = match window {
-            Window::Interval { interval, offset, sliding } => (interval, offset, sliding),
-            Window::NotBuilt(name) => return Err(Error::not_supported(name)),
+        let Window::Interval { interval, offset, sliding } = window else {
+            return Err(Error::internal(format_args!("window has no grid: window={}", window.name())));
         };
         let step = |d: WindowDuration| -> Result<Step> {
             Ok(match d {

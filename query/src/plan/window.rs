@@ -1,10 +1,18 @@
-//! Plans INTERVAL: the start of a row's window becomes a grouping key.
+//! Plans the window clause, and the aggregates that depend on time order.
+//!
+//! For INTERVAL, the start of a row's window becomes a grouping key. The bounds of the other windows depend on the data,
+//! so an operator numbers them and the number becomes the key.
+
+mod external;
+mod numbered;
+mod ordered;
+mod rows;
 
 use datafusion::common::Column;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator, cast};
 use model::{Code, Error, Result};
 
-use crate::ast::Expr;
+use crate::ast::{Expr, Window};
 use crate::binder::groups::{Groups, WindowColumns, ungrouped_in_window};
 use crate::binder::items::Item;
 use crate::binder::visit::{has_aggregate, has_window_column};
@@ -15,28 +23,61 @@ use crate::function::cast::ticks;
 use crate::function::window;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
+use ordered::OrderedCalls;
+use rows::SortedRows;
 
-/// A planned INTERVAL clause.
+/// A planned window clause. Its expressions refer to the output of the aggregation.
 pub(super) struct PlannedWindow {
-    pub(super) grid: Grid,
-    /// The output column with the start of the window.
+    /// Set for INTERVAL.
+    pub(super) grid: Option<Grid>,
+    /// Orders the windows of a partition. For INTERVAL it is the start of the window.
     pub(super) start: DfExpr,
+    /// Windows that fail this condition are dropped.
+    pub(super) filter: Option<DfExpr>,
+    /// Sorting by `start` alone keeps the windows of each partition together.
+    pub(super) is_clustered: bool,
 }
 
-/// Adds the window of `input`, if it has one, to the keys of `groups`.
+/// Adds the window of `input`, if it has one, to `groups`, whose keys are those of the partitions so far.
 pub(super) fn plan_window(
     cx: &Context<'_>,
     input: &mut SelectInput<'_>,
     groups: &mut Groups,
 ) -> Result<Option<PlannedWindow>> {
-    let Some(clause) = &input.select.window else { return Ok(None) };
-    let time = input.scope.timeline(None).ok_or_else(|| {
-        Error::text(
+    let select = input.select;
+    let time = input.scope.timeline(None).map(|column| input.scope.typed(column));
+    if select.window.is_some() && time.is_none() {
+        return Err(Error::text(
             Code::WindowSubquery,
             "Window query not supported, since not valid primary timestamp column as input",
-        )
-    })?;
-    let time = input.scope.typed(time);
+        ));
+    }
+    let mut calls = OrderedCalls::bind(cx, input)?;
+    let Some(time) = time else { return Ok(None) };
+    let planned = match &select.window {
+        None | Some(Window::Interval { .. }) => {
+            if !calls.is_empty() {
+                let mut rows = SortedRows::new(cx, input, groups, &time)?;
+                calls.add_columns(cx, &mut rows, select.window.is_some());
+                input.plan = calls.plan(rows.project(input.plan.clone())?, &rows)?;
+            }
+            let clause = select.window.as_ref();
+            clause.map(|clause| plan_interval(cx, input, groups, clause, time.clone())).transpose()?
+        }
+        Some(clause) => Some(numbered::plan(cx, input, groups, clause, &time, &mut calls)?),
+    };
+    let has_edges = planned.as_ref().is_some_and(|planned| planned.grid.is_some());
+    calls.register(&mut input.scope, groups, &time, has_edges)?;
+    Ok(planned)
+}
+
+fn plan_interval(
+    cx: &Context<'_>,
+    input: &mut SelectInput<'_>,
+    groups: &mut Groups,
+    clause: &Window,
+    time: Typed,
+) -> Result<PlannedWindow> {
     let grid = Grid::new(clause, time.ty.precision, cx.bind.session.zone, input.range.first)?;
     let row_start = if grid.slides() {
         let (ty, column) = (time.ty, Column::new_unqualified(format!("w{}", cx.unique())));
@@ -46,8 +87,8 @@ pub(super) fn plan_window(
         window::start(&grid, time)
     };
     let start = groups.add_key(row_start);
-    groups.window = Some(pseudo_columns(&grid, start.clone())?);
-    Ok(Some(PlannedWindow { grid, start: start.expr }))
+    groups.window = Some(pseudo_columns(start.clone(), window::end(&grid, start.clone())?)?);
+    Ok(PlannedWindow { grid: Some(grid), start: start.expr, filter: None, is_clustered: false })
 }
 
 /// Repeats each row for every element of `list`, which becomes `column`.
@@ -61,9 +102,9 @@ fn unnest(plan: LogicalPlan, list: DfExpr, column: &Column) -> Result<LogicalPla
         .map_err(from_datafusion)
 }
 
-fn pseudo_columns(grid: &Grid, start: Typed) -> Result<WindowColumns> {
-    let start = Typed { timeline: true, ..start };
-    let end = window::end(grid, start.clone())?;
+/// Either bound can be the timeline of an outer query.
+fn pseudo_columns(start: Typed, end: Typed) -> Result<WindowColumns> {
+    let (start, end) = (Typed { timeline: true, ..start }, Typed { timeline: true, ..end });
     let duration = binary(ticks(end.clone())?.expr, Operator::Minus, ticks(start.clone())?.expr);
     Ok(WindowColumns { start, end, duration: Typed::bigint(duration) })
 }
@@ -82,4 +123,14 @@ pub(super) fn check_window_items(items: &[Item]) -> Result<()> {
         }
     }
     Err(Error::text(Code::WindowFunction, "No valid function in window query"))
+}
+
+/// The expressions that are evaluated for each group.
+fn output_exprs<'i>(input: &'i SelectInput<'_>) -> impl Iterator<Item = &'i Expr> {
+    let items = input.items.iter().filter_map(Item::expr);
+    items.chain(&input.select.having).chain(input.order_by.iter().map(|by| &by.expr))
+}
+
+fn named(name: String) -> DfExpr {
+    DfExpr::Column(Column::new_unqualified(name))
 }
