@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, Float32Array, Float64Array, Int64Array,
-    PrimitiveArray, StringArray,
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BooleanArray, Float32Array, Float64Array,
+    Int64Array, PrimitiveArray, StringArray,
 };
 use arrow::datatypes::{
     Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, UInt8Type,
@@ -19,6 +19,7 @@ use super::decimal;
 use super::kernel::Kernel;
 use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
 use super::registry::Registry;
+use super::string::bytes_max;
 use crate::calendar::Calendar;
 use crate::expr::{Ty, Typed, scalar_ticks, timestamp_scalar};
 use crate::literal::{Raw, parse_binary};
@@ -31,9 +32,28 @@ const RESCALE: Kernel<(Precision, Precision)> = Kernel::new("rescale", |&(from, 
     args.cast_to_result(&ticks)
 });
 
+/// The parameter is the length to cut to.
+const TEXT_BYTES: Kernel<u16> = Kernel::new("text_bytes", |&length, args| {
+    args.map_strings::<BinaryArray, _>(|text| text.as_bytes().get(..text.len().min(length.into())))
+});
+
 pub(super) fn register(registry: &mut Registry) {
     registry.kernel(CAST);
     registry.kernel(RESCALE);
+    registry.kernel(TEXT_BYTES);
+}
+
+/// `CAST(value AS to)` as written in a query. Only a VARCHAR can become a VARBINARY, and its bytes are taken as they are.
+pub(crate) fn explicit(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
+    match (value.ty.data, to.data) {
+        (Some(DataType::Varchar(source)), Some(DataType::Varbinary(length))) => {
+            let length = if length == 0 { source.max(1) } else { length };
+            TEXT_BYTES.call(length, Ty::plain(DataType::Varbinary(length)), vec![value.expr]).folded()
+        }
+        (Some(_), _) if to.is_binary() => Err(not_castable()),
+        _ if to.is_json() => Err(not_castable()),
+        _ => cast(value, to, zone),
+    }
 }
 
 /// `value` as `to`. A VARCHAR or NCHAR of length 0 takes the length of its source.
@@ -57,6 +77,7 @@ pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
         return rescaled(value, to.precision);
     }
     let target = match target {
+        DataType::Varchar(0) if from.is_string() => DataType::Varchar(bytes_max(from).max(1)),
         DataType::Varchar(0) => DataType::Varchar(text_length(from)),
         DataType::NChar(0) => DataType::NChar(text_length(from)),
         target => target,
@@ -102,7 +123,8 @@ pub(crate) fn rescaled(value: Typed, to: Precision) -> Result<Typed> {
 }
 
 fn not_castable() -> Error {
-    Error::of(Code::ParameterType).hint("VARBINARY, GEOMETRY and JSON cannot be cast")
+    Error::of(Code::ParameterType)
+        .hint("the only cast with VARBINARY, GEOMETRY or JSON is from VARCHAR to VARBINARY")
 }
 
 fn text_length(from: Ty) -> u16 {
@@ -216,11 +238,20 @@ fn to_timestamp(array: &ArrayRef, precision: Precision, zone: Zone) -> DfResult<
         Arrow::Utf8 => array
             .as_string::<i32>()
             .iter()
-            .map(|v| v.map(|text| model::parse_timestamp(text, precision, zone).unwrap_or(0)))
+            .map(|v| v.map(|text| parse_time(text, precision, zone).unwrap_or(0)))
             .collect(),
         _ => to_integer(array)?,
     };
     Ok(arrow::compute::cast(&ticks, &DataType::Timestamp.arrow(precision))?)
+}
+
+/// Reads a time literal. In casts and function arguments, the year may have fewer than four digits.
+pub(super) fn parse_time(text: &str, precision: Precision, zone: Zone) -> Option<i64> {
+    model::parse_timestamp(text, precision, zone).or_else(|| {
+        let (year, rest) = text.trim_start_matches(' ').split_once('-')?;
+        let is_short = (1..4).contains(&year.len());
+        is_short.then(|| model::parse_timestamp(&format!("{year:0>4}-{rest}"), precision, zone))?
+    })
 }
 
 fn to_text(array: &ArrayRef, target: DataType) -> DfResult<StringArray> {

@@ -1,6 +1,9 @@
 //! Implicit conversions of operands and function arguments.
 
+use std::sync::Arc;
+
 use arrow::array::Float64Array;
+use arrow::datatypes::Int64Type;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, Precision, Result, Zone};
@@ -16,6 +19,9 @@ const TEXT_TO_DOUBLE: Kernel = Kernel::new("text_to_double", |(), args| {
     args.map_strings::<Float64Array, _>(|text| Some(prefix_double(text)))
 });
 
+const LOW_BITS: Kernel =
+    Kernel::new("low_bits", |(), args| Ok(Arc::new(args.doubles(0)?.unary::<_, Int64Type>(low_bits))));
+
 const CHECKED_BIGINT: Kernel = Kernel::new("checked_bigint", |(), args| {
     let array = args.array(0)?;
     let integers = args.cast_to_result(array)?;
@@ -28,6 +34,7 @@ const CHECKED_BIGINT: Kernel = Kernel::new("checked_bigint", |(), args| {
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kernel(TEXT_TO_DOUBLE);
+    registry.kernel(LOW_BITS);
     registry.kernel(CHECKED_BIGINT);
 }
 
@@ -40,10 +47,7 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
         Some(DataType::Varchar(_) | DataType::NChar(_)) => {
             TEXT_TO_DOUBLE.call((), ty, vec![value.expr]).folded()
         }
-        Some(DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Json) => {
-            Err(Error::of(Code::ParameterType)
-                .hint("use a numeric operand instead of VARBINARY, GEOMETRY or JSON"))
-        }
+        Some(DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Json) => Err(not_a_number()),
         Some(DataType::Timestamp | DataType::Bool) => {
             value.arrow_cast(DataType::BigInt)?.arrow_cast(DataType::Double)
         }
@@ -52,9 +56,26 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
     }
 }
 
+fn not_a_number() -> Error {
+    Error::of(Code::InvalidOperation).hint("use a numeric operand instead of VARBINARY, GEOMETRY or JSON")
+}
+
 /// As BIGINT: the type of `&` and `|`.
 pub(crate) fn to_bigint(value: Typed, zone: Zone) -> Result<Typed> {
-    cast::cast(value, Ty::plain(DataType::BigInt), zone)
+    let ty = Ty::plain(DataType::BigInt);
+    if value.ty.is_float() || value.ty.json_member {
+        return LOW_BITS.call((), ty, vec![to_double(value)?.expr]).folded();
+    }
+    if value.ty.is_binary() || value.ty.is_json() {
+        return Err(not_a_number());
+    }
+    cast::cast(value, ty, zone)
+}
+
+/// The low 64 bits of the integer part. They are all zero from 2^117 on.
+#[expect(clippy::cast_possible_truncation, reason = "the high bits are dropped on purpose")]
+fn low_bits(value: f64) -> i64 {
+    (value.clamp(-1e38, 1e38) as i128) as i64
 }
 
 /// A number as BIGINT, without its fraction. One that does not fit ends the query with `Code::OutOfRange`.

@@ -12,11 +12,11 @@ use super::call::{Call, type_error};
 use super::cast::cast;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
-use super::string::{self, bind_text, texts};
+use super::string::{self, bytes_max, texts};
 use crate::expr::{Ty, Typed};
 
 /// RFC 4648 with mandatory padding. Unused bits in the last symbol are ignored.
-const BASE64: GeneralPurpose =
+pub(super) const BASE64: GeneralPurpose =
     GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 pub(super) fn register(registry: &mut Registry) {
@@ -24,7 +24,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.scalar("to_base64", 1..=1, bind_to_base64, |(), args| {
         texts(args, |s, _| Some(BASE64.encode(s.first()?)))
     });
-    registry.scalar("from_base64", 1..=1, bind_text::<1>, |(), args| {
+    registry.scalar("from_base64", 1..=1, bind_from_base64, |(), args| {
         texts(args, |s, _| String::from_utf8(BASE64.decode(s.first()?).ok()?).ok())
     });
     registry.scalar("crc32", 1..=1, bind_crc32, |(), args| {
@@ -36,6 +36,10 @@ fn bind_to_base64(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     string::bind(call, kernel, 1, DataType::Varchar(u16::MAX))
 }
 
+fn bind_from_base64(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    string::bind(call, kernel, 1, DataType::Varchar(bytes_max(call.string(0)?.ty)))
+}
+
 /// The checksum is taken over the text form of the value.
 fn bind_crc32(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     let text = cast(call.arg(0)?.clone(), Ty::plain(DataType::Varchar(0)), Zone::UTC)?;
@@ -44,12 +48,14 @@ fn bind_crc32(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
 
 fn bind_char(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     let codes = call.args.iter().map(|arg| {
-        if arg.ty.is_timestamp() {
+        if arg.ty.is_timestamp() || arg.ty.is_bool() {
             return Err(type_error(call.name));
         }
         Ok(cast(arg.clone(), Ty::plain(DataType::BigInt), Zone::UTC)?.expr)
     });
-    Ok(kernel.call((), Ty::plain(DataType::Varchar(64)), codes.collect::<Result<_>>()?))
+    // Each of the eight bytes of a code can become a replacement character of three bytes.
+    let bytes = u16::try_from(call.args.len().saturating_mul(24)).unwrap_or(u16::MAX);
+    Ok(kernel.call((), Ty::plain(DataType::Varchar(bytes)), codes.collect::<Result<_>>()?))
 }
 
 /// Joins character codes into text. NULLs are skipped, and a large code gives several bytes.

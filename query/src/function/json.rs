@@ -4,25 +4,36 @@
 //! What an operator wants of it depends on the other operand: text takes strings, a number takes numbers, a boolean
 //! takes booleans, and a member of another type is NULL there, so that no comparison holds for it.
 
+use std::mem::discriminant;
+use std::sync::Arc;
+
 use arrow::array::{BinaryArray, BooleanArray, Float64Array, StringArray};
+use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, JSON_BYTES_MAX, Result};
 use serde_json::{Map, Value};
 
-use super::call::Call;
+use super::call::{Call, type_error, value_error};
 use super::kernel::{Args, Kernel, Output};
 use super::number_text::prefix_double;
 use super::registry::Registry;
-use crate::ast::JSON_MEMBER;
+use crate::ast::{JSON_CONTAINS, JSON_MEMBER};
 use crate::expr::{Ty, Typed};
+use crate::literal::{LiteralContext, Raw, parse_value};
 
 /// As text: NCHAR, since what a document holds is counted in characters.
 const TEXT: DataType = DataType::NChar(JSON_BYTES_MAX);
 
 const MEMBER: Kernel<String> =
     Kernel::new("json_member", |key, args| map_memoized(args, |document| member_of(document, key)));
+const CONTAINS: Kernel<String> = Kernel::new("json_contains", |key, args| contains(key, args));
 const SORT_KEY: Kernel =
     Kernel::new("json_sort_key", |(), args| args.map_strings::<BinaryArray, _>(sort_bytes));
+const SAME_TYPE: Kernel = Kernel::new("json_same_type", |(), args| {
+    let kind = |json: Option<&str>| parsed(json?).as_ref().map(discriminant);
+    let pairs = args.strings(0)?.iter().zip(args.strings(1)?);
+    Ok(Arc::new(pairs.map(|(a, b)| Some(kind(a)? == kind(b)?)).collect::<BooleanArray>()))
+});
 const AS_TEXT: Kernel =
     Kernel::new("json_text", |(), args| map_memoized(args, |json| serde_json::from_str(json).ok()));
 const AS_NUMBER: Kernel =
@@ -34,8 +45,11 @@ const PRINT: Kernel = Kernel::new("json_print", |(), args| map_memoized(args, pr
 
 pub(super) fn register(registry: &mut Registry) {
     registry.rewrite(JSON_MEMBER, 2..=2, bind);
+    registry.rewrite(JSON_CONTAINS, 2..=2, bind_contains);
+    registry.rewrite("to_json", 1..=1, to_json);
     registry.kernel(MEMBER);
-    for kernel in [SORT_KEY, AS_TEXT, AS_NUMBER, AS_BOOL, TO_DOUBLE, PRINT] {
+    registry.kernel(CONTAINS);
+    for kernel in [SORT_KEY, SAME_TYPE, AS_TEXT, AS_NUMBER, AS_BOOL, TO_DOUBLE, PRINT] {
         registry.kernel(kernel);
     }
 }
@@ -48,6 +62,46 @@ fn bind(member: &Call<'_>) -> Result<Typed> {
         );
     };
     Ok(MEMBER.call(key.to_owned(), Ty::JSON_MEMBER, vec![document.expr.clone()]))
+}
+
+fn bind_contains(call: &Call<'_>) -> Result<Typed> {
+    let document = call.arg(0)?;
+    let is_document = document.ty.is_json() && !document.ty.json_member;
+    let Some(key) = call.arg(1)?.text().filter(|_| is_document) else {
+        let hint = "use CONTAINS with a JSON tag and a constant key: tag CONTAINS 'key'";
+        return Err(Error::of(Code::InvalidOperation).hint(hint));
+    };
+    Ok(CONTAINS.call(key.to_owned(), Ty::plain(DataType::Bool), vec![document.expr.clone()]))
+}
+
+/// A key whose value is null is present. Like every predicate, this is false for a NULL tag.
+fn contains(key: &str, args: &Args<'_>) -> Output {
+    let mut last = (None, false);
+    let found = args.strings(0)?.iter().map(|document| {
+        if last.0 != document {
+            last = (document, document.and_then(parsed).is_some_and(|json| json.get(key).is_some()));
+        }
+        Some(last.1)
+    });
+    Ok(Arc::new(found.collect::<BooleanArray>()))
+}
+
+/// Reads a text constant by the rules for JSON tags.
+fn to_json(call: &Call<'_>) -> Result<Typed> {
+    let text = call.string(0)?;
+    if text.constant().is_none() {
+        return Err(type_error(call.name).hint("pass a string literal"));
+    }
+    let raw = Raw::Quoted(text.text().unwrap_or_default());
+    let context = LiteralContext::new(call.precision, call.zone(), 0);
+    let document = match parse_value(DataType::Json, raw, &context) {
+        Ok(model::Value::Text(document)) => Some(document),
+        Ok(_) => None,
+        Err(misfit) => {
+            return Err(value_error(call.name).hint(format!("pass a flat object: {}", misfit.reason())));
+        }
+    };
+    Ok(Typed::literal(ScalarValue::Utf8(document), Ty::plain(DataType::Json)))
 }
 
 /// Bytes that sort like the members: booleans, then numbers by value, then strings by code point.
@@ -75,18 +129,26 @@ fn sort_bytes(json: &str) -> Option<Vec<u8>> {
 pub(crate) fn unify(left: &Typed, right: &Typed) -> Result<Option<(Typed, Typed)>> {
     Ok(match (left.ty.json_member, right.ty.json_member) {
         (false, false) if left.ty.is_json() != right.ty.is_json() => {
-            return Err(Error::of(Code::ParameterType).hint("compare a member of the JSON tag: tag->'key'"));
+            return Err(Error::of(Code::JsonMisplaced));
         }
         (false, false) => None,
         (true, false) => Some((beside(left, right.ty)?, right.clone())),
         (false, true) => Some((left.clone(), beside(right, left.ty)?)),
-        (true, true) if matches!((&left.expr, &right.expr), (Expr::Column(_), Expr::Column(_))) => {
+        (true, true) => {
             let key = |member: &Typed| {
                 Typed::new(sort_key(member.expr.clone()), Ty::plain(DataType::Varbinary(u16::MAX)))
             };
             Some((key(left), key(right)))
         }
-        (true, true) => return Err(Error::not_supported("comparing two members of JSON tags")),
+    })
+}
+
+/// The condition that two members have the same type, without which no comparison of them holds. `None` for other
+/// operands, and for two columns such as MIN and MAX of a member, which compare in sort order.
+pub(super) fn same_type(left: &Typed, right: &Typed) -> Option<Expr> {
+    let are_columns = matches!((&left.expr, &right.expr), (Expr::Column(_), Expr::Column(_)));
+    (left.ty.json_member && right.ty.json_member && !are_columns).then(|| {
+        SAME_TYPE.call((), Ty::plain(DataType::Bool), vec![left.expr.clone(), right.expr.clone()]).expr
     })
 }
 

@@ -8,7 +8,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, AsArray, Float64Array, Int64Array, PrimitiveArray, StringArray,
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, Float64Array, Int64Array, PrimitiveArray,
+    StringArray,
 };
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{
@@ -93,7 +94,7 @@ pub(super) fn to_json(value: &impl Serialize) -> String {
 }
 
 /// The registered name within the name of a UDF, which is followed by its parameters in brackets.
-pub(super) fn base_name(name: &str) -> &str {
+pub(crate) fn base_name(name: &str) -> &str {
     name.split_once('[').map_or(name, |(base, _)| base)
 }
 
@@ -135,6 +136,10 @@ impl<'a> Args<'a> {
 
     pub(super) fn strings(&self, index: usize) -> DfResult<&'a StringArray> {
         self.array(index)?.as_string_opt().ok_or_else(|| self.invalid(index))
+    }
+
+    pub(super) fn binaries(&self, index: usize) -> DfResult<&'a BinaryArray> {
+        self.array(index)?.as_binary_opt().ok_or_else(|| self.invalid(index))
     }
 
     /// Maps the first argument, a string, to an array of type `A`. NULL stays NULL.

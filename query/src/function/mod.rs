@@ -52,7 +52,7 @@ mod unsupported;
 mod week;
 pub(crate) mod window;
 
-pub(crate) use call::{Aggregation, Call, count_error, range_error, type_error, unit_ticks, value_error};
+pub(crate) use call::{Aggregation, Call, type_error};
 #[cfg(test)]
 pub(crate) use catalog::registered_names;
 pub(crate) use catalog::{category, is_aggregate, is_count, is_non_scalar, is_selector, lookup};

@@ -1,17 +1,18 @@
-//! LIKE and MATCH.
+//! LIKE and MATCH, and the functions that apply them to the items of a list.
 
 use std::sync::Arc;
 
-use arrow::array::BooleanArray;
+use arrow::array::{BooleanArray, Int64Array};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, lit};
 use model::{Code, DataType, Error, Result};
 use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 
-use super::json;
+use super::call::Call;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
+use super::{json, string};
 use crate::error::to_datafusion;
 use crate::expr::{Ty, Typed};
 
@@ -27,6 +28,8 @@ const MATCH_CONSTANT: Kernel<Compiled> = Kernel::new("match_constant", |compiled
 const MATCH_PER_ROW: Kernel<Matcher> = Kernel::new("match_per_row", match_per_row);
 
 pub(super) fn register(registry: &mut Registry) {
+    registry.scalar("like_in_set", 2..=3, |c, k| bind_in_set(c, k, like_syntax(c.arg(1)?)), position_in_set);
+    registry.scalar("regexp_in_set", 2..=3, |c, k| bind_in_set(c, k, Syntax::Posix), position_in_set);
     registry.kernel(MATCH_CONSTANT);
     registry.kernel(MATCH_PER_ROW);
 }
@@ -81,12 +84,15 @@ impl TryFrom<(Matcher, String)> for Compiled {
 
 /// `value [NOT] LIKE pattern`; NULL where either is.
 pub(crate) fn like(value: Typed, pattern: Typed, negated: bool) -> Result<Expr> {
-    let syntax =
-        if matches!(value.ty.data, Some(DataType::NChar(_))) { Syntax::LikeChars } else { Syntax::LikeBytes };
+    let syntax = like_syntax(&value);
     if value.constant().is_none() && pattern.text().is_some_and(|p| p.len() > LIKE_BYTES_MAX) {
         return Err(Error::text(Code::InvalidOperation, "LIKE pattern is longer than 100 bytes"));
     }
     search(value, pattern, Matcher { syntax, negated })
+}
+
+fn like_syntax(value: &Typed) -> Syntax {
+    if matches!(value.ty.data, Some(DataType::NChar(_))) { Syntax::LikeChars } else { Syntax::LikeBytes }
 }
 
 /// `value [N]MATCH pattern`; NULL where either is.
@@ -112,23 +118,56 @@ fn search(value: Typed, pattern: Typed, matcher: Matcher) -> Result<Expr> {
     Ok(found.folded()?.expr)
 }
 
-/// Matches against a column of patterns. Adjacent rows usually share a pattern, so the last regex is reused.
+/// Matches against a column of patterns.
 fn match_per_row(matcher: &Matcher, args: &Args<'_>) -> Output {
-    let mut last: Option<(String, Regex)> = None;
+    let mut last = LastRegex::default();
     let mut found = BooleanArray::builder(args.rows);
     for (value, pattern) in args.strings(0)?.iter().zip(args.strings(1)?) {
         let (Some(value), Some(pattern)) = (value, pattern) else {
             found.append_null();
             continue;
         };
-        let regex = match last.take() {
-            Some((text, regex)) if text == pattern => regex,
-            _ => matcher.compile(pattern).map_err(to_datafusion)?,
-        };
+        let regex = last.compile(*matcher, pattern).map_err(to_datafusion)?;
         found.append_value(regex.is_match(value.as_bytes()) != matcher.negated);
-        last = Some((pattern.to_owned(), regex));
     }
     Ok(Arc::new(found.finish()))
+}
+
+fn bind_in_set(call: &Call<'_>, kernel: &Kernel<Matcher>, syntax: Syntax) -> Result<Typed> {
+    string::check_separator(call)?;
+    let matcher = Matcher { syntax, negated: false };
+    call.string(0)?.text().map(|pattern| matcher.compile(pattern)).transpose()?;
+    let args = (0..call.args.len()).map(|index| Ok(call.string(index)?.expr.clone()));
+    Ok(kernel.call(matcher, Ty::plain(DataType::BigInt), args.collect::<Result<_>>()?))
+}
+
+/// The position of the first item of a list that matches a pattern, or 0.
+fn position_in_set(matcher: &Matcher, args: &Args<'_>) -> Output {
+    let mut last = LastRegex::default();
+    let positions = string::map_rows(args, |row, _| {
+        let (pattern, list) = (row.first()?, row.get(1)?);
+        let mut items = list.split(row.get(2).copied().unwrap_or(","));
+        let found = last
+            .compile(*matcher, pattern)
+            .map(|regex| items.position(|item| regex.is_match(item.as_bytes())));
+        Some(found.map(|index| index.and_then(|index| i64::try_from(index + 1).ok()).unwrap_or(0)))
+    })?;
+    let positions = positions.into_iter().map(Option::transpose).collect::<Result<Int64Array>>();
+    Ok(Arc::new(positions.map_err(to_datafusion)?))
+}
+
+/// The most recent pattern of a column. Adjacent rows usually share it.
+#[derive(Default)]
+struct LastRegex(Option<(String, Regex)>);
+
+impl LastRegex {
+    fn compile(&mut self, matcher: Matcher, pattern: &str) -> Result<&Regex> {
+        let entry = match self.0.take() {
+            Some(entry) if entry.0 == pattern => entry,
+            _ => (pattern.to_owned(), matcher.compile(pattern)?),
+        };
+        Ok(&self.0.insert(entry).1)
+    }
 }
 
 /// `%` is any run, `_` one byte of a VARCHAR and one character of an NCHAR; ASCII letters match in either case.
@@ -175,6 +214,7 @@ fn match_regex(pattern: &str) -> Result<Regex> {
         ));
     }
     RegexBuilder::new(&posix(pattern))
+        .dot_matches_new_line(true)
         .size_limit(1 << 20)
         .build()
         .map_err(|_| Error::of(Code::RegexSyntax).hint("use POSIX extended syntax, without look-around"))

@@ -33,8 +33,8 @@ struct Generator {
 }
 
 fn bind(call: &Call<'_>) -> Result<Typed> {
-    let seed =
-        call.args.first().map(|seed| seed.integer().ok_or_else(|| type_error(call.name))).transpose()?;
+    let seed = call.args.first().filter(|seed| !seed.ty.is_null());
+    let seed = seed.map(|seed| seed.integer().ok_or_else(|| type_error(call.name))).transpose()?;
     // Each statement starts its own sequence.
     call.cx.forbid_caching();
     let generator = Generator { seed, entropy: RandomState::new(), drawn: AtomicU64::new(0) };

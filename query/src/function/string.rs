@@ -17,25 +17,33 @@ use crate::expr::{Ty, Typed};
 const TEXT_BYTES_MAX: usize = 256 << 20;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.scalar("length", 1..=1, bind_length, |(), args| lengths(args, str::len));
-    registry.scalar("char_length", 1..=1, bind_length, |(), args| lengths(args, |s| s.chars().count()));
-    registry.scalar("ascii", 1..=1, bind_ascii, |(), args| {
-        args.map_strings::<UInt8Array, _>(|s| Some(s.bytes().next().unwrap_or(0)))
-    });
+    registry.scalar("length", 1..=1, bind_length, byte_lengths);
+    registry.scalar("char_length", 1..=1, bind_bigint, |(), args| lengths(args, |s| s.chars().count()));
+    registry.scalar(
+        "ascii",
+        1..=1,
+        |c, k| bind(c, k, 1, DataType::UTinyInt),
+        |(), args| args.map_strings::<UInt8Array, _>(|s| Some(s.bytes().next().unwrap_or(0))),
+    );
     registry.scalar("lower", 1..=1, bind_unary, |(), args| unary(args, str::to_ascii_lowercase));
     registry.scalar("upper", 1..=1, bind_unary, |(), args| unary(args, str::to_ascii_uppercase));
     registry.scalar("ltrim", 1..=1, bind_unary, |(), args| unary(args, |s| s.trim_start_matches(' ').into()));
     registry.scalar("rtrim", 1..=1, bind_unary, |(), args| unary(args, |s| s.trim_end_matches(' ').into()));
     registry.scalar("trim", 1..=3, bind_trim, |(), args| texts(args, trim_row));
-    registry.scalar("concat", 2..=8, bind_concat, |(), args| texts(args, |s, _| Some(s.concat())));
-    registry.scalar("concat_ws", 3..=9, bind_concat, |(), args| texts(args, concat_ws_row));
+    registry.scalar(
+        "concat",
+        2..=8,
+        |c, k| bind_concat(c, k, 1),
+        |(), args| texts(args, |s, _| Some(s.concat())),
+    );
+    registry.scalar("concat_ws", 3..=9, bind_concat_ws, |(), args| texts(args, concat_ws_row));
     registry.scalar("substr", 2..=3, bind_text::<1>, |(), args| texts(args, substr_row));
     registry.scalar("substring", 2..=3, bind_text::<1>, |(), args| texts(args, substr_row));
     registry.scalar("substring_index", 3..=3, bind_text::<2>, |(), args| {
         texts(args, |s, n| Some(substring_index(s.first()?, s.get(1)?, *n.first()?).into()))
     });
-    registry.scalar("replace", 3..=3, bind_text::<3>, |(), args| texts(args, replace_row));
-    registry.scalar("repeat", 2..=2, bind_text::<1>, |(), args| texts(args, repeat_row));
+    registry.scalar("replace", 3..=3, bind_replace, |(), args| texts(args, replace_row));
+    registry.scalar("repeat", 2..=2, bind_repeat, |(), args| texts(args, repeat_row));
     registry.scalar("position", 2..=2, bind_bigint, |(), args| {
         integers(args, |s| Some(position(s.first()?, s.get(1)?)))
     });
@@ -63,43 +71,79 @@ fn bind_bigint(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     bind(call, kernel, call.args.len(), DataType::BigInt)
 }
 
+/// TDengine refuses an untyped NULL in LOWER, UPPER, LTRIM and RTRIM.
 fn bind_unary(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
-    reject_null(call)?;
+    if call.arg(0)?.ty.is_null() {
+        return Err(type_error(call.name));
+    }
     bind_text::<1>(call, kernel)
 }
 
-fn bind_length(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
-    reject_null(call)?;
-    bind_bigint(call, kernel)
+/// The parameter tells whether the argument is an NCHAR.
+fn bind_length(call: &Call<'_>, kernel: &Kernel<bool>) -> Result<Typed> {
+    let value = if call.arg(0)?.ty.is_binary() { call.arg(0)? } else { call.string(0)? };
+    let is_nchar = matches!(value.ty.data, Some(DataType::NChar(_)));
+    Ok(kernel.call(is_nchar, Ty::plain(DataType::BigInt), vec![value.expr.clone()]))
 }
 
-fn bind_ascii(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
-    reject_null(call)?;
-    bind(call, kernel, 1, DataType::UTinyInt)
+fn bind_replace(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    bind(call, kernel, 3, multiplied(call.string(0)?.ty, bytes_max(call.string(2)?.ty)))
+}
+
+fn bind_repeat(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    let times = call.arg(1)?.integer().and_then(|times| u16::try_from(times.max(1)).ok());
+    bind(call, kernel, 1, multiplied(call.string(0)?.ty, times.unwrap_or(u16::MAX)))
+}
+
+/// The string type that holds `factor` values of `ty`. CAST relies on declared lengths to skip cutting.
+fn multiplied(ty: Ty, factor: u16) -> DataType {
+    match ty.declared() {
+        DataType::NChar(n) => DataType::NChar(n.saturating_mul(factor.max(1))),
+        _ => DataType::Varchar(bytes_max(ty).saturating_mul(factor.max(1))),
+    }
+}
+
+/// The most UTF-8 bytes in a string of this type.
+pub(super) fn bytes_max(ty: Ty) -> u16 {
+    match ty.declared() {
+        DataType::Varchar(n) => n,
+        DataType::NChar(n) => n.saturating_mul(4),
+        _ => u16::MAX,
+    }
 }
 
 /// The parser turns `TRIM(side what FROM text)` into three arguments.
 fn bind_trim(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     match call.args.as_slice() {
-        [_] => bind_unary(call, kernel),
+        [_] => bind_text::<1>(call, kernel),
         [_, _, text] => bind(call, kernel, 3, text.ty.declared()),
         _ => Err(count_error(call.name)),
     }
 }
 
 fn bind_find_in_set(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
-    if call.args.get(2).is_some_and(|separator| separator.text().is_none_or(str::is_empty)) {
-        return Err(value_error(call.name));
-    }
+    check_separator(call)?;
     bind_bigint(call, kernel)
 }
 
-/// The result is NCHAR if any argument is.
-fn bind_concat(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+/// The optional third argument of a function on a list must be a constant that is not empty.
+pub(super) fn check_separator(call: &Call<'_>) -> Result<()> {
+    if call.args.get(2).is_some_and(|separator| separator.text().is_none_or(str::is_empty)) {
+        return Err(value_error(call.name));
+    }
+    Ok(())
+}
+
+fn bind_concat_ws(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    bind_concat(call, kernel, u16::try_from(call.args.len().saturating_sub(2)).unwrap_or(u16::MAX))
+}
+
+/// The result is NCHAR if any argument is. It holds the first argument `first_times` times.
+fn bind_concat(call: &Call<'_>, kernel: &Kernel, first_times: u16) -> Result<Typed> {
     let mut nchar = false;
     let mut length: u16 = 0;
     for index in 0..call.args.len() {
-        match call.string(index)?.ty.declared() {
+        match multiplied(call.string(index)?.ty, if index == 0 { first_times } else { 1 }) {
             DataType::NChar(n) => {
                 nchar = true;
                 length = length.saturating_add(n);
@@ -116,13 +160,11 @@ fn bind_concat(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     )
 }
 
-/// Most functions of one string reject the literal NULL.
-fn reject_null(call: &Call<'_>) -> Result<()> {
-    if call.arg(0)?.ty.is_null() { Err(type_error(call.name)) } else { Ok(()) }
-}
-
 /// Calls `f` with the string and integer arguments of each row. Rows with a NULL give NULL.
-fn map_rows<R>(args: &Args<'_>, mut f: impl FnMut(&[&str], &[i64]) -> Option<R>) -> DfResult<Vec<Option<R>>> {
+pub(super) fn map_rows<R>(
+    args: &Args<'_>,
+    mut f: impl FnMut(&[&str], &[i64]) -> Option<R>,
+) -> DfResult<Vec<Option<R>>> {
     let split = args.arrays.iter().take_while(|array| *array.data_type() == Arrow::Utf8).count();
     let strings = (0..split).map(|index| args.strings(index)).collect::<DfResult<Vec<_>>>()?;
     let numbers =
@@ -143,18 +185,35 @@ fn map_rows<R>(args: &Args<'_>, mut f: impl FnMut(&[&str], &[i64]) -> Option<R>)
 
 /// Evaluates a function that returns text, within [`TEXT_BYTES_MAX`].
 pub(super) fn texts(args: &Args<'_>, f: impl Fn(&[&str], &[i64]) -> Option<String>) -> Output {
-    let mut bytes = 0_usize;
-    let values = map_rows(args, |strings, numbers| {
-        if bytes > TEXT_BYTES_MAX {
+    let mut budget = TextBudget::default();
+    let values = map_rows(args, |strings, numbers| budget.spend(|| f(strings, numbers)))?;
+    budget.check(args)?;
+    Ok(Arc::new(StringArray::from(values)))
+}
+
+/// Counts the text produced from one batch against [`TEXT_BYTES_MAX`].
+#[derive(Default)]
+pub(super) struct TextBudget {
+    bytes: usize,
+}
+
+impl TextBudget {
+    /// Calls `produce` unless the limit is exceeded already.
+    pub(super) fn spend(&mut self, produce: impl FnOnce() -> Option<String>) -> Option<String> {
+        if self.bytes > TEXT_BYTES_MAX {
             return None;
         }
-        f(strings, numbers).inspect(|text| bytes = bytes.saturating_add(text.len()))
-    })?;
-    if bytes > TEXT_BYTES_MAX {
-        let Args { name, rows, .. } = args;
-        return resources_err!("{name} produced more than {TEXT_BYTES_MAX} bytes of text from {rows} rows");
+        produce().inspect(|text| self.bytes = self.bytes.saturating_add(text.len()))
     }
-    Ok(Arc::new(StringArray::from(values)))
+
+    pub(super) fn check(self, Args { name, rows, .. }: &Args<'_>) -> DfResult<()> {
+        if self.bytes > TEXT_BYTES_MAX {
+            return resources_err!(
+                "{name} produced more than {TEXT_BYTES_MAX} bytes of text from {rows} rows"
+            );
+        }
+        Ok(())
+    }
 }
 
 fn integers(args: &Args<'_>, f: impl Fn(&[&str]) -> Option<i64>) -> Output {
@@ -167,6 +226,14 @@ fn unary(args: &Args<'_>, f: fn(&str) -> String) -> Output {
 
 fn lengths(args: &Args<'_>, f: fn(&str) -> usize) -> Output {
     args.map_strings::<Int64Array, _>(|text| i64::try_from(f(text)).ok())
+}
+
+/// A character of an NCHAR counts as four bytes, as in the size of its column.
+fn byte_lengths(&is_nchar: &bool, args: &Args<'_>) -> Output {
+    if is_nchar {
+        return lengths(args, |text| text.chars().count().saturating_mul(4));
+    }
+    args.cast_to_result(&arrow::compute::kernels::length::length(args.array(0)?)?)
 }
 
 fn trim_row(strings: &[&str], _: &[i64]) -> Option<String> {

@@ -4,20 +4,21 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use arrow::array::{Array, Int64Array, StringArray};
-use datafusion::logical_expr::{Operator, ScalarUDF, lit};
-use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit, Zone};
+use datafusion::logical_expr::{Operator, lit};
+use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit, Value, Zone};
 
 use super::call::{Call, type_error, unit_ticks, value_error};
 use super::cast::{self, rescaled, ticks};
 use super::coerce::{checked_bigint, finer, to_double};
-use super::kernel::{Args, Kernel, Output, base_name};
+use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
+use crate::ast::Expr;
 use crate::calendar::{Calendar, WallClock, checked_add_months, local};
 use crate::error::to_datafusion;
 use crate::expr::{Ty, Typed, binary, scalar_ticks};
 
 const PARSE_TIME: Kernel<Calendar> = Kernel::new("parse_time", |&Calendar { precision, zone }, args| {
-    let ticks = args.map_strings::<Int64Array, _>(|text| model::parse_timestamp(text, precision, zone))?;
+    let ticks = args.map_strings::<Int64Array, _>(|text| cast::parse_time(text, precision, zone))?;
     args.cast_to_result(&ticks)
 });
 
@@ -91,11 +92,6 @@ pub(super) fn instant(call: &Call<'_>, index: usize, precision: Precision) -> Re
 /// Parses text as a TIMESTAMP. Invalid text gives NULL.
 fn parsed(value: Typed, ty: Ty, zone: Zone) -> Result<Typed> {
     PARSE_TIME.call(Calendar { precision: ty.precision, zone }, ty, vec![value.expr]).folded()
-}
-
-/// Whether `udf` adds to or subtracts from a timestamp.
-pub(crate) fn is_shift(udf: &ScalarUDF) -> bool {
-    [ADD_MONTHS.name, ADD_TICKS.name, SUBTRACT_TICKS.name].contains(&base_name(udf.name()))
 }
 
 /// TIMESTAMP plus a duration. Months keep the local time of day. Overflow is an error.
@@ -179,7 +175,7 @@ fn bind_iso8601(call: &Call<'_>, kernel: &Kernel<(Calendar, Option<String>)>) ->
     let value = if value.ty.is_timestamp() {
         value
     } else {
-        cast::cast(value, Ty::of(DataType::Timestamp, Precision::Ms), zone)?
+        cast::cast(value, Ty::of(DataType::Timestamp, call.precision), zone)?
     };
     let (zone, suffix) = match call.args.get(1) {
         None => (zone, None),
@@ -225,7 +221,8 @@ fn to_unixtimestamp(call: &Call<'_>) -> Result<Typed> {
 
 fn time_difference(call: &Call<'_>) -> Result<Typed> {
     let precision = call.args.iter().find(|a| a.ty.is_timestamp()).map_or(call.precision, |a| a.ty.precision);
-    let per = match call.unit(2)? {
+    let is_null = matches!(call.source.get(2), Some(Expr::Literal(Value::Null)));
+    let per = match if is_null { None } else { call.unit(2)? } {
         None => 1,
         Some(unit) => unit_ticks(call.name, unit, precision)?,
     };

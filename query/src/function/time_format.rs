@@ -40,9 +40,7 @@ fn pieces(format: &str) -> Vec<Piece> {
     let mut rest = format;
     while let Some(c) = rest.chars().next() {
         if let Some(quoted) = rest.strip_prefix('"') {
-            let (text, after) = quoted.split_once('"').unwrap_or((quoted, ""));
-            literal.push_str(text);
-            rest = after;
+            rest = push_quoted(quoted, &mut literal);
             continue;
         }
         if let Some(after) = rest.strip_prefix("\\\"") {
@@ -68,6 +66,20 @@ fn pieces(format: &str) -> Vec<Piece> {
         pieces.push(Piece::Text(literal));
     }
     pieces
+}
+
+/// Copies text up to the closing quote, and returns what follows it.
+fn push_quoted<'f>(mut format: &'f str, literal: &mut String) -> &'f str {
+    loop {
+        let (text, after) = format.split_once('"').unwrap_or((format, ""));
+        let Some(text) = text.strip_suffix('\\').filter(|_| text.len() < format.len()) else {
+            literal.push_str(text);
+            return after;
+        };
+        literal.push_str(text);
+        literal.push('"');
+        format = after;
+    }
 }
 
 const MONTHS: [&str; 12] = [
@@ -209,14 +221,14 @@ fn wrong() -> Error {
 fn read(text: &str, pieces: &[Piece], precision: Precision, zone: Zone) -> Result<i64> {
     let mut fields = Fields::default();
     let mut rest = text;
-    for piece in pieces {
-        rest = rest.trim_start_matches(' ');
+    for (index, piece) in pieces.iter().enumerate() {
+        rest = rest.trim_start();
         let taken = match piece {
-            Piece::Text(literal) => literal
-                .chars()
-                .filter(|c| *c != ' ')
-                .try_fold(rest, |r, c| r.trim_start_matches(' ').strip_prefix(c)),
-            Piece::Code(code, _) => read_code(code, rest, &mut fields)?,
+            Piece::Text(literal) => Some(literal.chars().filter(|c| !c.is_whitespace()).fold(rest, skip)),
+            Piece::Code(code, _) => {
+                let is_delimited = !matches!(pieces.get(index + 1), Some(Piece::Code(..)));
+                read_code(code, rest, is_delimited, &mut fields)?
+            }
         };
         // Where the text stops matching, what is missing keeps its default.
         let Some(after) = taken else { break };
@@ -225,13 +237,25 @@ fn read(text: &str, pieces: &[Piece], precision: Precision, zone: Zone) -> Resul
     assemble(&fields, precision, zone)
 }
 
+/// As in PostgreSQL, a separator in the format skips any one separator, and other text skips any one character.
+fn skip(text: &str, expected: char) -> &str {
+    let text = text.trim_start();
+    let matches = |found: char| !expected.is_ascii_punctuation() || found.is_ascii_punctuation();
+    text.strip_prefix(matches).unwrap_or(text)
+}
+
 fn digits(text: &str, most: usize) -> Option<(i64, usize, &str)> {
     let count = text.bytes().take(most).take_while(u8::is_ascii_digit).count();
     let number = text.get(..count)?.parse().ok()?;
     Some((number, count, text.get(count..)?))
 }
 
-fn read_code<'t>(code: &str, text: &'t str, fields: &mut Fields) -> Result<Option<&'t str>> {
+fn read_code<'t>(
+    code: &str,
+    text: &'t str,
+    is_delimited: bool,
+    fields: &mut Fields,
+) -> Result<Option<&'t str>> {
     let prefix = |names: &[&str], length: usize| {
         names.iter().position(|n| {
             let name = n.get(..length.min(n.len())).unwrap_or(n);
@@ -243,6 +267,7 @@ fn read_code<'t>(code: &str, text: &'t str, fields: &mut Fields) -> Result<Optio
     }
     let most = match code {
         "yyyy" => 4,
+        "yyy" | "yy" | "y" if is_delimited => 4,
         "yyy" | "ms" => 3,
         "us" => 6,
         "ns" => 9,
@@ -293,12 +318,16 @@ fn set(code: &str, number: i64, count: usize, most: usize, fields: &mut Fields) 
     };
     match code {
         "yyyy" => fields.year = i32::try_from(number).unwrap_or(0),
-        "yyy" => fields.year = 2000 + i32::try_from(number).unwrap_or(0),
-        "yy" => {
-            let short = i32::try_from(number).unwrap_or(0);
-            fields.year = short + if short < 70 { 2000 } else { 1900 };
+        "yyy" | "yy" | "y" => {
+            // A short year is completed toward 2020, as in PostgreSQL.
+            let missing = match number {
+                _ if count == 4 => 0,
+                70..100 => 1900,
+                520.. => 1000,
+                _ => 2000,
+            };
+            fields.year = i32::try_from(number + missing).unwrap_or(0);
         }
-        "y" => fields.year = 2020 + i32::try_from(number).unwrap_or(0),
         "mm" => fields.month = Some(number),
         "dd" => fields.day = Some(number),
         "hh24" => fields.hour = number,
@@ -322,7 +351,9 @@ fn assemble(fields: &Fields, precision: Precision, zone: Zone) -> Result<i64> {
         if !(1..=12).contains(&hour) {
             return Err(wrong());
         }
-        hour %= 12;
+        if fields.afternoon.is_some() {
+            hour %= 12;
+        }
     }
     if fields.afternoon == Some(true) && hour < 12 {
         hour += 12;
