@@ -1,10 +1,13 @@
 //! Per-statement state for binding expressions.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
+use datafusion::common::Result as DfResult;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use model::{Code, Error, Result};
 
+use crate::ast::Query;
 use crate::error::from_datafusion;
 use crate::expr::Typed;
 use crate::session::Session;
@@ -13,16 +16,27 @@ use crate::session::Session;
 /// doubles the plan.
 const COPIED_MAX: usize = 1 << 16;
 
+/// Nodes in the plan of one subquery, including those of its own subqueries.
+const SUBQUERY_NODES_MAX: usize = 1 << 11;
+
 /// Shared by all expressions of a statement.
 pub(crate) struct BindContext<'a> {
     pub(crate) session: &'a Session,
     copied: Cell<usize>,
     single_use: Cell<bool>,
+    subqueries: RefCell<Vec<(Query, PlannedSubquery)>>,
+}
+
+/// The plan of a subquery in an expression.
+#[derive(Clone, Debug)]
+pub(crate) struct PlannedSubquery {
+    pub(crate) plan: LogicalPlan,
+    pub(crate) columns: Vec<Typed>,
 }
 
 impl<'a> BindContext<'a> {
     pub(crate) fn new(session: &'a Session) -> Self {
-        Self { session, copied: Cell::new(0), single_use: Cell::new(false) }
+        Self { session, copied: Cell::new(0), single_use: Cell::new(false), subqueries: RefCell::default() }
     }
 
     /// Copies an operand for a second use and counts it against [`COPIED_MAX`]. Columns and literals are free.
@@ -30,8 +44,11 @@ impl<'a> BindContext<'a> {
         let mut parts = 0;
         value
             .expr
-            .apply(|_| {
+            .apply(|part| {
                 parts += 1;
+                if let Expr::ScalarSubquery(inner) = part {
+                    parts += plan_nodes(&inner.subquery)?;
+                }
                 Ok(TreeNodeRecursion::Continue)
             })
             .map_err(from_datafusion)?;
@@ -44,6 +61,23 @@ impl<'a> BindContext<'a> {
             ));
         }
         Ok(value.clone())
+    }
+
+    /// Makes the plan of `query` available to the expressions that contain it.
+    pub(crate) fn add_subquery(&self, query: &Query, plan: LogicalPlan, columns: Vec<Typed>) -> Result<()> {
+        // An expression may use its subquery twice, so each level of nesting can double the plan.
+        if plan_nodes(&plan).map_err(from_datafusion)? > SUBQUERY_NODES_MAX {
+            return Err(Error::text(Code::Syntax, "query too complex: subqueries are nested too deeply"));
+        }
+        // DataFusion stores the result of a subquery in the plan, so concurrent queries cannot share that plan.
+        self.forbid_caching();
+        self.subqueries.borrow_mut().push((query.clone(), PlannedSubquery { plan, columns }));
+        Ok(())
+    }
+
+    /// The plan of `query`, if it has been added.
+    pub(crate) fn subquery(&self, query: &Query) -> Option<PlannedSubquery> {
+        self.subqueries.borrow().iter().find(|(known, _)| known == query).map(|(_, planned)| planned.clone())
     }
 
     /// The start time of the statement. Reading it keeps the plan out of the plan cache.
@@ -60,4 +94,13 @@ impl<'a> BindContext<'a> {
     pub(crate) fn is_single_use(&self) -> bool {
         self.single_use.get()
     }
+}
+
+fn plan_nodes(plan: &LogicalPlan) -> DfResult<usize> {
+    let mut nodes = 0;
+    plan.apply_with_subqueries(|_| {
+        nodes += 1;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(nodes)
 }

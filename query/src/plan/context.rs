@@ -1,8 +1,9 @@
 //! Per-statement state of the planner.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use crate::binder::BindContext;
+use crate::binder::scope::Scope;
 use crate::session::Session;
 use crate::source::Relations;
 
@@ -19,6 +20,8 @@ pub(super) struct Context<'a> {
     pub(super) depth: Cell<usize>,
     /// What remains of [`CONJUNCTS_MAX`].
     pub(super) conjuncts_left: Cell<usize>,
+    /// The scopes of the queries whose expressions contain the query being planned.
+    pub(super) enclosing: RefCell<Vec<Scope>>,
     counter: Cell<usize>,
 }
 
@@ -30,6 +33,7 @@ impl<'a> Context<'a> {
             vnodes: Cell::new(0),
             depth: Cell::new(0),
             conjuncts_left: Cell::new(CONJUNCTS_MAX),
+            enclosing: RefCell::default(),
             counter: Cell::new(0),
         }
     }

@@ -2,14 +2,16 @@
 
 use model::{Code, Error, Result};
 
-use crate::ast::{Expr, OrderBy, Query, Select, SetExpr, TableRef};
+use crate::ast::{Expr, OrderBy, Query, Select, SetExpr, TableRef, Window};
 use crate::binder::clauses::{BoundItem, SortKey};
 use crate::expr::Typed;
 use crate::operator::scan::Reading;
 use crate::plan::context::Context;
 use crate::plan::from::{self, From};
+use crate::plan::join::{self, JoinClause};
 use crate::plan::output::{Output, Planned, Tail, finish};
 use crate::plan::select::{lists_children, plan_select};
+use crate::plan::subquery::plan_subqueries;
 use crate::plan::union::union;
 
 /// Plans a query.
@@ -89,10 +91,19 @@ fn plan_set(cx: &Context<'_>, set: &SetExpr) -> Result<Planned> {
     }
 }
 
+/// Plans FROM and the other queries that `select` contains.
 fn plan_from(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> Result<From> {
-    let Some(table) = &select.from else { return from::plan_no_table() };
+    join::check_select(select)?;
     let reading = if lists_children(cx, select, order_by) { Reading::Children } else { Reading::Rows };
-    plan_table_ref(cx, table, reading)
+    let mut from = match &select.from {
+        Some(table) => plan_table_ref(cx, table, reading)?,
+        None => from::plan_no_table()?,
+    };
+    if let Some(Window::External { query, .. }) = &select.window {
+        from.external = Some(plan_query(cx, query)?);
+    }
+    plan_subqueries(cx, &from.scope, select, order_by, plan_query)?;
+    Ok(from)
 }
 
 fn plan_table_ref(cx: &Context<'_>, table: &TableRef, reading: Reading) -> Result<From> {
@@ -101,11 +112,13 @@ fn plan_table_ref(cx: &Context<'_>, table: &TableRef, reading: Reading) -> Resul
         TableRef::Subquery { query, alias } => {
             Ok(from::plan_subquery(plan_query(cx, query)?, alias.as_deref()))
         }
-        TableRef::Join { left, right, kind, on } => {
-            from::check_nesting(left, right, *kind)?;
+        TableRef::Join { left, right, kind, on, window_offset, limit } => {
+            join::check_inputs(left, right, *kind)?;
             let left = plan_table_ref(cx, left, Reading::Rows)?;
             let right = plan_table_ref(cx, right, Reading::Rows)?;
-            from::plan_join(cx, left, right, *kind, on.as_ref())
+            let clause =
+                JoinClause { kind: *kind, on: on.as_ref(), window_offset: *window_offset, limit: *limit };
+            join::plan_join(cx, left, right, &clause)
         }
     }
 }
