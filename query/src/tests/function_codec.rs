@@ -1,6 +1,6 @@
 //! Every function in a plan can be encoded and rebuilt.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, StringArray};
@@ -17,7 +17,7 @@ use model::{
 };
 use regex::Regex;
 
-use crate::ast::{JSON_MEMBER, Statement};
+use crate::ast::{JSON_CONTAINS, JSON_MEMBER, Statement};
 use crate::engine::{Engine, EngineSettings, block_on_collect};
 use crate::function::{decode_udaf, decode_udf, encode_udaf, encode_udf, registered_names};
 use crate::plan::{Plan, Relations, Session, plan, relations_named};
@@ -189,19 +189,29 @@ impl Encoded {
 #[test]
 fn corpus_covers_the_registry() {
     let (functions, udfs) = registered_names();
+    let queries: Vec<_> = corpus().map(|sql| sql.to_lowercase()).collect();
     for name in functions {
-        let calls = if name == JSON_MEMBER {
-            vec![name.to_owned()]
-        } else {
-            vec![format!(" {name}("), format!("({name}(")]
+        let calls = match name {
+            JSON_MEMBER => vec![name.to_owned()],
+            JSON_CONTAINS => vec![" contains ".to_owned()],
+            _ => vec![format!(" {name}("), format!("({name}(")],
         };
-        assert!(corpus().any(|sql| calls.iter().any(|call| sql.contains(call))), "no query calls {name}");
+        let is_called = queries.iter().any(|sql| calls.iter().any(|call| sql.contains(call)));
+        assert!(is_called, "no query calls {name}");
     }
     let encoded = Encoded::of(corpus(), "UTC");
     for name in udfs {
         let mut seen = encoded.udfs.keys().chain(encoded.udafs.keys());
         assert!(seen.any(|seen| seen.split('[').next() == Some(name)), "no plan contains {name}");
     }
+}
+
+/// The type sweep of the dialect tests varies the arguments of each call in this file.
+#[test]
+fn type_sweep_covers_the_registry() {
+    let calls = include_str!("corpus/calls.txt").lines();
+    let swept = calls.map(|call| call.split_once('(').unwrap().0).chain([JSON_MEMBER, JSON_CONTAINS]);
+    assert_eq!(swept.collect::<BTreeSet<_>>(), registered_names().0.into_iter().collect());
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use model::Code;
+use model::{Code, Result};
+use query::ast::{Query, Statement};
+use query::plan::{Session, plan};
 
 use crate::store::Store;
 
@@ -41,26 +43,8 @@ const OTHER_OPERANDS: [&str; 10] = [
     "18446744073709551615",
     "1d",
 ];
-/// Argument lists. Each operand in turn replaces the `?`.
-const ARGUMENTS: [&str; 17] = [
-    "?",
-    "?, ?",
-    "?, 1",
-    "?, 'yyyy'",
-    "?, 1d",
-    "i64, ?",
-    "vc, ?",
-    "t2, ?",
-    "?, ?, ?",
-    "?, 1, 1",
-    "vc, ?, 1",
-    "vc, 1, ?",
-    "vc, vc, ?",
-    "?, vc, 1",
-    "t2, ?, 1s",
-    "t2, 1d, ?",
-    "",
-];
+/// A valid call of every function, optionally followed by the rest of its query. A unit test keeps the list complete.
+const CALLS: &str = include_str!("../../src/tests/corpus/calls.txt");
 
 struct Sweep {
     store: Store,
@@ -82,21 +66,55 @@ impl Sweep {
         Self { store, failures: Vec::new() }
     }
 
-    /// Runs `template` with each operand, and returns whether any of them was accepted.
+    /// Runs `template` with each operand in place of `?`, and returns whether any of them was accepted.
     fn run(&mut self, template: &str) -> bool {
-        let operands = COLUMNS.iter().map(|[name, ..]| name).chain(&OTHER_OPERANDS);
-        let statements: BTreeSet<_> = operands.map(|operand| template.replace('?', operand)).collect();
-        let mut accepted = false;
-        for sql in statements.iter().filter(|sql| query::parser::parse(sql).is_ok()) {
-            match catch_unwind(AssertUnwindSafe(|| self.store.query_anew(sql))) {
-                Ok(Ok(_)) => accepted = true,
-                Ok(Err(error)) if error.code() == Code::ParameterCount => break,
-                Ok(Err(error)) if error.code() != Code::Internal => {}
-                Ok(Err(error)) => self.failures.push(format!("{sql}: {error}")),
-                Err(_) => self.failures.push(format!("{sql}: panicked")),
-            }
+        substituted(template).iter().filter(|sql| self.execute(sql)).count() > 0
+    }
+
+    /// Selects `item` with each operand in place of `?`, and returns whether any of them was accepted.
+    fn select(&mut self, item: &str, tails: &[&str]) -> bool {
+        let mut items = substituted(item);
+        items.retain(|item| self.can_plan(&format!("SELECT {item} {}", tails[0])));
+        tails.iter().filter(|tail| self.select_together(&items, tail)).count() > 0
+    }
+
+    /// One query for many items is much faster than one for each. A list that fails is halved.
+    fn select_together(&mut self, items: &[String], tail: &str) -> bool {
+        if items.is_empty() {
+            return false;
+        }
+        let reported = self.failures.len();
+        let accepted = self.execute(&format!("SELECT {} {tail}", items.join(", ")));
+        if accepted || items.len() == 1 {
+            return accepted;
+        }
+        let combined = self.failures.split_off(reported);
+        let (left, right) = items.split_at(items.len() / 2);
+        let accepted = self.select_together(left, tail) | self.select_together(right, tail);
+        if self.failures.len() == reported {
+            self.failures.extend(combined);
         }
         accepted
+    }
+
+    fn can_plan(&mut self, sql: &str) -> bool {
+        self.attempt(sql, |store, query| plan(query, &store.relations(query)?, &Session::default()).map(drop))
+    }
+
+    fn execute(&mut self, sql: &str) -> bool {
+        self.attempt(sql, |store, _| store.query_anew(sql).map(drop))
+    }
+
+    /// Whether `step` succeeds. A panic or an internal error is recorded as a failure.
+    fn attempt(&mut self, sql: &str, step: impl Fn(&Store, &Query) -> Result<()>) -> bool {
+        let Ok(Statement::Query(query)) = query::parser::parse(sql) else { return false };
+        match catch_unwind(AssertUnwindSafe(|| step(&self.store, &query))) {
+            Ok(Ok(())) => return true,
+            Ok(Err(error)) if error.code() != Code::Internal => {}
+            Ok(Err(error)) => self.failures.push(format!("{sql}: {error}")),
+            Err(_) => self.failures.push(format!("{sql}: panicked")),
+        }
+        false
     }
 
     fn finish(self) {
@@ -104,30 +122,60 @@ impl Sweep {
     }
 }
 
-/// The functions in these rows of the manual's table, so that new ones are covered too.
-fn documented(kinds: &[&str]) -> Vec<&'static str> {
-    let manual = include_str!("../../../docs/sql.md").split_once("## Functions").unwrap().1;
-    let row = |kind| manual.lines().find(|line| line.starts_with(&format!("| {kind}"))).unwrap();
-    let words = kinds.iter().map(row).flat_map(|row| row.split([' ', ',', ';', '(', ')']));
-    words.filter(|word| word.starts_with(char::is_uppercase) && !word.contains(char::is_lowercase)).collect()
+fn substituted(template: &str) -> Vec<String> {
+    let operands = COLUMNS.iter().map(|[name, ..]| name).chain(&OTHER_OPERANDS);
+    operands.map(|operand| template.replace('?', operand)).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Varies each argument of each call in turn. The calls run on the table `c`, and on `e`, which is empty.
+fn sweep_calls(calls: impl Iterator<Item = &'static str>) {
+    let mut sweep = Sweep::new();
+    for line in calls {
+        let (call, tail) = line.split_once(") ").unwrap_or((&line[..line.len() - 1], "FROM c"));
+        let (name, arguments) = call.split_once('(').unwrap();
+        let (over, from) = tail.split_at(tail.find("FROM").unwrap());
+        let empty = from.replace("FROM c", "FROM e");
+        for from in [from, &empty] {
+            if !sweep.execute(&format!("SELECT {call}) {over}{from}")) {
+                sweep.failures.push(format!("refused: {call}) {over}{from}"));
+            }
+        }
+        let arguments: Vec<_> = arguments.split(", ").collect();
+        sweep
+            .select(&format!("{name}({}) {over}", vec!["NULL"; arguments.len()].join(", ")), &[from, &empty]);
+        for index in 0..arguments.len() {
+            let mut varied = arguments.clone();
+            varied[index] = "?";
+            sweep.select(&format!("{name}({}) {over}", varied.join(", ")), &[from]);
+        }
+    }
+    sweep.finish();
+}
+
+/// The list has the scalar functions first.
+fn is_before_aggregates(line: &&str) -> bool {
+    !line.starts_with("count(")
 }
 
 #[test]
-fn functions() {
-    let mut sweep = Sweep::new();
-    for name in documented(&["Aggregates", "Selections", "Numbers", "Text", "Time", "Choice", "System"]) {
-        let accepted = ARGUMENTS.map(|arguments| sweep.run(&format!("SELECT {name}({arguments}) FROM c")));
-        let has_own_syntax = matches!(name, "CASE" | "CAST" | "POSITION");
-        assert!(accepted.contains(&true) || has_own_syntax, "no valid call of {name}");
-    }
-    sweep.finish();
+fn scalar_functions() {
+    sweep_calls(CALLS.lines().take_while(is_before_aggregates));
+}
+
+#[test]
+fn functions_of_several_rows() {
+    sweep_calls(CALLS.lines().skip_while(is_before_aggregates));
 }
 
 #[test]
 fn grouped_aggregates() {
     let mut sweep = Sweep::new();
-    for name in documented(&["Aggregates", "Selections"]) {
-        sweep.run(&format!("SELECT {name}(?), COUNT(*) FROM s PARTITION BY tbname"));
+    let selectors = ["MIN", "MAX", "FIRST", "LAST", "LAST_ROW", "MODE"];
+    for name in ["COUNT", "SUM", "AVG", "SPREAD", "STDDEV", "HYPERLOGLOG", "ELAPSED"].iter().chain(&selectors)
+    {
+        assert!(sweep.select(&format!("{name}(?)"), &[", COUNT(*) FROM s PARTITION BY tbname"]), "{name}");
+    }
+    for name in selectors {
         sweep.run(&format!("SELECT {name}(?), ts FROM s"));
     }
     for fill in ["NULL", "PREV", "LINEAR", "VALUE, 1", "VALUE, 'x'"] {
@@ -144,17 +192,19 @@ fn operators_and_casts() {
     let mut sweep = Sweep::new();
     for other in ["?", "b", "1", "u64", "f32", "d38", "frac", "vc", "t2", "vb", "j", "j->'n'"] {
         for operator in ["+", "-", "*", "/", "%", "&", "<", "LIKE"] {
-            sweep.run(&format!("SELECT {other} {operator} ? FROM c"));
+            sweep.select(&format!("{other} {operator} ?"), &["FROM c"]);
         }
         sweep.run(&format!("SELECT ts FROM c WHERE ? IN ({other}, ?, {other}, {other})"));
-        sweep.run(&format!("SELECT CASE WHEN b THEN ? ELSE {other} END FROM c"));
+        sweep.select(&format!("CASE WHEN b THEN ? ELSE {other} END"), &["FROM c"]);
         assert!(sweep.run(&format!("SELECT {other} FROM c UNION SELECT ? FROM c")));
     }
-    for expr in ["-(?)", "NOT ?", "POSITION(? IN vc)", "TRIM(? FROM vc)", "? + 1n"] {
-        assert!(sweep.run(&format!("SELECT {expr} FROM c")), "{expr}");
+    for expr in
+        ["-(?)", "NOT ?", "POSITION(? IN vc)", "TRIM(? FROM vc)", "? + 1n", "? CONTAINS 'n'", "? -> 'n'"]
+    {
+        assert!(sweep.select(expr, &["FROM c", "FROM e"]), "{expr}");
     }
     for [_, data_type, ..] in COLUMNS {
-        sweep.run(&format!("SELECT CAST(? AS {data_type}) FROM c"));
+        sweep.select(&format!("CAST(? AS {data_type})"), &["FROM c"]);
     }
     sweep.finish();
 }
