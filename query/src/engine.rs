@@ -11,7 +11,7 @@ use arrow_schema::{Field, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::Session as DfSession;
 use datafusion::common::Result as DfResult;
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::datasource::source_as_provider;
 use datafusion::execution::TaskContext;
 use datafusion::execution::context::{QueryPlanner, SessionState};
@@ -54,7 +54,8 @@ use crate::error::from_datafusion;
 use crate::memory::{Budget, QueryMemory};
 use crate::operator::aggregate;
 use crate::operator::cooperative::{InsertYields, hide_yields};
-use crate::operator::node::OperatorPlanner;
+use crate::operator::join::MergeJoinPlanner;
+use crate::operator::node::{OperatorPlanner, ScanInTableOrder};
 use crate::operator::scan::VnodeTable;
 use crate::plan::{OutputColumn, Plan, Relations, Session, plan};
 
@@ -173,6 +174,8 @@ impl Engine {
                 .with_collect_statistics(false)
                 // Rows come by vnode, table and time, which aggregations make use of; dealt out they would not.
                 .with_round_robin_repartition(false)
+                // OVER runs on one sorted stream.
+                .with_repartition_windows(false)
                 // Tables are never read from files here.
                 .with_information_schema(false)
                 .with_create_default_catalog_and_schema(false);
@@ -337,7 +340,7 @@ impl Engine {
 /// the rows of several together.
 fn row_bytes_max(plan: &LogicalPlan) -> DfResult<usize> {
     let mut bytes = 0_usize;
-    plan.apply(|node| {
+    plan.apply_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = source_as_provider(&scan.source)?.downcast_ref::<VnodeTable>()
         {
@@ -403,6 +406,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
         Arc::new(OutputRequirements::new_add_mode()),
         Arc::new(JoinSelection::new()),
         Arc::new(aggregate::FINALIZE_PER_VNODE),
+        Arc::new(ScanInTableOrder),
         Arc::new(EnsureRequirements::new()),
         Arc::new(CombinePartialFinalAggregate::new()),
         Arc::new(OptimizeAggregateOrder::new()),
@@ -427,7 +431,10 @@ impl QueryPlanner for Planner {
         logical_plan: &LogicalPlan,
         session: &dyn DfSession,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(OperatorPlanner)]);
+        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
+            Arc::new(OperatorPlanner),
+            Arc::new(MergeJoinPlanner),
+        ]);
         planner.create_physical_plan(logical_plan, session).await
     }
 }

@@ -5,7 +5,6 @@ pub(crate) mod aggregate;
 pub(crate) mod barrier;
 pub(crate) mod cooperative;
 pub(crate) mod fill;
-pub(crate) mod interp;
 pub(crate) mod join;
 pub(crate) mod node;
 pub(crate) mod partition;

@@ -1,8 +1,10 @@
-//! Operators of our own in DataFusion's plans: a logical node, its physical plan, and the trait that an operator
-//! implements.
+//! Custom operators in DataFusion's plans: the traits that an operator implements, and its logical node.
 //!
-//! An operator reads one sorted stream and writes one. What it needs sorted it says, and DataFusion sorts unless the
-//! input is so already.
+//! An operator reads one sorted stream and writes one. DataFusion sorts the input unless it is already in order.
+
+mod concat;
+mod exec;
+mod table_order;
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -10,48 +12,69 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
-use arrow_schema::{Field, Schema};
+use arrow_schema::Field;
 use async_trait::async_trait;
 use datafusion::catalog::Session;
-use datafusion::common::tree_node::TreeNodeRecursion;
-use datafusion::common::{DFSchema, DFSchemaRef, DataFusionError, Result as DfResult, internal_err};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::common::{DFSchema, DFSchemaRef, Result as DfResult, internal_err};
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{
     Expr, Extension, LogicalPlan, SortExpr, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
 };
-use datafusion::physical_expr::{
-    Distribution, EquivalenceProperties, LexOrdering, OrderingRequirements, create_physical_sort_expr,
-};
-use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, Partitioning, PhysicalExpr,
-    PlanProperties,
-};
+use datafusion::physical_expr::{LexOrdering, create_physical_sort_expr};
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
-use futures::StreamExt as _;
 
-use crate::memory::{QueryMemory, Reservation};
+use crate::memory::Reservation;
 
-/// What an operator does to a stream of its input's schema. The output has the same schema.
+use exec::OperatorExec;
+pub(crate) use table_order::ScanInTableOrder;
+
+/// A transformation of a sorted stream. The output has the input's columns, then the appended ones, all nullable.
 pub(crate) trait Operator: fmt::Debug + Send + Sync {
-    /// For EXPLAIN.
+    /// The line in EXPLAIN. It is also the identity of the node, so it must show every parameter.
     fn describe(&self) -> String;
 
-    /// A run over one input. What it holds of it is reserved in `memory`.
+    /// Starts a run over one input. The run reserves what it holds in `memory`.
     fn start(&self, memory: Reservation) -> Box<dyn Running>;
+
+    /// Columns that follow those of the input. Their names must be unique in the plan.
+    fn appended(&self) -> Vec<Field> {
+        Vec::new()
+    }
+
+    /// The number of leading sort keys that only separate independent partitions. The rows of a partition are
+    /// contiguous, but partitions may arrive in any order.
+    fn partition_keys(&self) -> usize {
+        0
+    }
+
+    /// Whether the output is in the sort order of the input.
+    fn keeps_order(&self) -> bool {
+        true
+    }
+
+    /// An appended column that is never NULL and never decreases during a run, as an index into
+    /// [`appended`](Self::appended).
+    fn ascending_column(&self) -> Option<usize> {
+        None
+    }
 }
 
-/// A run of an operator.
+/// A run of an operator. Its batches need the right column types; the node sets the schema.
 pub(crate) trait Running: Send {
-    /// Takes a batch, gives what is ready.
+    /// Takes a batch that is not empty, and returns the output that is ready.
     fn push(&mut self, batch: RecordBatch) -> DfResult<Vec<RecordBatch>>;
 
-    /// Gives what is left.
+    /// Signals the end of the input, and returns the output that is ready.
     fn finish(&mut self) -> DfResult<Vec<RecordBatch>>;
 
-    /// Whether nothing that may still come can matter.
+    /// Produces output lazily. It is polled until `None` after each `push` and after `finish`. An empty batch lets
+    /// the query yield.
+    fn more(&mut self) -> DfResult<Option<RecordBatch>> {
+        Ok(None)
+    }
+
+    /// Whether the rest of the input is irrelevant. If so, the run ends without a call of `finish`.
     fn is_done(&self) -> bool {
         false
     }
@@ -63,7 +86,7 @@ pub(crate) struct OperatorNode {
     input: LogicalPlan,
     sort: Vec<SortExpr>,
     operator: Arc<dyn Operator>,
-    /// The input's, every column nullable: FILL puts NULL also where an aggregate never would.
+    /// Every column is nullable: FILL puts NULL also where an aggregate never would.
     schema: DFSchemaRef,
 }
 
@@ -74,7 +97,7 @@ impl OperatorNode {
         sort: Vec<SortExpr>,
         operator: Arc<dyn Operator>,
     ) -> DfResult<LogicalPlan> {
-        let schema = nullable(&input)?;
+        let schema = output_schema(&input, operator.as_ref())?;
         Ok(LogicalPlan::Extension(Extension { node: Arc::new(Self { input, sort, operator, schema }) }))
     }
 
@@ -130,16 +153,18 @@ impl UserDefinedLogicalNodeCore for OperatorNode {
         })?;
         let sort =
             exprs.into_iter().zip(&self.sort).map(|(expr, s)| SortExpr { expr, ..s.clone() }).collect();
-        let schema = nullable(&input)?;
+        let schema = output_schema(&input, self.operator.as_ref())?;
         Ok(Self { input, sort, operator: Arc::clone(&self.operator), schema })
     }
 }
 
-fn nullable(input: &LogicalPlan) -> DfResult<DFSchemaRef> {
+fn output_schema(input: &LogicalPlan, operator: &dyn Operator) -> DfResult<DFSchemaRef> {
     let schema = input.schema();
     let fields = schema
         .iter()
-        .map(|(qualifier, field)| (qualifier.cloned(), Arc::new(field.as_ref().clone().with_nullable(true))))
+        .map(|(qualifier, field)| (qualifier.cloned(), field.as_ref().clone()))
+        .chain(operator.appended().into_iter().map(|field| (None, field)))
+        .map(|(qualifier, field)| (qualifier, Arc::new(field.with_nullable(true))))
         .collect();
     Ok(Arc::new(DFSchema::new_with_metadata(fields, schema.metadata().clone())?))
 }
@@ -169,112 +194,5 @@ impl ExtensionPlanner for OperatorPlanner {
             .collect::<DfResult<Vec<_>>>()?;
         let exec = OperatorExec::new(Arc::clone(input), LexOrdering::new(sort), Arc::clone(&node.operator));
         Ok(Some(Arc::new(exec)))
-    }
-}
-
-/// The physical plan.
-#[derive(Debug)]
-struct OperatorExec {
-    input: Arc<dyn ExecutionPlan>,
-    sort: Option<LexOrdering>,
-    operator: Arc<dyn Operator>,
-    properties: Arc<PlanProperties>,
-}
-
-impl OperatorExec {
-    fn new(input: Arc<dyn ExecutionPlan>, sort: Option<LexOrdering>, operator: Arc<dyn Operator>) -> Self {
-        let fields: Vec<Field> =
-            input.schema().fields().iter().map(|f| f.as_ref().clone().with_nullable(true)).collect();
-        let schema = Arc::new(Schema::new_with_metadata(fields, input.schema().metadata().clone()));
-        let mut equivalence = EquivalenceProperties::new(schema);
-        if let Some(sort) = &sort {
-            equivalence.add_ordering(sort.iter().cloned());
-        }
-        let properties = Arc::new(PlanProperties::new(
-            equivalence,
-            Partitioning::UnknownPartitioning(1),
-            EmissionType::Both,
-            Boundedness::Bounded,
-        ));
-        Self { input, sort, operator, properties }
-    }
-}
-
-impl DisplayAs for OperatorExec {
-    fn fmt_as(&self, _t: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.operator.describe())
-    }
-}
-
-impl ExecutionPlan for OperatorExec {
-    fn name(&self) -> &str {
-        "OperatorExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
-        InputDistributionRequirements::new(vec![Distribution::SinglePartition])
-    }
-
-    fn required_input_ordering(&self) -> Vec<Option<OrderingRequirements>> {
-        vec![self.sort.clone().map(OrderingRequirements::from)]
-    }
-
-    fn maintains_input_order(&self) -> Vec<bool> {
-        vec![true]
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        vec![&self.input]
-    }
-
-    fn apply_expressions(
-        &self,
-        f: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> DfResult<TreeNodeRecursion>,
-    ) -> DfResult<TreeNodeRecursion> {
-        for sort in self.sort.iter().flat_map(|s| s.iter()) {
-            if f(&sort.expr)? == TreeNodeRecursion::Stop {
-                return Ok(TreeNodeRecursion::Stop);
-            }
-        }
-        Ok(TreeNodeRecursion::Continue)
-    }
-
-    fn with_new_children(
-        self: Arc<Self>,
-        mut children: Vec<Arc<dyn ExecutionPlan>>,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let Some(input) = children.pop() else { return internal_err!("an operator has one input") };
-        Ok(Arc::new(Self::new(input, self.sort.clone(), Arc::clone(&self.operator))))
-    }
-
-    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
-        let memory = QueryMemory::of(&context).reservation("rows of an operator");
-        let input = self.input.execute(partition, context)?;
-        let state = Some((input, self.operator.start(memory)));
-        let schema = self.schema();
-        let stream = futures::stream::try_unfold(state, move |state| {
-            let schema = Arc::clone(&schema);
-            async move {
-                let Some((mut input, mut running)) = state else { return Ok::<_, DataFusionError>(None) };
-                let (batches, next) = match input.next().await {
-                    Some(batch) => {
-                        let batches = running.push(batch?)?;
-                        let done = running.is_done();
-                        (batches, (!done).then_some((input, running)))
-                    }
-                    None => (running.finish()?, None),
-                };
-                let target = Arc::clone(&schema);
-                let batches = batches.into_iter().map(move |b| Ok(b.with_schema(Arc::clone(&target))?));
-                let batches = futures::stream::iter(batches.collect::<Vec<_>>());
-                Ok(Some((batches, next)))
-            }
-        });
-        let stream = futures::TryStreamExt::try_flatten(stream);
-        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), stream)))
     }
 }

@@ -281,7 +281,8 @@ impl TableProvider for VnodeTable {
         }
         let vnodes = if request.time.is_empty() { Vec::new() } else { self.vnodes.clone() };
         let tag_ids = Arc::clone(&self.tag_ids);
-        Ok(Arc::new(VnodeScan::new(vnodes, request, output, self.reading, ordering, tag_ids)))
+        let scan = VnodeScan::new(vnodes, request, output, self.reading, ordering, tag_ids);
+        Ok(Arc::new(VnodeScan { key: self.key, ..scan }))
     }
 }
 
@@ -318,6 +319,8 @@ pub(crate) struct VnodeScan {
     request: ScanRequest,
     reading: Reading,
     tag_ids: Arc<[ColumnId]>,
+    /// The column of a composite key. Only the optimizer needs it, so fragments do not carry it.
+    key: Option<ColumnId>,
     /// Rows that a partition gives at most.
     fetch: Option<usize>,
     metrics: ExecutionPlanMetricsSet,
@@ -355,6 +358,7 @@ impl VnodeScan {
             request,
             reading,
             tag_ids,
+            key: None,
             fetch: None,
             metrics: ExecutionPlanMetricsSet::new(),
             properties,
@@ -404,10 +408,21 @@ impl VnodeScan {
             request,
             reading: self.reading,
             tag_ids: Arc::clone(&self.tag_ids),
+            key: self.key,
             fetch: self.fetch,
             metrics: ExecutionPlanMetricsSet::new(),
             properties: Arc::clone(&self.properties),
         }
+    }
+
+    /// The same scan, delivering table by table, each in the order of its primary key.
+    pub(crate) fn in_table_order(&self) -> Self {
+        self.with_request(ScanRequest { order: ScanOrder::TableTime, ..self.request.clone() })
+    }
+
+    /// The column that follows the timestamp in the primary key.
+    pub(crate) fn composite_key(&self) -> Option<ColumnId> {
+        self.key
     }
 
     /// Columns of its batches, where it has any.
