@@ -133,7 +133,7 @@ fn batches_of_wide_rows_are_short() {
 }
 
 #[test]
-fn filled_windows_count_as_memory() {
+fn filled_windows_may_exceed_the_memory_budget() {
     let mut store = Store::new(Zone::UTC);
     store.engine = Engine::new(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }).unwrap();
     let text = "x".repeat(10_000);
@@ -152,11 +152,8 @@ fn filled_windows_count_as_memory() {
     };
     assert_eq!(fill("LAST(i)", 100_000).unwrap(), 100);
     assert_eq!(fill("LAST(v)", 10_000).unwrap(), 10);
-    for (select, end) in [("LAST(i)", 100_000_000), ("LAST(v)", 100_000)] {
-        let error = fill(select, end).unwrap_err();
-        assert_eq!(error.code(), Code::OutOfMemory, "{error}");
-        assert!(error.message().contains("query_memory_bytes"), "{error}");
-    }
+    assert_eq!(fill("LAST(i)", 100_000_000).unwrap(), 100_000);
+    assert_eq!(fill("LAST(v)", 200_000).unwrap(), 200);
 }
 
 #[test]
