@@ -17,11 +17,12 @@ use crate::ast::{Expr, Fill, WindowSpec};
 use crate::binder::clauses::SortKey;
 use crate::binder::groups::Groups;
 use crate::binder::items::{Item, ItemSource};
-use crate::binder::visit::walk;
+use crate::binder::visit::{any, walk};
 use crate::binder::{Binder, Clause};
 use crate::expr::Typed;
+use crate::function::coerce::to_double;
 use crate::function::over::{OverWindow, bind, needs_order};
-use crate::function::{self, Call, json};
+use crate::function::{self, Call, Category, json};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
@@ -55,17 +56,8 @@ pub(super) fn bind_over_groups(
     groups: &mut Groups,
 ) -> Result<Windows> {
     let calls = over_calls(input);
-    if !calls.is_empty() && input.select.fill.as_ref().is_some_and(|fill| *fill != Fill::None) {
-        return Err(Error::not_supported("OVER with FILL").hint("put the query with FILL into a subquery"));
-    }
-    if let Some(having) = &input.select.having {
-        let mut misplaced = Vec::new();
-        collect_calls(having, &mut misplaced);
-        if !misplaced.is_empty() {
-            return Err(
-                Error::with(Code::SelectListOnly, "OVER").hint("filter on its result in an outer query")
-            );
-        }
+    if !calls.is_empty() {
+        check_groups(input)?;
     }
     let row_order = groups.window.iter().map(|window| window.start.expr.clone()).collect();
     let mut windows = Windows { stages: Vec::new(), row_order };
@@ -77,6 +69,25 @@ pub(super) fn bind_over_groups(
     let computed = windows.bind_calls(cx, &mut binder, calls)?;
     input.scope.computed.extend(computed);
     Ok(windows)
+}
+
+/// Refuses OVER where groups are not the rows of the result, and in HAVING.
+fn check_groups(input: &SelectInput<'_>) -> Result<()> {
+    if input.select.fill.as_ref().is_some_and(|fill| *fill != Fill::None) {
+        return Err(Error::not_supported("OVER with FILL").hint("put the query with FILL into a subquery"));
+    }
+    let is_multi_row = |part: &Expr| match part {
+        Expr::Function { name, .. } => function::category(name) == Some(Category::MultiRow),
+        _ => false,
+    };
+    if output_expressions(input).any(|expr| any(expr, is_multi_row)) {
+        return Err(Error::not_supported("OVER with a function that returns several rows")
+            .hint("put that function into a subquery"));
+    }
+    if input.select.having.iter().any(|having| any(having, |part| matches!(part, Expr::Over { .. }))) {
+        return Err(Error::with(Code::SelectListOnly, "OVER").hint("filter on its result in an outer query"));
+    }
+    Ok(())
 }
 
 /// The distinct OVER calls of the select list and ORDER BY.
@@ -183,8 +194,9 @@ impl Windows {
             _ => source.iter().map(|arg| binder.value(arg)).collect::<Result<_>>()?,
         };
         let partition =
-            spec.partition_by.iter().map(|key| Ok(binder.value(key)?.expr)).collect::<Result<_>>()?;
-        let mut keys = spec.order_by.iter().map(|by| binder.value(&by.expr)).collect::<Result<Vec<_>>>()?;
+            spec.partition_by.iter().map(|key| Ok(bind_key(binder, key)?.expr)).collect::<Result<_>>()?;
+        let mut keys =
+            spec.order_by.iter().map(|by| bind_key(binder, &by.expr)).collect::<Result<Vec<_>>>()?;
         let frame = bind_frame(&cx.bind, spec.frame.as_ref(), &mut keys)?;
         let order = keys.into_iter().zip(&spec.order_by).map(|(key, by)| sort_expr(SortKey::new(key, by)));
 
@@ -210,6 +222,12 @@ impl Windows {
             Error::not_supported(format_args!("more than {STAGES_MAX} different windows in one SELECT"))
         })
     }
+}
+
+/// Binds a key of a window. Adding zero replaces negative zero, which Arrow orders below zero.
+fn bind_key(binder: &mut Binder<'_, '_>, expr: &Expr) -> Result<Typed> {
+    let key = binder.value(expr)?;
+    Ok(if key.ty.is_float() { Typed::double(to_double(key)?.expr + lit(0.0_f64)) } else { key })
 }
 
 fn sort_expr(key: SortKey) -> SortExpr {

@@ -39,6 +39,16 @@ fn ranking_puts_null_lowest() {
 }
 
 #[test]
+fn negative_zero_is_a_peer_of_zero() {
+    let s = Store::with("UTC", &[SCHEMA[0], SCHEMA[1], "INSERT INTO a (ts, d) VALUES (1,0.0) (2,-0.0)"]);
+    answer(
+        &s,
+        "SELECT rank() OVER (ORDER BY d), count(*) OVER (PARTITION BY d) FROM a",
+        json!([[1, 2], [1, 2]]),
+    );
+}
+
+#[test]
 fn value_functions_read_other_rows() {
     let s = store();
     column(&s, "lag(t) OVER (ORDER BY ts)", &json!([null, "x", null, "y"]));
@@ -155,6 +165,8 @@ fn invalid_windows_are_refused() {
     refused(&s, "SELECT nth_value(v, 0) OVER (ORDER BY ts) FROM a", Code::ParameterRange);
     for sql in [
         "SELECT abs(v) OVER () FROM a",
+        "SELECT top(v, 2), count(*) OVER () FROM a",
+        "SELECT g, rank() OVER (ORDER BY g) FROM s GROUP BY g HAVING rank() OVER (ORDER BY g) = 1",
         "SELECT v FROM a WHERE rank() OVER (ORDER BY v) = 1",
         "SELECT sum(rank() OVER (ORDER BY v)) FROM a",
         "SELECT sum(rank() OVER (ORDER BY v)) OVER () FROM a",

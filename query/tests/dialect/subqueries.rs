@@ -156,3 +156,15 @@ fn subqueries_read_only_the_columns_and_rows_they_need() {
     let inner = "SELECT v FROM a WHERE ts > 2";
     assert_eq!(scan(&format!("SELECT 1 IN ({inner})")), scan(inner));
 }
+
+#[test]
+fn subqueries_combine_with_joins_windows_and_sequences() {
+    let s = store(Layout::Mixed);
+    answer(&s, "SELECT DISTINCT tbname FROM s WHERE g IN (SELECT v FROM b)", json!([["b"]]));
+    answer(&s, "SELECT a.v FROM a, b WHERE a.ts = b.ts AND a.v IN (SELECT v FROM b)", json!([[2]]));
+    answer(&s, "SELECT csum(v + (SELECT 1)) FROM a WHERE v < (SELECT 3)", json!([[2.0], [5.0]]));
+    let sql = "SELECT count(*) FROM a EVENT_WINDOW START WITH v > (SELECT 1) END WITH v IN (SELECT 3)";
+    answer(&s, sql, json!([[2]]));
+    let sql = "SELECT v > (SELECT 2), count(*) FROM a GROUP BY v > (SELECT 2) ORDER BY 1";
+    answer(&s, sql, json!([[false, 3], [true, 1]]));
+}
