@@ -56,7 +56,12 @@ pub(crate) fn bind_items(binder: &mut Binder<'_, '_>, items: &[Item]) -> Result<
             ItemSource::Column(column) if binder.groups.is_none() => binder.scope.typed(column),
             ItemSource::Column(column) => {
                 let name = column.name.to_string();
-                binder.value(&Expr::Column { qualifier: None, name, quoted: true, at: At::default() })?
+                let tables = &binder.scope.tables;
+                let owner = tables
+                    .iter()
+                    .find(|t| tables.len() > 1 && t.columns.iter().any(|c| c.column == column.column));
+                let qualifier = owner.and_then(|table| table.alias.as_deref()).map(str::to_owned);
+                binder.value(&Expr::Column { qualifier, name, quoted: true, at: At::default() })?
             }
         };
         bound.push(BoundItem {

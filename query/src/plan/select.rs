@@ -23,7 +23,7 @@ use crate::plan::interp::plan_interp;
 use crate::plan::join::check_where;
 use crate::plan::output::{Planned, Tail, finish};
 use crate::plan::over::plan_over;
-use crate::plan::sequence::plan_sequences;
+use crate::plan::sequence::{SequenceOrder, plan_sequences};
 use crate::source::{RelationKind, TimeRange};
 
 /// Plans a SELECT over its planned FROM clause.
@@ -166,8 +166,8 @@ pub(super) fn lists_children(cx: &Context<'_>, select: &Select, order_by: &[Orde
     only_tags && (select.tags_only || tbname)
 }
 
-/// A SELECT without aggregation. `sequence` is the order in which a time-series function has read the rows, if any.
-fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: Vec<SortKey>) -> Result<Planned> {
+/// A SELECT without aggregation.
+fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: SequenceOrder) -> Result<Planned> {
     let SelectInput { select, order_by, limit, slimit, items, plan, scope, range, .. } = input;
     if select.having.is_some() {
         return Err(Error::of(Code::NotGroupBy).hint(words::HAVING_HINT));
@@ -183,6 +183,7 @@ fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: Vec<SortKey>) -
     if !select.distinct {
         order = with_key(order, &scope);
         let ties: Vec<SortKey> = sequence
+            .keys
             .iter()
             .filter(|key| order.iter().all(|other| other.value != key.value))
             .cloned()
@@ -191,7 +192,7 @@ fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: Vec<SortKey>) -
     }
     let single = scope.tables.iter().all(|t| t.ordered);
     let natural = match scope.timeline(None) {
-        _ if !sequence.is_empty() => Vec::new(),
+        _ if !sequence.keys.is_empty() => Vec::new(),
         Some(column) if single && !scope.tables.is_empty() || !keys.is_empty() => {
             let time = DfExpr::Column(column.column.clone());
             let key = scope.key_beside(&time);
@@ -207,7 +208,7 @@ fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: Vec<SortKey>) -
             distinct: select.distinct,
             ordered: !order_by.is_empty(),
             order,
-            cluster: !keys.is_empty(),
+            cluster: !keys.is_empty() && !sequence.spans_partitions,
             keys,
             natural,
             limit,

@@ -9,29 +9,37 @@ mod layout;
 use std::sync::Arc;
 
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, SortExpr};
-use model::{Code, Error, Result};
+use model::{Code, DataType, Error, Result};
 
 use crate::ast::{Expr, Limit};
 use crate::binder::clauses::{SortKey, bind_items, bind_key, bind_order};
 use crate::binder::scope::SourceKind;
 use crate::binder::{Binder, Clause};
 use crate::error::from_datafusion;
-use crate::expr::Typed;
+use crate::expr::{Ty, Typed};
 use crate::function::sequence::{Algorithm, Fold};
 use crate::operator::node::{Operator, OperatorNode};
 use crate::operator::partition::PartitionLimit;
-use crate::operator::sequence::{EqualTimes, FoldCall, Folds, Shift, Unique};
+use crate::operator::sequence::{EqualTimes, FoldCall, Folds, RowNumber, Shift, Unique};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
 use calls::{BoundCall, bind_calls, result_order};
 use layout::Layout;
 
-/// Evaluates the sequence functions of the select list. Returns the order of the rows within a partition, which is
-/// empty if there are no such functions.
-pub(super) fn plan_sequences(cx: &Context<'_>, input: &mut SelectInput<'_>) -> Result<Vec<SortKey>> {
+/// The order of the rows that sequence functions return.
+#[derive(Default)]
+pub(super) struct SequenceOrder {
+    /// Empty if the query has no such function.
+    pub(super) keys: Vec<SortKey>,
+    /// The keys keep the rows of each partition together. Otherwise they apply within a partition.
+    pub(super) spans_partitions: bool,
+}
+
+/// Evaluates the sequence functions of the select list.
+pub(super) fn plan_sequences(cx: &Context<'_>, input: &mut SelectInput<'_>) -> Result<SequenceOrder> {
     let calls = bind_calls(cx, input)?;
-    let Some(first) = calls.first() else { return Ok(Vec::new()) };
+    let Some(first) = calls.first() else { return Ok(SequenceOrder::default()) };
     let mut layout = Layout::new(cx.unique());
     let order = evaluation_order(cx, input, first)?;
     let keys = add_keys(cx, input, &mut layout)?;
@@ -40,53 +48,68 @@ pub(super) fn plan_sequences(cx: &Context<'_>, input: &mut SelectInput<'_>) -> R
         let column = layout.add_sort_key(key);
         sort.push(layout.column(column).sort(!key.descending, key.nulls_first));
     }
+    let operators = add_calls(input, &calls, &keys, &mut layout)?;
+    add_used_columns(cx, input, &order, &mut layout)?;
 
+    let mut plan = layout.project(std::mem::take(&mut input.plan))?;
+    if let Algorithm::Tail { rows, offset } = first.call.algorithm {
+        input.plan = plan_tail(plan, keys, sort, rows, offset)?;
+        return Ok(SequenceOrder { keys: order, spans_partitions: false });
+    }
+    for operator in operators {
+        // Partitions may arrive table by table rather than sorted, so only the first operator asks for their order.
+        let sort = if keys.is_empty() { sort.clone() } else { std::mem::take(&mut sort) };
+        plan = OperatorNode::plan(plan, sort, operator).map_err(from_datafusion)?;
+    }
+    let is_result_order = input.order_by.is_empty() && input.limit.is_none() && input.slimit.is_none();
+    if keys.is_empty() || !is_result_order {
+        input.plan = plan;
+        return Ok(SequenceOrder { keys: order, spans_partitions: false });
+    }
+    // For the same reason, sorting the result by partition and time would hold all of it in memory.
+    let (output, position) = layout.output(Ty::plain(DataType::UBigInt));
+    input.plan =
+        OperatorNode::plan(plan, Vec::new(), Arc::new(RowNumber { output })).map_err(from_datafusion)?;
+    Ok(SequenceOrder { keys: vec![SortKey::ascending(position)], spans_partitions: true })
+}
+
+/// Registers the result of each call in the scope, and returns the operators that compute them. TAIL has none.
+fn add_calls(
+    input: &mut SelectInput<'_>,
+    calls: &[BoundCall],
+    keys: &[usize],
+    layout: &mut Layout,
+) -> Result<Vec<Arc<dyn Operator>>> {
     let mut operators: Vec<Arc<dyn Operator>> = Vec::new();
     let mut folds = Vec::new();
-    let mut tail = None;
-    for BoundCall { source, call } in &calls {
-        let column = layout.add(call.input.clone());
-        let (output, mut result) = layout.output(call.result);
-        match &call.algorithm {
-            Algorithm::Fold(fold) => folds.push(FoldCall { fold: *fold, input: column, output }),
-            Algorithm::Shift { rows, is_lead, default } => {
-                let (keys, default) = (keys.clone(), layout.add((**default).clone()));
-                operators.push(Arc::new(Shift {
-                    keys,
-                    rows: *rows,
-                    is_lead: *is_lead,
-                    input: column,
-                    default,
-                    output,
-                }));
+    for BoundCall { source, call } in calls {
+        let (keys, column) = (keys.to_vec(), layout.add(call.input.clone()));
+        let result = match &call.algorithm {
+            Algorithm::Fold(fold) => {
+                let (output, result) = layout.output(call.result);
+                folds.push(FoldCall { fold: *fold, input: column, output });
+                result
+            }
+            &Algorithm::Shift { rows, is_lead, ref default } => {
+                let (output, result) = layout.output(call.result);
+                let default = layout.add((**default).clone());
+                operators.push(Arc::new(Shift { keys, rows, is_lead, input: column, default, output }));
+                result
             }
             Algorithm::Unique => {
-                operators.push(Arc::new(Unique { keys: keys.clone(), input: column }));
-                result = layout.column(column);
+                operators.push(Arc::new(Unique { keys, input: column }));
+                layout.column(column)
             }
-            Algorithm::Tail { rows, offset } => {
-                tail = Some((*rows, *offset));
-                result = layout.column(column);
-            }
-        }
+            Algorithm::Tail { .. } => layout.column(column),
+        };
         input.scope.computed.push((source.clone(), Typed::new(result, call.result)));
     }
     if let Some(FoldCall { fold, .. }) = folds.first() {
-        let equal_times = equal_times(input, *fold, &mut layout);
+        let equal_times = equal_times(input, *fold, layout);
         let time = layout.add(timeline(input)?);
-        operators.push(Arc::new(Folds { keys: keys.clone(), time, equal_times, calls: folds }));
+        operators.push(Arc::new(Folds { keys: keys.to_vec(), time, equal_times, calls: folds }));
     }
-
-    add_used_columns(cx, input, &order, &mut layout)?;
-    let mut plan = layout.project(std::mem::take(&mut input.plan))?;
-    for operator in operators {
-        plan = OperatorNode::plan(plan, sort.clone(), operator).map_err(from_datafusion)?;
-    }
-    input.plan = match tail {
-        Some((rows, offset)) => plan_tail(plan, keys, sort, rows, offset)?,
-        None => plan,
-    };
-    Ok(order)
+    Ok(operators)
 }
 
 fn timeline(input: &SelectInput<'_>) -> Result<DfExpr> {

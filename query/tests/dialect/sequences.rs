@@ -6,6 +6,7 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 
 use crate::acceptance::{answer, refused};
+use crate::oracle::rows;
 use crate::store::{Layout, Store};
 
 fn fixture() -> Store {
@@ -68,6 +69,55 @@ fn partitions_are_separate_sequences() {
     answer(&s, "SELECT CSUM(i) FROM m PARTITION BY b", json!([[2], [10], [11], [41], [81]]));
     answer(&s, "SELECT CSUM(i) FROM b PARTITION BY tbname, 'k', ts", json!([[1], [2]]));
     answer(&s, "SELECT ts, UNIQUE(s) FROM m", json!([[0, "x"], [10000, "z"], [20000, "y"], [190000, null]]));
+}
+
+#[test]
+fn tables_are_read_without_a_sort() {
+    for layout in [Layout::Local, Layout::Remote] {
+        let mut s = fixture();
+        s.distribute(layout);
+        for sql in [
+            "SELECT DIFF(i) * 2 FROM a WHERE f > 0",
+            "SELECT LAG(i), LEAD(f), FILL_FORWARD(s) FROM a",
+            "SELECT tbname, ts, DIFF(i) * 2 FROM m WHERE f > 0 PARTITION BY tbname",
+            "SELECT LAG(i), LEAD(f), FILL_FORWARD(s) FROM m PARTITION BY tbname",
+        ] {
+            let plan = s.explain(sql).join("\n");
+            assert!(!plan.contains("SortExec"), "{sql}\n{plan}");
+        }
+        let sql =
+            "SELECT LAG(i), LEAD(f), FILL_FORWARD(i) FROM m WHERE ts < 30000 PARTITION BY tbname LIMIT 2";
+        answer(&s, sql, json!([[null, 2.5, 10], [10, null, 10], [null, null, 1]]));
+    }
+}
+
+#[test]
+fn unusual_arguments_and_inputs() {
+    let s = fixture();
+    answer(&s, "SELECT CSUM(1), _qstart FROM b WHERE ts >= 5", json!([[1, 5], [2, 5]]));
+    answer(&s, "SELECT TAIL(NULL,1) FROM b", json!([[null]]));
+    answer(&s, "SELECT UNIQUE(tbname) FROM m", json!([["a"], ["b"]]));
+    answer(
+        &s,
+        "SELECT LAG(tbname), FILL_FORWARD(site) FROM m LIMIT 2",
+        json!([[null, "north"], ["a", "north"]]),
+    );
+    answer(&s, "SELECT DIFF(i + (SELECT MAX(i) FROM a)) + (SELECT MIN(i) FROM a) FROM b", json!([[11.0]]));
+    answer(&s, "SELECT DIFF(i) FROM b UNION ALL SELECT CSUM(i) FROM b ORDER BY 1", json!([[1], [1], [3]]));
+    answer(&s, "SELECT DIFF(x.i), y.s FROM b x JOIN b y ON x.ts = y.ts ORDER BY y.ts", json!([[1, "z"]]));
+    answer(&s, "SELECT DIFF(b.i) FROM a LEFT ASOF JOIN b", json!([[null], [0], [1]]));
+    answer(
+        &s,
+        "SELECT DISTINCT tbname, DIFF(no) FROM m PARTITION BY tbname ORDER BY 1",
+        json!([["a", 0], ["b", 0]]),
+    );
+    answer(&s, "SELECT LAG(i) FROM (SELECT i FROM b) ORDER BY i", json!([[null], [1]]));
+    answer(&s, "SELECT TAIL(i,3) FROM a ORDER BY ts LIMIT 2", json!([[null], [30]]));
+    answer(&s, "SELECT TAIL(i,3) FROM a LIMIT 1 OFFSET 1", json!([[30]]));
+    answer(&s, "SELECT t FROM (SELECT TAIL(i,2) t FROM a) WHERE t < 35", json!([[30]]));
+    let means = "SELECT _wstart, tbname, SUM(i) v FROM m PARTITION BY tbname INTERVAL(1m)";
+    let sql = format!("SELECT tbname, DIFF(v) FROM ({means}) PARTITION BY tbname");
+    answer(&s, &sql, json!([["a", 20], ["a", 10], ["b", 1]]));
 }
 
 #[test]
@@ -143,7 +193,7 @@ fn equal_timestamps() {
         ],
     );
     answer(&s, "SELECT DIFF(v), k FROM a", json!([[30, 1], [5, 5]]));
-    answer(&s, "SELECT DIFF(v) FROM m PARTITION BY tbname", json!([[30], [5], [2]]));
+    answer(&s, "SELECT DIFF(v) FROM m PARTITION BY tbname ORDER BY ts", json!([[30], [5], [2]]));
     answer(&s, "SELECT DERIVATIVE(v,1a,0) FROM m WHERE ts < 3", json!([[30.0]]));
     answer(&s, "SELECT TAIL(v,3) FROM a", json!([[45], [60], [50]]));
     answer(&s, "SELECT LAG(v) FROM a WHERE ts = 2", json!([[null], [40], [50]]));
@@ -263,12 +313,12 @@ fn matches_the_reference(seed: u64, layout: Layout, batch_rows: usize) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut store = Store::with("UTC", &["CREATE STABLE m (ts TIMESTAMP, v INT) TAGS (g INT)"]);
     let mut tables = Vec::new();
-    for (table, rows) in [(0, 40), (1, 1), (2, 4), (3, 23), (4, 6)] {
+    for (table, length) in [(0, 40), (1, 1), (2, 4), (3, 23), (4, 6)] {
         let mut row = |row: i64| {
             let value = random.random_bool(0.75).then(|| random.random_range(0..9));
             (row * 100 + random.random_range(0..9) * 10 + table, value)
         };
-        let series: Vec<(i64, Option<i64>)> = (0..rows).map(&mut row).collect();
+        let series: Vec<(i64, Option<i64>)> = (0..length).map(&mut row).collect();
         let values: String =
             series.iter().map(|(time, value)| format!("({time},{})", json!(value))).collect();
         store.run(&format!("INSERT INTO t{table} USING m TAGS({table}) VALUES {values}")).unwrap();
@@ -296,13 +346,24 @@ fn matches_the_reference(seed: u64, layout: Layout, batch_rows: usize) {
         answer(&store, &format!("{select} t0"), json!(reference(call, &tables[0])));
         answer(&store, &format!("{select} m"), json!(reference(call, &merged)));
         let partitioned: Vec<_> = tables.iter().flat_map(|series| reference(call, series)).collect();
-        answer(&store, &format!("{select} m PARTITION BY tbname"), json!(partitioned));
+        answer(&store, &format!("{select} m PARTITION BY g"), json!(partitioned));
+        // Tables come in any order, but each in one piece. The last digit of a time is the number of its table.
+        let by_table = rows(&store.query(&format!("{select} m PARTITION BY tbname")).unwrap());
+        let table = |row: &[Json]| row[0].as_i64().unwrap() % 10;
+        let mut pieces: Vec<_> = by_table.chunk_by(|a, b| table(a) == table(b)).collect();
+        pieces.sort_by_key(|piece| table(&piece[0]));
+        assert!(pieces.len() <= tables.len(), "{call}");
+        assert_eq!(json!(pieces.concat()), json!(partitioned), "{call}");
     }
 }
 
 #[test]
 fn local_results_match_the_reference() {
     matches_the_reference(1, Layout::Local, 1);
+}
+
+#[test]
+fn results_match_the_reference_in_larger_batches() {
     matches_the_reference(2, Layout::Local, 7);
 }
 
