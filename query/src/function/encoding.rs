@@ -48,7 +48,7 @@ fn bind_crc32(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
 
 fn bind_char(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     let codes = call.args.iter().map(|arg| {
-        if arg.ty.is_timestamp() || arg.ty.is_bool() {
+        if arg.ty.is_timestamp() {
             return Err(type_error(call.name));
         }
         Ok(cast(arg.clone(), Ty::plain(DataType::BigInt), Zone::UTC)?.expr)

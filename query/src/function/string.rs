@@ -79,11 +79,9 @@ fn bind_unary(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     bind_text::<1>(call, kernel)
 }
 
-/// The parameter tells whether the argument is an NCHAR.
-fn bind_length(call: &Call<'_>, kernel: &Kernel<bool>) -> Result<Typed> {
+fn bind_length(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     let value = if call.arg(0)?.ty.is_binary() { call.arg(0)? } else { call.string(0)? };
-    let is_nchar = matches!(value.ty.data, Some(DataType::NChar(_)));
-    Ok(kernel.call(is_nchar, Ty::plain(DataType::BigInt), vec![value.expr.clone()]))
+    Ok(kernel.call((), Ty::plain(DataType::BigInt), vec![value.expr.clone()]))
 }
 
 fn bind_replace(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
@@ -228,11 +226,7 @@ fn lengths(args: &Args<'_>, f: fn(&str) -> usize) -> Output {
     args.map_strings::<Int64Array, _>(|text| i64::try_from(f(text)).ok())
 }
 
-/// A character of an NCHAR counts as four bytes, as in the size of its column.
-fn byte_lengths(&is_nchar: &bool, args: &Args<'_>) -> Output {
-    if is_nchar {
-        return lengths(args, |text| text.chars().count().saturating_mul(4));
-    }
+fn byte_lengths((): &(), args: &Args<'_>) -> Output {
     args.cast_to_result(&arrow::compute::kernels::length::length(args.array(0)?)?)
 }
 

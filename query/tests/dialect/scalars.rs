@@ -203,7 +203,7 @@ fn conditions_run_on_other_nodes() {
     store.distribute(Layout::Remote);
     let fence = format!("ST_Contains(ST_GeomFromText('{SQUARE}'), g)");
     for condition in
-        [&fence, "j CONTAINS 'k'", "MD5(v) LIKE '9%'", "LIKE_IN_SET('a%', v) = 1", "LENGTH(n) = 12"]
+        [&fence, "j CONTAINS 'k'", "MD5(v) LIKE '9%'", "LIKE_IN_SET('a%', v) = 1", "LENGTH(n) = 9"]
     {
         answer(&store, &format!("SELECT ts FROM s WHERE {condition}"), json!([[1]]));
     }
@@ -254,7 +254,7 @@ fn null_literals_give_null() {
 #[test]
 fn lengths_and_casts() {
     check([
-        ("LENGTH(n)", json!(12)),
+        ("LENGTH(n)", json!(9)),
         ("LENGTH(b)", json!(2)),
         ("LENGTH(CAST(n AS VARCHAR))", json!(9)),
         ("CRC32(n) = CRC32('日本語')", json!(true)),
@@ -267,7 +267,7 @@ fn lengths_and_casts() {
         ("3.25e38 & 1", json!(0)),
         ("-5.9 | 0", json!(-5)),
     ]);
-    check_refused(Code::ParameterType, &["CAST(n AS VARBINARY)", "CAST(b AS VARBINARY)", "CHAR(true)"]);
+    check_refused(Code::ParameterType, &["CAST(n AS VARBINARY)", "CAST(b AS VARBINARY)"]);
     check_refused(Code::InvalidOperation, &["b + 1", "b & 1"]);
     assert_eq!(store().query("SELECT MD5(v) FROM a").unwrap().columns[0].data_type, DataType::Varchar(32));
 }
