@@ -13,9 +13,9 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
@@ -25,9 +25,10 @@ use model::ColumnId;
 use super::exec::{Strategy, StrategyExec, evaluate_all};
 use super::fold::Fold;
 use super::lineage::{depends_only_on, scan_columns};
-use super::rewrite::{AggregateRule, Replacement, reads_unordered_rows, replace_partial_stage};
+use super::rewrite::{AggregateRule, Replacement, is_simple, reads_unordered_rows, replace_partial_stage};
 use crate::function::kernel;
 use crate::memory::{QueryMemory, Reservation};
+use crate::operator::window::NUMBER_PREFIX;
 use crate::source::ScanColumn;
 
 /// Mean run length from which each run is folded before it reaches the accumulator.
@@ -36,7 +37,9 @@ const RUN_ROWS_MIN: usize = 16;
 pub(crate) const RUN_LENGTH: AggregateRule = AggregateRule { name: "RunLengthAggregate", rewrite };
 
 fn rewrite(aggregate: &AggregateExec) -> Replacement {
-    if reads_unordered_rows(aggregate) && has_runs(aggregate) && run_keys_of(aggregate).is_some() {
+    let is_in_runs =
+        (reads_unordered_rows(aggregate) && has_runs(aggregate)) || reads_numbered_windows(aggregate);
+    if is_in_runs && run_keys_of(aggregate).is_some() {
         replace_partial_stage(aggregate, by_runs)
     } else {
         Ok(None)
@@ -49,6 +52,16 @@ pub(super) fn by_runs(partial: AggregateExec) -> Arc<dyn ExecutionPlan> {
         Some(run_keys) => StrategyExec::plan(partial, RunLength { run_keys }),
         None => Arc::new(partial),
     }
+}
+
+/// Whether `aggregate` groups rows by the number of a SESSION, STATE, EVENT or COUNT window.
+fn reads_numbered_windows(aggregate: &AggregateExec) -> bool {
+    let is_number = |key: &Arc<dyn PhysicalExpr>| {
+        key.downcast_ref::<Column>().is_some_and(|column| column.name().starts_with(NUMBER_PREFIX))
+    };
+    matches!(aggregate.mode(), AggregateMode::Partial | AggregateMode::Single)
+        && is_simple(aggregate)
+        && aggregate.group_expr().expr().iter().any(|(key, _)| is_number(key))
 }
 
 /// Whether all keys are tags, names and windows of a scan's rows.
@@ -114,12 +127,14 @@ impl Strategy for RunLength {
         let batch_rows = context.session_config().batch_size().max(1);
         let input = node.aggregate.input().execute(partition, context)?;
         let baseline = BaselineMetrics::new(&node.metrics, partition);
-        let states = futures::stream::try_unfold(Some((input, groups)), |state| async move {
+        // Numbered windows end in order, so the final stage can release each as soon as the next one begins.
+        let emits_each_batch = reads_numbered_windows(&node.aggregate);
+        let states = futures::stream::try_unfold(Some((input, groups)), move |state| async move {
             let Some((mut input, mut groups)) = state else { return Ok::<_, DataFusionError>(None) };
             while let Some(batch) = input.next().await {
                 groups.add(&batch?)?;
                 // Emit early under memory pressure: the final stage merges repeated groups and can spill.
-                if !groups.try_reserve() {
+                if emits_each_batch || !groups.try_reserve() {
                     return Ok(Some((groups.states()?, Some((input, groups)))));
                 }
             }
@@ -220,6 +235,8 @@ impl Groups {
             return Ok(RecordBatch::new_empty(Arc::clone(&self.schema)));
         }
         let mut columns = self.values.emit(EmitTo::All)?;
+        // Emitting leaves the hash table of several keys filled.
+        self.values.clear_shrink(0);
         for call in &mut self.calls {
             columns.extend(call.accumulator.state(EmitTo::All)?);
         }
