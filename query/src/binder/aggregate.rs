@@ -4,13 +4,15 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr as DfExpr, lit, when};
 use model::{Code, DataType, Error, Result};
 
-use crate::ast::Expr;
+use crate::ast::{At, Expr};
 use crate::binder::expr::{Binder, Clause};
 use crate::binder::groups::{Groups, ungrouped_in_window};
 use crate::binder::scope::Role;
 use crate::binder::visit::{has_aggregate, has_window_column};
 use crate::error::from_datafusion;
 use crate::expr::Typed;
+use crate::function::multi_row::{Choice, chooses_rows, histogram};
+use crate::function::statistics::group_concat;
 use crate::function::{self, Aggregation, Call, Function, Kind};
 
 impl<'a> Binder<'a, '_> {
@@ -34,12 +36,18 @@ impl<'a> Binder<'a, '_> {
             return Ok(Some(row));
         }
         let Some(groups) = self.groups.as_deref_mut() else { return Ok(None) };
-        if let Some(key) = groups.keys.iter().find(|k| k.row.expr == row.expr) {
-            return Ok(Some(Typed { timeline: false, ..key.column.clone() }));
+        // These become keys only when they are used, so that a wide table is not grouped by all of its columns.
+        if let Some(key) = self.scope.implicit_keys.iter().find(|key| key.expr == row.expr) {
+            return Ok(Some(Typed { timeline: key.timeline, ..groups.add_key(row) }));
+        }
+        if let Some(column) = groups.key_column(&row.expr) {
+            return Ok(Some(Typed { timeline: false, ..column.clone() }));
         }
         let Expr::Column { name, at, .. } = expr else { return Ok(None) };
         if let Some(call) = groups.companion {
-            return Ok(Some(Typed { timeline: false, ..groups.selected(call, row) }));
+            // The rows of TOP or SAMPLE are a series of their own, unless windows give the result its timeline.
+            let timeline = row.timeline && groups.window.is_none() && groups.row_list().is_some();
+            return Ok(Some(Typed { timeline, ..groups.selected(call, row) }));
         }
         let is_tag = row
             .expr
@@ -81,23 +89,103 @@ impl<'a> Binder<'a, '_> {
 
     fn aggregate(&mut self, name: &str, args: &[Expr]) -> Result<Typed> {
         let function = function::lookup(name)?;
+        match args {
+            [selection, value] if name == "cols" => self.cols(selection, value),
+            [Expr::Distinct(value), rest @ ..] => {
+                let args: Vec<Expr> = [&**value].into_iter().chain(rest).cloned().collect();
+                self.distinct_aggregate(function, &args)
+            }
+            _ => self.bind_aggregate(function, args, false),
+        }
+    }
+
+    fn distinct_aggregate(&mut self, function: &Function, args: &[Expr]) -> Result<Typed> {
+        let variance = match function.name {
+            "count" | "sum" | "avg" | "variance" | "var_pop" | "var_samp" | "group_concat" => {
+                return self.bind_aggregate(function, args, true);
+            }
+            // Duplicates do not change these.
+            "min" | "max" | "spread" | "hyperloglog" => return self.bind_aggregate(function, args, false),
+            "std" | "stddev" | "stddev_pop" => "var_pop",
+            "stddev_samp" => "var_samp",
+            name => return Err(distinct_refused(name)),
+        };
+        // DataFusion has DISTINCT for the variance only.
+        self.aggregate_call(function, args)?.number(0)?;
+        let args = args.iter().cloned().map(Box::new).map(Expr::Distinct).collect();
+        let call = |name: &str, args| Expr::Function { name: name.to_owned(), args, at: At::default() };
+        self.value(&call("sqrt", vec![call(variance, args)]))
+    }
+
+    fn bind_aggregate(&mut self, function: &Function, args: &[Expr], is_distinct: bool) -> Result<Typed> {
         let call = self.aggregate_call(function, args)?;
         let value = call.arg(0)?;
         let companion = self.groups_mut()?.companion;
-        let bind = match function.kind {
-            Kind::Aggregate(bind) => bind,
+        match function.kind {
+            Kind::Aggregate(bind) => self.with_aggregation(is_distinct, |into| bind(&call, into)),
             Kind::Selector { value_only: Some(bind), .. } if companion.is_none() && !value.ty.json_member => {
-                bind
+                self.with_aggregation(false, |into| bind(&call, into))
             }
-            _ => {
+            _ if chooses_rows(function.name) => {
                 let index = companion.map_or_else(|| self.add_selector(function, &call), Ok)?;
-                return Ok(self.groups_mut()?.selected(index, value.clone()));
+                Ok(self.groups_mut()?.selected(index, value.clone()))
             }
-        };
+            _ if function.name == "histogram" => {
+                let groups = self.groups_mut()?;
+                histogram::bind(&call, |expr, fields| groups.add_rows(expr, fields))
+            }
+            _ if function.name == "group_concat" => {
+                let (time, tie) = self.row_order()?;
+                let order = [or_null(time)].into_iter().chain(tie).collect();
+                self.with_aggregation(false, |into| group_concat::bind(&call, order, is_distinct, into))
+            }
+            _ => Err(Error::with(Code::SelectListOnly, function.name)),
+        }
+    }
+
+    /// Lets `bind` add UDAF calls to the groups. With `is_distinct`, each of them ignores duplicates.
+    fn with_aggregation(
+        &mut self,
+        is_distinct: bool,
+        bind: impl FnOnce(&mut Aggregation<'_>) -> Result<Typed>,
+    ) -> Result<Typed> {
         let single_table = self.scope.tables.iter().all(|table| table.kind.is_single());
         let groups = self.groups_mut()?;
         let windowed = groups.window.is_some();
-        bind(&call, &mut Aggregation { single_table, windowed, sink: &mut |expr| groups.add_aggregate(expr) })
+        let mut sink = |mut expr: DfExpr| {
+            if let DfExpr::AggregateFunction(call) = &mut expr {
+                call.params.distinct |= is_distinct;
+            }
+            groups.add_aggregate(expr)
+        };
+        bind(&mut Aggregation { single_table, windowed, sink: &mut sink })
+    }
+
+    /// `COLS(selection, value)`: `value` in the row that `selection` chooses, or NULL if it finds none.
+    fn cols(&mut self, selection: &Expr, value: &Expr) -> Result<Typed> {
+        let (name, args) = match selection {
+            Expr::Function { name, args, .. } if function::is_selector(name) || name == "mode" => {
+                (name, args)
+            }
+            _ => {
+                let hint = "the first argument must be FIRST, LAST, LAST_ROW, MIN, MAX or MODE";
+                return Err(function::type_error("cols").hint(hint));
+            }
+        };
+        let function = function::lookup(name)?;
+        let call = self.aggregate_call(function, args)?;
+        let index = self.add_selector(function, &call)?;
+        check_not_nested(value)?;
+        let value = self.over_rows(Clause::Argument).value(value)?;
+        let value = self.only_real_rows(value)?;
+        let groups = self.groups_mut()?;
+        let value = Typed { timeline: false, ..groups.selected(index, value) };
+        if name == "last_row" {
+            return Ok(value);
+        }
+        let is_found = groups.selected(index, call.arg(0)?.clone()).expr.is_not_null();
+        let expr = when(is_found, value.expr).end().map_err(from_datafusion)?;
+        Ok(Typed::new(expr, value.ty))
     }
 
     /// Binds the arguments of an aggregate function over the input rows.
@@ -112,6 +200,7 @@ impl<'a> Binder<'a, '_> {
             return Ok(self.call(function, source, vec![counted]));
         }
         let mut args = self.over_rows(Clause::Argument).arguments(function, source)?;
+        source.iter().try_for_each(check_not_nested)?;
         if let Some(value) = args.first_mut() {
             *value = self.only_real_rows(value.clone())?;
         }
@@ -132,19 +221,44 @@ impl<'a> Binder<'a, '_> {
     fn selector_index(&mut self, call: &Expr) -> Result<usize> {
         let Expr::Function { name, args, .. } = call else { return Err(Error::of(Code::NotSingleGroup)) };
         let function = function::lookup(name)?;
+        let args = match args.as_slice() {
+            [Expr::Distinct(value)] if matches!(function.name, "min" | "max") => {
+                std::slice::from_ref(&**value)
+            }
+            args => args,
+        };
         let call = self.aggregate_call(function, args)?;
         self.add_selector(function, &call)
     }
 
     fn add_selector(&mut self, function: &Function, call: &Call<'_>) -> Result<usize> {
-        let Kind::Selector { order, key, .. } = function.kind else {
-            return Err(Error::internal(format_args!("not a selector: function={}", call.name)));
+        let (time, tie) = self.row_order()?;
+        let (choice, key) = match function.kind {
+            Kind::Selector { order, key, .. } => (Choice::Best(order), key(call, time.as_ref())?),
+            _ => (Choice::of(call)?, call.arg(0)?.expr.clone()),
         };
+        Ok(self.groups_mut()?.add_selector(choice, key, or_null(time), tie))
+    }
+
+    /// The primary timestamp in ticks and the composite key, if the input has them.
+    fn row_order(&self) -> Result<(Option<DfExpr>, Option<DfExpr>)> {
         let timeline = self.scope.timeline(None).map(|column| self.scope.typed(column));
         let tie = timeline.as_ref().and_then(|time| self.scope.key_beside(&time.expr));
-        let time = timeline.map(|time| time.arrow_cast(DataType::BigInt)).transpose()?.map(|time| time.expr);
-        let key = key(call, time.as_ref())?;
-        let time = time.unwrap_or_else(|| lit(ScalarValue::Int64(None)));
-        Ok(self.groups_mut()?.add_selector(order, key, time, tie))
+        let time = timeline.map(|time| time.arrow_cast(DataType::BigInt)).transpose()?;
+        Ok((time.map(|time| time.expr), tie))
     }
+}
+
+fn or_null(time: Option<DfExpr>) -> DfExpr {
+    time.unwrap_or_else(|| lit(ScalarValue::Int64(None)))
+}
+
+/// The binder of arguments would accept aggregates that a planner step has computed, such as TWA.
+fn check_not_nested(argument: &Expr) -> Result<()> {
+    if has_aggregate(argument) { Err(Error::of(Code::NestedAggregates)) } else { Ok(()) }
+}
+
+fn distinct_refused(name: &str) -> Error {
+    Error::text(Code::Syntax, "syntax error near \"distinct\"")
+        .hint(format!("{name} does not accept DISTINCT; apply it to a subquery with SELECT DISTINCT"))
 }

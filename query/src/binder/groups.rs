@@ -8,7 +8,8 @@ use datafusion::logical_expr::{Expr as DfExpr, lit};
 use model::{Code, Error};
 
 use crate::expr::Typed;
-use crate::function::selector::{self, RowOrder};
+use crate::function::multi_row::{Choice, POSITION};
+use crate::function::selector;
 
 /// What a window gives its group: the columns behind `_wstart`, `_wend`, `_wduration`.
 #[derive(Clone, Debug)]
@@ -41,13 +42,15 @@ pub(crate) struct Key {
 #[derive(Clone, Debug)]
 enum Call {
     Plain(DfExpr),
+    /// Returns a list of rows.
+    Rows(DfExpr),
     Selector(Box<SelectorCall>),
 }
 
 /// A selector and the values to take from its row.
 #[derive(Clone, Debug)]
 struct SelectorCall {
-    order: RowOrder,
+    choice: Choice,
     key: DfExpr,
     time: DfExpr,
     /// The composite key, which breaks ties between equal timestamps.
@@ -61,10 +64,12 @@ struct SelectorCall {
 #[derive(Debug)]
 pub(crate) struct Groups {
     pub(crate) keys: Vec<Key>,
+    /// Expressions that are constant within a group without being keys, such as the state of a STATE_WINDOW.
+    pub(crate) derived: Vec<Key>,
     pub(crate) window: Option<WindowColumns>,
     calls: Vec<Call>,
-    /// Index into `calls`, so that a repeated call is computed once. Selectors are identified by order and key.
-    known: HashMap<(Option<RowOrder>, DfExpr), usize>,
+    /// Index into `calls`, so that a repeated call is computed once. Selectors are identified by choice and key.
+    known: HashMap<(Option<Choice>, DfExpr), usize>,
     /// The selector whose row supplies the ungrouped columns, as in `SELECT MAX(v), ts`.
     pub(super) companion: Option<usize>,
     /// Error of a column that is neither key nor companion.
@@ -80,6 +85,7 @@ impl Groups {
     pub(crate) fn new(prefix: usize, missing: Code) -> Self {
         Self {
             keys: Vec::new(),
+            derived: Vec::new(),
             window: None,
             calls: Vec::new(),
             known: HashMap::new(),
@@ -89,6 +95,11 @@ impl Groups {
             live: None,
             prefix,
         }
+    }
+
+    /// The column above the aggregation for `row`, if it is a key or derived from one.
+    pub(crate) fn key_column(&self, row: &DfExpr) -> Option<&Typed> {
+        self.keys.iter().chain(&self.derived).find(|key| key.row.expr == *row).map(|key| &key.column)
     }
 
     /// Adds a key and gives it a column.
@@ -106,9 +117,9 @@ impl Groups {
         format!("a{}_{call}", self.prefix)
     }
 
-    fn add(&mut self, order: Option<RowOrder>, key: DfExpr, call: impl FnOnce(DfExpr) -> Call) -> usize {
+    fn add(&mut self, choice: Option<Choice>, key: DfExpr, call: impl FnOnce(DfExpr) -> Call) -> usize {
         let next = self.calls.len();
-        let index = *self.known.entry((order, key.clone())).or_insert(next);
+        let index = *self.known.entry((choice, key.clone())).or_insert(next);
         if index == next {
             self.calls.push(call(key));
         }
@@ -116,27 +127,37 @@ impl Groups {
     }
 
     /// Adds an aggregate call and returns its output column.
-    pub(super) fn add_aggregate(&mut self, expr: DfExpr) -> DfExpr {
+    pub(crate) fn add_aggregate(&mut self, expr: DfExpr) -> DfExpr {
         let index = self.add(None, expr, Call::Plain);
         DfExpr::Column(Column::new_unqualified(self.name(index)))
+    }
+
+    /// Adds an aggregate call that returns a list of rows, and returns the columns of their `fields`.
+    pub(super) fn add_rows(&mut self, expr: DfExpr, fields: &[&str]) -> Vec<DfExpr> {
+        let index = self.add(None, expr, Call::Rows);
+        fields.iter().map(|field| self.field(index, field)).collect()
+    }
+
+    /// The column that unnesting makes of a field of the struct that `call` returns.
+    fn field(&self, call: usize, field: &str) -> DfExpr {
+        DfExpr::Column(Column::new_unqualified(format!("{}.{field}", self.name(call))))
     }
 
     /// Adds a selector call and returns its index.
     pub(super) fn add_selector(
         &mut self,
-        order: RowOrder,
+        choice: Choice,
         key: DfExpr,
         time: DfExpr,
         tie: Option<DfExpr>,
     ) -> usize {
         let (values, fields) = (Vec::new(), HashMap::new());
-        let call = |key| SelectorCall { order, key, time, tie, values, fields };
-        self.add(Some(order), key, |key| Call::Selector(Box::new(call(key))))
+        let call = |key| SelectorCall { choice, key, time, tie, values, fields };
+        self.add(Some(choice), key, |key| Call::Selector(Box::new(call(key))))
     }
 
     /// The column for `value` in the row that selector `call` chooses.
     pub(super) fn selected(&mut self, call: usize, value: Typed) -> Typed {
-        let name = self.name(call);
         let mut field = 0;
         if let Some(Call::Selector(call)) = self.calls.get_mut(call) {
             let next = call.values.len();
@@ -145,13 +166,35 @@ impl Groups {
                 call.values.push(value.expr.clone());
             }
         }
-        let column = Column::new_unqualified(format!("{name}.{}", selector::field(field)));
-        Typed { expr: DfExpr::Column(column), ..value }
+        Typed { expr: self.field(call, &selector::field(field)), ..value }
+    }
+
+    /// The call that returns several rows for each group. A query has at most one.
+    fn multi_row_call(&self) -> Option<usize> {
+        self.calls.iter().position(|call| match call {
+            Call::Plain(_) => false,
+            Call::Rows(_) => true,
+            Call::Selector(call) => call.choice.has_several_rows(),
+        })
+    }
+
+    /// The list column to unnest, if each group has several rows.
+    pub(crate) fn row_list(&self) -> Option<Column> {
+        self.multi_row_call().map(|call| Column::new_unqualified(self.name(call)))
+    }
+
+    /// The column that orders the rows of a group, if it has several.
+    pub(crate) fn row_position(&self) -> Option<DfExpr> {
+        self.multi_row_call().map(|call| self.field(call, POSITION))
     }
 
     /// The struct columns of selectors. Unnesting turns each value into a column `<column>.<field>`.
     pub(crate) fn selected_rows(&self) -> Vec<Column> {
-        let with_values = |call: &Call| matches!(call, Call::Selector(call) if !call.values.is_empty());
+        let with_values = |call: &Call| match call {
+            Call::Plain(_) => false,
+            Call::Rows(_) => true,
+            Call::Selector(call) => !call.values.is_empty(),
+        };
         let calls = self.calls.iter().enumerate().filter(|(_, call)| with_values(call));
         calls.map(|(index, _)| Column::new_unqualified(self.name(index))).collect()
     }
@@ -177,10 +220,10 @@ impl Groups {
             .into_iter()
             .zip(names)
             .map(|(call, name)| match call {
-                Call::Plain(expr) => expr.alias(name),
+                Call::Plain(expr) | Call::Rows(expr) => expr.alias(name),
                 Call::Selector(call) => {
-                    let SelectorCall { order, key, time, tie, values, .. } = *call;
-                    selector::call(order, key, time, tie, values.into_iter()).alias(name)
+                    let SelectorCall { choice, key, time, tie, values, .. } = *call;
+                    choice.call(key, time, tie, values).alias(name)
                 }
             })
             .collect();

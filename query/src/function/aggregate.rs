@@ -98,7 +98,7 @@ fn extreme(call: &Call<'_>, aggregation: &mut Aggregation<'_>, udaf: fn(Expr) ->
 
 fn extreme_argument(call: &Call<'_>) -> Result<Typed> {
     let value = call.arg(0)?;
-    if value.ty.is_bool() || value.ty.is_timestamp() { Err(type_error(call.name)) } else { Ok(value.clone()) }
+    if value.ty.is_bool() { Err(type_error(call.name)) } else { Ok(value.clone()) }
 }
 
 fn value_key(call: &Call<'_>, _time: Option<&Expr>) -> Result<Expr> {

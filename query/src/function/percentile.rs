@@ -1,5 +1,6 @@
 //! PERCENTILE. DataFusion's `percentile_cont` truncates the interpolation weight to six decimals.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Float64Array};
@@ -10,62 +11,83 @@ use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
-use model::{Code, Error, Result};
+use model::{Code, DataType, Error, Result};
 use serde::{Deserialize, Serialize};
 
 use super::call::{Aggregation, Call, range_error, type_error};
 use super::coerce::to_double;
 use super::registry::Registry;
-use crate::expr::Typed;
+use crate::expr::{Ty, Typed};
+
+const PERCENT_RANGE: RangeInclusive<f64> = 0.0..=100.0;
+const PERCENTAGES_MAX: usize = 10;
+/// The length of ten of the largest DOUBLE values with six decimals each.
+const LIST_BYTES_MAX: u16 = 3_200;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.aggregate("percentile", 2..=usize::MAX, bind);
+    registry.aggregate("percentile", 2..=PERCENTAGES_MAX + 1, bind);
     registry.udaf::<PercentileFunction>("percentile");
 }
 
-/// The exact percentile, interpolated linearly between neighbours.
+/// The exact percentile, interpolated linearly between neighbours. Several percentiles are returned as one string.
 fn bind(call: &Call<'_>, aggregation: &mut Aggregation<'_>) -> Result<Typed> {
-    let [value, percent] = call.args.as_slice() else {
-        return Err(Error::not_supported("PERCENTILE of several percentages"));
-    };
+    let value = call.arg(0)?;
     if !aggregation.single_table {
         return Err(Error::text(Code::SingleTable, "percentile is only supported in single table query"));
     }
-    if !value.ty.is_numeric() || !percent.ty.is_numeric() {
+    if !value.ty.is_numeric() {
         return Err(type_error(call.name));
     }
-    let Some(&ScalarValue::Float64(Some(percent))) = to_double(percent.clone())?.folded()?.constant() else {
-        return Err(type_error(call.name));
-    };
-    let udaf = AggregateUDF::from(PercentileFunction::try_from(percent.to_bits())?);
-    Ok(Typed::double(aggregation.add(udaf.call(vec![to_double(value.clone())?.expr]))))
+    let percents = call.args.iter().skip(1).map(|percent| percentage(call, percent).map(f64::to_bits));
+    let function = PercentileFunction::try_from(percents.collect::<Result<Vec<_>>>()?)?;
+    let result = if function.is_single() { DataType::Double } else { DataType::Varchar(LIST_BYTES_MAX) };
+    let column = aggregation.add(AggregateUDF::from(function).call(vec![to_double(value.clone())?.expr]));
+    Ok(Typed::new(column, Ty::plain(result)))
 }
 
-/// Serialized as the bits of its percentage, which decimal text might not preserve.
+/// The value of an argument that must be a constant from 0 to 100.
+pub(super) fn percentage(call: &Call<'_>, argument: &Typed) -> Result<f64> {
+    if !argument.ty.is_numeric() {
+        return Err(type_error(call.name));
+    }
+    match to_double(argument.clone())?.folded()?.constant() {
+        Some(&ScalarValue::Float64(Some(percent))) if PERCENT_RANGE.contains(&percent) => Ok(percent),
+        Some(ScalarValue::Float64(Some(_))) => Err(range_error(call.name)),
+        _ => Err(type_error(call.name)),
+    }
+}
+
+/// Serialized as the bits of its percentages, which decimal text might not preserve.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(into = "u64", try_from = "u64")]
+#[serde(into = "Vec<u64>", try_from = "Vec<u64>")]
 struct PercentileFunction {
     name: String,
-    percent_bits: u64,
+    percent_bits: Vec<u64>,
     signature: Signature,
 }
 
-impl From<PercentileFunction> for u64 {
+impl PercentileFunction {
+    fn is_single(&self) -> bool {
+        self.percent_bits.len() == 1
+    }
+}
+
+impl From<PercentileFunction> for Vec<u64> {
     fn from(function: PercentileFunction) -> Self {
         function.percent_bits
     }
 }
 
-impl TryFrom<u64> for PercentileFunction {
+impl TryFrom<Vec<u64>> for PercentileFunction {
     type Error = Error;
 
-    fn try_from(percent_bits: u64) -> Result<Self> {
-        let percent = f64::from_bits(percent_bits);
-        if !(0.0..=100.0).contains(&percent) {
+    fn try_from(percent_bits: Vec<u64>) -> Result<Self> {
+        let percents: Vec<f64> = percent_bits.iter().copied().map(f64::from_bits).collect();
+        if !percents.iter().all(|percent| PERCENT_RANGE.contains(percent)) {
             return Err(range_error("percentile"));
         }
         let signature = Signature::exact(vec![Arrow::Float64], Volatility::Immutable);
-        Ok(Self { name: format!("percentile[{percent}]"), percent_bits, signature })
+        Ok(Self { name: format!("percentile{percents:?}"), percent_bits, signature })
     }
 }
 
@@ -79,11 +101,12 @@ impl AggregateUDFImpl for PercentileFunction {
     }
 
     fn return_type(&self, _arguments: &[Arrow]) -> DfResult<Arrow> {
-        Ok(Arrow::Float64)
+        Ok(if self.is_single() { Arrow::Float64 } else { Arrow::Utf8 })
     }
 
     fn accumulator(&self, _args: AccumulatorArgs<'_>) -> DfResult<Box<dyn Accumulator>> {
-        Ok(Box::new(Percentile { percent: f64::from_bits(self.percent_bits), values: Vec::new() }))
+        let percents = self.percent_bits.iter().copied().map(f64::from_bits).collect();
+        Ok(Box::new(Percentile { percents, values: Vec::new() }))
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> DfResult<Vec<FieldRef>> {
@@ -94,7 +117,7 @@ impl AggregateUDFImpl for PercentileFunction {
 
 #[derive(Debug)]
 struct Percentile {
-    percent: f64,
+    percents: Vec<f64>,
     values: Vec<f64>,
 }
 
@@ -115,7 +138,12 @@ impl Accumulator for Percentile {
     }
 
     fn evaluate(&mut self) -> DfResult<ScalarValue> {
-        Ok(ScalarValue::Float64(percentile(&mut self.values, self.percent)))
+        if let [percent] = self.percents.as_slice() {
+            return Ok(ScalarValue::Float64(percentile(&mut self.values, *percent)));
+        }
+        let text = |percent: &f64| percentile(&mut self.values, *percent).map(|value| format!("{value:.6}"));
+        let texts: Option<Vec<String>> = self.percents.iter().map(text).collect();
+        Ok(ScalarValue::Utf8(texts.map(|texts| format!("[{}]", texts.join(", ")))))
     }
 
     fn size(&self) -> usize {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use datafusion::common::UnnestOptions;
+use datafusion::common::{Column, UnnestOptions};
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator, lit};
 use model::{Code, Error, Result};
 
-use crate::ast::{Expr, Fill};
+use crate::ast::{Expr, Fill, Select};
 use crate::binder::clauses::{BoundItem, SortKey, bind_items, bind_key, bind_order};
 use crate::binder::groups::Groups;
 use crate::binder::items::Item;
@@ -15,8 +15,9 @@ use crate::binder::visit::{aggregate_calls, walk};
 use crate::binder::{Binder, Clause};
 use crate::error::from_datafusion;
 use crate::expr::binary;
-use crate::function;
 use crate::function::conditional::any_not_null;
+use crate::function::multi_row::chooses_rows;
+use crate::function::{self, Category};
 use crate::operator::barrier::Barrier;
 use crate::operator::node::OperatorNode;
 use crate::plan::build;
@@ -25,6 +26,7 @@ use crate::plan::empty_children::add_placeholders;
 use crate::plan::fill::{Input, plan_fill};
 use crate::plan::input::SelectInput;
 use crate::plan::output::{Planned, Tail, finish};
+use crate::plan::over::bind_over_groups;
 use crate::plan::window::{PlannedWindow, check_window_items, plan_window};
 
 /// With more aggregates than this, a [`Barrier`] keeps planning time linear.
@@ -49,21 +51,35 @@ pub(super) fn plan_groups(cx: &Context<'_>, mut input: SelectInput<'_>) -> Resul
     }
     let exprs = input.items.iter().filter_map(Item::expr).chain(&select.having);
     let calls = aggregate_calls(exprs.chain(input.order_by.iter().map(|by| &by.expr)));
+    check_multi_row(select, &calls)?;
 
     let mut groups = bind_keys(cx, &mut input, &calls)?;
     let keys: Vec<_> = groups.keys.iter().map(|key| key.column.clone()).collect();
+    let driving_row = input.scope.implicit_keys.first().map(|key| groups.add_key(key.clone()).expr);
     let window = plan_window(cx, &mut input, &mut groups)?;
+    let over = bind_over_groups(cx, &mut input, &mut groups)?;
     let Outputs { mut items, mut order, filters } = bind_outputs(cx, &input, &mut groups, &calls)?;
+    let position = groups.row_position().filter(|_| !select.distinct);
+    let cluster = match &window {
+        Some(window) => !window.is_clustered,
+        None => driving_row.is_some() || position.is_some(),
+    };
+    let mut natural: Vec<_> = window.iter().map(|window| window.start.clone()).chain(driving_row).collect();
+    if let Some(position) = position {
+        if order.is_empty() { natural.push(position) } else { order.push(SortKey::ascending(position)) }
+    }
 
     let mut plan = aggregate(input.plan, groups)?;
-    for condition in &filters {
+    for condition in window.iter().flat_map(|window| &window.filter).chain(&filters) {
         plan = cx.filter(plan, condition)?;
     }
-    if let (Some(PlannedWindow { grid, start }), Some(fill)) = (&window, &select.fill)
-        && *fill != Fill::None
-    {
+    plan = over.apply(plan)?;
+    if let Some(fill) = select.fill.as_ref().filter(|fill| **fill != Fill::None) {
+        let Some(PlannedWindow { grid: Some(grid), start, .. }) = &window else {
+            return Err(Error::of(Code::FillNotAllowed).hint("FILL needs an INTERVAL window"));
+        };
         let keys = keys.iter().map(|key| key.expr.clone()).collect();
-        let windows = Input { plan, keys, start: start.clone(), grid, range: input.range };
+        let windows = Input { plan, keys, start: start.clone(), grid, range: input.range, select };
         plan = plan_fill(cx, &input.scope, fill, windows, &mut items, &mut order)?;
     }
     let tail = Tail {
@@ -72,13 +88,32 @@ pub(super) fn plan_groups(cx: &Context<'_>, mut input: SelectInput<'_>) -> Resul
         distinct: select.distinct,
         ordered: !input.order_by.is_empty(),
         order,
-        cluster: window.is_some(),
+        cluster,
         keys,
-        natural: window.into_iter().map(|window| window.start).collect(),
+        natural,
         limit: input.limit,
         slimit: input.slimit,
     };
     finish(cx, tail)
+}
+
+/// A function that returns several rows for each group must be the only aggregate, and cannot be filled.
+fn check_multi_row(select: &Select, calls: &[Expr]) -> Result<()> {
+    for call in calls {
+        let Expr::Function { name, at, .. } = call else { continue };
+        if function::category(name) != Some(Category::MultiRow) {
+            continue;
+        }
+        if calls.iter().any(|other| other != call) {
+            let hint = format!("{name} returns several rows; move the other functions to a separate query");
+            return Err(Error::with(Code::SelectListOnly, name).hint(hint).or_at(at.0));
+        }
+        if select.fill.as_ref().is_some_and(|fill| *fill != Fill::None) {
+            let text = format!("{name} function is not supported in fill query");
+            return Err(Error::text(Code::FillNotAllowed, text).or_at(at.0));
+        }
+    }
+    Ok(())
 }
 
 /// Binds PARTITION BY and GROUP BY.
@@ -126,6 +161,7 @@ fn bind_outputs(
     binder.clause = Clause::Select;
     let order = bind_order(&mut binder, input.order_by, &items)?;
 
+    let calls: &[Expr] = &calls.iter().map(without_cols).cloned().collect::<Vec<_>>();
     // Empty input gives no row unless the query counts. A window is omitted if every FIRST and LAST is NULL.
     let omits_empty = (groups.keys.is_empty() && !has_count(calls))
         || (groups.window.is_some() && companion.is_none() && only_first_last(calls));
@@ -135,23 +171,37 @@ fn bind_outputs(
 
 /// Builds the aggregation node and unnests the rows of its selectors.
 fn aggregate(input: LogicalPlan, groups: Groups) -> Result<LogicalPlan> {
-    let selected = groups.selected_rows();
+    let (row_list, selected) = (groups.row_list(), groups.selected_rows());
     let (keys, aggregates) = groups.expressions();
     let has_many = keys.is_empty() && aggregates.len() > FEW_AGGREGATES;
     // DataFusion would push a filter on such a key below the aggregation and evaluate the key twice.
     let has_volatile_key = keys.iter().any(DfExpr::is_volatile);
     let mut plan = build::aggregate(input, keys, aggregates)?;
-    if has_many || has_volatile_key {
+    // DataFusion would take the keys for unique even after unnesting, and drop sort keys and DISTINCT.
+    if has_many || has_volatile_key || row_list.is_some() {
         plan = OperatorNode::plan(plan, Vec::new(), Arc::new(Barrier)).map_err(from_datafusion)?;
     }
-    if selected.is_empty() {
+    // One field access per value would take quadratic time to plan.
+    unnest(unnest(plan, row_list.into_iter().collect())?, selected)
+}
+
+/// Turns list columns into rows, and struct columns into one column per field.
+fn unnest(plan: LogicalPlan, columns: Vec<Column>) -> Result<LogicalPlan> {
+    if columns.is_empty() {
         return Ok(plan);
     }
-    // One field access per value would take quadratic time to plan.
     LogicalPlanBuilder::from(plan)
-        .unnest_columns_with_options(selected, UnnestOptions::default())
+        .unnest_columns_with_options(columns, UnnestOptions::default())
         .and_then(LogicalPlanBuilder::build)
         .map_err(from_datafusion)
+}
+
+/// The selection function of a COLS call, or else `call` itself.
+fn without_cols(call: &Expr) -> &Expr {
+    match call {
+        Expr::Function { name, args, .. } if name == "cols" => args.first().unwrap_or(call),
+        _ => call,
+    }
 }
 
 fn has_count(calls: &[Expr]) -> bool {
@@ -161,24 +211,27 @@ fn has_count(calls: &[Expr]) -> bool {
 /// The selector call, if it is the only distinct aggregate call.
 fn single_selector(calls: &[Expr]) -> Option<&Expr> {
     let (call @ Expr::Function { name, .. }, others) = calls.split_first()? else { return None };
-    (function::is_selector(name) && others.iter().all(|other| other == call)).then_some(call)
+    (chooses_rows(name) && others.iter().all(|other| other == call)).then_some(call)
 }
 
 /// Whether the query uses an ungrouped column, which then comes from the row of the selector.
 fn needs_companion(cx: &Context<'_>, input: &SelectInput<'_>, groups: &Groups) -> bool {
     let SelectInput { scope, items, order_by, .. } = input;
+    let is_key = |expr: &DfExpr| {
+        groups.key_column(expr).is_some() || scope.implicit_keys.iter().any(|key| key.expr == *expr)
+    };
     let mut needed = items.iter().any(|i| i.expr().is_none());
     let exprs = items.iter().filter_map(Item::expr).chain(order_by.iter().map(|o| &o.expr));
     for expr in exprs {
         walk(expr, &mut |e| match e {
+            _ if scope.computed_value(e).is_some() => false,
             Expr::Function { name, .. } if function::is_aggregate(name) => false,
             Expr::Column { name, quoted: false, .. } if name.starts_with("_w") || name.starts_with("_q") => {
                 false
             }
             Expr::Column { .. } => {
                 let bound = Binder::rows(&cx.bind, scope, Clause::Select).value(e);
-                let is_key = bound.is_ok_and(|b| groups.keys.iter().any(|k| k.row.expr == b.expr));
-                needed |= !is_key;
+                needed |= !bound.is_ok_and(|bound| is_key(&bound.expr));
                 false
             }
             _ => true,
