@@ -16,6 +16,7 @@ use crate::ast::{Expr, Window};
 use crate::binder::groups::{Groups, WindowColumns, ungrouped_in_window};
 use crate::binder::items::Item;
 use crate::binder::visit::{has_aggregate, has_window_column};
+use crate::binder::{Binder, Clause};
 use crate::calendar::grid::Grid;
 use crate::error::from_datafusion;
 use crate::expr::{Typed, binary};
@@ -54,6 +55,14 @@ pub(super) fn plan_window(
     }
     let mut calls = OrderedCalls::bind(cx, input)?;
     let Some(time) = time else { return Ok(None) };
+    let time = match &select.window {
+        // In a join, the clause chooses among several timelines.
+        Some(Window::Session { column, .. }) => {
+            let column = Binder::rows(&cx.bind, &input.scope, Clause::GroupBy).value(column)?;
+            if column.timeline { column } else { time }
+        }
+        _ => time,
+    };
     let planned = match &select.window {
         None | Some(Window::Interval { .. }) => {
             if !calls.is_empty() {

@@ -215,3 +215,33 @@ fn windows_of_a_table_need_no_sort() {
         assert!(!plan.contains("SortExec") && plan.contains("ordering_mode=Sorted"), "{plan}");
     }
 }
+
+#[test]
+fn windows_by_table_need_no_sort() {
+    for calls in ["SUM(v)", "TWA(v)"] {
+        let sql = format!("SELECT tbname, _wstart, {calls} FROM s PARTITION BY tbname SESSION(ts, 1s)");
+        let plan = stable().explain(&sql).join("\n");
+        assert!(!plan.contains("SortExec"), "{plan}");
+    }
+}
+
+#[test]
+fn windows_work_on_joins() {
+    let sql = "SELECT _wstart, COUNT(*) FROM a LEFT JOIN b ON a.ts = b.ts";
+    answer(&stable(), &format!("{sql} SESSION(a.ts, 1s)"), json!([[0, 2], [9000, 1]]));
+    answer(&stable(), &format!("{sql} SESSION(b.ts, 1s)"), json!([[1000, 1]]));
+    answer(&stable(), &format!("{sql} STATE_WINDOW(b.v)"), json!([[0, 3]]));
+}
+
+#[test]
+fn partitions_may_be_columns_and_expressions() {
+    let store = series("INT", "1,2,1,NULL,2,NULL");
+    let sql = "SELECT v, _wstart, COUNT(*) FROM t PARTITION BY v SESSION(ts, 2s)";
+    answer(&store, sql, json!([[null, 3000, 2], [1, 0, 2], [2, 1000, 1], [2, 4000, 1]]));
+    let sql = "SELECT v + 1, ELAPSED(ts), TWA(v) FROM t PARTITION BY v + 1 COUNT_WINDOW(2)";
+    answer(&store, sql, json!([[null, 2000.0, null], [2.0, 2000.0, 1.0], [3.0, 3000.0, 2.0]]));
+    answer(&store, "SELECT v, TWA(v) FROM t GROUP BY v HAVING TWA(v) > 1", json!([[2, 2.0]]));
+    answer(&store, "SELECT COUNT(*) FROM t STATE_WINDOW(tbname)", json!([[6]]));
+    let sql = "SELECT TWA(v) FROM t WHERE ts >= 0 AND ts < 3000 INTERVAL(1500a) FILL(PREV) LIMIT 1 OFFSET 1";
+    answer(&store, sql, json!([[1.25]]));
+}

@@ -25,7 +25,6 @@ pub(super) struct Edges {
 
 /// The state of one group.
 #[derive(Clone, Copy, Debug, Default)]
-#[expect(clippy::large_enum_variant, reason = "nearly all groups have points")]
 pub(super) enum Group {
     #[default]
     Empty,

@@ -97,13 +97,19 @@ fn bind_call(cx: &Context<'_>, input: &SelectInput<'_>, name: &str, source: &[Ex
     function.check_arity(source.len())?;
     let mut binder = Binder { range: input.range, ..Binder::rows(&cx.bind, &input.scope, Clause::Argument) };
     let args = binder.arguments(function, source)?;
+    let time = input.scope.timeline(None).map(|time| input.scope.typed(time).expr);
+    let has_other_time = args.first().is_some_and(|arg| arg.timeline && Some(&arg.expr) != time.as_ref());
     let call = OrderedCall::bind(&binder.call(function, source, args))?;
-    if input.scope.timeline(None).is_none() {
+    if time.is_none() {
         return Err(Error::text(
             Code::SelectListOnly,
             format!("{name} function requires valid time series input"),
         )
         .hint("select the primary timestamp or _wstart in the subquery"));
+    }
+    // Rows are ordered by the time of the driving table only.
+    if has_other_time || !input.scope.implicit_keys.is_empty() {
+        return Err(Error::not_supported(format_args!("function {name} over the joined table's timeline")));
     }
     Ok(call)
 }

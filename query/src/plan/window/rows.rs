@@ -89,8 +89,12 @@ impl SortedRows {
         build::project(plan, exprs.collect())
     }
 
-    /// Runs `operator` over `plan`, which begins with the projected columns.
+    /// Runs `operator` over `plan`, which is the projection or the output of an earlier call.
     pub(super) fn run(&self, plan: LogicalPlan, operator: impl Operator + 'static) -> Result<LogicalPlan> {
+        // The earlier operator keeps partitions together. A sort would only put them in order.
+        if matches!(plan, LogicalPlan::Extension(_)) {
+            return OperatorNode::plan(plan, Vec::new(), Arc::new(operator)).map_err(from_datafusion);
+        }
         let time = Some(self.time).into_iter().chain(self.tie).filter(|index| !self.keys.contains(index));
         let sort =
             self.keys.iter().copied().chain(time).map(|index| Ok(self.column(index)?.sort(true, true)));
@@ -132,7 +136,9 @@ fn used_columns(cx: &Context<'_>, input: &SelectInput<'_>, groups: &Groups) -> H
     groups.keys.iter().for_each(|key| add(&key.row.expr));
     groups.live.iter().for_each(&mut add);
     scope.computed.iter().for_each(|(_, value)| add(&value.expr));
-    scope.timeline(None).iter().for_each(|time| add(&DfExpr::Column(time.column.clone())));
+    if let Some(time) = scope.timeline(None).map(|time| DfExpr::Column(time.column.clone())) {
+        scope.key_beside(&time).iter().chain([&time]).for_each(&mut add);
+    }
     for item in &input.items {
         if let ItemSource::Column(column) = &item.source {
             used.insert(column.column.clone());

@@ -37,7 +37,7 @@ fn random_store(seed: u64) -> (Store, Vec<Vec<Row>>) {
         tables.push(table);
     }
     store.set_batch_rows([1, 7, 100][usize::try_from(seed % 3).unwrap()]);
-    store.distribute(if seed % 2 == 0 { Layout::Local } else { Layout::Remote });
+    store.distribute(if seed.is_multiple_of(2) { Layout::Local } else { Layout::Remote });
     (store, tables)
 }
 
