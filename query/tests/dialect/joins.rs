@@ -104,6 +104,57 @@ fn driving_timestamp_is_the_timeline() {
 }
 
 #[test]
+fn other_clauses_apply_to_the_joined_rows() {
+    let s = fixture();
+    let asof = "FROM l LEFT ASOF JOIN r JLIMIT 2";
+    column(&s, &format!("SELECT COUNT(*) {asof} INTERVAL(5s)"), json!([4, 4]));
+    column(&s, &format!("SELECT COUNT(*) {asof} SESSION(l.ts, 1s)"), json!([4, 2, 2]));
+    column(&s, &format!("SELECT LAST(r.ts) {asof}"), json!([at(5)]));
+    column(&s, &format!("SELECT r.v {asof} PARTITION BY l.k LIMIT 1"), json!([400, 100, 100, 400]));
+    column(&s, &format!("SELECT DISTINCT r.v {asof} ORDER BY r.v"), json!([null, 100, 300, 400]));
+    column(&s, &format!("SELECT r.v {asof} WHERE l.v = (SELECT MAX(v) FROM l)"), json!([400, null]));
+    column(
+        &s,
+        &format!("SELECT ROW_NUMBER() OVER (ORDER BY l.ts, r.ts) {asof} WHERE l.v = 30"),
+        json!([1, 2]),
+    );
+}
+
+#[test]
+fn window_join_takes_other_aggregates() {
+    let s = fixture();
+    let from = "FROM l LEFT WINDOW JOIN r WINDOW_OFFSET(-1s, 1s)";
+    column(&s, &format!("SELECT TOP(r.v, 1) {from}"), json!([100, 300, 400, 400, 900]));
+    column(&s, &format!("SELECT LAST_ROW(r.v) {from}"), json!([100, 300, 400, null, 900]));
+    column(&s, &format!("SELECT l.v + COUNT(DISTINCT r.k) {from} LIMIT 2"), json!([11.0, 22.0]));
+    column(&s, &format!("SELECT DISTINCT COUNT(*) c {from} ORDER BY c"), json!([1, 2]));
+    refused(&s, &format!("SELECT TWA(r.v) {from}"), Code::NotSupported);
+}
+
+#[test]
+fn composite_keys_and_json_tags_can_be_joined() {
+    let s = Store::with(
+        "UTC",
+        &[
+            "CREATE STABLE c (ts TIMESTAMP, id INT PRIMARY KEY, v INT) TAGS (j JSON)",
+            r#"CREATE TABLE c1 USING c TAGS ('{"k":1}') c2 USING c TAGS ('{"x":1}')"#,
+            &format!("INSERT INTO c1 VALUES ({0}, 2, 20) ({0}, 1, 10) ({1}, 1, 30)", at(0), at(1)),
+            &format!("INSERT INTO c2 VALUES ({}, 1, 40)", at(0)),
+        ],
+    );
+    column(&s, "SELECT b.v FROM c1 a LEFT ASOF JOIN c1 b ON a.ts > b.ts", json!([null, null, 20]));
+    column(&s, "SELECT SUM(b.v) FROM c1 a LEFT WINDOW JOIN c1 b WINDOW_OFFSET(0s, 0s)", json!([30, 30, 30]));
+    column(&s, "SELECT a.v FROM c1 a LEFT SEMI JOIN c1 b ON a.ts = b.ts", json!([10, 20, 30]));
+    let on = "ON a.ts = b.ts AND a.j->'k' = b.j->'k'";
+    column(&s, &format!("SELECT COUNT(*) FROM c a JOIN c b {on}"), json!([5]));
+    column(
+        &s,
+        &format!("SELECT b.v FROM c a LEFT ASOF JOIN c b {on} ORDER BY a.v"),
+        json!([10, 10, 30, null]),
+    );
+}
+
+#[test]
 fn semi_and_anti_joins_show_the_other_side() {
     let s = fixture();
     column(&s, "SELECT r.v FROM l LEFT SEMI JOIN r ON l.ts = r.ts", json!([100, 300, null]));

@@ -71,9 +71,9 @@ impl Window {
                 return true;
             }
             let Some(time) = cursor.time() else { return false };
-            let group = if cursor.has_null() { Ordering::Less } else { cursor.key().cmp(&key) };
-            match group {
+            match cursor.key().cmp(&key) {
                 Ordering::Greater => return true,
+                Ordering::Equal if cursor.has_null() => {}
                 Ordering::Equal if i128::from(time) > last => return true,
                 Ordering::Equal if i128::from(time) >= first => {
                     self.matches.push_back(Match { time, batch, row: cursor.row });
