@@ -14,6 +14,7 @@ mod statement;
 mod table;
 mod topic;
 mod traverse;
+mod walk;
 mod window;
 
 use std::fmt;
@@ -36,6 +37,7 @@ pub use show::{Show, ShowTableKind};
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};
 pub use table::{AlterTable, ColumnSpec, CreateChild, DropTable, TableOptions, TagLiteral, first_schema};
 pub use topic::{CreateTopic, ReloadTopic, TopicMeta, TopicSource};
+pub(crate) use walk::{any, walk};
 pub use window::{Fill, InterpRange, Surround, TrueFor, Window, WindowDuration};
 
 /// `[db.]name`.

@@ -125,7 +125,7 @@ pub enum Expr {
         /// ELSE
         otherwise: Option<Box<Expr>>,
     },
-    /// `DISTINCT x` as the only argument of a call.
+    /// `DISTINCT x` as the first argument of an aggregate.
     Distinct(Box<Expr>),
     /// f(args) OVER (..). The parser resolves named windows.
     Over {

@@ -1,7 +1,6 @@
 //! The expressions and tables of a query, in all of its clauses.
 
-use super::{Expr, Fill, ObjectName, Query, Select, SelectItem, SetExpr, TableRef, Window};
-use crate::binder::visit::walk;
+use super::{Expr, Fill, ObjectName, Query, Select, SelectItem, SetExpr, TableRef, Window, walk};
 
 impl Select {
     /// The outermost expressions of all clauses, including ON. Nested queries are not entered.

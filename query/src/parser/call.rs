@@ -66,10 +66,9 @@ impl Parser<'_> {
             self.expect(TokenKind::RightParen)?;
             return Ok(vec![Tree::leaf(Expr::Star)]);
         }
-        if self.at_word("DISTINCT") && words::is_aggregate(name) {
-            return self.distinct_argument(name).map(|argument| vec![argument]);
-        }
-        let first = if matches!(name, "first" | "last" | "last_row") && self.at_qualified_star() {
+        let first = if self.at_word("DISTINCT") && words::is_aggregate(name) {
+            self.distinct_argument(name)?
+        } else if words::takes_star(name) && self.at_qualified_star() {
             self.qualified_star()?
         } else {
             self.tree()?
@@ -89,18 +88,17 @@ impl Parser<'_> {
         Ok(args)
     }
 
-    /// `DISTINCT x)`, which only COUNT takes.
+    /// `DISTINCT x` as the first argument of `name`.
     fn distinct_argument(&mut self, name: &str) -> Result<Tree> {
-        if name != "count" {
+        if !words::takes_distinct(name) {
             let call = name.to_uppercase();
             let hint = format!(
-                "only COUNT takes DISTINCT: for a column c, write SELECT {call}(c) FROM (SELECT DISTINCT c FROM ..)"
+                "{call} does not take DISTINCT: apply it to a subquery, as in FROM (SELECT DISTINCT c FROM ..)"
             );
             return Err(self.unexpected().hint(hint));
         }
         self.bump();
         let inner = self.tree()?;
-        self.expect(TokenKind::RightParen)?;
         Ok(Tree { height: self.above(inner.height)?, expr: Expr::Distinct(Box::new(inner.expr)) })
     }
 

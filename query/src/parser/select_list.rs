@@ -2,7 +2,7 @@
 
 use model::{Code, Error, Result};
 
-use super::{NameKind, Parser};
+use super::{NameKind, Parser, clip_column_name};
 use crate::ast::{Expr, SelectItem};
 use crate::lexer::{TokenKind, unquote_text};
 
@@ -40,26 +40,19 @@ impl Parser<'_> {
         Ok(SelectItem::Expr { expr, alias: self.item_alias()?, text })
     }
 
-    /// `[AS] alias`: a name, a string, or a word with letters beyond ASCII.
+    /// `[AS] alias`: a name, a string, or a word with letters beyond ASCII. A long alias is truncated.
     pub(super) fn item_alias(&mut self) -> Result<Option<String>> {
         let named = self.take_word("AS");
         let token = self.peek();
-        match token.kind {
-            TokenKind::Text => {
-                self.bump();
-                Ok(Some(unquote_text(self.text_of(token)).into_owned()))
-            }
-            TokenKind::WideWord => {
-                self.bump();
-                Ok(Some(self.text_of(token).to_owned()))
-            }
-            _ if self.at_alias() || (named && self.at_any_name()) => {
-                self.bump();
-                Ok(Some(self.name_of(token)))
-            }
-            _ if named => Err(self.unexpected_name()),
-            _ => Ok(None),
-        }
+        let alias = match token.kind {
+            TokenKind::Text => unquote_text(self.text_of(token)).into_owned(),
+            TokenKind::WideWord => self.text_of(token).to_owned(),
+            _ if self.at_alias() || (named && self.at_any_name()) => self.name_of(token),
+            _ if named => return Err(self.unexpected_name()),
+            _ => return Ok(None),
+        };
+        self.bump();
+        Ok(Some(clip_column_name(alias)))
     }
 
     /// Whether an alias without AS is next. EXTERNAL_WINDOW is not reserved, so its parenthesis decides.

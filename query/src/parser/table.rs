@@ -1,5 +1,7 @@
 //! CREATE, ALTER and DROP of tables and super tables.
 
+use std::collections::BTreeSet;
+
 use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnStorage, Compression, DataType, Encoding, Error, Level, Result, check_key_type};
 
@@ -247,6 +249,7 @@ impl Parser<'_> {
             let values = self.comma_separated(Self::tag_literal)?;
             self.expect(TokenKind::RightParen)?;
             let options = self.table_options(false)?;
+            let (tag_names, values) = without_repeated_tags(tag_names, values);
             children.push(CreateChild { if_not_exists, name, stable, tag_names, values, options });
             if !self.at_name() && !self.at_word("IF") {
                 return Ok(Statement::CreateChildren(children));
@@ -421,5 +424,21 @@ fn spec(written: Written) -> ColumnSpec {
         compression: written.storage.compression,
         level: written.storage.level,
         is_key: written.is_key,
+    }
+}
+
+/// Keeps only the first value of a tag that is named twice. Lists of different lengths are left for the caller to refuse.
+fn without_repeated_tags(
+    names: Option<Vec<String>>,
+    values: Vec<TagLiteral>,
+) -> (Option<Vec<String>>, Vec<TagLiteral>) {
+    match names {
+        Some(names) if names.len() == values.len() => {
+            let mut seen = BTreeSet::new();
+            let (names, values) =
+                names.into_iter().zip(values).filter(|(name, _)| seen.insert(name.clone())).unzip();
+            (Some(names), values)
+        }
+        names => (names, values),
     }
 }

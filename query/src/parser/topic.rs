@@ -5,9 +5,8 @@ use model::{Code, Error, Result};
 use super::{NameKind, Parser, words};
 use crate::ast::{
     CreateTopic, Expr, Query, ReloadTopic, SelectItem, SetExpr, Statement, TableRef, TopicMeta, TopicSource,
-    Window,
+    Window, walk,
 };
-use crate::binder::visit::walk;
 use crate::lexer::TokenKind;
 
 impl Parser<'_> {

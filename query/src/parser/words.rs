@@ -99,6 +99,13 @@ const WITHOUT_ARGUMENTS: &[&str] = &[
 /// Functions that take `*`.
 const WITH_STAR: &[&str] = &["count", "first", "last", "last_row"];
 
+/// Aggregates that take DISTINCT.
+#[rustfmt::skip]
+const WITH_DISTINCT: &[&str] = &[
+    "avg", "count", "group_concat", "hyperloglog", "max", "min", "spread", "std", "stddev", "stddev_pop",
+    "stddev_samp", "sum", "var_pop", "var_samp", "variance",
+];
+
 /// Aggregate, selection and row-sequence functions: what a topic's query must not have.
 #[rustfmt::skip]
 const AGGREGATES: &[&str] = &[
@@ -144,6 +151,11 @@ pub(crate) fn may_be_empty(name: &str) -> bool {
 /// Whether the function `name` (lower case) takes `*`.
 pub(crate) fn takes_star(name: &str) -> bool {
     WITH_STAR.contains(&name)
+}
+
+/// Whether the function `name` (lower case) takes DISTINCT.
+pub(crate) fn takes_distinct(name: &str) -> bool {
+    WITH_DISTINCT.contains(&name)
 }
 
 /// Whether the function `name` (lower case) makes one row, or a sequence, of several.

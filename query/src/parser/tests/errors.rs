@@ -68,7 +68,7 @@ fn hints_tell_how_to_mend_it() {
         ("DROP TABLE d.order", "write `order`"),
         ("DROP TOPIC from", "write `from`"),
         // Other aggregates than there are.
-        ("SELECT SUM(distinct v) FROM t", "SELECT SUM(c) FROM (SELECT DISTINCT c FROM ..)"),
+        ("SELECT MODE(distinct v) FROM t", "MODE does not take DISTINCT"),
         // Rights.
         ("GRANT READ ON iot TO u", "write iot.*"),
         ("GRANT READ ON `My db` TO u", "write `My db`.*"),

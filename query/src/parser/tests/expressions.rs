@@ -182,7 +182,7 @@ fn what_the_dialect_does_not_chain() {
         ("SELECT 1 = 1 = 1", "= 1"),
         ("SELECT 1 IS TRUE", "true"),
         ("SELECT 1 XOR 0", "0"),
-        ("SELECT SUM(DISTINCT i) FROM t", "distinct i) from t"),
+        ("SELECT TWA(DISTINCT i) FROM t", "distinct i) from t"),
         ("SELECT MAX(*) FROM t", "*) from t"),
         ("SELECT ABS()", ")"),
         ("SELECT CAST(1 INT)", "int)"),

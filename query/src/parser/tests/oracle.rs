@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::*;
 
 /// Lines that are known to differ, with the reason. One may leave this list, none enters it unseen.
-const EXCEPTIONS: &[(&str, &str)] =
-    &[("json-c907139c", "that the super table has a JSON tag is in the catalogue")];
+const EXCEPTIONS: &[(&str, &str)] = &[
+    ("agg-c741f7dc", "SUM takes DISTINCT on purpose"),
+    ("json-c907139c", "that the super table has a JSON tag is in the catalogue"),
+];
 
 /// Codes that the parser alone decides: where the capture has one, parsing must not succeed.
 const PARSER_CODES: &[Code] = &[
