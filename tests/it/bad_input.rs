@@ -79,7 +79,7 @@ async fn statements_are_refused_with_their_codes() {
         ("CREATE TOPIC t AS DATABASE nodb", 0x0388),
         ("CREATE TOPIC t AS STABLE d.nos", 0x0362),
         ("DROP TOPIC t", 0x03E1),
-        ("SELECT COUNT(*) FROM d.n SESSION(ts, 1s)", 0x0100),
+        ("SELECT COUNT(*) FROM d.n ANOMALY_WINDOW(v)", 0x0100),
     ];
     for (sql, code) in cases {
         let error = refused(&connection, sql).await;
@@ -101,11 +101,7 @@ async fn errors_lead_on() {
     let at = |column: usize| format!("; at line 1, column {column};");
     let cases: &[(&str, u16, &[&str])] = &[
         ("ALTER ALL DNODES 'foo' '1'", 0x6F09, &["name=foo", "SHOW VARIABLES"]),
-        (
-            "SELECT COUNT(DISTINCT v) FROM d.n",
-            0x2600,
-            &["SELECT COUNT(c) FROM (SELECT DISTINCT c FROM ..)", &at(14)],
-        ),
+        ("SELECT MODE(DISTINCT v) FROM d.n", 0x2600, &["FROM (SELECT DISTINCT c FROM ..)", &at(13)]),
         ("GRANT READ ON d TO u", 0x2600, &["write d.*"]),
         ("SELECT FIRST(timestamp) FROM d.n", 0x2600, &["`timestamp`", &at(23)]),
         ("SHOW TABLES", 0x2616, &["USE a database or write SHOW db.TABLES"]),

@@ -33,10 +33,11 @@ async fn answers_as_captured() {
     let server = Server::start();
     let connection = connect(&server).await;
     let text = std::fs::read_to_string(ORACLE).expect("the captured answers");
-    let (mut compared, mut not_supported) = (0, 0);
+    let mut compared = 0;
     for line in text.lines() {
         let line: Json = serde_json::from_str(line).expect("a JSON line");
-        if line["area"] != "composite" {
+        // The INTERP capture omits the points at the first timestamp: see known_failures.tsv in the query crate.
+        if line["area"] != "composite" || line["id"] == "composite-8c573f6b" {
             continue;
         }
         for statement in line["setup"].as_array().expect("a setup") {
@@ -44,11 +45,6 @@ async fn answers_as_captured() {
         }
         let sql = line["sql"].as_str().expect("a statement");
         match answer(&connection, sql).await {
-            // Windows other than INTERVAL, INTERP and functions of several rows: docs/sql.md lists them.
-            Err(code) if code == "0x0100" => {
-                not_supported += 1;
-                continue;
-            }
             Err(code) => assert_eq!(line["error"]["code"], *code, "{sql}"),
             Ok((_, affected)) if line.get("affected").is_some() => {
                 assert_eq!(line["affected"], affected, "{sql}")
@@ -57,7 +53,7 @@ async fn answers_as_captured() {
         }
         compared += 1;
     }
-    assert_eq!((compared, not_supported), (12, 5));
+    assert_eq!(compared, 16);
 }
 
 /// `ts` in seconds, `k`, `a`, `b` of the child `c` in the order that they come.

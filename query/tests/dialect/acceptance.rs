@@ -215,9 +215,18 @@ fn scans_are_told_what_they_may_leave_out() {
     assert!(plan.contains("limit=2"), "{plan}");
 }
 
+/// Runs `test` on a stack as large as those of the server's workers.
+fn on_server_stack(test: fn()) {
+    std::thread::Builder::new().stack_size(8 << 20).spawn(test).unwrap().join().unwrap();
+}
+
 /// The parser bounds the height of a tree; planning the tallest one must not exhaust a thread's stack.
 #[test]
 fn tall_expressions_leave_the_process_alive() {
+    on_server_stack(check_tall_expressions);
+}
+
+fn check_tall_expressions() {
     let s = fixture();
     for height in [100, 125] {
         let sum = format!("SELECT i{} FROM a WHERE i = 10", "+1".repeat(height));
@@ -234,6 +243,10 @@ fn tall_expressions_leave_the_process_alive() {
 
 #[test]
 fn operands_that_stand_twice_do_not_double_the_plan_without_end() {
+    on_server_stack(check_repeated_operands);
+}
+
+fn check_repeated_operands() {
     let s = fixture();
     let nested = |levels: usize, open: &str, close: &str| {
         format!("SELECT {}i{} FROM a WHERE i = 10", open.repeat(levels), close.repeat(levels))
@@ -331,5 +344,5 @@ fn members_of_json_tags_5_13() {
     );
     refused(&s, "SELECT v FROM js WHERE v->'k' = 1", Code::InvalidOperation);
     refused(&s, "SELECT LENGTH(j->'k') FROM js", Code::ParameterType);
-    refused(&s, "SELECT v FROM js WHERE j->'k' = j->'n'", Code::NotSupported);
+    answer(&s, "SELECT v FROM js WHERE j->'k' = j->'n'", json!([]));
 }

@@ -26,6 +26,7 @@ mod sequences;
 mod store;
 mod subqueries;
 mod sums;
+mod syntax;
 mod topics;
 mod type_sweep;
 mod vnode;

@@ -56,36 +56,12 @@ fn a_function_that_nobody_knows_is_named_wherever_it_stands() {
 }
 
 #[test]
-fn a_function_that_is_not_built_is_named_wherever_it_stands() {
+fn a_misplaced_function_is_named() {
     let store = fixture();
-    let statements = [
-        "SELECT MODE(i) FROM a",
-        "SELECT MODE(i), COUNT(*) FROM a",
-        "SELECT COUNT(*), MODE(i) FROM a",
-        "SELECT i, COUNT(*), MODE(i) FROM a",
-        "SELECT AVG(MODE(i)) FROM a",
-        "SELECT i FROM a WHERE MODE(i) > 1",
-        "SELECT COUNT(*) FROM a ORDER BY MODE(i)",
-        "SELECT COUNT(*) FROM a GROUP BY g HAVING MODE(i) > 1",
-        "SELECT COUNT(*) FROM a GROUP BY MODE(i)",
-    ];
-    refused(&store, &statements, Code::NotSupported, "mode");
-    refused(&store, &["SELECT COUNT(*), MASK_FULL('a','b') FROM a"], Code::NotSupported, "mask_full");
-    refused(&store, &["SELECT MD5('a')", "SELECT i FROM a WHERE MD5('a') = 'b'"], Code::NotSupported, "md5");
-    refused(
-        &store,
-        &["SELECT SHA('a')", "SELECT SHA1('a')", "SELECT SHA2('a', 256)"],
-        Code::NotSupported,
-        "sha",
-    );
-    // These have a code of their own beside others, and are named all the same.
-    let statements = [
-        "SELECT COUNT(*), TOP(i, 2) FROM a",
-        "SELECT TOP(i, 2), COUNT(*) FROM a",
-        "SELECT AVG(TOP(i, 2)) FROM a",
-    ];
+    let statements = ["SELECT COUNT(*), TOP(i, 2) FROM a", "SELECT TOP(i, 2), COUNT(*) FROM a"];
     refused(&store, &statements, Code::SelectListOnly, "top");
     refused(&store, &["SELECT _wstart, DIFF(i) FROM a INTERVAL(1m)"], Code::SelectListOnly, "diff");
+    refused(&store, &["SELECT AVG(TOP(i, 2)) FROM a"], Code::NestedAggregates, "top");
     refused(&store, &["SELECT SUM(COUNT(*)) FROM a"], Code::NestedAggregates, "count");
     refused(&store, &["SELECT i FROM a WHERE MAX(i) > 0"], Code::NoAggregation, "max");
 }

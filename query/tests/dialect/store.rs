@@ -71,6 +71,12 @@ impl Store {
         }
     }
 
+    /// Sets the most rows in one batch of a scan, for the databases that exist. The default is 3.
+    pub(crate) fn set_batch_rows(&mut self, rows: usize) {
+        let vnodes = self.databases.values_mut().flat_map(|database| &mut database.vnodes);
+        vnodes.for_each(|vnode| vnode.batch_rows = rows);
+    }
+
     fn source(&self, index: usize, vnode: &MemoryVnode) -> Arc<dyn VnodeSource> {
         let vnode = Arc::new(vnode.clone());
         match &self.cluster {
@@ -99,6 +105,7 @@ impl Store {
         match query::parser::parse(sql)? {
             Statement::CreateDatabase { name, options, .. } => self.create_database(&name, *options),
             Statement::DropDatabase { name, .. } => drop(self.databases.remove(&name)),
+            Statement::FlushDatabase(_) => {}
             Statement::Use(name) => {
                 self.session.precision = self.databases[&name].info.options.precision;
                 self.session.database = Some(name);

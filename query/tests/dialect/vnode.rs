@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::record_batch::RecordBatch;
+use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::ScalarValue;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -23,13 +23,19 @@ pub(crate) struct MemoryTable {
 }
 
 /// Tables of one vnode, shared with the store that writes them.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct MemoryVnode {
     pub(crate) tables: Arc<Mutex<BTreeMap<String, MemoryTable>>>,
+    /// The most rows in one batch of a scan.
+    pub(crate) batch_rows: usize,
 }
 
-/// Rows of one batch: small, so that batches end inside partitions and windows.
-const BATCH_ROWS: usize = 3;
+impl Default for MemoryVnode {
+    /// Batches are small, so that they end inside partitions and windows.
+    fn default() -> Self {
+        Self { tables: Arc::default(), batch_rows: 3 }
+    }
+}
 
 impl VnodeSource for MemoryVnode {
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
@@ -51,7 +57,7 @@ impl VnodeSource for MemoryVnode {
                 .filter(|((ts, _), _)| request.time.contains(*ts))
                 .map(|(_, row)| row)
                 .collect();
-            for chunk in rows.chunks(BATCH_ROWS) {
+            for chunk in rows.chunks(self.batch_rows) {
                 batches.push(Ok(batch(table, chunk, &request)));
             }
         }
@@ -120,7 +126,8 @@ fn batch(table: &MemoryTable, rows: &[&Vec<Value>], request: &ScanRequest) -> Re
         };
         columns.push(array(&values, field.data_type()));
     }
-    RecordBatch::try_new(Arc::clone(&request.schema), columns).unwrap()
+    let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
+    RecordBatch::try_new_with_options(Arc::clone(&request.schema), columns, &options).unwrap()
 }
 
 /// Values as an Arrow array.
