@@ -43,15 +43,15 @@ pub(crate) fn expand(items: &[SelectItem], scope: &Scope) -> Result<Vec<Item>> {
                 if scope.tables.is_empty() {
                     return Err(Error::text(Code::Syntax, "syntax error near \"*\""));
                 }
-                let joined = scope.tables.len() > 1;
-                for table in &scope.tables {
+                let joined = scope.main_tables().len() > 1;
+                for table in scope.main_tables() {
                     expanded.extend(wildcard(table, joined));
                 }
             }
             SelectItem::QualifiedWildcard(name) => {
                 let mut any = false;
                 for table in scope.tables_called(Some(name)) {
-                    expanded.extend(wildcard(table, scope.tables.len() > 1));
+                    expanded.extend(wildcard(table, scope.main_tables().len() > 1));
                     any = true;
                 }
                 if !any {
@@ -152,7 +152,7 @@ fn calls_of_star(function: &str, qualifier: Option<&str>, scope: &Scope, into: &
             None => Error::text(Code::Syntax, "syntax error near \"*\""),
         });
     }
-    for table in scope.tables_called(qualifier) {
+    for table in scope.tables_called(qualifier).filter(|table| qualifier.is_some() || !scope.is_shadowed(table)) {
         let qualifier = table.alias.as_deref().filter(|_| scope.tables.len() > 1);
         for column in table.columns.iter().filter(|c| c.role == Role::Data) {
             let arg = Expr::Column {

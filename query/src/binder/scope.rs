@@ -99,6 +99,8 @@ pub(crate) struct Scope {
     pub(crate) matched_table: Option<usize>,
     /// Orders the rows that an ASOF or WINDOW JOIN produces for one driving timestamp.
     pub(crate) match_order: Option<Column>,
+    /// Whether `*` and unqualified names prefer the driving table.
+    pub(crate) is_semi_join: bool,
 }
 
 impl Scope {
@@ -110,6 +112,17 @@ impl Scope {
     /// Precision of times without one of their own.
     pub(crate) fn precision(&self) -> Precision {
         self.tables.first().map_or(Precision::Ms, |t| t.precision)
+    }
+
+    /// The tables that `*` stands for.
+    pub(crate) fn main_tables(&self) -> &[ScopeTable] {
+        let driving = self.driving.filter(|_| self.is_semi_join);
+        driving.and_then(|index| self.tables.get(index..=index)).unwrap_or(&self.tables)
+    }
+
+    /// Whether `table` is the other table of a SEMI JOIN.
+    pub(crate) fn is_shadowed(&self, table: &ScopeTable) -> bool {
+        !self.main_tables().iter().any(|main| std::ptr::eq(main, table))
     }
 
     pub(crate) fn tables_called<'s, 'q>(
@@ -125,7 +138,9 @@ impl Scope {
     /// The column of this name.
     pub(crate) fn column(&self, qualifier: Option<&str>, name: &str) -> Result<&ScopeColumn> {
         let mut found = None;
-        for table in self.tables_called(qualifier) {
+        let has_name = |table: &ScopeTable| table.called(name).any(|column| !column.nameless);
+        let is_main = qualifier.is_none() && self.is_semi_join && self.main_tables().iter().any(has_name);
+        for table in self.tables_called(qualifier).filter(|table| !is_main || !self.is_shadowed(table)) {
             for column in table.called(name) {
                 if !column.nameless && column.role != Role::Tbname {
                     if found.is_some() {
@@ -154,7 +169,7 @@ impl Scope {
     /// `tbname`.
     pub(crate) fn tbname(&self, qualifier: Option<&str>) -> Result<&ScopeColumn> {
         let mut found = None;
-        for table in self.tables_called(qualifier) {
+        for table in self.tables_called(qualifier).filter(|table| qualifier.is_some() || !self.is_shadowed(table)) {
             for column in &table.columns {
                 let is = match table.kind {
                     SourceKind::Subquery => &*column.name == "tbname",

@@ -4,13 +4,13 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use arrow::array::{Array, Int64Array, StringArray};
-use datafusion::logical_expr::{Operator, lit};
+use datafusion::logical_expr::{Operator, ScalarUDF, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit, Value, Zone};
 
 use super::call::{Call, type_error, unit_ticks, value_error};
 use super::cast::{self, rescaled, ticks};
 use super::coerce::{checked_bigint, finer, to_double};
-use super::kernel::{Args, Kernel, Output};
+use super::kernel::{Args, Kernel, Output, base_name};
 use super::registry::Registry;
 use crate::ast::Expr;
 use crate::calendar::{Calendar, WallClock, checked_add_months, local};
@@ -92,6 +92,11 @@ pub(super) fn instant(call: &Call<'_>, index: usize, precision: Precision) -> Re
 /// Parses text as a TIMESTAMP. Invalid text gives NULL.
 fn parsed(value: Typed, ty: Ty, zone: Zone) -> Result<Typed> {
     PARSE_TIME.call(Calendar { precision: ty.precision, zone }, ty, vec![value.expr]).folded()
+}
+
+/// Whether `udf` adds to or subtracts from a timestamp.
+pub(crate) fn is_shift(udf: &ScalarUDF) -> bool {
+    [ADD_MONTHS.name, ADD_TICKS.name, SUBTRACT_TICKS.name].contains(&base_name(udf.name()))
 }
 
 /// TIMESTAMP plus a duration. Months keep the local time of day. Overflow is an error.

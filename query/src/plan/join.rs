@@ -97,14 +97,18 @@ pub(super) fn check_inputs(left: &TableRef, right: &TableRef, kind: JoinKind) ->
 pub(super) fn plan_join(cx: &Context<'_>, left: From, right: From, clause: &JoinClause<'_>) -> Result<From> {
     let kind = clause.kind;
     clause.check_options()?;
-    let scope = joined_scope(left.scope, right.scope, kind)?;
+    let mut scope = joined_scope(left.scope, right.scope, kind)?;
     let bind = |on| Binder::rows(&cx.bind, &scope, Clause::On).condition(on, true);
     let on = clause.on.map(bind).transpose()?;
     let lacks_time = !on.as_ref().is_some_and(|on| condition::has_time_equality(on, &scope));
     if lacks_time && kind != JoinKind::Inner && !is_asof(kind) && !is_window(kind) {
         return Err(condition::missing_time_equality(on.as_ref()));
     }
+    let is_ordered = on.as_ref().is_some_and(|on| condition::has_ordered_equality(on, &scope));
+    scope.is_semi_join = matches!(kind, JoinKind::LeftSemi | JoinKind::RightSemi);
     let join_type = match kind {
+        JoinKind::LeftSemi if !is_ordered => JoinType::LeftSemi,
+        JoinKind::RightSemi if !is_ordered => JoinType::RightSemi,
         JoinKind::Inner => JoinType::Inner,
         JoinKind::LeftOuter | JoinKind::LeftAnti => JoinType::Left,
         JoinKind::RightOuter | JoinKind::RightAnti => JoinType::Right,
@@ -121,6 +125,10 @@ pub(super) fn plan_join(cx: &Context<'_>, left: From, right: From, clause: &Join
         // The other side's columns are selectable and NULL: an outer join without its matches.
         let (_, other) = merge::tables(&scope)?;
         plan = super::build::filter(plan, merge::timestamp(other)?.expr.is_null())?;
+    }
+    if scope.is_semi_join {
+        // DataFusion's semi join has only the driving table's columns.
+        scope = Scope { tables: scope.main_tables().to_vec(), driving: Some(0), ..Scope::default() };
     }
     let needs_time_equality = lacks_time || left.needs_time_equality || right.needs_time_equality;
     Ok(From { plan, scope, needs_time_equality, external: None })

@@ -68,3 +68,12 @@ fn seeded_rand_continues_across_batches_and_restarts_with_each_statement() {
         answer(&store, "SELECT rand(1) FROM a LIMIT 1", json!([[0.566_561_575_172_280_9]]));
     }
 }
+
+#[test]
+fn sliding_windows_over_unique_rows_of_a_subquery_stay_apart() {
+    let table = ["CREATE TABLE t (ts TIMESTAMP, v INT)", "INSERT INTO t VALUES (1709251201000, 1) (1709251203000, 2)"];
+    let store = crate::store::Store::with("UTC", &table);
+    let sql = "SELECT SUM(s) FROM (SELECT _wstart AS w, SUM(v) AS s FROM t INTERVAL(1s)) \
+               PARTITION BY w INTERVAL(4s) SLIDING(2s)";
+    crate::acceptance::answer(&store, sql, serde_json::json!([[1], [1], [2], [2]]));
+}

@@ -169,6 +169,17 @@ fn semi_and_anti_joins_show_the_other_side() {
 }
 
 #[test]
+fn joins_of_the_first_release_keep_their_results() {
+    let s = fixture();
+    column(&s, "SELECT v FROM l LEFT SEMI JOIN r ON l.ts = r.ts", json!([10, 30, 50]));
+    answer(&s, "SELECT * FROM l RIGHT SEMI JOIN r ON l.ts = r.ts AND l.k = r.k", json!([[at(1), 1, 100]]));
+    answer(&s, "SELECT LAST(*) FROM l LEFT SEMI JOIN r ON l.ts = r.ts AND l.k = r.k", json!([[at(1), 1, 10]]));
+    column(&s, "SELECT COUNT(*) FROM l JOIN r ON DATE(l.ts) = DATE(r.ts)", json!([25]));
+    column(&s, "SELECT SUM(v) FROM l LEFT SEMI JOIN r ON DATE(l.ts) = DATE(r.ts)", json!([190]));
+    column(&s, "SELECT COUNT(*) FROM l, r, l x WHERE l.ts = r.ts", json!([15]));
+}
+
+#[test]
 fn inner_join_takes_the_time_equality_from_on_or_where() {
     let s = fixture();
     column(&s, "SELECT l.v FROM l JOIN r ON l.k = r.k WHERE l.ts = r.ts", json!([10]));
@@ -207,7 +218,7 @@ fn invalid_joins_are_refused() {
         ("l, r", Code::CrossJoin),
         ("l LEFT SEMI JOIN r", Code::CrossJoin),
         ("l JOIN r ON l.k = r.k", Code::JoinCondition),
-        ("l, r, e WHERE l.ts = r.ts", Code::JoinCondition),
+        ("l, r, e WHERE l.k = r.k", Code::JoinCondition),
         ("l LEFT ANTI JOIN r ON l.ts > r.ts", Code::JoinCondition),
         ("l JOIN r ON l.ts = r.ts OR l.k = r.k", Code::JoinConditionUnsupported),
         ("l LEFT ASOF JOIN r ON l.ts > r.ts AND l.ts < r.ts", Code::JoinConditionUnsupported),

@@ -9,6 +9,7 @@ use crate::ast::{Select, TableRef};
 use crate::binder::scope::{Scope, ScopeTable};
 use crate::expr::conjuncts;
 use crate::function::kernel::base_name;
+use crate::function::time::is_shift;
 
 /// The index of the table whose primary timestamp `expr` is, possibly truncated or in another precision. All of these
 /// keep the order of the timestamps.
@@ -29,19 +30,36 @@ fn is_timestamp_of(table: &ScopeTable, column: &Column) -> bool {
     table.timeline.and_then(|index| table.columns.get(index)).is_some_and(|time| time.column == *column)
 }
 
-/// The pairs of tables whose timestamps `condition` equates.
-fn equated_tables(condition: &DfExpr, scope: &Scope) -> Vec<(usize, usize)> {
+/// Like [`time_of`], for any function of the timestamp except a shift.
+fn function_of_time(expr: &DfExpr, scope: &Scope) -> Option<usize> {
+    let outer = if let DfExpr::Cast(cast) = expr { &cast.expr } else { expr };
+    let is_function = match outer {
+        DfExpr::ScalarFunction(call) => !is_shift(&call.func),
+        _ => matches!(outer, DfExpr::Column(_)),
+    };
+    match *Vec::from_iter(expr.column_refs()) {
+        [column] if is_function => scope.tables.iter().position(|table| is_timestamp_of(table, column)),
+        _ => time_of(expr, scope),
+    }
+}
+
+/// Whether `condition` equates two tables, as `table_of` identifies them.
+fn equates(condition: &DfExpr, table_of: impl Fn(&DfExpr) -> Option<usize>) -> bool {
     let mut parts = Vec::new();
     conjuncts(condition, &mut parts);
-    let pair = |part: &DfExpr| {
-        let DfExpr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = part else { return None };
-        time_of(left, scope).zip(time_of(right, scope)).filter(|(left, right)| left != right)
-    };
-    parts.into_iter().filter_map(pair).collect()
+    parts.into_iter().any(|part| {
+        let DfExpr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = part else { return false };
+        table_of(left).zip(table_of(right)).is_some_and(|(left, right)| left != right)
+    })
 }
 
 pub(super) fn has_time_equality(condition: &DfExpr, scope: &Scope) -> bool {
-    !equated_tables(condition, scope).is_empty()
+    equates(condition, |side| function_of_time(side, scope))
+}
+
+/// Whether it has a time equality that a merge join can use.
+pub(super) fn has_ordered_equality(condition: &DfExpr, scope: &Scope) -> bool {
+    equates(condition, |side| time_of(side, scope))
 }
 
 /// The error for a join whose condition does not equate the timestamps.
@@ -53,7 +71,7 @@ pub(super) fn missing_time_equality(condition: Option<&DfExpr>) -> Error {
     })
 }
 
-/// Checks that ON and WHERE together connect all tables of an inner join by equal timestamps.
+/// Checks that ON or WHERE equates timestamps of an inner join.
 pub(in crate::plan) fn check_where(
     select: &Select,
     plan: &LogicalPlan,
@@ -62,16 +80,7 @@ pub(in crate::plan) fn check_where(
 ) -> Result<()> {
     let mut conditions = Vec::from_iter(filter);
     join_conditions(plan, scope, &mut conditions);
-    let mut components: Vec<usize> = (0..scope.tables.len()).collect();
-    for (left, right) in conditions.iter().flat_map(|condition| equated_tables(condition, scope)) {
-        if let (Some(&kept), Some(&merged)) = (components.get(left), components.get(right)) {
-            components
-                .iter_mut()
-                .filter(|component| **component == merged)
-                .for_each(|component| *component = kept);
-        }
-    }
-    if components.iter().all(|component| Some(component) == components.first()) {
+    if conditions.iter().any(|condition| has_time_equality(condition, scope)) {
         return Ok(());
     }
     let has_on = matches!(select.from, Some(TableRef::Join { on: Some(_), .. }));
