@@ -84,16 +84,11 @@ impl Listing {
 
     pub fn into_query(self) -> Query {
         let select = Select {
-            distinct: false,
             tags_only: self.tags_only,
             items: self.items,
             from: Some(TableRef::Table { name: self.table, alias: None }),
             filter: self.conditions.into_iter().reduce(|left, right| binary(left, BinaryOp::And, right)),
-            partition_by: Vec::new(),
-            window: None,
-            fill: None,
-            group_by: Vec::new(),
-            having: None,
+            ..Select::default()
         };
         Query { body: SetExpr::Select(Box::new(select)), order_by: self.order_by, slimit: None, limit: None }
     }

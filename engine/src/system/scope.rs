@@ -16,6 +16,10 @@ impl<'a> Scope<'a> {
 
     /// Finds `db_name = '..'` and `table_name = '..'` among the conjuncts of a query on a single table.
     pub fn of(query: &'a Query) -> Self {
+        // The scope applies to every system table of the statement, and a subquery has its own filter.
+        if query.has_subquery_outside_from() {
+            return Self::default();
+        }
         let SetExpr::Select(select) = &query.body else { return Self::default() };
         let (Some(TableRef::Table { .. }), Some(filter)) = (&select.from, &select.filter) else {
             return Self::default();

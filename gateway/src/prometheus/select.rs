@@ -63,16 +63,11 @@ impl MetricScan<'_> {
         let item = |(index, expr)| SelectItem::Expr { expr, alias: None, text: format!("c{index}") };
         let name = ObjectName::new(Some(&self.database.name), &self.stable.name);
         let select = Select {
-            distinct: false,
             tags_only,
             items: items.into_iter().enumerate().map(item).collect(),
             from: Some(TableRef::Table { name, alias: None }),
             filter: equalities.chain(conditions).reduce(|left, right| binary(left, BinaryOp::And, right)),
-            partition_by: Vec::new(),
-            window: None,
-            fill: None,
-            group_by: Vec::new(),
-            having: None,
+            ..Select::default()
         };
         let body = SetExpr::Select(Box::new(select));
         Statement::Query(Box::new(Query { body, order_by: Vec::new(), slimit: None, limit: None }))
