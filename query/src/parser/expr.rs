@@ -5,7 +5,7 @@
 
 use model::{Result, Value};
 
-use super::{DEPTH_MAX, NameKind, Parser, clip_column_name, words};
+use super::{DEPTH_MAX, NameKind, Parser, words};
 use crate::ast::{At, BinaryOp, Expr, JSON_CONTAINS, JSON_MEMBER, SubqueryKind};
 use crate::lexer::{TokenKind, fold, unquote_text};
 
@@ -308,7 +308,7 @@ impl Parser<'_> {
         let at = self.spot(first);
         let name = self.name(NameKind::Table)?;
         if !self.take(TokenKind::Dot) {
-            let (name, quoted) = (clip_column_name(name), first.kind == TokenKind::Quoted);
+            let quoted = first.kind == TokenKind::Quoted;
             return Ok(Tree::leaf(Expr::Column { qualifier: None, name, quoted, at }));
         }
         let qualifier = Some(name);
@@ -317,7 +317,7 @@ impl Parser<'_> {
             return Ok(Tree::leaf(Expr::Column { qualifier, name: "tbname".into(), quoted: false, at }));
         }
         let quoted = self.at(TokenKind::Quoted);
-        let name = clip_column_name(self.name(NameKind::Table)?);
+        let name = self.name(NameKind::Table)?;
         Ok(Tree::leaf(Expr::Column { qualifier, name, quoted, at }))
     }
 

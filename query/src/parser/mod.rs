@@ -160,12 +160,6 @@ pub(crate) fn clip(text: &str, bytes_max: usize) -> &str {
     text.get(..end).unwrap_or_default()
 }
 
-/// Truncates an alias, or a reference to one, to the length of a column name, as TDengine does.
-fn clip_column_name(mut name: String) -> String {
-    name.truncate(clip(&name, NameKind::Column.bytes_max()).len());
-    name
-}
-
 /// Kinds of names, each with its greatest length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NameKind {

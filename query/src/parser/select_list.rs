@@ -2,7 +2,7 @@
 
 use model::{Code, Error, Result};
 
-use super::{NameKind, Parser, clip_column_name};
+use super::{NameKind, Parser};
 use crate::ast::{Expr, SelectItem};
 use crate::lexer::{TokenKind, unquote_text};
 
@@ -40,7 +40,7 @@ impl Parser<'_> {
         Ok(SelectItem::Expr { expr, alias: self.item_alias()?, text })
     }
 
-    /// `[AS] alias`: a name, a string, or a word with letters beyond ASCII. A long alias is truncated.
+    /// `[AS] alias`: a name, a string, or a word with letters beyond ASCII.
     pub(super) fn item_alias(&mut self) -> Result<Option<String>> {
         let named = self.take_word("AS");
         let token = self.peek();
@@ -52,7 +52,7 @@ impl Parser<'_> {
             _ => return Ok(None),
         };
         self.bump();
-        Ok(Some(clip_column_name(alias)))
+        Ok(Some(alias))
     }
 
     /// Whether an alias without AS is next. EXTERNAL_WINDOW is not reserved, so its parenthesis decides.
