@@ -127,11 +127,11 @@ fn cols_expands_to_one_item_per_output() {
 }
 
 #[test]
-fn long_aliases_are_truncated_and_can_be_referenced() {
+fn long_aliases_are_kept_and_can_be_referenced() {
     let long = "a".repeat(70);
     let sql = format!("SELECT t.{long} FROM (SELECT 1 AS {long}) t ORDER BY {long}");
     let answer = Store::with("UTC", &[]).query(&sql).unwrap();
-    assert_eq!(answer.columns[0].name, long[..64]);
+    assert_eq!(answer.columns[0].name, long);
 }
 
 #[test]
