@@ -2,6 +2,9 @@
 //!
 //! It is *not* for: what a database is or does. That lies in the crates below, which this wires together.
 
+// Statements run other statements, so proving that their futures are `Send` goes deeper than the default limit.
+#![recursion_limit = "256"]
+
 pub mod bench;
 mod child;
 pub mod cli;

@@ -13,6 +13,7 @@ use crate::clock::SystemClock;
 use crate::compactions::Compactions;
 use crate::config::{Components, Limits};
 use crate::execution::result_queue::{ResultReceiver, ResultSender, result_queue};
+use crate::execution::running_queries::RunningQueries;
 use crate::execution::runtime::QueryRuntime;
 use crate::integration::EventLog;
 use crate::mqtt::SharedStore;
@@ -38,6 +39,7 @@ pub struct Engine {
     pub(crate) storage_memory: Arc<VnodeMemory>,
     pub(crate) limits: Limits,
     pub(crate) queries: QueryRuntime,
+    pub(crate) running_queries: Arc<RunningQueries>,
     pub(crate) auth: Authenticator,
     pub(crate) compactions: Compactions,
     pub(crate) streams: Arc<StreamRegistry>,
@@ -77,6 +79,7 @@ impl Engine {
         Ok(Arc::new_cyclic(|engine| Self {
             endpoint,
             started_ns: clock.now_ns(),
+            running_queries: Arc::new(RunningQueries::new(clock.now_ns())),
             auth: Authenticator::new(Arc::clone(&mnode), Arc::clone(&clock), limits.session_idle_timeout),
             cache: mnode.catalog_cache(),
             mnode,

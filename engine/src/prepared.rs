@@ -228,7 +228,8 @@ impl Engine {
                 format!("the parameters have {bytes} bytes, at most {bytes_max} are allowed"),
             ));
         }
-        self.execute_parsed(session, cx, parser::parse_prepared(sql, Some(row.constants(0)?))?).await
+        let statement = parser::parse_prepared(sql, Some(row.constants(0)?))?;
+        self.execute_listed(session, cx, sql, statement).await
     }
 
     /// Inserts arrays into the named `columns` of an existing table, or else into all of them.

@@ -12,7 +12,7 @@ use query::ast::ObjectName;
 use tokio::sync::Notify;
 
 use crate::clock::SystemClock;
-use crate::connections::Registration;
+use crate::connections::{Connection, Registration};
 use crate::routing::CatalogCache;
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
@@ -99,6 +99,10 @@ impl Session {
         self.state.is_logged_out.store(true, Ordering::SeqCst);
         self.state.logged_out.notify_waiters();
         tracing::debug!(user = ?self.user, "logged out");
+    }
+
+    pub(crate) fn connection(&self) -> &Connection {
+        &self.state.registration.connection
     }
 
     pub(crate) fn uses_api_token(&self) -> bool {

@@ -1,60 +1,8 @@
-//! Composite keys over the wire: as captured, and through a server that is killed.
+//! Composite keys over the wire, and through a server that is killed.
 
 use client::{Code, Connection, TimeUnit, Value};
-use serde_json::Value as Json;
 
 use crate::support::{Server, connect, consumer, query, read_to_the_end, sql_refusal};
-
-const ORACLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/sql.jsonl");
-
-fn cell(value: Value) -> Json {
-    match value {
-        Value::Null => Json::Null,
-        Value::Int(number) | Value::Timestamp(number) => number.into(),
-        other => other.to_string().into(),
-    }
-}
-
-/// What the server says to a statement, in the form of a captured line.
-async fn answer(connection: &Connection, sql: &str) -> Result<(Json, u64), String> {
-    let code = |error: client::Error| format!("0x{:04X}", error.code().number());
-    let mut result = connection.sql(sql).await.map_err(code)?;
-    let mut rows = Vec::new();
-    while let Some(batch) = result.next_batch().await.map_err(code)? {
-        for row in 0..batch.num_rows() {
-            rows.push(Json::from_iter(batch.columns().iter().map(|c| cell(client::value_at(c, row)))));
-        }
-    }
-    Ok((rows.into(), result.affected_rows()))
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn answers_as_captured() {
-    let server = Server::start();
-    let connection = connect(&server).await;
-    let text = std::fs::read_to_string(ORACLE).expect("the captured answers");
-    let mut compared = 0;
-    for line in text.lines() {
-        let line: Json = serde_json::from_str(line).expect("a JSON line");
-        // The INTERP capture omits the points at the first timestamp: see known_failures.tsv in the query crate.
-        if line["area"] != "composite" || line["id"] == "composite-8c573f6b" {
-            continue;
-        }
-        for statement in line["setup"].as_array().expect("a setup") {
-            query(&connection, statement.as_str().expect("a statement")).await;
-        }
-        let sql = line["sql"].as_str().expect("a statement");
-        match answer(&connection, sql).await {
-            Err(code) => assert_eq!(line["error"]["code"], *code, "{sql}"),
-            Ok((_, affected)) if line.get("affected").is_some() => {
-                assert_eq!(line["affected"], affected, "{sql}")
-            }
-            Ok((rows, _)) => assert_eq!(line["rows"], rows, "{sql}"),
-        }
-        compared += 1;
-    }
-    assert_eq!(compared, 16);
-}
 
 /// `ts` in seconds, `k`, `a`, `b` of the child `c` in the order that they come.
 async fn rows(connection: &Connection) -> Vec<(i64, String, Option<i32>, Option<i32>)> {

@@ -3,9 +3,9 @@
 use tokio::time::Instant;
 
 /// Lives as long as a query runs, so that cancelled queries are recorded too.
-pub(super) struct RunningQuery(Instant);
+pub(super) struct QueryMetrics(Instant);
 
-impl RunningQuery {
+impl QueryMetrics {
     pub fn start() -> Self {
         metrics::counter!("tidemark_queries_total").increment(1);
         metrics::gauge!("tidemark_queries_running").increment(1);
@@ -17,7 +17,7 @@ impl RunningQuery {
     }
 }
 
-impl Drop for RunningQuery {
+impl Drop for QueryMetrics {
     fn drop(&mut self) {
         metrics::gauge!("tidemark_queries_running").decrement(1);
         metrics::histogram!("tidemark_query_duration_seconds").record(self.0.elapsed());

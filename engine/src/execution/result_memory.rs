@@ -1,8 +1,12 @@
 //! Memory accounting for a result between the query and the client.
 
-use model::Result;
+use std::sync::{Arc, OnceLock};
+
+use model::{Error, Result};
 use parking_lot::Mutex;
 use query::memory::{QueryMemory, RESULT_ROWS, Reservation, Waiting};
+
+use crate::execution::running_queries::RunningQuery;
 
 /// The target size of one result message. It bounds what a client has to buffer.
 pub const MESSAGE_BYTES: usize = 512 << 10;
@@ -26,6 +30,7 @@ pub struct ResultMemory {
     memory: QueryMemory,
     rows: Mutex<Rows>,
     batches_held: usize,
+    query: OnceLock<Arc<RunningQuery>>,
 }
 
 #[derive(Debug)]
@@ -39,7 +44,21 @@ impl ResultMemory {
     pub(crate) fn new(memory: QueryMemory, batches_between: usize) -> Self {
         let reservation = memory.reservation(RESULT_ROWS);
         let rows = Rows { reservation, largest_batch_bytes: 0 };
-        Self { memory, rows: Mutex::new(rows), batches_held: BATCHES_HELD + batches_between }
+        let batches_held = BATCHES_HELD + batches_between;
+        Self { memory, rows: Mutex::new(rows), batches_held, query: OnceLock::new() }
+    }
+
+    /// Lets KILL QUERY end the result while it waits for its client.
+    pub(crate) fn belongs_to(&self, query: Arc<RunningQuery>) {
+        self.query.get_or_init(|| query);
+    }
+
+    /// Waits until the result's query is killed.
+    pub(crate) async fn killed(&self) -> Error {
+        match self.query.get() {
+            Some(query) => query.killed().await,
+            None => std::future::pending().await,
+        }
     }
 
     /// Grows the reservation if this is the largest batch so far. Fails with [`model::Code::OutOfMemory`].

@@ -64,8 +64,8 @@ impl<T> ResultSender<T> {
     /// Queues a message, waiting while the queue is full.
     ///
     /// # Errors
-    /// [`Code::Terminated`] if the client has left or the idle timeout has passed, and [`Code::OutOfMemory`] if the
-    /// result is evicted.
+    /// [`Code::Terminated`] if the client has left, the idle timeout has passed or the query is killed, and
+    /// [`Code::OutOfMemory`] if the result is evicted.
     pub async fn send(&self, item: T) -> Result<()> {
         self.put(item, false).await
     }
@@ -105,7 +105,13 @@ impl<T> ResultSender<T> {
 
     async fn while_waiting<R>(&self, done: impl Future<Output = R>) -> Result<R> {
         let memory = self.queue.memory.lock().clone();
-        let waiting = memory.map(|memory| memory.wait()).unwrap_or_default();
+        let waiting = memory.as_ref().map(|memory| memory.wait()).unwrap_or_default();
+        let killed = async {
+            match &memory {
+                Some(memory) => memory.killed().await,
+                None => std::future::pending().await,
+            }
+        };
         let idle_ns = i64::try_from(self.idle_timeout.as_nanos()).unwrap_or(i64::MAX);
         let until_ns = self.clock.now_ns().saturating_add(idle_ns);
         tokio::select! {
@@ -113,6 +119,7 @@ impl<T> ResultSender<T> {
             biased;
             () = self.clock.sleep_until(until_ns) => Err(self.idle()),
             error = waiting.evicted() => Err(error),
+            error = killed => Err(error),
             done = done => Ok(done),
         }
     }

@@ -23,7 +23,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, yield_now};
 
 use crate::execution::outcome::ResultStream;
-use crate::execution::query_metrics::RunningQuery;
+use crate::execution::query_metrics::QueryMetrics;
 use crate::execution::result_memory::{BATCHES_AHEAD, ResultMemory};
 
 /// Stack size for threads that call the engine. Statements nest up to 128 levels deep, and plans are walked recursively.
@@ -102,7 +102,7 @@ impl QueryRuntime {
         let (started, start) = oneshot::channel();
         let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
         let task = self.spawn(async move {
-            let running = RunningQuery::start();
+            let running = QueryMetrics::start();
             let result = match begin(engine).await {
                 Ok(query) => ResultStream::new(query),
                 Err(error) => {

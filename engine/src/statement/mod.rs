@@ -4,6 +4,7 @@ mod cluster;
 mod delete;
 mod describe;
 mod impact;
+mod kill_query;
 mod listing;
 mod maintenance;
 mod select;
@@ -35,7 +36,24 @@ impl Engine {
             return self.insert(session, cx, sql).await.map(Outcome::Affected);
         }
         let statement = parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() })?;
-        self.execute_parsed(session, cx, statement).await
+        self.execute_listed(session, cx, sql, statement).await
+    }
+
+    /// Runs a statement that was parsed from `sql`. A query is listed by SHOW QUERIES and can be killed. Other
+    /// statements are not: their text may hold credentials, and cancelling them would leave their outcome unknown.
+    pub(crate) async fn execute_listed(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+        statement: Statement,
+    ) -> Result<Outcome> {
+        let is_query = matches!(statement, Statement::Query(_) | Statement::Explain { .. });
+        let execution = Box::pin(self.execute_parsed(session, cx, statement));
+        if !is_query {
+            return execution.await;
+        }
+        self.running_queries.register(session, sql, cx.now_ns).run(execution).await
     }
 
     /// Runs a statement that is given as a syntax tree.
@@ -80,6 +98,7 @@ impl Engine {
             Statement::TrimDatabaseWal(name) => self.maintain(session, &name, Maintenance::TrimWal).await,
             Statement::Compact(compact) => self.compact(session, cx, &compact),
             Statement::KillCompact(id) => self.kill_compact(session, id),
+            Statement::KillQuery(id) => self.kill_query(session, &id),
             Statement::Cluster(statement) => self.change_cluster(session, statement).await,
             Statement::Integration(statement) => {
                 Box::pin(self.integration_statement(session, statement)).await

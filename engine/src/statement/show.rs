@@ -118,9 +118,9 @@ impl Engine {
     async fn tags(&self, session: &Session, cx: &StatementContext, name: &ObjectName) -> Result<Listing> {
         let database = cx.database_of(name)?;
         self.require_read(session, database)?;
-        let Some(Found::Table(_)) = self.find(database, &name.name).await? else {
+        if self.find(database, &name.name).await?.is_none() {
             return Err(self.no_such_table(database, name).await);
-        };
+        }
         Ok(Listing::of("ins_tags").where_text("db_name", database).where_text("table_name", &name.name))
     }
 

@@ -2,7 +2,6 @@
 
 use model::Result;
 use query::ast::Statement;
-use query::insert::parse_insert;
 use query::parser::{self, ParseOptions};
 
 use crate::engine::Engine;
@@ -16,7 +15,7 @@ impl Engine {
     /// As [`Self::execute`].
     pub async fn validate(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<()> {
         if parser::is_insert(sql) {
-            return self.bind_insert(session, cx, sql, parse_insert).await.map(drop);
+            return self.validate_insert(session, cx, sql).await;
         }
         match parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() })? {
             Statement::Query(query) => self.explain(session, cx, false, *query).await.map(drop),

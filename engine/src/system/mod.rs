@@ -13,6 +13,7 @@ mod integrations;
 mod mqtt;
 mod names;
 mod nodes;
+mod queries;
 mod rules;
 mod scope;
 mod storage;
@@ -89,6 +90,7 @@ impl Engine {
             "perf_consumers" => self.perf_consumers(session).await?,
             "perf_connections" => self.perf_connections(session),
             "perf_apps" => self.perf_apps(session),
+            "perf_queries" => self.perf_queries(session),
             "perf_trans" => self.perf_trans(session).await?,
             _ => SystemTable::new(
                 empty::TABLES.iter().find(|(empty, _)| *empty == name).ok_or_else(missing)?.1,

@@ -32,6 +32,7 @@ const TABLES: &[&str] = &[
     "perf_apps",
     "perf_connections",
     "perf_consumers",
+    "perf_queries",
     "perf_trans",
 ];
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mnode::{Access, Database};
-use model::{Result, TableInfo, TableKind, TableUid, VgroupId};
+use model::{DataType, Result, TableInfo, TableKind, TableUid, VgroupId};
 use query::source::{Relation, RelationKind};
 
 use super::names::table_names;
@@ -181,6 +181,11 @@ const TAG_COLUMNS: &[(&str, Kind)] = &[
     ("tag_value", Kind::Text),
 ];
 
+/// TDengine reports a JSON tag with a fixed length, although its declaration has none.
+fn tag_type(data_type: DataType) -> String {
+    if data_type == DataType::Json { "JSON(16382)".to_owned() } else { data_type.to_string() }
+}
+
 /// A row for each tag of a child.
 fn push_tags(rows: &mut SystemTable, database: &Database, table: &TableInfo) {
     let TableKind::Child { stable, tags } = &table.kind else { return };
@@ -191,7 +196,7 @@ fn push_tags(rows: &mut SystemTable, database: &Database, table: &TableInfo) {
             database.info.name.as_str().into(),
             stable.name.as_str().into(),
             tag.name.as_str().into(),
-            tag.data_type.to_string().into(),
+            tag_type(tag.data_type).into(),
             if value.is_null() { Cell::Null } else { value.to_string().into() },
         ]);
     }

@@ -43,6 +43,8 @@ pub enum Statement {
     Compact(Compact),
     /// KILL COMPACT
     KillCompact(u64),
+    /// KILL QUERY, with a `kill_id` of SHOW QUERIES
+    KillQuery(String),
     /// TRIM DATABASE .. WAL
     TrimDatabaseWal(String),
     /// CREATE STABLE, or CREATE TABLE with TAGS

@@ -57,7 +57,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["S3MIGRATE"], "S3MIGRATE"),
     (&["SSMIGRATE"], "SSMIGRATE"),
     (&["KILL", "CONNECTION"], "KILL CONNECTION"),
-    (&["KILL", "QUERY"], "KILL QUERY"),
     (&["KILL", "TRANSACTION"], "KILL TRANSACTION"),
     (&["MERGE", "VGROUP"], "MERGE VGROUP"),
     (&["ASSIGN", "LEADER"], "ASSIGN LEADER"),
@@ -115,6 +114,9 @@ impl Parser<'_> {
             "RELOAD" => self.reload_topic(),
             "KILL" => {
                 self.bump();
+                if self.take_word("QUERY") {
+                    return self.string().map(Statement::KillQuery);
+                }
                 self.expect_word("COMPACT")?;
                 self.integer().map(Statement::KillCompact)
             }

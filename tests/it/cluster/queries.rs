@@ -7,9 +7,7 @@ use client::{Code, ConnectOptions, Connection};
 use serde_json::Value as Json;
 
 use super::{live_vgroups, rest};
-use crate::support::{Cluster, Server, connect, number, pytest, query, wait_for};
-
-const ORACLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/sql.jsonl");
+use crate::support::{Cluster, Server, connect, number, oracle, pytest, query, wait_for};
 
 /// Columns and rows, or the error code.
 type Answer = Result<(Vec<String>, Vec<Vec<client::Value>>), Code>;
@@ -40,8 +38,7 @@ fn normalized(answer: Answer, is_ordered: bool) -> Result<(Vec<String>, Vec<Stri
 #[tokio::test(flavor = "multi_thread")]
 async fn captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
     let mut by_setup: BTreeMap<String, Vec<Json>> = BTreeMap::new();
-    for line in std::fs::read_to_string(ORACLE).unwrap().lines() {
-        let case: Json = serde_json::from_str(line).unwrap();
+    for case in oracle::sql_cases() {
         let sql = case["sql"].as_str().unwrap().trim_start_matches(['(', ' ']).to_ascii_lowercase();
         if sql.starts_with("select") && case.get("error").is_none() && case["area"] != "show" {
             by_setup.entry(format!("{}{}", case["zone"], case["setup"])).or_default().push(case);

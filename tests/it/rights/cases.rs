@@ -54,6 +54,8 @@ pub const CASES: &[Case] = &[
     case("TRIM DATABASE {db} WAL", OWNS),
     case("COMPACT {db}.VGROUPS IN (99999)", seen(DENIED, 0x0503, DENIED, DENIED, 0x0503)),
     case("KILL COMPACT 99", [0x0118; 7]),
+    case("KILL QUERY '1:99'", [0x0118; 7]),
+    case("SHOW QUERIES", ALL),
     case("CREATE STABLE {db}.s_{role} (ts TIMESTAMP, v INT) TAGS (g INT)", WRITES),
     case("CREATE TABLE {db}.n_{role} (ts TIMESTAMP, v INT)", WRITES),
     case("CREATE TABLE {db}.c_{role} USING {db}.s TAGS (1)", WRITES),

@@ -21,8 +21,8 @@ macro_rules! kinds {
 }
 
 kinds!(STATEMENTS, statement(Statement):
-    CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, Compact, KillCompact, CreateStable,
-    CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
+    CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, Compact, KillCompact, KillQuery,
+    CreateStable, CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUserPassword, AlterUserEnable,
     CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, AlterConfig, Cluster, Integration, Mqtt, Rules);
 kinds!(SHOWS, show(Show):

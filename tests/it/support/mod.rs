@@ -8,6 +8,7 @@ mod data;
 #[cfg(target_os = "linux")]
 pub mod mosquitto;
 pub mod one_table;
+pub mod oracle;
 mod polling;
 #[cfg(target_os = "linux")]
 pub mod postgres;

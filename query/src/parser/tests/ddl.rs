@@ -438,6 +438,7 @@ fn storage() {
         ("TRIM DATABASE d", Statement::TrimDatabase("d".into())),
         ("TRIM DATABASE d BWLIMIT 5", Statement::TrimDatabase("d".into())),
         ("KILL COMPACT 7", Statement::KillCompact(7)),
+        ("KILL QUERY '1:7'", Statement::KillQuery("1:7".into())),
         ("SHOW COMPACTS", Statement::Show(Show::Compacts)),
         ("SHOW COMPACT 7", Statement::Show(Show::Compact(7))),
     ] {
@@ -462,7 +463,7 @@ fn statements_that_are_not_built() {
         ("CREATE QNODE ON DNODE 1", "CREATE QNODE"),
         ("GRANT ALTER ON d.* TO u", "GRANT ALTER"),
         ("GRANT ALL ON d.t TO u", "GRANT on a single table"),
-        ("KILL QUERY 'x'", "KILL QUERY"),
+        ("KILL CONNECTION 1", "KILL CONNECTION"),
         ("MERGE VGROUP 2 3", "MERGE VGROUP"),
         ("ALTER LOCAL 'debugFlag' '131'", "ALTER LOCAL"),
     ] {
