@@ -26,6 +26,7 @@ mod full_disk;
 mod gateway;
 mod hand_over;
 mod import;
+mod insert_sources;
 #[cfg(target_os = "linux")]
 mod integrations;
 mod last_cache;
@@ -37,6 +38,7 @@ mod memory;
 mod mqtt;
 mod offline;
 mod open_files;
+mod oracle_sql;
 mod oracle_tmq;
 mod parquet_readers;
 #[cfg(target_os = "linux")]
@@ -49,6 +51,7 @@ mod replicate;
 mod rights;
 #[cfg(target_os = "linux")]
 mod rules;
+mod running_queries;
 mod saved_files;
 mod security;
 mod shell;

@@ -19,6 +19,7 @@ use query::insert::{
 };
 use query::lexer::{Lexer, TokenKind};
 
+use super::select::InsertSelect;
 use crate::engine::Engine;
 use crate::privileges::writable;
 use crate::routing::TableLookup;
@@ -29,10 +30,27 @@ impl Engine {
     /// Runs an INSERT and returns the number of rows.
     ///
     /// The whole statement is validated first, so a bad value anywhere writes nothing. There is no transaction across
-    /// vgroups: an overload, a full disk or concurrent DDL can still fail one vgroup's part.
+    /// vgroups: an overload, a full disk or concurrent DDL can still fail one vgroup's part. The result of
+    /// a query is validated and written in chunks.
     pub(crate) async fn insert(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<u64> {
+        if let Some(statement) = InsertSelect::of(sql) {
+            return self.insert_select(session, cx, &statement).await;
+        }
         let plan = self.bind_insert(session, cx, sql, parse_insert).await?;
         self.write_plan(session, plan, cx.now_ns, || mentions_clock(sql)).await
+    }
+
+    /// Checks an INSERT without writing anything.
+    pub(crate) async fn validate_insert(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        sql: &str,
+    ) -> Result<()> {
+        match InsertSelect::of(sql) {
+            Some(statement) => Box::pin(self.bind_insert_select(session, cx, &statement)).await.map(drop),
+            None => self.bind_insert(session, cx, sql, parse_insert).await.map(drop),
+        }
     }
 
     /// Prepares an INSERT that has a `?` for each value.

@@ -3,6 +3,7 @@
 mod blocks;
 mod insert;
 mod schemaless;
+mod select;
 mod template;
 
 pub use blocks::{StartedWrite, WriteTarget};

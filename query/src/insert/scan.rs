@@ -261,16 +261,17 @@ impl<'a> Scan<'a> {
             return Ok(());
         }
         let at = self.position();
-        let unsupported = if self.at_word("FILE") {
-            "INSERT .. FILE"
+        let (unsupported, hint) = if self.at_word("FILE") {
+            (
+                "INSERT .. FILE",
+                "the server reads no files: run the statement in `tidemark sql`, with the path in quotes",
+            )
         } else if self.at_word("SELECT") || self.next_byte() == Some(b'(') {
-            "INSERT .. SELECT"
+            ("INSERT .. SELECT", "a query needs a single target table without USING, and takes no parameters")
         } else {
             return Err(self.error("keyword VALUES or FILE is expected"));
         };
-        Err(Error::not_supported(unsupported)
-            .at(self.place(at))
-            .hint("export the rows with `tidemark sql -o csv` and load the file with `tidemark import`"))
+        Err(Error::not_supported(unsupported).at(self.place(at)).hint(hint))
     }
 
     /// `(a, b, c)`, if that comes next and is no query.

@@ -1,6 +1,7 @@
 //! `tidemark sql`: scripts, and the interactive shell.
 
 mod complete;
+mod insert_file;
 mod repl;
 mod run;
 mod script;

@@ -8,6 +8,7 @@ use client::{Column, Connection, QueryResult};
 use indicatif::ProgressBar;
 use model::{Code, Error, Result, Zone};
 
+use super::insert_file::InsertFile;
 use super::script::Script;
 use super::split::{Statement, first_word};
 use crate::cli::common::{Signals, note, output_failed};
@@ -41,6 +42,9 @@ impl Runner {
         if let Some(words) = subscribe::words(&statement.text) {
             return subscribe::run(&words, &self.connect, self.zone, printer.out(), &mut self.signals).await;
         }
+        if let Some(insert) = InsertFile::of(&statement.text) {
+            return self.insert_file(&insert, printer).await;
+        }
         let vertical = statement.vertical && self.format == Format::Table;
         let connection = self.connection.clone();
         let zone = self.zone;
@@ -58,6 +62,23 @@ impl Runner {
         Ok(Ended::Done)
     }
 
+    async fn insert_file<W: Write>(
+        &mut self,
+        insert: &InsertFile<'_>,
+        printer: &mut Printer<W>,
+    ) -> Result<Ended> {
+        let started = tokio::time::Instant::now();
+        let mut affected = 0;
+        let done = unless_cancelled(&mut self.signals, insert.run(&self.connection, &mut affected)).await;
+        done.map_err(|error| match affected {
+            0 => error,
+            _ => error.about(format_args!("({} written before the error)", rows(affected))),
+        })?;
+        printer.affected(affected).map_err(output_failed)?;
+        self.report(&format!("ok, {} affected ({:.3} s)", rows(affected), started.elapsed().as_secs_f64()));
+        Ok(Ended::Done)
+    }
+
     /// Row count and time: for people, so not where a program reads. Notes are printed everywhere.
     fn tell(&self, statement: &str, result: &QueryResult) {
         let Some(summary) = result.summary() else { return };
@@ -71,8 +92,12 @@ impl Runner {
             (false, Some(affected)) => format!("ok, {} affected ({seconds:.3} s)", rows(affected)),
             (false, None) => format!("ok ({seconds:.3} s)"),
         };
+        self.report(&text);
+    }
+
+    fn report(&self, text: &str) {
         if self.interactive || (self.format == Format::Table && io::stderr().is_terminal()) {
-            note(&text);
+            note(text);
         }
     }
 }

@@ -1,0 +1,230 @@
+//! `INSERT .. SELECT`: runs the query, casts its result, and binds it to an INSERT template chunk by chunk.
+//!
+//! Each scan takes its snapshot when it starts, which can be after the query's first rows. A query that reads the target
+//! therefore runs to its end, into a temporary file, before anything is written.
+
+mod spool;
+mod syntax;
+
+use arrow::compute::concat_batches;
+use arrow::record_batch::RecordBatch;
+use futures::future::BoxFuture;
+use model::{Code, DataType, Error, Result, TableKind, Zone};
+use proto::size::batch_bytes;
+use query::ast::{ObjectName, Query, Statement};
+use query::binding::{Binding, ParameterInfo, Role};
+use query::function::ColumnCast;
+use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
+use query::parser::{self, ParseOptions};
+use query::plan::{OutputColumn, relations_named};
+
+use super::template::{LoadProgress, run_planning};
+use crate::engine::Engine;
+use crate::execution::outcome::{Outcome, ResultStream};
+use crate::resolve::Found;
+use crate::session::{Session, StatementContext};
+use spool::SpoolWriter;
+pub(super) use syntax::InsertSelect;
+
+/// Batches are joined until they reach one of these sizes. A smaller result is validated whole before it is written.
+const CHUNK_ROWS: usize = 32_768;
+const CHUNK_BYTES: usize = 2 << 20;
+
+/// A statement whose names, types and privileges have been checked.
+pub(super) struct BoundSelect {
+    query: Query,
+    columns: Vec<OutputColumn>,
+    target: Target,
+}
+
+struct Target {
+    template: InsertTemplate,
+    /// One for each column of the query.
+    casts: Vec<ColumnCast>,
+}
+
+impl Engine {
+    pub(super) async fn bind_insert_select(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        statement: &InsertSelect<'_>,
+    ) -> Result<BoundSelect> {
+        let options = ParseOptions { sql_bytes_max: self.sql_bytes_max() };
+        let Statement::Query(query) = parser::parse_with(&statement.query_text(), &options)? else {
+            return Err(Error::internal("the source of an INSERT is not a query"));
+        };
+        let query = *query;
+        let columns = self.query_columns(session, cx, query.clone()).await?;
+        let sql = statement.template_text(columns.len());
+        let bind = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
+            let template = InsertTemplate::parse(&sql, context)?.with_current_columns(catalog)?;
+            Ok((template.describe(None, catalog)?, template))
+        };
+        let (parameters, template) = self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
+        let casts = columns.iter().zip(&parameters).map(|(from, to)| column_cast(from, to, cx.zone));
+        let casts = casts.collect::<Result<_>>()?;
+        Ok(BoundSelect { query, columns, target: Target { template, casts } })
+    }
+
+    /// Returns the number of rows. Chunks that were written before an error stay.
+    ///
+    /// The future's type is erased, or callers of [`Self::execute`] would exceed the compiler's recursion limit.
+    pub(super) fn insert_select<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: &'a InsertSelect<'a>,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(self.run_insert_select(session, cx, statement))
+    }
+
+    async fn run_insert_select(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        statement: &InsertSelect<'_>,
+    ) -> Result<u64> {
+        let BoundSelect { query, columns, target } = self.bind_insert_select(session, cx, statement).await?;
+        let reads_target = self.reads_table(cx, &query, &statement.table).await?;
+        let run = Box::pin(self.execute_parsed(session, cx, Statement::Query(Box::new(query))));
+        let Outcome::Rows(result) = run.await? else {
+            return Err(Error::internal("the query of an INSERT has no result"));
+        };
+        if result.query.columns != columns {
+            return Err(Error::with(
+                Code::InvalidOperation,
+                "a source table was altered during the statement",
+            )
+            .hint("run the statement again"));
+        }
+        let mut load = Load { engine: self, session, cx, target, progress: LoadProgress::default() };
+        let loaded = load.write_all(Chunks { result, has_ended: false }, reads_target).await;
+        let written = load.progress.affected;
+        loaded.map(|()| written).map_err(|error| after_rows(error, written, reads_target))
+    }
+
+    /// Whether rows that are written to `table` can be among those that `query` reads.
+    async fn reads_table(&self, cx: &StatementContext, query: &Query, table: &ObjectName) -> Result<bool> {
+        let database = cx.database_of(table)?;
+        let Some(target) = self.find(database, &table.name).await? else { return Ok(true) };
+        for name in relations_named(query) {
+            if cx.database_of(&name)? == database
+                && self.find(database, &name.name).await?.is_some_and(|source| share_rows(&source, &target))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Both are in the same database.
+fn share_rows(left: &Found, right: &Found) -> bool {
+    match (left, right) {
+        (Found::Stable { stable: left, .. }, Found::Stable { stable: right, .. }) => left.uid == right.uid,
+        (Found::Table(left), Found::Table(right)) => left.table.name == right.table.name,
+        (Found::Stable { stable: parent, .. }, Found::Table(found))
+        | (Found::Table(found), Found::Stable { stable: parent, .. }) => {
+            matches!(&found.table.kind, TableKind::Child { stable, .. } if *stable == parent.uid)
+        }
+    }
+}
+
+fn column_cast(from: &OutputColumn, to: &ParameterInfo, zone: Zone) -> Result<ColumnCast> {
+    let data_type = match to.role {
+        // Longer than any valid name, so that a name is refused instead of cut.
+        Role::TableName => DataType::Varchar(u16::MAX),
+        _ => to.data_type.ok_or_else(|| Error::internal("a column of an INSERT has no type"))?,
+    };
+    ColumnCast::new((from.data_type, from.precision), (data_type, to.precision), zone).map_err(|error| {
+        error.about(format_args!("cannot write {} {} to {} {data_type}", from.name, from.data_type, to.name))
+    })
+}
+
+/// Adds to `error` that rows were written before it.
+fn after_rows(error: Error, written: u64, reads_target: bool) -> Error {
+    if written == 0 {
+        return error;
+    }
+    // A client must not repeat the statement by itself: the query would read the new rows.
+    let error = if reads_target && error.may_retry() {
+        Error::text(Code::OutcomeUnknown, error.message())
+            .hint("check the table before you repeat the statement")
+    } else {
+        error.after_partial_write()
+    };
+    error.about(format_args!("({written} rows were written before the error)"))
+}
+
+/// A query's result in chunks of bounded size.
+struct Chunks {
+    result: ResultStream,
+    has_ended: bool,
+}
+
+impl Chunks {
+    async fn read(&mut self) -> Result<Option<RecordBatch>> {
+        let (mut batches, mut rows, mut bytes) = (Vec::new(), 0, 0);
+        while !self.has_ended && rows < CHUNK_ROWS && bytes < CHUNK_BYTES {
+            match self.result.query.next().await.transpose()? {
+                None => self.has_ended = true,
+                Some(batch) if batch.num_rows() == 0 => {}
+                Some(batch) => {
+                    rows += batch.num_rows();
+                    bytes += batch_bytes(&batch);
+                    batches.push(batch);
+                }
+            }
+        }
+        let Some(first) = batches.first() else { return Ok(None) };
+        concat_batches(&first.schema(), &batches).map(Some).map_err(Error::internal)
+    }
+}
+
+/// Writes chunks to the target.
+struct Load<'a> {
+    engine: &'a Engine,
+    session: &'a Session,
+    cx: &'a StatementContext,
+    target: Target,
+    progress: LoadProgress,
+}
+
+impl Load<'_> {
+    async fn write_all(&mut self, mut chunks: Chunks, reads_target: bool) -> Result<()> {
+        let Some(first) = chunks.read().await? else { return Ok(()) };
+        if chunks.has_ended || !reads_target {
+            self.write(first).await?;
+            while let Some(chunk) = chunks.read().await? {
+                self.write(chunk).await?;
+            }
+            return Ok(());
+        }
+        let mut writer = SpoolWriter::create(first).await?;
+        while let Some(chunk) = chunks.read().await? {
+            writer = writer.append(chunk).await?;
+        }
+        drop(chunks);
+        let mut reader = writer.finish().await?;
+        while let Some((chunk, rest)) = reader.read().await? {
+            self.write(chunk).await?;
+            reader = rest;
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, chunk: RecordBatch) -> Result<()> {
+        self.session.check_open()?;
+        let Target { template, casts } = &self.target;
+        let arrays = run_planning(batch_bytes(&chunk), || {
+            casts
+                .iter()
+                .zip(chunk.columns())
+                .map(|(cast, array)| cast.apply(array))
+                .collect::<Result<Vec<_>>>()
+        });
+        let binding = Binding::new(arrays?)?;
+        self.engine.insert_chunks(self.session, self.cx, template, &binding, &mut self.progress).await
+    }
+}

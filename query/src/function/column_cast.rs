@@ -1,0 +1,58 @@
+//! CAST of whole arrays, for query results that are written to a table.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
+use datafusion::common::{Column, DFSchema};
+use datafusion::physical_expr::PhysicalExpr;
+use model::{DataType, Error, Precision, Result, Zone};
+
+use super::cast;
+use crate::error::from_datafusion;
+use crate::expr::{Ty, Typed, physical_expr};
+
+const INPUT: &str = "value";
+
+/// Converts arrays of one SQL type to another, as CAST does.
+#[derive(Debug)]
+pub struct ColumnCast {
+    input_type: Arrow,
+    input: SchemaRef,
+    expr: Arc<dyn PhysicalExpr>,
+}
+
+impl ColumnCast {
+    /// Each type comes with the precision of its timestamps. CAST cannot produce JSON or GEOMETRY, so text for those
+    /// types is left as it is, for INSERT to parse.
+    ///
+    /// # Errors
+    /// If there is no cast between the types.
+    pub fn new(from: (DataType, Precision), to: (DataType, Precision), zone: Zone) -> Result<Self> {
+        let value = Typed::column(Column::new_unqualified(INPUT), Ty::of(from.0, from.1));
+        let input_type = value.ty.arrow();
+        let converted = match (from.0, to.0) {
+            (DataType::Json, DataType::Json)
+            | (DataType::Geometry(_), DataType::Geometry(_))
+            | (DataType::Varbinary(_), DataType::Varbinary(_))
+            | (DataType::Varchar(_) | DataType::NChar(_), DataType::Json | DataType::Geometry(_)) => value,
+            _ => cast::explicit(value, Ty::of(to.0, to.1), zone)?,
+        };
+        let input = Schema::new(vec![Field::new(INPUT, input_type.clone(), true)]);
+        let schema = DFSchema::try_from(input.clone()).map_err(from_datafusion)?;
+        let expr = physical_expr(&converted.expr, &schema).map_err(from_datafusion)?;
+        Ok(Self { input_type, input: Arc::new(input), expr })
+    }
+
+    /// Converts one array.
+    ///
+    /// # Errors
+    /// If a value overflows a DECIMAL.
+    pub fn apply(&self, array: &ArrayRef) -> Result<ArrayRef> {
+        // Unpacks a dictionary.
+        let array = arrow::compute::cast(array, &self.input_type).map_err(Error::internal)?;
+        let batch = RecordBatch::try_new(Arc::clone(&self.input), vec![array]).map_err(Error::internal)?;
+        let converted = self.expr.evaluate(&batch).map_err(from_datafusion)?;
+        converted.into_array(batch.num_rows()).map_err(from_datafusion)
+    }
+}
