@@ -1,7 +1,7 @@
 //! A function call while it is bound, and the checks of its arguments.
 
 use datafusion::logical_expr::Expr as DfExpr;
-use model::{Code, DurationLiteral, Error, Precision, Result, Value, Zone};
+use model::{Code, DurationLiteral, Error, Precision, Result, Zone};
 
 use super::context::BindContext;
 use crate::ast::Expr;
@@ -56,7 +56,6 @@ impl Call<'_> {
         match self.source.get(index) {
             None => Ok(None),
             Some(Expr::Duration(unit)) => Ok(Some(*unit)),
-            Some(Expr::Literal(Value::Int(_))) => Err(error(Code::UnitInvalid, self.name)),
             Some(_) => Err(type_error(self.name)),
         }
     }

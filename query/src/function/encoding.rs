@@ -12,7 +12,7 @@ use super::call::{Call, type_error};
 use super::cast::cast;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
-use super::string::{self, bytes_max, texts};
+use super::string::{self, bind_text, texts};
 use crate::expr::{Ty, Typed};
 
 /// RFC 4648 with mandatory padding. Unused bits in the last symbol are ignored.
@@ -24,7 +24,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.scalar("to_base64", 1..=1, bind_to_base64, |(), args| {
         texts(args, |s, _| Some(BASE64.encode(s.first()?)))
     });
-    registry.scalar("from_base64", 1..=1, bind_from_base64, |(), args| {
+    registry.scalar("from_base64", 1..=1, bind_text::<1>, |(), args| {
         texts(args, |s, _| String::from_utf8(BASE64.decode(s.first()?).ok()?).ok())
     });
     registry.scalar("crc32", 1..=1, bind_crc32, |(), args| {
@@ -34,10 +34,6 @@ pub(super) fn register(registry: &mut Registry) {
 
 fn bind_to_base64(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     string::bind(call, kernel, 1, DataType::Varchar(u16::MAX))
-}
-
-fn bind_from_base64(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
-    string::bind(call, kernel, 1, DataType::Varchar(bytes_max(call.string(0)?.ty)))
 }
 
 /// The checksum is taken over the text form of the value.

@@ -180,7 +180,7 @@ fn bind_iso8601(call: &Call<'_>, kernel: &Kernel<(Calendar, Option<String>)>) ->
     let value = if value.ty.is_timestamp() {
         value
     } else {
-        cast::cast(value, Ty::of(DataType::Timestamp, call.precision), zone)?
+        cast::cast(value, Ty::of(DataType::Timestamp, Precision::Ms), zone)?
     };
     let (zone, suffix) = match call.args.get(1) {
         None => (zone, None),

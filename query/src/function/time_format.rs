@@ -223,7 +223,14 @@ fn read(text: &str, pieces: &[Piece], precision: Precision, zone: Zone) -> Resul
     let mut rest = text;
     for (index, piece) in pieces.iter().enumerate() {
         rest = rest.trim_start();
+        let is_before_fraction = matches!(pieces.get(index + 1), Some(Piece::Code("ms" | "us" | "ns", _)));
         let taken = match piece {
+            // The sign of an offset does not start a fraction of a second.
+            Piece::Text(literal)
+                if is_before_fraction && literal.trim() == "." && rest.starts_with(['+', '-']) =>
+            {
+                None
+            }
             Piece::Text(literal) => Some(literal.chars().filter(|c| !c.is_whitespace()).fold(rest, skip)),
             Piece::Code(code, _) => {
                 let is_delimited = !matches!(pieces.get(index + 1), Some(Piece::Code(..)));
@@ -237,10 +244,14 @@ fn read(text: &str, pieces: &[Piece], precision: Precision, zone: Zone) -> Resul
     assemble(&fields, precision, zone)
 }
 
-/// As in PostgreSQL, a separator in the format skips any one separator, and other text skips any one character.
+/// A separator in the format skips any one separator. Other text skips any one character, but not a digit of a field.
 fn skip(text: &str, expected: char) -> &str {
     let text = text.trim_start();
-    let matches = |found: char| !expected.is_ascii_punctuation() || found.is_ascii_punctuation();
+    let matches = |found: char| {
+        found == expected
+            || found.is_ascii_punctuation()
+            || !(expected.is_ascii_punctuation() || found.is_ascii_digit())
+    };
     text.strip_prefix(matches).unwrap_or(text)
 }
 
@@ -319,11 +330,10 @@ fn set(code: &str, number: i64, count: usize, most: usize, fields: &mut Fields) 
     match code {
         "yyyy" => fields.year = i32::try_from(number).unwrap_or(0),
         "yyy" | "yy" | "y" => {
-            // A short year is completed toward 2020, as in PostgreSQL.
-            let missing = match number {
+            let missing = match (code, number) {
                 _ if count == 4 => 0,
-                70..100 => 1900,
-                520.. => 1000,
+                ("y", _) if count == 1 => 2020,
+                ("y" | "yy", 70..100) => 1900,
                 _ => 2000,
             };
             fields.year = i32::try_from(number + missing).unwrap_or(0);
@@ -351,9 +361,7 @@ fn assemble(fields: &Fields, precision: Precision, zone: Zone) -> Result<i64> {
         if !(1..=12).contains(&hour) {
             return Err(wrong());
         }
-        if fields.afternoon.is_some() {
-            hour %= 12;
-        }
+        hour %= 12;
     }
     if fields.afternoon == Some(true) && hour < 12 {
         hour += 12;

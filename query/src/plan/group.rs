@@ -155,11 +155,14 @@ fn bind_outputs(
     if let Some(call) = companion {
         binder.select_companion(call)?;
     }
-    let items = bind_items(&mut binder, &input.items)?;
+    let mut items = bind_items(&mut binder, &input.items)?;
     binder.clause = Clause::Having;
     let having = input.select.having.as_ref().map(|having| binder.condition(having, true)).transpose()?;
     binder.clause = Clause::Select;
     let order = bind_order(&mut binder, input.order_by, &items)?;
+    if let Some(window) = &groups.window {
+        demote_window_end(&mut items, &window.end.expr);
+    }
 
     let calls: &[Expr] = &calls.iter().map(without_cols).cloned().collect::<Vec<_>>();
     // Empty input gives no row unless the query counts. A window is omitted if every FIRST and LAST is NULL.
@@ -167,6 +170,15 @@ fn bind_outputs(
         || (groups.window.is_some() && companion.is_none() && only_first_last(calls));
     let non_empty = omits_empty.then(|| non_empty_condition(cx, scope, groups, calls)).transpose()?;
     Ok(Outputs { items, order, filters: non_empty.into_iter().chain(having).collect() })
+}
+
+/// `_wend` is the timeline of an outer query only if the select list has no other, such as `_wstart`.
+fn demote_window_end(items: &mut [BoundItem], end: &DfExpr) {
+    if items.iter().any(|item| item.value.timeline && item.value.expr != *end) {
+        for item in items.iter_mut().filter(|item| item.value.expr == *end) {
+            item.value.timeline = false;
+        }
+    }
 }
 
 /// Builds the aggregation node and unnests the rows of its selectors.

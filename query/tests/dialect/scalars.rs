@@ -270,6 +270,8 @@ fn lengths_and_casts() {
     check_refused(Code::ParameterType, &["CAST(n AS VARBINARY)", "CAST(b AS VARBINARY)"]);
     check_refused(Code::InvalidOperation, &["b + 1", "b & 1"]);
     assert_eq!(store().query("SELECT MD5(v) FROM a").unwrap().columns[0].data_type, DataType::Varchar(32));
+    let decoded = store().query("SELECT FROM_BASE64(n) FROM a").unwrap();
+    assert_eq!(decoded.columns[0].data_type, DataType::NChar(3));
 }
 
 #[test]
@@ -281,19 +283,23 @@ fn time_formats_are_lenient() {
         ("2024年3月5日", "yyyy年mm月dd日", "2024-03-05 00:00"),
         ("05/03/1984", "dd/mm/yy", "1984-03-05 00:00"),
         ("240305", "yymmdd", "2024-03-05 00:00"),
-        ("999", "yyy", "1999-01-01 00:00"),
+        ("999", "yyy", "2999-01-01 00:00"),
+        ("075", "yyy", "2075-01-01 00:00"),
+        ("4-03-05", "y-mm-dd", "2024-03-05 00:00"),
+        ("2024-03-05 23:15", "yyyy-mm-ddThh24:mi", "2024-03-05 23:15"),
         ("2024-March-30 12:05 am", "yyyy-Month-dd hh:mi am", "2024-03-30 00:05"),
-        ("2024-02-30 12:05", "yyyy-mm-dd hh:mi", "2024-03-01 12:05"),
+        ("2024-02-30 12:05", "yyyy-mm-dd hh:mi", "2024-03-01 00:05"),
     ] {
         let sql = format!("SELECT TO_CHAR(TO_TIMESTAMP('{text}', '{format}'), 'yyyy-mm-dd hh24:mi')");
         answer(&store, &sql, json!([[expected]]));
     }
     check([(r#"TO_CHAR(ts, '"d\\"d"dd')"#, json!("d\"d01"))]);
-    check_refused(Code::UnitInvalid, &["TIMETRUNCATE(ts, 1)", "TIMEDIFF(ts, ts, 1000)"]);
+    check([("TO_TIMESTAMP('1970-01-01 00:00:01+08', 'yyyy-mm-dd hh24:mi:ss.ms')", json!(1000))]);
+    check_refused(Code::ParameterType, &["TIMETRUNCATE(ts, 1)", "TIMEDIFF(ts, ts, 1000)"]);
 }
 
 #[test]
-fn integer_ticks_have_the_precision_of_the_table() {
+fn to_iso8601_reads_integers_as_milliseconds() {
     let setup = [
         "CREATE DATABASE u PRECISION 'us'",
         "CREATE TABLE u.t (ts TIMESTAMP, i BIGINT)",
@@ -302,6 +308,6 @@ fn integer_ticks_have_the_precision_of_the_table() {
     answer(
         &Store::with("UTC", &setup),
         "SELECT TO_ISO8601(i, 'Z') FROM u.t",
-        json!([["1970-01-01T00:00:00.000001Z"]]),
+        json!([["1970-01-01T00:00:00.001Z"]]),
     );
 }

@@ -120,6 +120,14 @@ fn windows_nest() {
 }
 
 #[test]
+fn the_start_of_a_window_is_preferred_as_the_timeline() {
+    let store = series("INT", "1,1,2,3,3,3");
+    let inner = "(SELECT _wend e, _wstart s, COUNT(*) n FROM t INTERVAL(2s))";
+    answer(&store, &format!("SELECT _wstart, SUM(n) FROM {inner} INTERVAL(4s)"), json!([[0, 4], [4000, 2]]));
+    answer(&store, &format!("SELECT SUM(v) FROM {inner} w JOIN t ON w.s = t.ts"), json!([[6]]));
+}
+
+#[test]
 fn other_aggregates_work_in_windows() {
     let store = series("INT", "4,4,2,3,9");
     answer(&store, "SELECT ts, MIN(v) FROM t COUNT_WINDOW(3)", json!([[2000, 2], [3000, 3]]));
