@@ -152,7 +152,9 @@ fn calls_of_star(function: &str, qualifier: Option<&str>, scope: &Scope, into: &
             None => Error::text(Code::Syntax, "syntax error near \"*\""),
         });
     }
-    for table in scope.tables_called(qualifier).filter(|table| qualifier.is_some() || !scope.is_shadowed(table)) {
+    for table in
+        scope.tables_called(qualifier).filter(|table| qualifier.is_some() || !scope.is_shadowed(table))
+    {
         let qualifier = table.alias.as_deref().filter(|_| scope.tables.len() > 1);
         for column in table.columns.iter().filter(|c| c.role == Role::Data) {
             let arg = Expr::Column {

@@ -169,7 +169,9 @@ impl Scope {
     /// `tbname`.
     pub(crate) fn tbname(&self, qualifier: Option<&str>) -> Result<&ScopeColumn> {
         let mut found = None;
-        for table in self.tables_called(qualifier).filter(|table| qualifier.is_some() || !self.is_shadowed(table)) {
+        for table in
+            self.tables_called(qualifier).filter(|table| qualifier.is_some() || !self.is_shadowed(table))
+        {
             for column in &table.columns {
                 let is = match table.kind {
                     SourceKind::Subquery => &*column.name == "tbname",

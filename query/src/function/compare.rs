@@ -110,24 +110,12 @@ fn unify_binary(left: Typed, right: Typed) -> Result<(Typed, Typed)> {
     let as_bytes = |value: Typed, beside: Ty| -> Result<Typed> {
         match (value.ty.is_binary(), value.text()) {
             (true, _) => Ok(value),
-            (false, Some(_)) => cast::to_binary(unescaped_hex(value), beside),
+            (false, Some(_)) => cast::to_binary(value, beside),
             (false, None) => Err(Error::not_supported("comparing VARBINARY or GEOMETRY with other types")),
         }
     };
     let (left_ty, right_ty) = (left.ty, right.ty);
     Ok((as_bytes(left, right_ty)?, as_bytes(right, left_ty)?))
-}
-
-/// In a comparison, unlike in INSERT, `'\\x0A'` is hexadecimal as well. Drivers write it when they escape a parameter.
-fn unescaped_hex(value: Typed) -> Typed {
-    let is_hex =
-        |digits: &str| digits.len().is_multiple_of(2) && digits.bytes().all(|b| b.is_ascii_hexdigit());
-    match value.text().and_then(|text| text.strip_prefix('\\')) {
-        Some(text) if text.strip_prefix('x').is_some_and(is_hex) => {
-            Typed { hex: true, ..Typed::new(lit(text), value.ty) }
-        }
-        _ => value,
-    }
 }
 
 /// Converts a constant that is compared with a FLOAT column to FLOAT, so that a stored 0.1 equals `0.1`.

@@ -68,7 +68,7 @@ fn hexadecimal_literals_match_what_insert_stored() {
         (r"? = '\xBEEF'", 1),
         (r#""\xbeef" = ?"#, 1),
         (r"? = 'xBEEF'", 2),
-        (r"? = '\\xBEEF'", 1),
+        (r"? = '\\xBEEF'", 4),
         (r"? <> '\xBEEF'", 6),
         (r"? < '\xBE'", 6),
         (r"? > '\x'", 7),

@@ -71,7 +71,10 @@ fn seeded_rand_continues_across_batches_and_restarts_with_each_statement() {
 
 #[test]
 fn sliding_windows_over_unique_rows_of_a_subquery_stay_apart() {
-    let table = ["CREATE TABLE t (ts TIMESTAMP, v INT)", "INSERT INTO t VALUES (1709251201000, 1) (1709251203000, 2)"];
+    let table = [
+        "CREATE TABLE t (ts TIMESTAMP, v INT)",
+        "INSERT INTO t VALUES (1709251201000, 1) (1709251203000, 2)",
+    ];
     let store = crate::store::Store::with("UTC", &table);
     let sql = "SELECT SUM(s) FROM (SELECT _wstart AS w, SUM(v) AS s FROM t INTERVAL(1s)) \
                PARTITION BY w INTERVAL(4s) SLIDING(2s)";

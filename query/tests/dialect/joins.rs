@@ -173,7 +173,11 @@ fn joins_of_the_first_release_keep_their_results() {
     let s = fixture();
     column(&s, "SELECT v FROM l LEFT SEMI JOIN r ON l.ts = r.ts", json!([10, 30, 50]));
     answer(&s, "SELECT * FROM l RIGHT SEMI JOIN r ON l.ts = r.ts AND l.k = r.k", json!([[at(1), 1, 100]]));
-    answer(&s, "SELECT LAST(*) FROM l LEFT SEMI JOIN r ON l.ts = r.ts AND l.k = r.k", json!([[at(1), 1, 10]]));
+    answer(
+        &s,
+        "SELECT LAST(*) FROM l LEFT SEMI JOIN r ON l.ts = r.ts AND l.k = r.k",
+        json!([[at(1), 1, 10]]),
+    );
     column(&s, "SELECT COUNT(*) FROM l JOIN r ON DATE(l.ts) = DATE(r.ts)", json!([25]));
     column(&s, "SELECT SUM(v) FROM l LEFT SEMI JOIN r ON DATE(l.ts) = DATE(r.ts)", json!([190]));
     column(&s, "SELECT COUNT(*) FROM l, r, l x WHERE l.ts = r.ts", json!([15]));
