@@ -87,16 +87,17 @@ fn expression(
     into: &mut Vec<Item>,
 ) -> Result<()> {
     match expr {
-        Expr::Function { name, args, .. } if matches!(&**name, "first" | "last" | "last_row") => {
-            if args.len() > 1 || args.iter().any(|arg| star_qualifier(arg).is_some()) {
-                for arg in args {
-                    match star_qualifier(arg) {
-                        Some(qualifier) => calls_of_star(name, qualifier, scope, into)?,
-                        None => into.push(call_of(name, arg.clone(), &argument_text(arg))),
-                    }
+        Expr::Function { name, args, .. }
+            if matches!(&**name, "first" | "last" | "last_row")
+                && (args.len() > 1 || args.iter().any(|arg| star_qualifier(arg).is_some())) =>
+        {
+            for arg in args {
+                match star_qualifier(arg) {
+                    Some(qualifier) => calls_of_star(name, qualifier, scope, into)?,
+                    None => into.push(call_of(name, arg.clone(), &argument_text(arg))),
                 }
-                return Ok(());
             }
+            return Ok(());
         }
         Expr::Column { name, quoted: false, .. } if name == "_tags" => {
             let tables: Vec<&ScopeTable> = scope
