@@ -184,7 +184,9 @@ async fn c196_cut_connections_keep_the_order_of_each_key() {
     let (fixture, cluster) = (Fixture::start().await, cluster(&["t", "u"]));
     let servers = cluster.bootstrap_servers();
     let keys = format!("{BY_TABLE}, {RETRY_FOR_EVER}, 'packMaxMessages' = 2000");
-    create(&fixture, "idempotent", "TOPIC readings", &servers, &keys).await;
+    // Unlike a broker, the mock checks no sequence numbers, and stores the requests behind one that it has cut off.
+    let one_request = "'otherProperties.max.in.flight.requests.per.connection' = 1";
+    create(&fixture, "idempotent", "TOPIC readings", &servers, &format!("{keys}, {one_request}")).await;
     create(&fixture, "plain", "TOPIC readings", &servers, &(keys.replace("'t'", "'u'") + ", 'acks' = 1"))
         .await;
     for start in (0..50_000).step_by(5000) {
