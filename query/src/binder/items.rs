@@ -43,15 +43,15 @@ pub(crate) fn expand(items: &[SelectItem], scope: &Scope) -> Result<Vec<Item>> {
                 if scope.tables.is_empty() {
                     return Err(Error::text(Code::Syntax, "syntax error near \"*\""));
                 }
-                let joined = scope.tables.len() > 1;
-                for table in &scope.tables {
+                let joined = scope.main_tables().len() > 1;
+                for table in scope.main_tables() {
                     expanded.extend(wildcard(table, joined));
                 }
             }
             SelectItem::QualifiedWildcard(name) => {
                 let mut any = false;
                 for table in scope.tables_called(Some(name)) {
-                    expanded.extend(wildcard(table, scope.tables.len() > 1));
+                    expanded.extend(wildcard(table, scope.main_tables().len() > 1));
                     any = true;
                 }
                 if !any {
@@ -87,25 +87,17 @@ fn expression(
     into: &mut Vec<Item>,
 ) -> Result<()> {
     match expr {
-        Expr::Function { name, args, .. } if matches!(&**name, "first" | "last" | "last_row") => {
-            if matches!(args.as_slice(), [Expr::Star]) {
-                for column in scope.tables.iter().flat_map(|t| &t.columns).filter(|c| c.role == Role::Data) {
-                    let arg = Expr::Column {
-                        qualifier: None,
-                        name: column.name.to_string(),
-                        quoted: true,
-                        at: At::default(),
-                    };
-                    into.push(call_of(name, arg, &column.name));
+        Expr::Function { name, args, .. }
+            if matches!(&**name, "first" | "last" | "last_row")
+                && (args.len() > 1 || args.iter().any(|arg| star_qualifier(arg).is_some())) =>
+        {
+            for arg in args {
+                match star_qualifier(arg) {
+                    Some(qualifier) => calls_of_star(name, qualifier, scope, into)?,
+                    None => into.push(call_of(name, arg.clone(), &argument_text(arg))),
                 }
-                return Ok(());
             }
-            if args.len() > 1 {
-                for arg in args {
-                    into.push(call_of(name, arg.clone(), &argument_text(arg)));
-                }
-                return Ok(());
-            }
+            return Ok(());
         }
         Expr::Column { name, quoted: false, .. } if name == "_tags" => {
             let tables: Vec<&ScopeTable> = scope
@@ -141,6 +133,40 @@ fn expression(
         nameless,
         source: ItemSource::Expr(expr.clone()),
     });
+    Ok(())
+}
+
+/// `Some` if `arg` is `*` or `t.*`.
+pub(super) fn star_qualifier(arg: &Expr) -> Option<Option<&str>> {
+    match arg {
+        Expr::Star => Some(None),
+        Expr::Column { qualifier, name, quoted: false, .. } if name == "*" => Some(qualifier.as_deref()),
+        _ => None,
+    }
+}
+
+/// One call of `function` for each data column of the table `qualifier`, or of all tables.
+fn calls_of_star(function: &str, qualifier: Option<&str>, scope: &Scope, into: &mut Vec<Item>) -> Result<()> {
+    if scope.tables_called(qualifier).next().is_none() {
+        return Err(match qualifier {
+            Some(name) => Error::with(Code::TableNotExist, name),
+            None => Error::text(Code::Syntax, "syntax error near \"*\""),
+        });
+    }
+    for table in
+        scope.tables_called(qualifier).filter(|table| qualifier.is_some() || !scope.is_shadowed(table))
+    {
+        let qualifier = table.alias.as_deref().filter(|_| scope.tables.len() > 1);
+        for column in table.columns.iter().filter(|c| c.role == Role::Data) {
+            let arg = Expr::Column {
+                qualifier: qualifier.map(str::to_owned),
+                name: column.name.to_string(),
+                quoted: true,
+                at: At::default(),
+            };
+            into.push(call_of(function, arg, &column.name));
+        }
+    }
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use datafusion::common::Column;
 use datafusion::logical_expr::Expr;
 use model::{Code, DataType, Error, Precision, Result};
 
+use crate::ast;
 use crate::expr::{Ty, Typed};
 
 /// How `tbname` is declared: a name has at most 192 bytes, TDengine's clients are told 270.
@@ -90,12 +91,38 @@ pub(crate) struct Scope {
     pub(crate) tables: Vec<ScopeTable>,
     /// The table that gives the result its timeline; `None` for a full join.
     pub(crate) driving: Option<usize>,
+    /// Expressions that a planner step has evaluated already, such as subqueries and time-series functions.
+    pub(crate) computed: Vec<(ast::Expr, Typed)>,
+    /// Grouping keys that a WINDOW JOIN implies: the driving row, then what may be selected beside aggregates.
+    pub(crate) implicit_keys: Vec<Typed>,
+    /// The non-driving table of an ASOF or WINDOW JOIN. Its timestamp is not a timeline of the result.
+    pub(crate) matched_table: Option<usize>,
+    /// Orders the rows that an ASOF or WINDOW JOIN produces for one driving timestamp.
+    pub(crate) match_order: Option<Column>,
+    /// Whether `*` and unqualified names prefer the driving table.
+    pub(crate) is_semi_join: bool,
 }
 
 impl Scope {
+    /// The value of `expr`, if a planner step has evaluated it.
+    pub(crate) fn computed_value(&self, expr: &ast::Expr) -> Option<&Typed> {
+        self.computed.iter().find(|(source, _)| source == expr).map(|(_, value)| value)
+    }
+
     /// Precision of times without one of their own.
     pub(crate) fn precision(&self) -> Precision {
         self.tables.first().map_or(Precision::Ms, |t| t.precision)
+    }
+
+    /// The tables that `*` stands for.
+    pub(crate) fn main_tables(&self) -> &[ScopeTable] {
+        let driving = self.driving.filter(|_| self.is_semi_join);
+        driving.and_then(|index| self.tables.get(index..=index)).unwrap_or(&self.tables)
+    }
+
+    /// Whether `table` is the other table of a SEMI JOIN.
+    pub(crate) fn is_shadowed(&self, table: &ScopeTable) -> bool {
+        !self.main_tables().iter().any(|main| std::ptr::eq(main, table))
     }
 
     pub(crate) fn tables_called<'s, 'q>(
@@ -111,7 +138,9 @@ impl Scope {
     /// The column of this name.
     pub(crate) fn column(&self, qualifier: Option<&str>, name: &str) -> Result<&ScopeColumn> {
         let mut found = None;
-        for table in self.tables_called(qualifier) {
+        let has_name = |table: &ScopeTable| table.called(name).any(|column| !column.nameless);
+        let is_main = qualifier.is_none() && self.is_semi_join && self.main_tables().iter().any(has_name);
+        for table in self.tables_called(qualifier).filter(|table| !is_main || !self.is_shadowed(table)) {
             for column in table.called(name) {
                 if !column.nameless && column.role != Role::Tbname {
                     if found.is_some() {
@@ -140,7 +169,9 @@ impl Scope {
     /// `tbname`.
     pub(crate) fn tbname(&self, qualifier: Option<&str>) -> Result<&ScopeColumn> {
         let mut found = None;
-        for table in self.tables_called(qualifier) {
+        for table in
+            self.tables_called(qualifier).filter(|table| qualifier.is_some() || !self.is_shadowed(table))
+        {
             for column in &table.columns {
                 let is = match table.kind {
                     SourceKind::Subquery => &*column.name == "tbname",
@@ -169,6 +200,11 @@ impl Scope {
     /// The column that tells rows of one instant apart, where `time` is the timeline of a table with a composite key.
     pub(crate) fn key_beside(&self, time: &Expr) -> Option<Expr> {
         let Expr::Column(time) = time else { return None };
+        if let Some(order) = &self.match_order
+            && self.timeline(None).is_some_and(|driving| driving.column == *time)
+        {
+            return Some(Expr::Column(order.clone()));
+        }
         let is_time =
             |t: &&ScopeTable| t.timeline.and_then(|i| t.columns.get(i)).is_some_and(|c| c.column == *time);
         let table = self.tables.iter().find(is_time)?;
@@ -189,7 +225,10 @@ impl Scope {
 
     /// The bound column.
     pub(crate) fn typed(&self, column: &ScopeColumn) -> Typed {
-        let timeline = self.is_timeline(&column.column);
+        let matched = self.matched_table.and_then(|index| self.tables.get(index));
+        let is_matched =
+            matched.and_then(|t| t.columns.get(t.timeline?)).is_some_and(|c| c.column == column.column);
+        let timeline = self.is_timeline(&column.column) && !is_matched;
         Typed { timeline, ..Typed::column(column.column.clone(), column.ty) }
     }
 

@@ -6,13 +6,23 @@ use model::{Code, Error, Result};
 
 use super::registry::{Category, Function, Kind, Registry};
 use super::{
-    aggregate, cast, coerce, conditional, decimal, encoding, hyperloglog, json, long_integers, math, pattern,
-    percentile, random, string, sum, system, time, time_format, unsupported, week, window,
+    aggregate, cast, cipher, coerce, conditional, decimal, encoding, geometry, hash, hyperloglog, json,
+    long_integers, mask, math, multi_row, ordered, over, pattern, percentile, random, sequence, statistics,
+    string, sum, system, time, time_format, unsupported, week, window,
 };
 
 pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
     let mut registry = Registry::default();
     aggregate::register(&mut registry);
+    hash::register(&mut registry);
+    cipher::register(&mut registry);
+    geometry::register(&mut registry);
+    mask::register(&mut registry);
+    sequence::register(&mut registry);
+    ordered::register(&mut registry);
+    multi_row::register(&mut registry);
+    statistics::register(&mut registry);
+    over::register(&mut registry);
     cast::register(&mut registry);
     coerce::register(&mut registry);
     conditional::register(&mut registry);
@@ -56,7 +66,7 @@ pub(crate) fn category(name: &str) -> Option<Category> {
     kind(name).map(|kind| match kind {
         Kind::Scalar(_) => Category::Scalar,
         Kind::Aggregate(_) | Kind::Selector { .. } => Category::Aggregate,
-        Kind::Unsupported(category) => *category,
+        Kind::Planned(category) | Kind::Unsupported(category) => *category,
     })
 }
 
@@ -65,9 +75,16 @@ pub(crate) fn is_non_scalar(name: &str) -> bool {
     category(name).is_some_and(|category| category != Category::Scalar)
 }
 
-/// Whether `name` is an implemented aggregate or selector.
+/// Whether `name` is an implemented function that reduces a group to one or several rows.
 pub(crate) fn is_aggregate(name: &str) -> bool {
-    matches!(kind(name), Some(Kind::Aggregate(_) | Kind::Selector { .. }))
+    matches!(
+        kind(name),
+        Some(
+            Kind::Aggregate(_)
+                | Kind::Selector { .. }
+                | Kind::Planned(Category::Aggregate | Category::MultiRow)
+        )
+    )
 }
 
 pub(crate) fn is_selector(name: &str) -> bool {

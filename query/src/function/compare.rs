@@ -15,11 +15,13 @@ pub(crate) fn compare(left: Typed, op: Operator, right: Typed, zone: Zone) -> Re
     if matches!(op, Operator::Eq | Operator::NotEq) {
         long_integers::check_equality(&left, &right)?;
     }
+    // Equal members have the same type, and a join needs a plain equality.
+    let guard = json::same_type(&left, &right).filter(|_| op != Operator::Eq);
     Ok(match unify(left, right, zone)? {
         None => lit(false),
         Some((left, right)) => {
             let known = left.constant().is_some() && right.constant().is_some();
-            let expr = binary(left.expr, op, right.expr);
+            let expr = guard.into_iter().fold(binary(left.expr, op, right.expr), Expr::and);
             if known { fold_bool(expr)? } else { expr }
         }
     })

@@ -16,7 +16,7 @@ use super::string::{self, bind_text, texts};
 use crate::expr::{Ty, Typed};
 
 /// RFC 4648 with mandatory padding. Unused bits in the last symbol are ignored.
-const BASE64: GeneralPurpose =
+pub(super) const BASE64: GeneralPurpose =
     GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 
 pub(super) fn register(registry: &mut Registry) {
@@ -49,7 +49,9 @@ fn bind_char(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
         }
         Ok(cast(arg.clone(), Ty::plain(DataType::BigInt), Zone::UTC)?.expr)
     });
-    Ok(kernel.call((), Ty::plain(DataType::Varchar(64)), codes.collect::<Result<_>>()?))
+    // Each of the eight bytes of a code can become a replacement character of three bytes.
+    let bytes = u16::try_from(call.args.len().saturating_mul(24)).unwrap_or(u16::MAX);
+    Ok(kernel.call((), Ty::plain(DataType::Varchar(bytes)), codes.collect::<Result<_>>()?))
 }
 
 /// Joins character codes into text. NULLs are skipped, and a large code gives several bytes.

@@ -10,30 +10,40 @@
 //! registry.scalar("sqrt", 1..=1, bind_doubles, |(), args| unary(args, f64::sqrt));
 //! ```
 //!
-//! Then remove the name from `unsupported.rs` and add a call to the corpus in `src/tests/function_codec.rs`.
+//! Then add a call to a file in `src/tests/corpus`, which the codec test reads.
 
 mod aggregate;
 mod call;
 pub(crate) mod cast;
 mod catalog;
+pub(crate) mod cipher;
 mod codec;
 pub(crate) mod coerce;
+mod column_cast;
 pub(crate) mod compare;
 pub(crate) mod conditional;
 mod context;
 pub(crate) mod decimal;
 mod encoding;
+pub(crate) mod geometry;
+pub(crate) mod hash;
 mod hyperloglog;
 pub(crate) mod json;
 pub(crate) mod kernel;
 pub(crate) mod long_integers;
+pub(crate) mod mask;
 pub(crate) mod math;
+pub(crate) mod multi_row;
 mod number_text;
+pub(crate) mod ordered;
+pub(crate) mod over;
 pub(crate) mod pattern;
 mod percentile;
 mod random;
 mod registry;
 pub(crate) mod selector;
+pub(crate) mod sequence;
+pub(crate) mod statistics;
 mod string;
 mod sum;
 mod system;
@@ -43,10 +53,11 @@ mod unsupported;
 mod week;
 pub(crate) mod window;
 
-pub(crate) use call::{Aggregation, Call};
+pub(crate) use call::{Aggregation, Call, type_error};
 #[cfg(test)]
 pub(crate) use catalog::registered_names;
 pub(crate) use catalog::{category, is_aggregate, is_count, is_non_scalar, is_selector, lookup};
 pub use codec::{decode_udaf, decode_udf, encode_udaf, encode_udf};
+pub use column_cast::ColumnCast;
 pub(crate) use context::BindContext;
 pub(crate) use registry::{Category, Function, Kind};

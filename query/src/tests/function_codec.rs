@@ -1,6 +1,6 @@
 //! Every function in a plan can be encoded and rebuilt.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, StringArray};
@@ -17,7 +17,7 @@ use model::{
 };
 use regex::Regex;
 
-use crate::ast::{JSON_MEMBER, Statement};
+use crate::ast::{JSON_CONTAINS, JSON_MEMBER, Statement};
 use crate::engine::{Engine, EngineSettings, block_on_collect};
 use crate::function::{decode_udaf, decode_udf, encode_udaf, encode_udf, registered_names};
 use crate::plan::{Plan, Relations, Session, plan, relations_named};
@@ -49,6 +49,17 @@ const CORPUS: &[&str] = &[
     "SELECT max(d), s FROM t",
     "SELECT _wstart, _wend, count(*) FROM t INTERVAL(1n, 1d)",
     "SELECT _wstart, _wend, count(*) FROM t INTERVAL(2d, 1h) SLIDING(1d)",
+];
+
+/// More of the corpus, with one query on each line.
+const CORPUS_FILES: &[&str] = &[
+    include_str!("corpus/scalars.sql"),
+    include_str!("corpus/windows.sql"),
+    include_str!("corpus/interp.sql"),
+    include_str!("corpus/sequences.sql"),
+    include_str!("corpus/aggregates.sql"),
+    include_str!("corpus/joins.sql"),
+    include_str!("corpus/over.sql"),
 ];
 
 /// The columns of every table. Empty text stands for NULL.
@@ -125,7 +136,9 @@ fn corpus() -> impl Iterator<Item = String> {
     let terms: Vec<_> = (10..310).map(|n| format!("i = {n}")).collect();
     CORPUS
         .iter()
-        .map(|sql| (*sql).to_owned())
+        .copied()
+        .chain(CORPUS_FILES.iter().flat_map(|file| file.lines()))
+        .map(str::to_owned)
         .chain([format!("SELECT i FROM t WHERE NOT ({})", terms.join(" OR "))])
 }
 
@@ -176,22 +189,29 @@ impl Encoded {
 #[test]
 fn corpus_covers_the_registry() {
     let (functions, udfs) = registered_names();
+    let queries: Vec<_> = corpus().map(|sql| sql.to_lowercase()).collect();
     for name in functions {
-        let calls = if name == JSON_MEMBER {
-            vec![name.to_owned()]
-        } else {
-            vec![format!(" {name}("), format!("({name}(")]
+        let calls = match name {
+            JSON_MEMBER => vec![name.to_owned()],
+            JSON_CONTAINS => vec![" contains ".to_owned()],
+            _ => vec![format!(" {name}("), format!("({name}(")],
         };
-        assert!(
-            CORPUS.iter().any(|sql| calls.iter().any(|call| sql.contains(call))),
-            "no query calls {name}"
-        );
+        let is_called = queries.iter().any(|sql| calls.iter().any(|call| sql.contains(call)));
+        assert!(is_called, "no query calls {name}");
     }
     let encoded = Encoded::of(corpus(), "UTC");
     for name in udfs {
         let mut seen = encoded.udfs.keys().chain(encoded.udafs.keys());
         assert!(seen.any(|seen| seen.split('[').next() == Some(name)), "no plan contains {name}");
     }
+}
+
+/// The type sweep of the dialect tests varies the arguments of each call in this file.
+#[test]
+fn type_sweep_covers_the_registry() {
+    let calls = include_str!("corpus/calls.txt").lines();
+    let swept = calls.map(|call| call.split_once('(').unwrap().0).chain([JSON_MEMBER, JSON_CONTAINS]);
+    assert_eq!(swept.collect::<BTreeSet<_>>(), registered_names().0.into_iter().collect());
 }
 
 #[test]
@@ -229,7 +249,7 @@ fn functions_with_different_parameters_are_not_equal() {
 
 #[test]
 fn unknown_names_are_rejected() {
-    for name in ["", "[", "no_such_function", "md5", "pi"] {
+    for name in ["", "[", "no_such_function", "forecast", "pi"] {
         assert_eq!(decode_udf(name, b"null").unwrap_err().code(), Code::FunctionNotExist);
         assert_eq!(decode_udaf(name, b"null").unwrap_err().code(), Code::FunctionNotExist);
     }

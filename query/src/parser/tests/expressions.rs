@@ -37,6 +37,9 @@ fn show(expr: &Expr) -> String {
             format!("({} {}match {})", show(expr), not(negated), show(pattern))
         }
         Expr::Function { name, args, .. } => format!("{name}({})", list(args)),
+        Expr::Distinct(e) => format!("distinct {}", show(e)),
+        Expr::Over { name, args, .. } => format!("{name}({}) over (..)", list(args)),
+        Expr::Subquery { .. } => "(select ..)".into(),
         Expr::Star => "*".into(),
         Expr::Cast { expr, data_type } => format!("cast({} as {data_type})", show(expr)),
         Expr::Case { operand, branches, otherwise } => {
@@ -179,7 +182,7 @@ fn what_the_dialect_does_not_chain() {
         ("SELECT 1 = 1 = 1", "= 1"),
         ("SELECT 1 IS TRUE", "true"),
         ("SELECT 1 XOR 0", "0"),
-        ("SELECT SUM(DISTINCT i) FROM t", "distinct i) from t"),
+        ("SELECT TWA(DISTINCT i) FROM t", "distinct i) from t"),
         ("SELECT MAX(*) FROM t", "*) from t"),
         ("SELECT ABS()", ")"),
         ("SELECT CAST(1 INT)", "int)"),
