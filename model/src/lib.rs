@@ -24,6 +24,7 @@ mod precision;
 pub mod rules;
 mod schema;
 pub mod secrets;
+mod sql_dialect;
 pub mod template;
 mod time;
 pub mod truncate;
@@ -47,10 +48,11 @@ pub use precision::Precision;
 pub use schema::{
     ColumnDef, ColumnStorage, Compression, Encoding, Level, StoredLevel, TableSchema, check_key_type,
 };
+pub use sql_dialect::SqlDialect;
 pub use time::{Zone, format_timestamp, parse_timestamp};
 pub use types::{
-    DataType, JSON_BYTES_MAX, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX,
-    arrow_unit,
+    BLOB_BYTES_MAX, DataType, JSON_BYTES_MAX, NCHAR_CHARS_MAX, NCHAR_TAG_CHARS_MAX, VARCHAR_BYTES_MAX,
+    VARCHAR_TAG_BYTES_MAX, arrow_unit,
 };
 pub use tzdb::NamedZone;
 pub use value::Value;

@@ -10,6 +10,7 @@ mod mqtt;
 mod query;
 mod rules;
 mod show;
+mod standard;
 mod statement;
 mod table;
 mod topic;
@@ -34,6 +35,8 @@ pub use mqtt::{
 pub use query::{JoinKind, Limit, OrderBy, PartitionBy, Query, Select, SelectItem, SetExpr, TableRef};
 pub use rules::{AlterQueue, RuleStatement, ShowAlarms, ShowRules};
 pub use show::{Show, ShowTableKind};
+pub use standard::StandardQuery;
+pub(crate) use standard::span_place;
 pub use statement::{Compact, Right, Statement, TimeText, TokenOptions};
 pub use table::{AlterTable, ColumnSpec, CreateChild, DropTable, TableOptions, TagLiteral, first_schema};
 pub use topic::{CreateTopic, ReloadTopic, TopicMeta, TopicSource};

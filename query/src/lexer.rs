@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use model::SqlDialect;
+
 /// What a token is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenKind {
@@ -12,9 +14,9 @@ pub enum TokenKind {
     Word,
     /// Unquoted word with letters beyond ASCII: only good as an alias.
     WideWord,
-    /// Name in backticks.
+    /// Name in backticks, or in standard mode in double quotes.
     Quoted,
-    /// String in single or double quotes.
+    /// String in single quotes, or in the dialect in double quotes.
     Text,
     /// `123`
     Integer,
@@ -111,13 +113,20 @@ pub struct Lexer<'a> {
     bytes: &'a [u8],
     at: usize,
     ascii_blanks_only: bool,
+    dialect: SqlDialect,
 }
 
 impl<'a> Lexer<'a> {
     /// Starts at the beginning of `sql`.
     #[must_use]
     pub fn new(sql: &'a str) -> Self {
-        Self { sql, bytes: sql.as_bytes(), at: 0, ascii_blanks_only: false }
+        Self::in_dialect(sql, SqlDialect::Tdengine)
+    }
+
+    /// As [`Self::new`], but in standard mode `"x"` is a name. The queries of that mode have a lexer of their own.
+    #[must_use]
+    pub fn in_dialect(sql: &'a str, dialect: SqlDialect) -> Self {
+        Self { sql, bytes: sql.as_bytes(), at: 0, ascii_blanks_only: false, dialect }
     }
 
     /// Reads blanks beyond ASCII as letters of a word.
@@ -137,6 +146,7 @@ impl<'a> Lexer<'a> {
         let kind = match byte {
             b'0'..=b'9' => self.number(),
             b'.' if self.peek(1).is_some_and(|b| b.is_ascii_digit()) => self.number(),
+            b'"' if self.dialect == SqlDialect::Standard => self.quoted(byte, TokenKind::Quoted),
             b'\'' | b'"' => self.quoted(byte, TokenKind::Text),
             b'`' => self.quoted(byte, TokenKind::Quoted),
             b if is_word_byte(b) || !b.is_ascii() => self.word(),
@@ -350,10 +360,11 @@ pub(crate) fn unescape_into(inner: &str, quote: char, text: &mut String) {
     text.push_str(rest);
 }
 
-/// The name in a backtick token.
+/// The name in a [`TokenKind::Quoted`] token.
 #[must_use]
 pub fn unquote_name(token: &str) -> String {
-    token.get(1..token.len().saturating_sub(1)).unwrap_or_default().replace("``", "`")
+    let inner = token.get(1..token.len().saturating_sub(1)).unwrap_or_default();
+    if token.starts_with('"') { inner.replace("\"\"", "\"") } else { inner.replace("``", "`") }
 }
 
 /// `sql` in lower case outside quotes and backticks, as error messages and default column names show it.

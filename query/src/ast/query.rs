@@ -1,8 +1,10 @@
 //! SELECT, UNION and FROM.
 
+use std::sync::Arc;
+
 use model::DurationLiteral;
 
-use super::{Expr, Fill, InterpRange, ObjectName, Surround, Window};
+use super::{Expr, Fill, InterpRange, ObjectName, StandardQuery, Surround, Window};
 
 /// A SELECT, or several under UNION, with what stands behind them.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,6 +35,8 @@ pub enum SetExpr {
     },
     /// ( query )
     Nested(Box<Query>),
+    /// A query of standard mode. It is always the whole body of an outermost [`Query`] without ORDER BY or limits.
+    Standard(Arc<StandardQuery>),
 }
 
 /// LIMIT n [OFFSET m].

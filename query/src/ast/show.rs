@@ -23,6 +23,7 @@ pub enum Show {
     CreateTable(ObjectName),
     CreateStable(ObjectName),
     CreateTopic(String),
+    CreateView(ObjectName),
     Tags(ObjectName),
     /// Names of tags, or `tbname`, each with its alias; all in order where there are none.
     TableTags {
@@ -54,6 +55,7 @@ pub enum Show {
     Indexes(ObjectName),
     Views {
         database: Option<String>,
+        like: Option<String>,
     },
     Tsmas {
         database: Option<String>,

@@ -1,6 +1,6 @@
 //! The statements.
 
-use model::{DatabaseChange, DatabaseOptions};
+use model::{DatabaseChange, DatabaseOptions, SqlDialect};
 
 use super::{
     AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DropTable, Expr,
@@ -35,6 +35,8 @@ pub enum Statement {
     },
     /// USE
     Use(String),
+    /// SET sql_dialect
+    SetDialect(SqlDialect),
     /// FLUSH DATABASE
     FlushDatabase(String),
     /// TRIM DATABASE
@@ -108,6 +110,24 @@ pub enum Statement {
         analyze: bool,
         /// Of.
         query: Box<Query>,
+    },
+    /// CREATE VIEW
+    CreateView {
+        /// OR REPLACE
+        or_replace: bool,
+        /// Name.
+        name: ObjectName,
+        /// What it reads.
+        query: Box<Query>,
+        /// The query alone, as written.
+        text: String,
+    },
+    /// DROP VIEW
+    DropView {
+        /// IF EXISTS
+        if_exists: bool,
+        /// Name.
+        name: ObjectName,
     },
     /// CREATE TOPIC
     CreateTopic(CreateTopic),

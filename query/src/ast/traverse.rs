@@ -54,7 +54,7 @@ impl Select {
 }
 
 impl Query {
-    /// Whether it has, at any depth, a subquery in an expression or in EXTERNAL_WINDOW.
+    /// Whether it has, at any depth, a subquery in an expression or in EXTERNAL_WINDOW. False for standard SQL.
     #[must_use]
     pub fn has_subquery_outside_from(&self) -> bool {
         Sources::of(self).has_subquery_outside_from
@@ -93,6 +93,7 @@ impl<'q> Sources<'q> {
                 self.set(right);
             }
             SetExpr::Nested(query) => self.query(query),
+            SetExpr::Standard(query) => self.tables.extend(&query.tables),
         }
     }
 

@@ -7,16 +7,17 @@ use crate::ast::{JoinKind, TableRef};
 use crate::lexer::TokenKind;
 
 /// Tables joined in one FROM.
-const JOINS_MAX: usize = 64;
+pub(super) const JOINS_MAX: usize = 64;
 
 impl Parser<'_> {
     pub(super) fn tables(&mut self) -> Result<TableRef> {
-        let mut left = self.joined()?;
+        let mut left = self.combined(Self::joined)?;
         let mut joins = 0;
         while self.take(TokenKind::Comma) {
             joins += 1;
             self.check_joins(joins)?;
-            let right = Box::new(self.joined()?);
+            let right = Box::new(self.combined(Self::joined)?);
+            self.count_combination()?;
             left = TableRef::Join {
                 left: Box::new(left),
                 right,
@@ -43,6 +44,7 @@ impl Parser<'_> {
             joins += 1;
             self.check_joins(joins)?;
             let right = Box::new(self.table_primary()?);
+            self.count_combination()?;
             let on = if self.take_word("ON") { Some(self.expr()?) } else { None };
             let window_offset = self.clause("WINDOW_OFFSET", Self::window_offset)?;
             let limit = if self.take_word("JLIMIT") { Some(self.row_count()?) } else { None };
@@ -113,7 +115,7 @@ impl Parser<'_> {
             self.expect(TokenKind::RightParen)?;
             return Ok(TableRef::Subquery { query, alias: self.table_alias()? });
         }
-        let joined = self.nested(Self::joined)?;
+        let joined = self.nested(|p| p.combined(Self::joined))?;
         self.expect(TokenKind::RightParen)?;
         Ok(joined)
     }

@@ -69,7 +69,7 @@ impl Parser<'_> {
     /// includes one whose first words are misspelled.
     pub(super) fn redacted_syntax_error(&self, token: Token) -> Option<Error> {
         let starts_secrets = |tokens: &[Token]| match *tokens {
-            [first, second, third] if matches!(third.kind, TokenKind::Text | TokenKind::Illegal) => {
+            [first, second, third] if self.may_be_string(third) => {
                 let is_list = self.is_word(first, "WITH") || self.is_word(first, "SET");
                 (is_list && second.kind == TokenKind::LeftParen)
                     || (self.is_word(first, "FROM") && self.is_word(second, "JSON"))

@@ -1,5 +1,7 @@
 //! Tokens to statements: recursive descent, and for expressions precedence climbing.
 //!
+//! The queries of standard mode go to sqlparser instead; see `standard`.
+//!
 //! Nothing is looked up: whatever needs the catalogue is checked later. What the dialect has and Tidemark does not
 //! answers [`model::Code::NotSupported`] with the construct's name; anything else is a syntax error with its place.
 
@@ -13,13 +15,16 @@ mod from;
 mod grant;
 mod integration;
 mod mqtt;
+mod mode_hint;
 mod options;
 mod over;
 mod parameter;
 mod query;
 mod rules;
+mod script;
 mod select_list;
 mod show;
+mod standard;
 mod statement;
 mod storage;
 mod subquery;
@@ -27,16 +32,18 @@ mod table;
 mod topic;
 mod types;
 mod user;
+mod view;
 mod window;
 pub(crate) mod words;
 
-use model::{Code, Error, Place, Result};
+use model::{Code, Error, Place, Result, SqlDialect};
 
 use crate::ast::{At, Expr, ObjectName, Query, Statement};
 use crate::lexer::{Lexer, Token, TokenKind, fold, unquote_name, unquote_text};
 
 use parameter::Parameters;
-pub use parameter::{count_parameters, parse_prepared};
+pub use parameter::{count_parameters, count_parameters_in, parse_prepared, parse_prepared_in};
+pub use script::{split_statements, split_statements_in};
 pub use table::create_table;
 pub use user::check_password;
 
@@ -48,6 +55,8 @@ pub const SQL_BYTES_MAX_LIMIT: usize = model::limits::STATEMENT_BYTES_MAX;
 /// Levels of nesting (parentheses, subqueries, chains of operators): bounds the stack of the parser and of everyone
 /// who walks the tree.
 const DEPTH_MAX: usize = 128;
+/// UNIONs and joins on top of one another, through all subqueries: bounds the stack of the planner.
+const COMBINED_HEIGHT_MAX: usize = 512;
 /// Tokens that named windows and COLS may repeat in the tree: bounds its size.
 const COPIED_TOKENS_MAX: usize = 100_000;
 /// Bytes of the statement that an error shows.
@@ -58,11 +67,13 @@ const NEAR_BYTES_MAX: usize = 256;
 pub struct ParseOptions {
     /// Longer statements are refused; at most [`SQL_BYTES_MAX_LIMIT`].
     pub sql_bytes_max: usize,
+    /// The session's mode.
+    pub dialect: SqlDialect,
 }
 
 impl Default for ParseOptions {
     fn default() -> Self {
-        Self { sql_bytes_max: SQL_BYTES_MAX_DEFAULT }
+        Self { sql_bytes_max: SQL_BYTES_MAX_DEFAULT, dialect: SqlDialect::default() }
     }
 }
 
@@ -74,26 +85,35 @@ pub fn parse(sql: &str) -> Result<Statement> {
 /// Parses one statement, an optional `;` behind it.
 pub fn parse_with(sql: &str, options: &ParseOptions) -> Result<Statement> {
     check_length(sql, options.sql_bytes_max)?;
-    let parse = |lexer| {
-        let mut parser = Parser::with_lexer(sql, lexer);
-        let statement = parser.statement()?;
-        parser.end().map(|()| statement)
-    };
-    match parse(Lexer::new(sql)) {
-        // An unquoted alias may contain a non-ASCII blank, also in the stored text of a topic.
-        Err(error) if !sql.is_ascii() => parse(Lexer::with_ascii_blanks_only(sql)).map_err(|_| error),
-        parsed => parsed,
-    }
+    parse_all(sql, options.dialect, Parser::statement)
+        .map_err(|error| mode_hint::add(error, sql, options.dialect, false))
 }
 
-/// Parses a SELECT: the stored text of a topic or view.
+/// Parses a SELECT of the dialect.
 pub fn parse_query(sql: &str) -> Result<Query> {
+    parse_query_in(sql, SqlDialect::Tdengine)
+}
+
+/// Parses the stored text of a query in the mode that it was written in.
+pub fn parse_query_in(sql: &str, dialect: SqlDialect) -> Result<Query> {
     // It was accepted once, whatever the limit was then.
     check_length(sql, SQL_BYTES_MAX_LIMIT)?;
-    let mut parser = Parser::new(sql);
-    let query = parser.query()?;
-    parser.end()?;
-    Ok(query)
+    parse_all(sql, dialect, Parser::outermost_query)
+}
+
+/// Reads all of `sql` with `rule`.
+fn parse_all<'a, T>(sql: &'a str, dialect: SqlDialect, rule: fn(&mut Parser<'a>) -> Result<T>) -> Result<T> {
+    let parse = |mut parser: Parser<'a>| {
+        let parsed = rule(&mut parser)?;
+        parser.end().map(|()| parsed)
+    };
+    match parse(Parser::in_dialect(sql, dialect)) {
+        // An unquoted alias may contain a non-ASCII blank, also in the stored text of a topic.
+        Err(error) if dialect == SqlDialect::Tdengine && !sql.is_ascii() => {
+            parse(Parser::with_lexer(sql, Lexer::with_ascii_blanks_only(sql))).map_err(|_| error)
+        }
+        parsed => parsed,
+    }
 }
 
 /// Parses an expression by itself.
@@ -111,34 +131,6 @@ pub fn is_insert(sql: &str) -> bool {
     let token = Lexer::new(sql).next_token();
     let word = sql.get(token.start..token.end).unwrap_or_default();
     word.eq_ignore_ascii_case("insert") || word.eq_ignore_ascii_case("import")
-}
-
-/// Splits a script at the semicolons that stand outside quotes and comments. Pieces without a token are left out.
-///
-/// A piece whose quote or comment does not end reaches to the end of the script.
-#[must_use]
-pub fn split_statements(script: &str) -> Vec<&str> {
-    let mut lexer = Lexer::new(script);
-    let mut statements = Vec::new();
-    let mut first = None;
-    let mut last_end = 0;
-    loop {
-        let token = lexer.next_token();
-        match token.kind {
-            TokenKind::Semicolon | TokenKind::End => {
-                if let Some(statement) = first.take().and_then(|start| script.get(start..last_end)) {
-                    statements.push(statement);
-                }
-                if token.kind == TokenKind::End {
-                    return statements;
-                }
-            }
-            _ => {
-                first.get_or_insert(token.start);
-                last_end = token.end;
-            }
-        }
-    }
 }
 
 /// Refuses a statement that is too long.
@@ -218,6 +210,7 @@ pub fn is_system_database(name: &str) -> bool {
 #[derive(Debug)]
 pub(crate) struct Parser<'a> {
     sql: &'a str,
+    dialect: SqlDialect,
     tokens: Vec<Token>,
     next: usize,
     depth: usize,
@@ -230,6 +223,8 @@ pub(crate) struct Parser<'a> {
     select_start: usize,
     /// The height of the tallest expression so far; see [`Self::with_height`].
     tallest: usize,
+    /// The height of the tallest tree of UNIONs and joins so far; see [`Self::combined`].
+    combined_height: usize,
     usage: Usage,
 }
 
@@ -246,10 +241,15 @@ impl<'a> Parser<'a> {
         Self::with_lexer(sql, Lexer::new(sql))
     }
 
+    fn in_dialect(sql: &'a str, dialect: SqlDialect) -> Self {
+        Self { dialect, ..Self::with_lexer(sql, Lexer::in_dialect(sql, dialect)) }
+    }
+
     fn with_lexer(sql: &'a str, lexer: Lexer<'a>) -> Self {
         let placed = (0, Place { line: 1, column: 1 });
         Self {
             sql,
+            dialect: SqlDialect::Tdengine,
             tokens: lexer.tokens(),
             next: 0,
             depth: 0,
@@ -258,6 +258,7 @@ impl<'a> Parser<'a> {
             parameters: Parameters::Refused,
             select_start: 0,
             tallest: 0,
+            combined_height: 0,
             usage: Usage::default(),
         }
     }
@@ -291,6 +292,11 @@ impl<'a> Parser<'a> {
 
     fn is_word(&self, token: Token, word: &str) -> bool {
         token.kind == TokenKind::Word && self.text_of(token).eq_ignore_ascii_case(word)
+    }
+
+    /// Whether the token is a string in either mode, or an unfinished one.
+    fn may_be_string(&self, token: Token) -> bool {
+        matches!(token.kind, TokenKind::Text | TokenKind::Illegal) || self.text_of(token).starts_with('"')
     }
 
     /// Whether `word` and an opening parenthesis are next.
@@ -503,6 +509,12 @@ impl<'a> Parser<'a> {
         if at_end {
             return Error::of(Code::IncompleteSql).at(place).hint("the statement ends too early");
         }
+        if token.kind == TokenKind::Quoted && self.text_of(token).starts_with('"') {
+            // It may be meant as a password, so it is not shown.
+            return Error::text(Code::Syntax, "syntax error at a name in double quotes")
+                .at(place)
+                .hint("in standard mode, write a string in single quotes");
+        }
         if let Some(error) = self.redacted_error(token) {
             return error.at(place);
         }
@@ -588,6 +600,23 @@ impl<'a> Parser<'a> {
         let height = self.tallest;
         self.tallest = outer.max(height);
         Ok((parsed, height))
+    }
+
+    /// Runs `parse`, which reads a chain of UNIONs or joins and calls [`Self::count_combination`] after each.
+    fn combined<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let outer = std::mem::take(&mut self.combined_height);
+        let parsed = parse(self)?;
+        self.combined_height = self.combined_height.max(outer);
+        Ok(parsed)
+    }
+
+    fn count_combination(&mut self) -> Result<()> {
+        self.combined_height += 1;
+        if self.combined_height > COMBINED_HEIGHT_MAX {
+            let what = format_args!("more than {COMBINED_HEIGHT_MAX} levels of UNIONs and joins");
+            return Err(self.unsupported(what).hint("divide the query"));
+        }
+        Ok(())
     }
 
     /// Accounts for `tokens` that appear in the tree once more.

@@ -78,7 +78,7 @@ impl Parser<'_> {
             && !is_at(0, "SELECT")
             && self.tokens.windows(2).any(|pair| {
                 matches!(*pair, [word, value]
-                    if self.is_word(word, "TOKEN") && matches!(value.kind, TokenKind::Text | TokenKind::Illegal))
+                    if self.is_word(word, "TOKEN") && self.may_be_string(value))
             });
         if !is_device && !is_misspelled {
             return None;

@@ -11,7 +11,7 @@ use crate::ast::{Frame, FrameBound, WindowSpec};
 use crate::lexer::{Token, TokenKind};
 
 /// OVER clauses, and definitions in WINDOW clauses, in one statement.
-const WINDOWS_MAX: usize = 256;
+pub(super) const WINDOWS_MAX: usize = 256;
 
 impl Parser<'_> {
     /// Reads `OVER (..)` or `OVER name`, if it is next. Also returns the height of its expressions.

@@ -1,10 +1,8 @@
 //! The `?` of prepared queries. The parser puts each bound constant into the tree where its `?` stands.
 
-use std::collections::BTreeMap;
+use model::{Code, DurationLiteral, Error, Place, Result, SqlDialect, TimeUnit, Value};
 
-use model::{Code, DurationLiteral, Error, Place, Result, TimeUnit, Value};
-
-use super::{Parser, check_length};
+use super::{Parser, check_length, is_insert, mode_hint, standard};
 use crate::ast::{Expr, Statement, WindowDuration};
 use crate::binding::PARAMETERS_MAX;
 use crate::lexer::{Lexer, TokenKind};
@@ -16,8 +14,8 @@ pub(super) enum Parameters {
     Refused,
     /// A stand-in, to check the statement before values are bound.
     Unbound,
-    /// The constants by the byte offset of their `?`. A `?` in a named window is read more than once.
-    Bound(BTreeMap<usize, Expr>),
+    /// The constants in order, and the byte offset of each `?`. A `?` in a named window is read more than once.
+    Bound { constants: Vec<Expr>, offsets: Vec<usize> },
 }
 
 /// Counts the `?` outside quotes and comments.
@@ -25,10 +23,26 @@ pub(super) enum Parameters {
 /// # Errors
 /// If the statement is too long or has too many.
 pub fn count_parameters(sql: &str, sql_bytes_max: usize) -> Result<usize> {
+    count_parameters_in(sql, sql_bytes_max, SqlDialect::Tdengine)
+}
+
+/// As [`count_parameters`], in a given mode. A standard query that has `$n` takes as many values as its highest n.
+///
+/// # Errors
+/// Also if a standard query has both `?` and `$n`.
+pub fn count_parameters_in(sql: &str, sql_bytes_max: usize, dialect: SqlDialect) -> Result<usize> {
     check_length(sql, sql_bytes_max)?;
-    let mut lexer = Lexer::new(sql);
-    let kinds = std::iter::repeat_with(|| lexer.next_token().kind).take_while(|kind| *kind != TokenKind::End);
-    let count = kinds.filter(|kind| *kind == TokenKind::Placeholder).count();
+    let dialect = if is_insert(sql) { SqlDialect::Tdengine } else { dialect };
+    let mut lexer = Lexer::in_dialect(sql, dialect);
+    let first = lexer.clone().next_token();
+    let first = sql.get(first.start..first.end).unwrap_or_default();
+    let is_query = standard::begins_query(first) || first.eq_ignore_ascii_case("EXPLAIN");
+    let count = if dialect == SqlDialect::Standard && is_query {
+        standard::count_parameters(sql)?
+    } else {
+        let kinds = std::iter::repeat_with(|| lexer.next_token().kind);
+        kinds.take_while(|kind| *kind != TokenKind::End).filter(|kind| *kind == TokenKind::Placeholder).count()
+    };
     if count > PARAMETERS_MAX {
         return Err(Error::with(
             Code::ParameterCount,
@@ -45,21 +59,35 @@ pub fn count_parameters(sql: &str, sql_bytes_max: usize) -> Result<usize> {
 /// # Errors
 /// Syntax errors, and [`Code::NotSupported`] for other statements.
 pub fn parse_prepared(sql: &str, constants: Option<Vec<Expr>>) -> Result<Statement> {
-    let mut parser = Parser::new(sql);
+    parse_prepared_in(sql, constants, SqlDialect::Tdengine)
+}
+
+/// As [`parse_prepared`], in a given mode.
+///
+/// # Errors
+/// As [`parse_prepared`].
+pub fn parse_prepared_in(sql: &str, constants: Option<Vec<Expr>>, dialect: SqlDialect) -> Result<Statement> {
+    let mut parser = Parser::in_dialect(sql, dialect);
     let offsets = parser.tokens.iter().filter(|t| t.kind == TokenKind::Placeholder).map(|t| t.start);
     parser.parameters = constants
-        .map_or(Parameters::Unbound, |constants| Parameters::Bound(offsets.zip(constants).collect()));
-    let statement = parser.statement()?;
-    parser.end()?;
+        .map_or(Parameters::Unbound, |constants| Parameters::Bound { constants, offsets: offsets.collect() });
+    let parsed = parser.statement().and_then(|statement| parser.end().map(|()| statement));
+    let statement = parsed.map_err(|error| mode_hint::add(error, sql, dialect, true))?;
     match statement {
         Statement::Query(_) | Statement::Explain { .. } | Statement::Delete { .. } => Ok(statement),
-        // A topic stores its text, which would lack the values.
+        // A topic or view stores its text, which would lack the values.
         _ => Err(Error::not_supported("? in this statement")
             .hint("only SELECT, INSERT and DELETE take parameters")),
     }
 }
 
 impl Parser<'_> {
+    /// A statement with a stand-in for each parameter.
+    pub(super) fn unbound_statement(&mut self) -> Result<Statement> {
+        self.parameters = Parameters::Unbound;
+        self.statement()
+    }
+
     pub(super) fn value_parameter(&mut self) -> Result<Expr> {
         self.parameter(Expr::Literal(Value::Null), "a value", Some)
     }
@@ -114,7 +142,10 @@ impl Parser<'_> {
         let value = match &self.parameters {
             Parameters::Refused => return Err(self.unsupported("? outside a prepared statement")),
             Parameters::Unbound => Some(stand_in),
-            Parameters::Bound(constants) => constants.get(&self.peek().start).cloned().and_then(read),
+            Parameters::Bound { constants, offsets } => {
+                let index = offsets.binary_search(&self.peek().start).ok();
+                index.and_then(|index| constants.get(index)).cloned().and_then(read)
+            }
         };
         let start = self.bump().start;
         value.ok_or_else(|| {

@@ -1,20 +1,36 @@
 //! SELECT, UNION, ORDER BY and limits.
 
-use model::Result;
+use model::{Result, SqlDialect};
 
 use super::{Parser, words};
 use crate::ast::{Limit, OrderBy, PartitionBy, Query, Select, SetExpr, Window};
 use crate::lexer::TokenKind;
 
 /// SELECTs joined by UNION in one statement.
-const UNIONS_MAX: usize = 100;
+pub(super) const UNIONS_MAX: usize = 100;
 
 impl Parser<'_> {
+    /// Whether a query of the session's mode begins here.
+    pub(super) fn at_query(&self) -> bool {
+        match self.dialect {
+            SqlDialect::Tdengine => self.at_word("SELECT") || self.at(TokenKind::LeftParen),
+            SqlDialect::Standard => super::standard::begins_query(self.text_of(self.peek())),
+        }
+    }
+
+    /// A query of the session's mode that ends the statement.
+    pub(super) fn outermost_query(&mut self) -> Result<Query> {
+        match self.dialect {
+            SqlDialect::Tdengine => self.query(),
+            SqlDialect::Standard => self.standard_query().map(Query::from),
+        }
+    }
+
     /// A SELECT or UNION with ORDER BY and limits.
     pub(super) fn query(&mut self) -> Result<Query> {
         self.nested(|p| {
             let outer_select = p.select_start;
-            let body = p.set_expr()?;
+            let body = p.combined(Self::set_expr)?;
             let order_by = p.order_by()?;
             p.select_start = outer_select;
             let slimit = p.limit_clause("SLIMIT", "SOFFSET")?;
@@ -37,6 +53,7 @@ impl Parser<'_> {
             self.bump();
             let all = self.take_word("ALL");
             let right = Box::new(self.simple_query()?);
+            self.count_combination()?;
             left = SetExpr::Union { all, left: Box::new(left), right };
         }
         Ok(left)
@@ -62,7 +79,7 @@ impl Parser<'_> {
         select.tags_only = self.take_word("TAGS");
         select.items = self.select_list()?;
         if self.take_word("FROM") {
-            select.from = Some(self.tables()?);
+            select.from = Some(self.combined(Self::tables)?);
         }
         self.select_clauses(&mut select)?;
         Ok(select)

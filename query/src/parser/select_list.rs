@@ -96,10 +96,7 @@ impl Parser<'_> {
         self.expect(TokenKind::RightParen)?;
         if let Some(outer) = self.item_alias()? {
             let [(_, _, alias @ None)] = outputs.as_mut_slice() else {
-                let hint = "put each alias inside, as in COLS(MAX(v), ts AS peak_time)";
-                return Err(Error::text(Code::Syntax, "Invalid using alias for cols function")
-                    .or_at(at.0)
-                    .hint(hint));
+                return Err(Error::of(Code::ColsAlias).or_at(at.0));
             };
             *alias = Some(outer);
         }

@@ -50,7 +50,6 @@ const FIXED: &[(&[&str], Show)] = &[
 
 /// Forms of the dialect that Tidemark lacks, by their first words.
 const UNSUPPORTED: &[&[&str]] = &[
-    &["CREATE", "VIEW"],
     &["CREATE", "VTABLE"],
     &["CLUSTERS"],
     &["ENCRYPT_ALGORITHMS"],
@@ -147,9 +146,11 @@ impl Parser<'_> {
         if self.take_word("STABLES") {
             return Ok(Show::Stables { database, like: self.like()? });
         }
+        if self.take_word("VIEWS") {
+            return Ok(Show::Views { database, like: self.like()? });
+        }
         let show = match self.text_of(self.peek()).to_ascii_uppercase().as_str() {
             "VGROUPS" => Show::Vgroups { database },
-            "VIEWS" => Show::Views { database },
             "TSMAS" => Show::Tsmas { database },
             "STREAMS" => Show::Streams,
             "ALIVE" => Show::Alive { database },
@@ -184,6 +185,9 @@ impl Parser<'_> {
         }
         if self.take_word("STABLE") {
             return self.object_name(NameKind::Table).map(Show::CreateStable);
+        }
+        if self.take_word("VIEW") {
+            return self.object_name(NameKind::Table).map(Show::CreateView);
         }
         if self.take_word("TOPIC") {
             return self.name(NameKind::Topic).map(Show::CreateTopic);

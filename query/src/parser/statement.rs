@@ -1,6 +1,6 @@
 //! Which statement it is, and the short ones.
 
-use model::Result;
+use model::{Place, Result, SqlDialect};
 
 use super::{NameKind, Parser};
 use crate::ast::Statement;
@@ -8,8 +8,7 @@ use crate::lexer::TokenKind;
 
 /// Statements of the dialect that Tidemark does not have, by their first words.
 const UNSUPPORTED: &[(&[&str], &str)] = &[
-    (&["CREATE", "OR", "REPLACE", "VIEW"], "CREATE VIEW"),
-    (&["CREATE", "VIEW"], "CREATE VIEW"),
+    (&["CREATE", "MATERIALIZED", "VIEW"], "CREATE MATERIALIZED VIEW"),
     (&["CREATE", "OR", "REPLACE", "FUNCTION"], "CREATE FUNCTION"),
     (&["CREATE", "OR", "REPLACE", "AGGREGATE"], "CREATE FUNCTION"),
     (&["CREATE", "FUNCTION"], "CREATE FUNCTION"),
@@ -31,7 +30,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["CREATE", "ROLE"], "CREATE ROLE"),
     (&["CREATE", "TOTP_SECRET"], "CREATE TOTP_SECRET"),
     (&["CREATE", "ENCRYPT_KEY"], "CREATE ENCRYPT_KEY"),
-    (&["DROP", "VIEW"], "DROP VIEW"),
     (&["DROP", "FUNCTION"], "DROP FUNCTION"),
     (&["DROP", "STREAM"], "DROP STREAM"),
     (&["DROP", "TSMA"], "DROP TSMA"),
@@ -73,8 +71,11 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
 impl Parser<'_> {
     /// One statement.
     pub(super) fn statement(&mut self) -> Result<Statement> {
-        if self.at_word("SELECT") || self.at(TokenKind::LeftParen) {
-            return Ok(Statement::Query(Box::new(self.query()?)));
+        if self.at_query() {
+            return Ok(Statement::Query(Box::new(self.outermost_query()?)));
+        }
+        if self.dialect == SqlDialect::Standard {
+            self.refuse_standard_statement()?;
         }
         let first = self.peek();
         if let Some((_, construct)) = UNSUPPORTED.iter().find(|(words, _)| self.at_words(words)) {
@@ -100,6 +101,7 @@ impl Parser<'_> {
             "DROP" => self.drop_statement(),
             "ALTER" => self.alter(),
             "SHOW" => self.show(),
+            "SET" => self.set_dialect(),
             "USE" => {
                 self.bump();
                 self.name(NameKind::Database).map(Statement::Use)
@@ -137,8 +139,40 @@ impl Parser<'_> {
         }
     }
 
+    /// `SET [SESSION] sql_dialect {= | TO} name`.
+    fn set_dialect(&mut self) -> Result<Statement> {
+        const HINT: &str = "the only session setting is SET sql_dialect = 'standard' or 'tdengine'";
+        let set = self.bump();
+        self.take_word("SESSION");
+        if !self.take_word("sql_dialect") {
+            return Err(match self.dialect {
+                SqlDialect::Tdengine => self.unexpected_at(set),
+                SqlDialect::Standard => self.unsupported("SET of anything but sql_dialect"),
+            }
+            .hint(HINT));
+        }
+        if !(self.take(TokenKind::Eq) || self.take_word("TO")) {
+            return Err(self.unexpected().hint(HINT));
+        }
+        let value = self.peek();
+        let name = match value.kind {
+            TokenKind::Word | TokenKind::Quoted => {
+                self.bump();
+                self.name_of(value)
+            }
+            _ => self.string().map_err(|error| error.hint(HINT))?,
+        };
+        SqlDialect::parse(&name)
+            .map(Statement::SetDialect)
+            .map_err(|error| error.at(Place::of(self.sql, value.start)))
+    }
+
     fn create(&mut self) -> Result<Statement> {
         self.bump();
+        let or_replace = self.take_words(&["OR", "REPLACE", "VIEW"]);
+        if or_replace || self.take_word("VIEW") {
+            return self.create_view(or_replace);
+        }
         if self.take_word("DATABASE") {
             return self.create_database();
         }
@@ -172,6 +206,9 @@ impl Parser<'_> {
         }
         if self.take_word("TABLE") {
             return self.drop_tables();
+        }
+        if self.take_word("VIEW") {
+            return self.drop_view();
         }
         if self.take_word("TOPIC") {
             let if_exists = self.if_exists()?;
@@ -242,6 +279,6 @@ impl Parser<'_> {
         if self.take_word("RATIO") && !self.take(TokenKind::Float) {
             self.expect(TokenKind::Integer)?;
         }
-        Ok(Statement::Explain { analyze, query: Box::new(self.query()?) })
+        Ok(Statement::Explain { analyze, query: Box::new(self.outermost_query()?) })
     }
 }

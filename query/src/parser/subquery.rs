@@ -8,7 +8,7 @@ use crate::ast::{Expr, Query, SubqueryKind};
 use crate::lexer::TokenKind;
 
 /// Subqueries outside FROM in one statement. Each is planned and run separately.
-const SUBQUERIES_MAX: usize = 256;
+pub(super) const SUBQUERIES_MAX: usize = 256;
 /// Levels of nesting that one such subquery counts as, because planning it takes much more stack than an operator.
 const SUBQUERY_LEVELS: usize = 6;
 

@@ -7,7 +7,6 @@ use crate::ast::{
     CreateTopic, Expr, Query, ReloadTopic, SelectItem, SetExpr, Statement, TableRef, TopicMeta, TopicSource,
     Window, walk,
 };
-use crate::lexer::TokenKind;
 
 impl Parser<'_> {
     pub(super) fn create_topic(&mut self) -> Result<Statement> {
@@ -65,11 +64,11 @@ impl Parser<'_> {
     }
 
     fn topic_query(&mut self) -> Result<Query> {
-        if !(self.at_word("SELECT") || self.at(TokenKind::LeftParen)) {
+        if !self.at_query() {
             return Err(self.unexpected());
         }
         self.in_topic = true;
-        let query = self.query();
+        let query = self.outermost_query();
         self.in_topic = false;
         let query = query?;
         check_query(&query)?;
@@ -93,6 +92,8 @@ fn check_query(query: &Query) -> Result<()> {
         SetExpr::Select(select) => select,
         SetExpr::Union { .. } => return refuse("UNION"),
         SetExpr::Nested(_) => return refuse("a query in parentheses"),
+        // The planner checks it.
+        SetExpr::Standard(_) => return Ok(()),
     };
     if select.filter.as_ref().and_then(aggregate_in).is_some() {
         return Err(Error::of(Code::NoAggregation));

@@ -16,12 +16,9 @@ pub(super) enum TypePlace {
     Cast,
 }
 
-/// Types of the dialect that Tidemark does not store.
-const UNSUPPORTED: &[&str] = &["BLOB", "MEDIUMBLOB"];
-
 /// What a word that is no type is told.
 const TYPES: &str = "types are TIMESTAMP, BOOL, TINYINT, SMALLINT, INT and BIGINT with or without UNSIGNED, FLOAT, DOUBLE, \
-    DECIMAL(p,s), VARCHAR(n), NCHAR(n), VARBINARY(n), GEOMETRY(n), and JSON for a tag";
+    DECIMAL(p,s), VARCHAR(n), NCHAR(n), VARBINARY(n), BLOB, GEOMETRY(n), and JSON for a tag";
 
 impl Parser<'_> {
     /// The type behind AS in CAST; VARCHAR and NCHAR may omit their length.
@@ -36,9 +33,6 @@ impl Parser<'_> {
             return Err(self.unexpected().hint(TYPES));
         }
         let word = self.text_of(token).to_ascii_uppercase();
-        if UNSUPPORTED.contains(&word.as_str()) {
-            return Err(self.unsupported(format_args!("type {word}")));
-        }
         let data_type = match word.as_str() {
             "BOOL" => DataType::Bool,
             "TINYINT" => DataType::TinyInt,
@@ -48,6 +42,7 @@ impl Parser<'_> {
             "FLOAT" => DataType::Float,
             "DOUBLE" => DataType::Double,
             "TIMESTAMP" => DataType::Timestamp,
+            "BLOB" | "MEDIUMBLOB" => DataType::Blob,
             "VARCHAR" | "BINARY" | "VARBINARY" | "GEOMETRY" => {
                 self.bump();
                 let max = if place == TypePlace::Tag { VARCHAR_TAG_BYTES_MAX } else { VARCHAR_BYTES_MAX };

@@ -202,7 +202,6 @@ fn create_table_rules() {
         assert_eq!(refused(sql), (Code::Syntax, format!("syntax error near \"{near}\"")), "{sql}");
     }
     for (sql, construct) in [
-        ("CREATE TABLE q (ts TIMESTAMP,v MEDIUMBLOB)", "type MEDIUMBLOB"),
         ("CREATE STABLE q (ts TIMESTAMP,v INT) TAGS(g INT) KEEP 10d", "KEEP of a super table"),
         ("CREATE TABLE USING m (tbname, g) FILE 'x.csv'", "CREATE TABLE USING .. FILE"),
     ] {
@@ -458,7 +457,7 @@ fn storage() {
 #[test]
 fn statements_that_are_not_built() {
     for (sql, construct) in [
-        ("CREATE VIEW v AS SELECT 1", "CREATE VIEW"),
+        ("CREATE MATERIALIZED VIEW v AS SELECT 1", "CREATE MATERIALIZED VIEW"),
         ("CREATE STREAM s INTO x AS SELECT 1", "CREATE STREAM"),
         ("CREATE QNODE ON DNODE 1", "CREATE QNODE"),
         ("GRANT ALTER ON d.* TO u", "GRANT ALTER"),

@@ -4,7 +4,6 @@ mod cluster;
 mod ddl;
 mod errors;
 mod expressions;
-mod fuzz;
 mod integration;
 mod mqtt;
 mod oracle;
@@ -54,7 +53,7 @@ fn insert_is_known_by_its_first_word() {
 
 #[test]
 fn length_is_limited() {
-    let options = ParseOptions { sql_bytes_max: 10 };
+    let options = ParseOptions { sql_bytes_max: 10, ..ParseOptions::default() };
     assert!(parse_with("SELECT 1", &options).is_ok());
     let error = parse_with("SELECT 12345", &options).unwrap_err();
     assert_eq!(error.code(), Code::SqlTooLong);

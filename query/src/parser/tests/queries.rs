@@ -145,7 +145,6 @@ fn what_is_not_built_says_its_name_and_place() {
         ("SELECT count(*) FROM t ANOMALY_WINDOW(v)", "ANOMALY_WINDOW"),
         ("SELECT sum(v) OVER (ORDER BY ts GROUPS 1 PRECEDING) FROM t", "GROUPS frame"),
         ("SELECT * FROM t WHERE a = ?", "? outside a prepared statement"),
-        ("SELECT CAST(a AS BLOB) FROM t", "type BLOB"),
     ] {
         assert_eq!(unsupported(sql), construct, "{sql}");
     }

@@ -19,7 +19,7 @@ fn missing_columns_are_added_and_narrow_ones_widened() {
     ] {
         let mut chunk = chunk(Some(stable.clone()), usize::MAX);
         LINE.decoder(line.into()).read(Cursor::default(), &mut chunk).unwrap();
-        let options = ParseOptions { sql_bytes_max: 100 };
+        let options = ParseOptions { sql_bytes_max: 100, ..ParseOptions::default() };
         let expected =
             change.map(|change| parse_with(&format!("ALTER STABLE d.m {change}"), &options).unwrap());
         assert_eq!(chunk.measurements()[0].next_change("d", Some(&stable)).unwrap(), expected, "{line}");
