@@ -1,4 +1,4 @@
-//! The metadata group: what exists (databases, super tables, topics, integrations, MQTT devices, users, dnodes), where
+//! The metadata group: what exists (databases, super tables, views, topics, integrations, MQTT devices, users, dnodes), where
 //! each vgroup is, who consumes what, and the statements that several vnodes must carry out together.
 //!
 //! Three layers, each knowing only the ones before it:
@@ -43,6 +43,7 @@ pub use state::{
     Farewell, GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
     MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset,
-    RootChain, RuleChange, Settled, Token, TokenOptions, TokenSpec, User, settings,
+    RootChain, RuleChange, Settled, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec,
+    settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

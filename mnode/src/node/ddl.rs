@@ -12,7 +12,7 @@ use crate::spec::{
     DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec, TopicSpec,
 };
 use crate::state::settings::setting;
-use crate::state::{Command, GroupKey, QueueChange, RuleChange};
+use crate::state::{Command, GroupKey, QueueChange, RuleChange, ViewSpec};
 
 /// How long a statement waits for another one on the same database before it answers 0x03D3.
 const CONFLICT_WAIT: Duration = Duration::from_secs(10);
@@ -112,6 +112,24 @@ impl Mnode {
         let command =
             Command::DropStable { by: by.into(), database: database.into(), name: name.into(), if_exists };
         self.inner.statement_on(database, command.brought_by(origin)).await
+    }
+
+    /// CREATE VIEW, its query already checked. The caller also checks that no child or normal table has the name.
+    ///
+    /// # Errors
+    /// 0x0388; 0x0303; 0x04A0 exists; 0x266E a super table has the name; 0x6F40 limit.
+    pub async fn create_view(&self, by: &str, spec: ViewSpec) -> Result<DdlOutcome> {
+        self.inner.command(Command::CreateView { by: by.into(), spec }).await
+    }
+
+    /// DROP VIEW.
+    ///
+    /// # Errors
+    /// 0x0388; 0x0303; 0x04A1 unknown.
+    pub async fn drop_view(&self, by: &str, database: &str, name: &str, if_exists: bool) -> Result<DdlOutcome> {
+        let command =
+            Command::DropView { by: by.into(), database: database.into(), name: name.into(), if_exists };
+        self.inner.command(command).await
     }
 
     /// CREATE TOPIC, its statement already checked and compiled. Also while a vnode does not serve: it is told of its topics

@@ -238,7 +238,7 @@ fn columns_json(stable: &StableInfo) -> String {
         format!(
             r#"{{"name":{name},"type":"{}","length":{}}}"#,
             c.data_type.described_name(),
-            c.data_type.length()
+            c.data_type.described_length()
         )
     };
     let columns: Vec<_> = stable.schema.columns.iter().map(column).collect();

@@ -1,4 +1,4 @@
-//! Databases, super tables and topics: what statements look names up in. Copied on write, so that a reader's snapshot
+//! Databases, super tables, views and topics: what statements look names up in. Copied on write, so that a reader's snapshot
 //! costs one reference count and never blocks a change.
 
 use std::collections::BTreeMap;
@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableUid, TopicId, VgroupId};
 
+use super::views::View;
 use crate::vnode_control::TopicInfo;
 
-/// A database with its super tables.
+/// A database with its super tables and views.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Database {
     /// Options and vgroups.
@@ -17,6 +18,8 @@ pub struct Database {
     pub creator: String,
     /// By name.
     pub stables: BTreeMap<String, Arc<StableInfo>>,
+    /// By name.
+    pub views: BTreeMap<String, Arc<View>>,
 }
 
 impl Database {
@@ -26,6 +29,24 @@ impl Database {
     /// 0x0362
     pub fn stable(&self, name: &str) -> Result<&Arc<StableInfo>> {
         self.stables.get(name).ok_or_else(|| Error::with(Code::StableNotExist, name))
+    }
+
+    /// The view called `name`.
+    ///
+    /// # Errors
+    /// 0x04A1
+    pub fn view(&self, name: &str) -> Result<&Arc<View>> {
+        self.views.get(name).ok_or_else(|| {
+            Error::with(Code::ViewNotExist, name).hint_case(name, self.views.keys().map(String::as_str))
+        })
+    }
+
+    /// Checks that no view has the name that a new table or super table is to get.
+    ///
+    /// # Errors
+    /// 0x266E
+    pub fn check_no_view(&self, name: &str) -> Result<()> {
+        if self.views.contains_key(name) { Err(Error::with(Code::ViewNameConflict, name)) } else { Ok(()) }
     }
 
     /// The super table with this uid.
@@ -141,6 +162,12 @@ impl Catalog {
     pub(super) fn hand_over(&mut self, from: &str, to: &str) {
         for database in self.databases.values_mut().filter(|database| database.creator == from) {
             to.clone_into(&mut Arc::make_mut(database).creator);
+        }
+        for database in self.databases.values_mut() {
+            if database.views.values().any(|view| view.creator == from) {
+                let views = Arc::make_mut(database).views.values_mut().filter(|view| view.creator == from);
+                views.for_each(|view| to.clone_into(&mut Arc::make_mut(view).creator));
+            }
         }
         for topic in self.topics.values_mut().filter(|topic| topic.creator == from) {
             to.clone_into(&mut Arc::make_mut(topic).creator);

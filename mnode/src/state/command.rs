@@ -10,6 +10,7 @@ use super::integrations::IntegrationChange;
 use super::mqtt::MqttChange;
 use super::rules::RuleChange;
 use super::tokens::{TokenOptions, TokenSpec};
+use super::views::ViewSpec;
 use crate::rebalance::Assignment;
 use crate::spec::{
     ConsumerSpec, DatabaseSpec, DropGroupSpec, DropTopicSpec, Grant, ReloadSpec, StableChange, StableSpec,
@@ -98,6 +99,10 @@ pub enum Command {
     Mqtt { by: String, change: MqttChange },
     /// A change of the queues or the rule chains.
     Rules { by: String, change: RuleChange },
+    /// CREATE VIEW
+    CreateView { by: String, spec: ViewSpec },
+    /// DROP VIEW
+    DropView { by: String, database: String, name: String, if_exists: bool },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -153,7 +153,8 @@ impl MnodeState {
 
     pub(super) fn finish_create_database(&mut self, info: Arc<DatabaseInfo>, creator: String) {
         let creator = self.owner_of(creator);
-        self.catalog_mut().put_database(Database { info, creator, stables: BTreeMap::new() });
+        let database = Database { info, creator, stables: BTreeMap::new(), views: BTreeMap::new() };
+        self.catalog_mut().put_database(database);
     }
 
     pub(super) fn finish_alter_database(&mut self, info: Arc<DatabaseInfo>) {

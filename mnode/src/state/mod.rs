@@ -25,6 +25,7 @@ mod tests;
 mod tokens;
 mod topics;
 mod users;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,6 +57,7 @@ pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
 pub use subscribe::GROUPS_MAX;
 pub use tokens::{Token, TokenOptions, TokenSpec};
 pub use users::{ROOT, User};
+pub use views::{View, ViewDefinition, ViewSource, ViewSpec};
 
 /// What applying a command brought about; the shell acts on it.
 #[derive(Clone, Debug)]
@@ -240,6 +242,10 @@ impl MnodeState {
             Command::Integration { by, change } => self.check_integration(by, change),
             Command::Mqtt { by, change } => self.check_mqtt(by, change),
             Command::Rules { by, change } => self.check_rules(by, change),
+            Command::CreateView { by, spec } => self.check_create_view(by, spec),
+            Command::DropView { by, database, name, if_exists } => {
+                self.check_drop_view(by, database, name, *if_exists)
+            }
             Command::Replicated(command) => self.check(command),
         }
     }
@@ -301,6 +307,8 @@ impl MnodeState {
             Command::Integration { by, change } => self.apply_integration(by, change, time_ns),
             Command::Mqtt { change, .. } => self.apply_mqtt(change, time_ns),
             Command::Rules { by, change } => self.apply_rules(by, change, time_ns),
+            Command::CreateView { by, spec } => self.apply_create_view(by, spec, time_ns),
+            Command::DropView { database, name, .. } => self.apply_drop_view(database, name),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

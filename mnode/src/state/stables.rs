@@ -15,12 +15,7 @@ const ISSUER: u32 = 0;
 
 impl MnodeState {
     pub(super) fn check_create_stable(&self, by: &str, spec: &StableSpec) -> Result<()> {
-        if spec.name.is_empty() || spec.name.contains('.') {
-            return Err(Error::with(Code::InvalidIdentifier, &spec.name));
-        }
-        if spec.name.len() > NAME_BYTES_MAX {
-            return Err(Error::with(Code::TableNameTooLong, &spec.name));
-        }
+        check_table_name(&spec.name)?;
         new_schema(&spec.columns, &spec.tags)?;
         check_comment(spec.comment.as_ref())?;
         let database = self.writable_database(by, &spec.database)?;
@@ -30,6 +25,7 @@ impl MnodeState {
             }
             return Err(Error::with(Code::StableExists, &spec.name));
         }
+        database.check_no_view(&spec.name)?;
         if database.info.options.single_stable && !database.stables.is_empty() {
             return Err(Error::of(Code::SingleStableMode));
         }
@@ -139,4 +135,15 @@ impl MnodeState {
             });
         }
     }
+}
+
+/// Checks the name of a super table or view.
+pub(super) fn check_table_name(name: &str) -> Result<()> {
+    if name.is_empty() || name.contains('.') {
+        return Err(Error::with(Code::InvalidIdentifier, name));
+    }
+    if name.len() > NAME_BYTES_MAX {
+        return Err(Error::with(Code::TableNameTooLong, name));
+    }
+    Ok(())
 }

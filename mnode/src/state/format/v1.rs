@@ -44,7 +44,7 @@ frozen!(struct Database => state::Database {
     info: DatabaseInfo,
     creator: String,
     stables: BTreeMap<String, StableInfo>,
-});
+} with { views: BTreeMap::new() });
 frozen!(struct Catalog => state::Catalog {
     databases: BTreeMap<String, Database>,
     topics: BTreeMap<u64, TopicInfo>,

@@ -26,7 +26,11 @@ message!(
         rules
     }
 );
-message!(state::Database = pb::Database { info, creator, stables });
+message!(state::Database = pb::Database { info, creator, stables, views });
+message!(state::View = pb::View { definition, creator, create_time_ns });
+message!(state::ViewDefinition = pb::ViewDefinition { sql, dialect, sources });
+message!(state::ViewSource = pb::ViewSource { database, name });
+message!(state::ViewSpec = pb::ViewSpec { database, name, or_replace, definition });
 message!(state::Catalog = pb::Catalog { databases, topics, topic_names });
 oneof!(state::Command = pb::Command in command {
     Bootstrap { root_hash },
@@ -61,6 +65,8 @@ oneof!(state::Command = pb::Command in command {
     Integration { by, change },
     Mqtt { by, change },
     Rules { by, change },
+    CreateView { by, spec },
+    DropView { by, database, name, if_exists },
 });
 oneof!(state::IntegrationChange = pb::IntegrationChange in integration_change {
     Create { integration, if_not_exists, limit },
