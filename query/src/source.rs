@@ -16,7 +16,7 @@ use model::{
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::ast::ObjectName;
+use crate::ast::{ObjectName, Query};
 use crate::memory::{QueryMemory, Reservation};
 
 /// A table that a query names, with everything the planner needs to know of it.
@@ -51,20 +51,56 @@ pub enum RelationKind {
         /// All rows.
         batch: RecordBatch,
     },
+    /// A view. The vnodes are those of its own relations.
+    View(Arc<ResolvedView>),
+}
+
+/// A view with the tables and views that it reads, resolved with the privileges of the statement's user.
+#[derive(Clone, Debug)]
+pub struct ResolvedView {
+    /// `database.view`.
+    pub name: String,
+    /// Its query, in either SQL mode.
+    pub query: Query,
+    /// What the names in `query` mean.
+    pub relations: Relations,
+}
+
+/// Names the view `view` in an error from its query. The place in the view's text is replaced by that of `used_as`.
+#[must_use]
+pub fn error_in_view(error: Error, view: &str, used_as: &ObjectName) -> Error {
+    error.about(format_args!("(in view {view})")).with_place(used_as.at.0)
 }
 
 impl Relation {
-    /// Its name, without the database.
+    /// Its name. Only those of system tables and views include the database.
     #[must_use]
     pub fn name(&self) -> &str {
         match &self.kind {
             RelationKind::Stable(stable) => &stable.name,
             RelationKind::Child { table, .. } | RelationKind::Normal(table) => &table.name,
             RelationKind::System { name, .. } => name,
+            RelationKind::View(view) => &view.name,
         }
     }
 
-    /// Its columns and tags; `None` of a system table.
+    /// Whether it is a table that passes `test`, or a view that reads one at any depth.
+    pub fn reads(&self, test: &impl Fn(&Self) -> bool) -> bool {
+        match &self.kind {
+            RelationKind::View(view) => view.relations.known.iter().any(|(_, inner)| inner.reads(test)),
+            _ => test(self),
+        }
+    }
+
+    /// The vnodes of the table with these [uids](Self::uids), if it is that table or a view that reads it.
+    fn vnodes_of(&self, uids: (TableUid, Option<TableUid>)) -> Option<&[Arc<dyn VnodeSource>]> {
+        match &self.kind {
+            RelationKind::View(view) => view.relations.known.iter().find_map(|(_, inner)| inner.vnodes_of(uids)),
+            _ => (self.uids() == Some(uids)).then_some(self.vnodes.as_slice()),
+        }
+    }
+
+    /// Its columns and tags; `None` of a system table or view.
     pub(crate) fn schema(&self) -> Option<&TableSchema> {
         match &self.kind {
             RelationKind::Stable(stable) | RelationKind::Child { stable, .. } => Some(&stable.schema),
@@ -72,7 +108,7 @@ impl Relation {
                 TableKind::Normal { schema } => Some(schema),
                 TableKind::Child { .. } => None,
             },
-            RelationKind::System { .. } => None,
+            RelationKind::System { .. } | RelationKind::View(_) => None,
         }
     }
 
@@ -82,7 +118,7 @@ impl Relation {
             RelationKind::Stable(stable) => Some((stable.uid, None)),
             RelationKind::Child { table, stable } => Some((stable.uid, Some(table.uid))),
             RelationKind::Normal(table) => Some((table.uid, None)),
-            RelationKind::System { .. } => None,
+            RelationKind::System { .. } | RelationKind::View(_) => None,
         }
     }
 }
@@ -99,6 +135,9 @@ impl RelationKind {
                 same(table, other) && same(stable, other_stable)
             }
             (Self::Normal(one), Self::Normal(other)) => same(one, other),
+            (Self::View(one), Self::View(other)) => {
+                one.query == other.query && one.relations.is_plan_compatible(&other.relations)
+            }
             _ => false,
         }
     }
@@ -129,11 +168,14 @@ impl Relations {
         found.ok_or_else(|| no_table(Code::TableNotExist, name))
     }
 
-    /// Total number of columns and tags. `None` if one relation is a system table.
+    /// Total number of columns and tags. `None` if one relation is a system table, or a view whose plan cannot be cached.
     pub(crate) fn width(&self) -> Option<usize> {
-        let widths = self.known.iter().map(|(_, relation)| {
-            let schema = relation.schema()?;
-            Some(schema.columns.len() + schema.tags.len())
+        let widths = self.known.iter().map(|(_, relation)| match &relation.kind {
+            RelationKind::View(view) => {
+                let is_cacheable = view.query.standard().is_none() && !view.query.has_subquery_outside_from();
+                view.relations.width().filter(|_| is_cacheable)
+            }
+            _ => relation.schema().map(|schema| schema.columns.len() + schema.tags.len()),
         });
         widths.sum()
     }
@@ -142,15 +184,23 @@ impl Relations {
     pub(crate) fn without_vnodes(&self) -> Self {
         let bare = |relation: &Relation| {
             let vnodes = relation.vnodes.iter().map(|_| Arc::new(UnboundVnode) as Arc<dyn VnodeSource>);
-            Relation { vnodes: vnodes.collect(), ..relation.clone() }
+            let kind = match &relation.kind {
+                RelationKind::View(view) => RelationKind::View(Arc::new(ResolvedView {
+                    name: view.name.clone(),
+                    query: view.query.clone(),
+                    relations: view.relations.without_vnodes(),
+                })),
+                table => table.clone(),
+            };
+            Relation { database: Arc::clone(&relation.database), kind, vnodes: vnodes.collect() }
         };
         Self { known: self.known.iter().map(|(name, relation)| (name.clone(), bare(relation))).collect() }
     }
 
     /// The vnodes of a relation, or of one child of it.
     pub(crate) fn vnodes(&self, relation: TableUid, child: Option<TableUid>) -> Vec<Arc<dyn VnodeSource>> {
-        let found = self.known.iter().find(|(_, known)| known.uids() == Some((relation, child)));
-        found.map(|(_, known)| known.vnodes.clone()).unwrap_or_default()
+        let found = self.known.iter().find_map(|(_, known)| known.vnodes_of((relation, child)));
+        found.map(<[_]>::to_vec).unwrap_or_default()
     }
 
     /// Whether a plan for `self` is valid for `other`.

@@ -81,6 +81,7 @@ pub(super) fn vnode_table(
             TableKind::Child { .. } => return Err(Error::internal("a child given as a normal table")),
         },
         RelationKind::System { .. } => return Err(Error::of(Code::SystemTable)),
+        RelationKind::View(view) => return Err(Error::with(Code::NotATable, &view.name)),
     };
     let mut maker = Maker {
         number,
