@@ -132,8 +132,17 @@ impl Engine {
         self.suggest_table(database, name, Error::with(Code::TableNotExist, &name.name)).await
     }
 
-    /// Adds the position of `name` to a "not found" error, and suggests a table whose name differs only in case.
+    /// Whether the database has a view of this name. A table may hide it. The caller checks privileges first.
+    pub(crate) fn is_view(&self, database: &str, name: &str) -> bool {
+        self.cache.catalog().database(database).is_ok_and(|database| database.views.contains_key(name))
+    }
+
+    /// Adds the position of `name` to a "not found" error, and suggests a table or view whose name differs only in case.
+    /// If `name` is a view, the error says that instead.
     pub(crate) async fn suggest_table(&self, database: &str, name: &ObjectName, error: Error) -> Error {
+        if self.is_view(database, &name.name) {
+            return Error::with(Code::NotATable, &name.name).or_at(name.at.0);
+        }
         let similar = self.similar_table_name(database, &name.name).await;
         error.or_at(name.at.0).hint_case(&name.name, similar.as_deref())
     }
@@ -141,15 +150,16 @@ impl Engine {
     async fn similar_table_name(&self, database: &str, name: &str) -> Option<String> {
         let catalog = self.cache.catalog();
         let database = catalog.database(database).ok()?;
-        if let Some(stable) = database.stables.keys().find(|known| known.eq_ignore_ascii_case(name)) {
-            return Some(stable.clone());
+        let mut known = database.stables.keys().chain(database.views.keys());
+        if let Some(similar) = known.find(|known| known.eq_ignore_ascii_case(name)) {
+            return Some(similar.clone());
         }
         let vnodes = self.online(&database.info.vgroups);
         let answers = join_all(vnodes.iter().map(|vnode| vnode.similar_table_name(name))).await;
         answers.into_iter().find_map(|answer| answer.ok().flatten())
     }
 
-    /// Names for tab completion that the user may see: all databases, and the tables and columns of `database`.
+    /// Names for tab completion that the user may see: all databases, and the tables, views and columns of `database`.
     pub async fn completions(&self, session: &Session, database: &str) -> Vec<String> {
         const NAMES_MAX: usize = 10_000;
         let visible = self.visible_databases(session, |_| true);
@@ -157,6 +167,7 @@ impl Engine {
         if let Some(current) = visible.iter().find(|visible| visible.info.name == database)
             && self.require_read(session, database).is_ok()
         {
+            names.extend(current.views.keys().cloned());
             for stable in current.stables.values() {
                 names.push(stable.name.clone());
                 names.extend(stable.schema.columns.iter().chain(&stable.schema.tags).map(|c| c.name.clone()));

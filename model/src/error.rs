@@ -145,6 +145,14 @@ codes! {
         "drop the table instead";
     SingleStableMode = 0x03C5, Limit, false, "Database is single stable mode", "";
     Conflict = 0x03D3, Busy, true, "Conflict transaction not completed", "try again";
+    // views
+    ViewExists = 0x04A0, Exists, false, "View already exists", "use CREATE OR REPLACE VIEW or another name";
+    ViewNotExist = 0x04A1, NotFound, false, "View does not exist", "SHOW VIEWS lists them";
+    InvalidView = 0x266C, Invalid, false, "Invalid view query", "";
+    ViewNameConflict = 0x266E, Exists, false, "View name conflicts with a table", "a view and a table cannot share a name: choose another";
+    ViewLimit = 0x6F40, Limit, false, "view limit reached", "docs/sql/views.md lists the limits";
+    NotATable = 0x6F41, Invalid, false, "a view cannot be used as a table here",
+        "name the table that it reads; change a view with CREATE OR REPLACE VIEW or DROP VIEW";
     // topics and consumers
     TopicExists = 0x03E0, Exists, false, "Topic already exists", "use IF NOT EXISTS or another name";
     TopicNotExist = 0x03E1, NotFound, false, "Topic not exist", "SHOW TOPICS lists them";
@@ -281,6 +289,10 @@ codes! {
     TrueForNegative = 0x2687, Invalid, false, "True_for duration cannot be negative", "";
     TrueForUnit = 0x2688, Invalid, false, "Cannot use 'year' or 'month' as true_for duration",
         "use a unit of fixed length, such as 30d";
+    ColsSelector = 0x268A, Invalid, false, "cols function's first param must be a select function that output a single row",
+        "the first argument must be FIRST, LAST, LAST_ROW, MIN, MAX or MODE";
+    ColsAlias = 0x268B, Invalid, false, "Invalid using alias for cols function",
+        "put each alias inside, as in COLS(MAX(v), ts AS peak_time)";
     JoinCondition = 0x2701, Invalid, false, "primary timestamp equal condition is expected in join conditions",
         "join with ON a.ts = b.ts and add other conditions with AND";
     CrossJoin = 0x2702, Unsupported, false, "not support cross join",
@@ -564,6 +576,13 @@ impl Error {
         if self.place.is_none() {
             self.place = place;
         }
+        self
+    }
+
+    /// Replaces or removes the place, for an error that arose in a text other than the statement.
+    #[must_use]
+    pub const fn with_place(mut self, place: Option<Place>) -> Self {
+        self.place = place;
         self
     }
 

@@ -258,8 +258,7 @@ async fn c050_blocks_of_a_database_topic_name_their_table() {
     }
 }
 
-/// C052: each way in which a topic cannot be made has its code and names what is missing. Views are not built
-/// (docs/sql.md); a table of a database that is not the current one stands for one.
+/// C052: each way in which a topic cannot be made has its code and names what is missing.
 #[tokio::test(flavor = "multi_thread")]
 async fn c052_what_a_topic_cannot_be_made_of_is_named() {
     let server = Server::start();
@@ -272,6 +271,7 @@ async fn c052_what_a_topic_cannot_be_made_of_is_named() {
             "CREATE DATABASE other VGROUPS 1",
             "CREATE TABLE other.elsewhere (ts TIMESTAMP, v INT)",
             "CREATE TOPIC taken AS SELECT ts, v FROM other.elsewhere",
+            "CREATE VIEW d.stored AS SELECT ts, v FROM s",
         ],
     )
     .await;
@@ -286,6 +286,7 @@ async fn c052_what_a_topic_cannot_be_made_of_is_named() {
         ("SELECT * FROM elsewhere", 0x2603, "elsewhere"),
         ("SELECT * FROM nodb.elsewhere", 0x0388, "nodb"),
         ("SELECT nocolumn FROM s", 0x2602, "nocolumn"),
+        ("SELECT * FROM stored", 0x2639, "stored"),
     ] {
         let error = refused(&connection, &format!("CREATE TOPIC t AS {source}")).await;
         assert_eq!(error.code().number(), code, "{source}: {error}");

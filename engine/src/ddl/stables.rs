@@ -49,6 +49,8 @@ impl Engine {
         let database = cx.database_of(name)?;
         self.require_write(session, database)?;
         self.check_drop_of_rule_state(database, Some(name.name.as_str())).await?;
+        // IF EXISTS does not hide that the name is a view.
+        let if_exists = if_exists && !self.is_view(database, &name.name);
         let change =
             MetadataChange::DropStable { database: database.to_owned(), name: name.name.clone(), if_exists };
         match self.change_metadata(session, change).await {

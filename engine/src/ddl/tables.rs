@@ -31,6 +31,7 @@ impl Engine {
         if database.stables.contains_key(&name.name) {
             return Err(Error::with(Code::TableExists, &name.name));
         }
+        database.check_no_view(&name.name)?;
         let table = CreateTable {
             name: name.name.clone(),
             if_not_exists,
@@ -80,6 +81,7 @@ impl Engine {
             if database.stables.contains_key(&child.name.name) {
                 return Err(Error::with(Code::TableExists, &child.name.name));
             }
+            database.check_no_view(&child.name.name)?;
             let literals = LiteralContext::new(database.info.options.precision, cx.zone, cx.now_ns);
             let tags = child_tags(stable, child.tag_names.as_deref(), &child.values, &literals)?;
             let table = CreateTable {
@@ -159,7 +161,7 @@ impl Engine {
         for ((table, (database, name)), found) in tables.iter().zip(names).zip(&found) {
             if found.is_some() {
                 drops.push((database, DropTable { name: name.to_owned(), if_exists: table.if_exists }));
-            } else if !table.if_exists {
+            } else if !table.if_exists || self.is_view(cx.database_of(&table.name)?, name) {
                 return Err(self.no_such_table(cx.database_of(&table.name)?, &table.name).await);
             }
         }

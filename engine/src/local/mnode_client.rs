@@ -44,6 +44,10 @@ impl MnodeClient for LocalMnode {
             Change::DropStable { database, name, if_exists } => {
                 mnode.drop_stable(by, &database, &name, if_exists, origin).await.map(drop)
             }
+            Change::CreateView(spec) => mnode.create_view(by, spec).await.map(drop),
+            Change::DropView { database, name, if_exists } => {
+                mnode.drop_view(by, &database, &name, if_exists).await.map(drop)
+            }
             Change::CreateTopic(spec) => mnode.create_topic(by, spec).await.map(drop),
             Change::ReloadTopic(spec) => mnode.reload_topic(by, spec).await.map(drop),
             Change::DropTopic(spec) => mnode.drop_topic(by, spec).await.map(drop),

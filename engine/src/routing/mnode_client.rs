@@ -122,6 +122,8 @@ pub enum MetadataChange {
     Integration(IntegrationChange),
     Mqtt(mnode::MqttChange),
     Rules(mnode::RuleChange),
+    CreateView(mnode::ViewSpec),
+    DropView { database: String, name: String, if_exists: bool },
 }
 
 impl MetadataChange {
@@ -131,10 +133,12 @@ impl MetadataChange {
             Self::CreateDatabase(spec) => spec.if_not_exists,
             Self::CreateStable(spec) => spec.if_not_exists,
             Self::CreateTopic(spec) => spec.if_not_exists,
+            Self::CreateView(spec) => spec.or_replace,
             Self::DropTopic(spec) => spec.if_exists,
             Self::DropConsumerGroup(spec) => spec.if_exists,
             Self::DropDatabase { if_exists, .. }
             | Self::DropStable { if_exists, .. }
+            | Self::DropView { if_exists, .. }
             | Self::DropUser { if_exists, .. }
             | Self::DropToken { if_exists, .. } => *if_exists,
             Self::AlterUserPassword { .. }

@@ -77,6 +77,7 @@ impl Engine {
                 return Ok([part(vgroup_for(layout, &table.name)?, target)].into());
             }
             RelationKind::System { .. } => return Err(Error::of(Code::SystemTable)),
+            RelationKind::View(view) => return Err(Error::with(Code::NotATable, &view.name)),
         };
         let mut parts = VecDeque::new();
         for &vgroup in &layout.vgroups {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int32Array, StringArray};
 use model::{ColumnDef, DataType, Result, TableKind, Value, minutes_text};
 use query::ast::ObjectName;
+use query::plan::OutputColumn;
 
 use super::listing::Listing;
 use crate::engine::Engine;
@@ -26,6 +27,9 @@ impl Engine {
             return self.describe_system_table(session, cx, name).await;
         }
         self.require_read_or_write(session, database)?;
+        if self.is_view(database, &name.name) && self.find(database, &name.name).await?.is_none() {
+            return describe_columns(&Box::pin(self.view_columns(session, cx, name)).await?, "VIEW COL");
+        }
         let schema = match self.require(cx, name).await? {
             Found::Stable { stable, .. } => Arc::clone(&stable.schema),
             Found::Table(found) => match &found.table.kind {
@@ -42,7 +46,7 @@ impl Engine {
         let text = |f: fn(&ColumnDef) -> &str| -> ArrayRef {
             Arc::new(StringArray::from_iter_values(rows.iter().map(|(column, _)| f(column))))
         };
-        let lengths = Int32Array::from_iter_values(rows.iter().map(|(c, _)| i32::from(c.data_type.length())));
+        let lengths = Int32Array::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_length().cast_signed()));
         let types = StringArray::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_name()));
         let word = DataType::Varchar(64);
         Outcome::rows([
@@ -65,17 +69,7 @@ impl Engine {
         let relation =
             self.system_relation(session, cx.database_of(name)?, &name.name, Scope::NOTHING).await?;
         let columns = self.list_from(session, cx, Listing::of(&name.name), relation).await?.query.columns;
-        let names = StringArray::from_iter_values(columns.iter().map(|column| &column.name));
-        let types = StringArray::from_iter_values(columns.iter().map(|column| column.data_type.name()));
-        let lengths =
-            Int32Array::from_iter_values(columns.iter().map(|column| column.data_type.length().into()));
-        let word = DataType::Varchar(64);
-        Outcome::rows([
-            ("field", word, Arc::new(names)),
-            ("type", word, Arc::new(types)),
-            ("length", DataType::Int, Arc::new(lengths)),
-            ("note", word, Arc::new(StringArray::from(vec![""; columns.len()]))),
-        ])
+        describe_columns(&columns, "")
     }
 
     pub(super) fn show_create_database(&self, session: &Session, name: &str) -> Result<Outcome> {
@@ -170,6 +164,20 @@ impl Engine {
         }
         Ok(sql)
     }
+}
+
+/// DESCRIBE of a system table or view, whose columns have no storage options.
+fn describe_columns(columns: &[OutputColumn], note: &str) -> Result<Outcome> {
+    let names = StringArray::from_iter_values(columns.iter().map(|column| &column.name));
+    let types = StringArray::from_iter_values(columns.iter().map(|column| column.data_type.described_name()));
+    let lengths = Int32Array::from_iter_values(columns.iter().map(|column| column.data_type.described_length().cast_signed()));
+    let word = DataType::Varchar(64);
+    Outcome::rows([
+        ("field", word, Arc::new(names)),
+        ("type", word, Arc::new(types)),
+        ("length", DataType::Int, Arc::new(lengths)),
+        ("note", word, Arc::new(StringArray::from(vec![note; columns.len()]))),
+    ])
 }
 
 /// `text` as a string literal.

@@ -31,7 +31,8 @@ impl Listing {
         Self { tags_only: true, items, ..Self::new(stable) }
     }
 
-    fn new(table: ObjectName) -> Self {
+    /// All of a table or view.
+    pub fn new(table: ObjectName) -> Self {
         Self {
             table,
             tags_only: false,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use model::{Code, Precision, Result, TableKind, VgroupId};
+use model::{Code, Error, Precision, Result, TableKind, VgroupId};
 use query::ast::{ObjectName, Query};
 use query::distributed::is_transient;
 use query::engine::QueryRequest;
@@ -12,6 +12,7 @@ use query::plan::{OutputColumn, Relations, no_table, relations_named};
 use query::source::{Relation, RelationKind, RemoteVnode, VnodeSource};
 use tokio::time::{Instant, sleep};
 
+use super::view_expansion::Expansion;
 use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
@@ -24,7 +25,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Why a table is resolved, which decides the privilege that is needed. Only reads locate the vgroups.
+/// Why a table is resolved, which decides the privilege that is needed. Only reads locate the vgroups and
+/// accept views.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Read,
@@ -42,7 +44,7 @@ impl Engine {
         let start = |query: Query, relations: Relations| async move {
             let lists_tables = relations_named(&query)
                 .iter()
-                .any(|name| relations.get(name).is_ok_and(system::lists_tables));
+                .any(|name| relations.get(name).is_ok_and(|found| found.reads(&system::lists_tables)));
             let note = if lists_tables { self.offline_note(session) } else { String::new() };
             Ok(Outcome::Rows(ResultStream { note, ..self.select_from(session, cx, query, relations).await? }))
         };
@@ -110,6 +112,17 @@ impl Engine {
         query: Query,
     ) -> Result<Vec<OutputColumn>> {
         let relations = self.relations(session, cx, &query, Purpose::Read).await?;
+        self.planned_columns(session, cx, query, relations).await
+    }
+
+    /// As [`Self::query_columns`], for a query whose tables are already resolved.
+    pub(super) async fn planned_columns(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: Query,
+        relations: Relations,
+    ) -> Result<Vec<OutputColumn>> {
         let session = self.plan_session(session, cx);
         self.queries
             .complete(async move { Ok(query::plan::plan(&query, &relations, &session)?.columns().to_vec()) })
@@ -139,20 +152,41 @@ impl Engine {
         query: &Query,
         purpose: Purpose,
     ) -> Result<Relations> {
+        self.expand_relations(session, cx, query, purpose, &mut Expansion::default()).await
+    }
+
+    /// As [`Self::relations`], for a query that may itself belong to a view.
+    pub(super) async fn expand_relations(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        query: &Query,
+        purpose: Purpose,
+        expansion: &mut Expansion,
+    ) -> Result<Relations> {
         let mut relations = Relations::new();
         for name in relations_named(query) {
             let database = cx.database_of(&name)?;
             let relation = if system::is_system(database) {
                 self.system_relation(session, database, &name.name, Scope::of(query)).await?
+            } else if let Some(table) = self.stored_relation(session, database, &name, purpose).await? {
+                // A table that a write has created under the name of a view hides the view.
+                table
+            } else if purpose == Purpose::Read {
+                let references = query.tables().into_iter().filter(|other| **other == name).count();
+                match self.view_relation(session, cx, &name, references, expansion).await? {
+                    Some(view) => view,
+                    None => return Err(self.missing_relation(database, &name, purpose).await),
+                }
             } else {
-                self.relation(session, cx, &name, purpose).await?
+                return Err(self.missing_relation(database, &name, purpose).await);
             };
             relations.insert(name, relation);
         }
         Ok(relations)
     }
 
-    /// Authorizes and resolves one table. A system table may come without its rows.
+    /// Authorizes and resolves one table, but no view. A system table may come without its rows.
     pub(super) async fn relation(
         &self,
         session: &Session,
@@ -164,6 +198,29 @@ impl Engine {
         if system::is_system(database) {
             return self.system_relation(session, database, &name.name, Scope::NOTHING).await;
         }
+        match self.stored_relation(session, database, name, purpose).await? {
+            Some(relation) => Ok(relation),
+            None => Err(self.missing_relation(database, name, purpose).await),
+        }
+    }
+
+    async fn missing_relation(&self, database: &str, name: &ObjectName, purpose: Purpose) -> Error {
+        if purpose == Purpose::Topic && self.is_view(database, &name.name) {
+            return Error::with(Code::InvalidTopicQuery, format_args!("{name} is a view"))
+                .hint("create the topic on the table that the view reads")
+                .or_at(name.at.0);
+        }
+        self.suggest_table(database, name, no_table(Code::TableNotExist, name)).await
+    }
+
+    /// Authorizes access to `database` and looks up a super, child or normal table in it.
+    async fn stored_relation(
+        &self,
+        session: &Session,
+        database: &str,
+        name: &ObjectName,
+        purpose: Purpose,
+    ) -> Result<Option<Relation>> {
         let authorized = match purpose {
             Purpose::Read | Purpose::Topic => self.require_read(session, database),
             Purpose::Delete => self.require_write(session, database),
@@ -175,15 +232,13 @@ impl Engine {
             _ => error.or_at(name.at.0),
         })?;
         loop {
-            let Some(found) = self.find(database, &name.name).await? else {
-                return Err(self.suggest_table(database, name, no_table(Code::TableNotExist, name)).await);
-            };
+            let Some(found) = self.find(database, &name.name).await? else { return Ok(None) };
             let (relation, vgroups) = self.relation_of(found)?;
             if purpose != Purpose::Read {
-                return Ok(relation);
+                return Ok(Some(relation));
             }
             match try_join_all(vgroups.into_iter().map(|vgroup| self.scan_source(vgroup))).await {
-                Ok(vnodes) => return Ok(Relation { vnodes, ..relation }),
+                Ok(vnodes) => return Ok(Some(Relation { vnodes, ..relation })),
                 Err(error) => self.await_new_layout(&relation.database, error).await?,
             };
         }

@@ -41,7 +41,9 @@ impl Engine {
                 let database = Some(cx.database_of(&table)?.to_owned());
                 in_database("ins_indexes", database, "INDEXES")?.where_text("table_name", &table.name)
             }
-            Show::Views { database } => in_database("ins_views", database, "VIEWS")?,
+            Show::Views { database, like } => {
+                in_database("ins_views", database, "VIEWS")?.like("view_name", like).order_by(&["view_name"])
+            }
             Show::Tsmas { database } => in_database("ins_tsmas", database, "TSMAS")?,
             Show::Vgroups { database } => {
                 in_database("ins_vgroups", database, "VGROUPS")?.order_by(&["vgroup_id"])
@@ -87,6 +89,7 @@ impl Engine {
             Show::CreateTable(name) | Show::CreateStable(name) => {
                 return self.show_create_table(session, cx, &name).await;
             }
+            Show::CreateView(name) => return self.show_create_view(session, cx, &name),
             Show::CreateTopic(name) => {
                 let topic = self.visible_topic(session, &name)?;
                 return Outcome::text([

@@ -19,6 +19,8 @@ pub enum TableType {
     Child,
     /// A table without tags.
     Normal,
+    /// A view. Its schema is empty: [`Engine::view_columns`] plans it.
+    View,
 }
 
 /// A table and its schema.
@@ -67,7 +69,7 @@ impl Engine {
             .collect()
     }
 
-    /// The tables of a database whose names pass `filter`, in name order. Empty if the user has no access to it.
+    /// The tables and views of a database whose names pass `filter`, in name order. Empty if the user has no access to it.
     ///
     /// # Errors
     /// If a vgroup fails. Those known to be offline are left out.
@@ -91,7 +93,14 @@ impl Engine {
             Ok(())
         })
         .await?;
-        tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        let no_columns = Arc::new(TableSchema::new(Vec::new(), Vec::new()));
+        for database in &databases {
+            let views = database.views.keys().filter(|name| filter(name));
+            tables.extend(views.map(|name| TableDescription::new(database, name, TableType::View, &no_columns)));
+        }
+        // The sort is stable, so a table hides a view of the same name.
+        tables.sort_by(|a, b| a.name.cmp(&b.name));
+        tables.dedup_by(|later, first| later.table_type == TableType::View && later.name == first.name);
         Ok(tables)
     }
 

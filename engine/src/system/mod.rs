@@ -26,6 +26,7 @@ mod transactions;
 mod users;
 mod variables;
 mod vgroups;
+mod views;
 
 use model::{Code, Result};
 use query::ast::ObjectName;
@@ -42,6 +43,7 @@ pub(crate) use names::{database_of, is_system};
 pub(crate) use rules::RULES;
 pub(crate) use scope::Scope;
 pub(crate) use tables::{lists_tables, system_table_names};
+pub(crate) use views::sees_sources;
 
 use self::table::SystemTable;
 use crate::engine::Engine;
@@ -64,6 +66,7 @@ impl Engine {
         let rows = match name.as_str() {
             "ins_databases" => self.ins_databases(session).await,
             "ins_stables" => self.ins_stables(session),
+            "ins_views" => self.ins_views(session),
             "ins_tables" => self.ins_tables(session, scope).await?,
             "ins_tags" => self.ins_tags(session, scope).await?,
             "ins_columns" => self.ins_columns(session, scope).await?,

@@ -28,6 +28,7 @@ const TABLES: &[&str] = &[
     "ins_users_full",
     "ins_variables",
     "ins_vgroups",
+    "ins_views",
     "ins_vnodes",
     "perf_apps",
     "perf_connections",

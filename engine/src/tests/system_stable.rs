@@ -17,7 +17,7 @@ async fn a_system_database_must_belong_to_a_super_user() {
     let own = metadata.catalog().database("_executor").unwrap();
     check_database(&metadata, own).unwrap();
 
-    let foreign = Database { info: Arc::clone(&own.info), creator: "u".into(), stables: BTreeMap::new() };
+    let foreign = Database { creator: "u".into(), stables: BTreeMap::new(), ..Database::clone(own) };
     let error = check_database(&metadata, &foreign).unwrap_err();
     assert_eq!(error.code(), Code::DatabaseExists);
     assert!(

@@ -1,5 +1,6 @@
 //! Catalog commands. The ticket of each is the command itself, answered with the privileges of whoever presents it.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, StringArray};
@@ -8,7 +9,8 @@ use arrow::record_batch::RecordBatch;
 use arrow_flight::sql::{Command, CommandGetDbSchemas, CommandGetPrimaryKeys, CommandGetTables};
 use engine::{TableDescription, TableType};
 use futures::stream;
-use model::{Code, Error, Result};
+use model::{Code, DatabaseId, Error, Result};
+use query::ast::ObjectName;
 use regex::Regex;
 
 use super::call::{Call, unsupported};
@@ -30,7 +32,9 @@ pub(super) async fn schema(call: &Call, command: Command) -> Result<SchemaRef> {
 pub(super) async fn rows(call: &Call, command: Command) -> Result<Messages> {
     match command {
         Command::CommandGetTables(command) => {
-            Ok(table_messages(tables(call, &command).await?, command.include_schema))
+            let tables = tables(call, &command).await?;
+            let views = if command.include_schema { view_schemas(call, &tables).await? } else { HashMap::new() };
+            Ok(table_messages(tables, views, command.include_schema))
         }
         other => single_batch(call, other)
             .await
@@ -58,10 +62,11 @@ async fn single_batch(call: &Call, command: Command) -> Result<RecordBatch> {
             let mut builder = command.into_builder();
             builder.append(type_name(TableType::Stable));
             builder.append(type_name(TableType::Normal));
+            builder.append(type_name(TableType::View));
             builder.build()
         }
         Command::CommandGetSqlInfo(command) => {
-            server_info::sql_info().and_then(|info| command.into_builder(&info).build())
+            server_info::sql_info(call.cx.dialect).and_then(|info| command.into_builder(&info).build())
         }
         Command::CommandGetXdbcTypeInfo(command) => {
             server_info::type_info().and_then(|info| command.into_builder(&info).build())
@@ -79,6 +84,7 @@ fn type_name(table_type: TableType) -> &'static str {
     match table_type {
         TableType::Stable => "STABLE",
         TableType::Child | TableType::Normal => "TABLE",
+        TableType::View => "VIEW",
     }
 }
 
@@ -103,7 +109,7 @@ async fn tables(call: &Call, command: &CommandGetTables) -> Result<Vec<TableDesc
             call.engine.describe_tables(&call.session, &database, |name| pattern.is_match(name)).await?,
         );
     }
-    let mut types = vec![TableType::Stable, TableType::Child, TableType::Normal];
+    let mut types = vec![TableType::Stable, TableType::Child, TableType::Normal, TableType::View];
     types.retain(|&known| {
         command.table_types.is_empty()
             || command.table_types.iter().any(|name| name.eq_ignore_ascii_case(type_name(known)))
@@ -112,7 +118,29 @@ async fn tables(call: &Call, command: &CommandGetTables) -> Result<Vec<TableDesc
     Ok(tables)
 }
 
-fn table_messages(tables: Vec<TableDescription>, include_schema: bool) -> Messages {
+/// The schemas of views by database and name.
+type ViewSchemas = HashMap<(DatabaseId, String), Schema>;
+
+/// A view that is broken, or that the user may not read, is left out and so listed without columns.
+async fn view_schemas(call: &Call, tables: &[TableDescription]) -> Result<ViewSchemas> {
+    let mut schemas = HashMap::new();
+    for view in tables {
+        if view.table_type != TableType::View {
+            continue;
+        }
+        let name = ObjectName::new(Some(&view.database.name), &view.name);
+        match call.engine.view_columns(&call.session, &call.cx, &name).await {
+            Ok(columns) => {
+                schemas.insert((view.database.id, name.name), schema::of_result(&columns));
+            }
+            Err(error) if error.may_retry() => return Err(error),
+            Err(_) => {}
+        }
+    }
+    Ok(schemas)
+}
+
+fn table_messages(tables: Vec<TableDescription>, mut views: ViewSchemas, include_schema: bool) -> Messages {
     let new_builder =
         move || CommandGetTables { include_schema, ..CommandGetTables::default() }.into_builder();
     let mut tables = tables.into_iter().peekable();
@@ -131,7 +159,13 @@ fn table_messages(tables: Vec<TableDescription>, include_schema: bool) -> Messag
     let batches = pages.map(move |page| {
         let mut builder = new_builder();
         for table in page {
-            let schema = if include_schema { schema::of_table(&table) } else { Schema::empty() };
+            let schema = match table.table_type {
+                _ if !include_schema => Schema::empty(),
+                TableType::View => {
+                    views.remove(&(table.database.id, table.name.clone())).unwrap_or_else(Schema::empty)
+                }
+                _ => schema::of_table(&table),
+            };
             builder
                 .append(CATALOG, &table.database.name, &table.name, type_name(table.table_type), &schema)
                 .map_err(Error::internal)?;

@@ -161,6 +161,9 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
             .hint("name another server with --to, or another database with --into"));
     }
     make_database(&from, &database, &to, into).await?;
+    if has_views(&from, &database).await {
+        note(&format!("the views of {database} are not replicated: copy them with SHOW CREATE VIEW"));
+    }
     let origin = args.accept_loss.then(|| Origin { connection: from.clone(), database: database.clone() });
     let copy = Copy::open(to, into, origin).await?;
     let consumer = from.consumer(args.consumer())?;
@@ -217,6 +220,16 @@ async fn database_of(from: &Connection, topic: &str) -> Result<String> {
         format!("topic={topic} is not a database topic with metadata events: {sql}"),
     )
     .hint(format!("CREATE TOPIC name WITH META AS DATABASE {database}")))
+}
+
+/// False if the source cannot tell.
+async fn has_views(from: &Connection, database: &str) -> bool {
+    let sql = format!(
+        "SELECT view_name FROM information_schema.ins_views WHERE db_name = {} LIMIT 1",
+        text_literal(database)
+    );
+    let rows = async { from.sql(&sql).await?.rows().await }.await;
+    rows.is_ok_and(|rows| rows.iter().next().is_some())
 }
 
 async fn create_text(connection: &Connection, database: &str) -> Result<String> {
