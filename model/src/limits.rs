@@ -6,7 +6,7 @@ use crate::{Code, DataType, Error, Result};
 pub const COLUMNS_MAX: usize = 4_096;
 /// Most tags of a super table.
 pub const TAGS_MAX: usize = 128;
-/// Longest row in bytes, as [`DataType::row_bytes`] counts.
+/// Longest row in bytes, as [`DataType::limited_bytes`] counts.
 pub const ROW_BYTES_MAX: u32 = 65_531;
 /// Most bytes of all tags of a table together, counted likewise: the longest VARCHAR tag fits alone.
 pub const TAG_BYTES_MAX: u32 = 16_384;
@@ -33,11 +33,17 @@ pub fn is_out_of_descriptors(error: &std::io::Error) -> bool {
 /// else the first column that is too much.
 ///
 /// # Errors
-/// `TooManyColumns`, `RowTooLong`, with what there is, the limit and the column.
+/// `TooManyColumns`, `RowTooLong`, with what there is, the limit and the column. `WrongValueType` for a second BLOB.
 pub fn check_columns<'c>(
     columns: impl IntoIterator<Item = (&'c str, DataType)>,
     changed: Option<&str>,
 ) -> Result<()> {
+    let columns: Vec<_> = columns.into_iter().collect();
+    let mut blobs = columns.iter().filter(|(_, data_type)| data_type.is_blob());
+    if let (Some((first, _)), Some((second, _))) = (blobs.next(), blobs.next()) {
+        let detail = format!("a table can have only one BLOB column: columns={first},{second}");
+        return Err(Error::with(Code::WrongValueType, detail).hint("use VARBINARY, or a second table"));
+    }
     let sizes = Sizes::of(columns, COLUMNS_MAX, ROW_BYTES_MAX);
     if let Some(column) = sizes.past_count {
         let column = changed.unwrap_or(column);
@@ -50,7 +56,7 @@ pub fn check_columns<'c>(
 /// Checks the tags of a super table as [`check_columns`] does its columns.
 ///
 /// # Errors
-/// `TagCount`, `TagsTooLong`, with what there is, the limit and the tag. `WrongValueType` for a DECIMAL.
+/// `TagCount`, `TagsTooLong`, with what there is, the limit and the tag. `WrongValueType` for a DECIMAL or BLOB.
 pub fn check_tags<'c>(
     tags: impl IntoIterator<Item = (&'c str, DataType)>,
     changed: Option<&str>,
@@ -59,6 +65,10 @@ pub fn check_tags<'c>(
     if let Some((tag, _)) = tags.iter().find(|(_, data_type)| data_type.is_decimal()) {
         return Err(Error::with(Code::WrongValueType, format!("a tag cannot be DECIMAL: tag={tag}"))
             .hint("make it a column, or use BIGINT or VARCHAR"));
+    }
+    if let Some((tag, _)) = tags.iter().find(|(_, data_type)| data_type.is_blob()) {
+        return Err(Error::with(Code::WrongValueType, format!("a tag cannot be BLOB: tag={tag}"))
+            .hint("make it a column, or use VARBINARY"));
     }
     let sizes = Sizes::of(tags, TAGS_MAX, TAG_BYTES_MAX);
     if sizes.count == 0 {
@@ -89,7 +99,7 @@ impl<'c> Sizes<'c> {
         let mut sizes = Self { count: 0, bytes: 0, past_count: None, past_bytes: None };
         for (name, data_type) in columns {
             sizes.count += 1;
-            sizes.bytes += u64::from(data_type.row_bytes());
+            sizes.bytes += u64::from(data_type.limited_bytes());
             if sizes.count > count_max {
                 sizes.past_count.get_or_insert(name);
             }

@@ -278,7 +278,7 @@ fn default_storage(data_type: DataType) -> (Encoding, Compression) {
             (Encoding::Disabled, Compression::Zstd)
         }
         DataType::Geometry(_) => (Encoding::Disabled, Compression::Lz4),
-        DataType::Decimal { .. } => (Encoding::Disabled, Compression::Zstd),
+        DataType::Decimal { .. } | DataType::Blob => (Encoding::Disabled, Compression::Zstd),
     }
 }
 

@@ -52,6 +52,8 @@ pub enum DataType {
         /// Digits after the point, at most `precision`.
         scale: u8,
     },
+    /// BLOB, also written MEDIUMBLOB: at most [`BLOB_BYTES_MAX`] bytes. A table has at most one, and it is not a tag.
+    Blob,
 }
 
 /// The greatest precision of a DECIMAL that counts as eight bytes.
@@ -59,6 +61,9 @@ const DECIMAL64_DIGITS_MAX: u8 = 18;
 
 /// Longest JSON tag in bytes.
 pub const JSON_BYTES_MAX: u16 = 4_095;
+
+/// Longest BLOB value in bytes.
+pub const BLOB_BYTES_MAX: u32 = 4 << 20;
 
 /// Longest VARCHAR column in bytes.
 pub const VARCHAR_BYTES_MAX: u16 = 65_517;
@@ -98,17 +103,18 @@ impl DataType {
             Self::UBigInt => 14,
             Self::Json => 15,
             Self::Varbinary(_) => 16,
+            Self::Blob => 18,
             Self::Geometry(_) => 20,
             Self::Decimal { precision: ..=DECIMAL64_DIGITS_MAX, .. } => 21,
             Self::Decimal { .. } => 17,
         }
     }
 
-    /// The length that accompanies [`Self::wire_id`]: [`Self::length`], or for DECIMAL
+    /// The length that accompanies [`Self::wire_id`]: [`Self::described_length`], or for DECIMAL
     /// `length << 24 | precision << 8 | scale`.
     #[must_use]
     pub const fn wire_length(self) -> u32 {
-        let length = self.length() as u32;
+        let length = self.described_length();
         match self {
             Self::Decimal { precision, scale } => length << 24 | (precision as u32) << 8 | scale as u32,
             _ => length,
@@ -147,12 +153,20 @@ impl DataType {
             Self::UBigInt => "BIGINT UNSIGNED",
             Self::Varbinary(_) => "VARBINARY",
             Self::Geometry(_) => "GEOMETRY",
+            Self::Blob => "BLOB",
             Self::Json => "JSON",
             Self::Decimal { .. } => "DECIMAL",
         }
     }
 
-    /// Length as DESCRIBE prints it: bytes of fixed types, declared length of variable ones.
+    /// Length as DESCRIBE prints it: [`Self::length`], or [`BLOB_BYTES_MAX`] for BLOB.
+    #[must_use]
+    pub const fn described_length(self) -> u32 {
+        if self.is_blob() { BLOB_BYTES_MAX } else { self.length() as u32 }
+    }
+
+    /// Bytes of fixed types, declared length of variable ones. BLOB exceeds 16 bits and gives `u16::MAX`: see
+    /// [`Self::described_length`].
     #[must_use]
     pub const fn length(self) -> u16 {
         match self {
@@ -161,21 +175,30 @@ impl DataType {
             Self::Int | Self::UInt | Self::Float => 4,
             Self::BigInt | Self::UBigInt | Self::Double | Self::Timestamp => 8,
             Self::Varchar(n) | Self::NChar(n) | Self::Varbinary(n) | Self::Geometry(n) => n,
+            Self::Blob => u16::MAX,
             Self::Json => JSON_BYTES_MAX,
             Self::Decimal { precision: ..=DECIMAL64_DIGITS_MAX, .. } => 8,
             Self::Decimal { .. } => 16,
         }
     }
 
-    /// Bytes that count toward the row limit. Variable-length types add two bytes; NCHAR takes four per character.
+    /// Bytes of the largest value in a row. Variable-length types add two bytes, and BLOB four; NCHAR takes four per
+    /// character. All types but BLOB count toward the row limit.
     #[must_use]
     pub const fn row_bytes(self) -> u32 {
         match self {
             Self::Varchar(n) | Self::Varbinary(n) | Self::Geometry(n) => n as u32 + 2,
+            Self::Blob => BLOB_BYTES_MAX + 4,
             Self::Json => JSON_BYTES_MAX as u32 + 2,
             Self::NChar(n) => n as u32 * 4 + 2,
             fixed => fixed.length() as u32,
         }
+    }
+
+    /// Bytes that count toward the row limit: [`Self::row_bytes`], or none for BLOB.
+    #[must_use]
+    pub const fn limited_bytes(self) -> u32 {
+        if self.is_blob() { 0 } else { self.row_bytes() }
     }
 
     /// VARCHAR or NCHAR.
@@ -184,16 +207,22 @@ impl DataType {
         matches!(self, Self::Varchar(_) | Self::NChar(_))
     }
 
-    /// VARBINARY or GEOMETRY.
+    /// VARBINARY, GEOMETRY or BLOB.
     #[must_use]
     pub const fn is_binary(self) -> bool {
-        matches!(self, Self::Varbinary(_) | Self::Geometry(_))
+        matches!(self, Self::Varbinary(_) | Self::Geometry(_) | Self::Blob)
+    }
+
+    /// BLOB.
+    #[must_use]
+    pub const fn is_blob(self) -> bool {
+        matches!(self, Self::Blob)
     }
 
     /// Whether it is declared with a length.
     #[must_use]
     pub const fn has_length(self) -> bool {
-        self.is_string() || self.is_binary()
+        self.is_string() || matches!(self, Self::Varbinary(_) | Self::Geometry(_))
     }
 
     /// Whether MODIFY can change this type to `to`, which must be the same type with a greater length.
@@ -252,6 +281,7 @@ impl DataType {
     pub const fn fits_bytes(self, bytes: &[u8]) -> bool {
         match self {
             Self::Varbinary(n) | Self::Geometry(n) => bytes.len() <= n as usize,
+            Self::Blob => bytes.len() <= BLOB_BYTES_MAX as usize,
             _ => true,
         }
     }
@@ -268,7 +298,7 @@ impl DataType {
             Self::Float => Arrow::Float32,
             Self::Double => Arrow::Float64,
             Self::Varchar(_) | Self::NChar(_) | Self::Json => Arrow::Utf8,
-            Self::Varbinary(_) | Self::Geometry(_) => Arrow::Binary,
+            Self::Varbinary(_) | Self::Geometry(_) | Self::Blob => Arrow::Binary,
             Self::Timestamp => Arrow::Timestamp(arrow_unit(precision), None),
             Self::UTinyInt => Arrow::UInt8,
             Self::USmallInt => Arrow::UInt16,

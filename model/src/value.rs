@@ -24,7 +24,7 @@ pub enum Value {
     Timestamp(i64),
     /// VARCHAR, NCHAR or JSON, or a DECIMAL in plain notation
     Text(String),
-    /// VARBINARY or GEOMETRY
+    /// VARBINARY, GEOMETRY or BLOB
     Bytes(Vec<u8>),
 }
 

@@ -58,6 +58,7 @@ pub fn type_from_wire(id: u32, length: u32) -> Result<DataType> {
         15 => DataType::Json,
         16 => DataType::Varbinary(length()?),
         17 | 21 => DataType::decimal(precision, scale).ok_or_else(bad)?,
+        18 => DataType::Blob,
         20 => DataType::Geometry(length()?),
         _ => return Err(bad()),
     })
