@@ -76,7 +76,7 @@ fn put_column(column: &ColumnDef, out: &mut String) {
     out.push_str(r#"{"name":"#);
     put_str(&column.name, out);
     out.push_str(&format!(r#","type":{}"#, column.data_type.wire_id()));
-    if let Some(length) = column.data_type.wire_parameter() {
+    if let Some(length) = shown_length(column.data_type) {
         out.push_str(&format!(r#","length":{length}"#));
     }
 }
@@ -206,7 +206,7 @@ fn put_member(name: &str, value: &str, out: &mut String) {
 fn put_typed(name: &str, data_type: DataType, out: &mut String) {
     put_member("colName", name, out);
     out.push_str(&format!(r#","colType":{}"#, data_type.wire_id()));
-    if let Some(length) = data_type.wire_parameter() {
+    if let Some(length) = shown_length(data_type) {
         out.push_str(&format!(r#","colLength":{length}"#));
     }
 }
@@ -256,4 +256,9 @@ pub(super) fn delete(record: &DeleteRecord) -> Vec<String> {
         DeleteScope::Whole { name } => vec![event(name)],
         DeleteScope::Tables(tables) => tables.iter().map(|table| event(&table.name)).collect(),
     }
+}
+
+/// The length that an event shows with a type: none for those of fixed size.
+fn shown_length(data_type: DataType) -> Option<u32> {
+    if data_type.is_blob() { Some(data_type.wire_length()) } else { data_type.wire_parameter() }
 }

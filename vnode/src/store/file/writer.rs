@@ -12,12 +12,16 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::TypePtr;
+use proto::size::parts;
 use wal::disk::{Disk, DiskFile};
 
 use super::data_file::parquet_error;
 use super::error::io_error;
 use crate::store::format::block_sums::{self, BlockSumsWriter};
-use crate::store::format::encoding::{base_properties, choose, column_writers, parquet_root};
+use crate::store::format::encoding::{
+    BLOB_WRITE_BYTES, base_properties, choose, column_writers, parquet_root,
+};
+use crate::store::format::schema::is_blob;
 use crate::store::format::table_index::{self, TableIndex};
 use crate::store::manifest::FileMeta;
 use crate::store::rows::Run;
@@ -159,8 +163,11 @@ impl FileWriter {
             }
         };
         for ((writer, field), array) in group.columns.iter_mut().zip(self.schema.fields()).zip(columns) {
-            for leaf in compute_leaves(field, array)? {
-                writer.write(&leaf)?;
+            let bytes_max = if is_blob(field) { BLOB_WRITE_BYTES } else { usize::MAX };
+            for part in parts(std::slice::from_ref(array), rows, rows, bytes_max) {
+                for leaf in compute_leaves(field, &array.slice(part.start, part.len()))? {
+                    writer.write(&leaf)?;
+                }
             }
         }
         group.rows += rows;

@@ -3,19 +3,23 @@
 use std::sync::Arc;
 
 use arrow_array::ArrayRef;
-use arrow_schema::{DataType, SchemaRef};
+use arrow_schema::{DataType, Field, SchemaRef};
 use parquet::arrow::ArrowSchemaConverter;
 use parquet::arrow::arrow_writer::{ArrowRowGroupWriterFactory, compute_leaves};
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::Result;
-use parquet::file::properties::{WriterProperties, WriterPropertiesBuilder};
+use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{ColumnPath, TypePtr};
+
+use super::schema::is_blob;
 
 /// Rows of a sample: enough to hold several tables or several pages of one.
 pub(crate) const SAMPLE_ROWS: usize = 32 * 1024;
 /// Rows per data page, which is the least that a point query decodes per column.
 const PAGE_ROWS: usize = 4_096;
+/// Bytes of BLOB values per write to a column. Parquet checks the size of a page only after many rows of one write.
+pub(crate) const BLOB_WRITE_BYTES: usize = 1 << 20;
 
 /// zstd levels by kind of job. See `docs/decisions/0011-data-file-compression.md` for measurements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,10 +43,12 @@ pub(crate) enum Choice {
     Plain(Encoding),
 }
 
-/// Candidate encodings for a type. The most likely one comes first and wins ties.
-fn candidates(data_type: &DataType) -> &'static [Choice] {
+/// Candidate encodings for a column. The most likely one comes first and wins ties.
+fn candidates(field: &Field) -> &'static [Choice] {
     use Choice::{Dictionary, Plain};
-    match data_type {
+    match field.data_type() {
+        // With a dictionary or shared prefixes, one page of repeated values could decode to gigabytes.
+        DataType::Binary if is_blob(field) => &[Plain(Encoding::PLAIN)],
         DataType::Boolean => &[Plain(Encoding::PLAIN), Plain(Encoding::RLE)],
         DataType::Float32 | DataType::Float64 => {
             &[Plain(Encoding::BYTE_STREAM_SPLIT), Dictionary, Plain(Encoding::PLAIN)]
@@ -73,8 +79,8 @@ fn candidates(data_type: &DataType) -> &'static [Choice] {
 }
 
 /// The first candidate that needs no dictionary.
-fn likeliest_plain(data_type: &DataType) -> Option<Encoding> {
-    candidates(data_type).iter().find_map(|candidate| match candidate {
+fn likeliest_plain(field: &Field) -> Option<Encoding> {
+    candidates(field).iter().find_map(|candidate| match candidate {
         Choice::Plain(encoding) => Some(*encoding),
         Choice::Dictionary => None,
     })
@@ -90,7 +96,7 @@ pub(crate) fn choose(
     sample: &[ArrayRef],
     level: i32,
 ) -> Result<Vec<Choice>> {
-    let options: Vec<&[Choice]> = schema.fields().iter().map(|f| candidates(f.data_type())).collect();
+    let options: Vec<&[Choice]> = schema.fields().iter().map(|f| candidates(f)).collect();
     let first = |options: &[Choice]| options.first().copied().unwrap_or(Choice::Dictionary);
     let mut best: Vec<(Choice, i64)> = options.iter().map(|options| (first(options), i64::MAX)).collect();
     let rows = sample.first().map_or(0, |array| array.len());
@@ -151,11 +157,14 @@ pub(crate) fn column_writers(
     let mut builder = base_properties(level);
     for (field, choice) in schema.fields().iter().zip(choices) {
         let path = ColumnPath::from(field.name().as_str());
+        if is_blob(field) {
+            builder = builder.set_column_statistics_enabled(path.clone(), EnabledStatistics::None);
+        }
         builder = match choice {
             Choice::Dictionary => {
                 let builder = builder.set_column_dictionary_enabled(path.clone(), true);
                 // The fallback encoding for when the dictionary is full.
-                match likeliest_plain(field.data_type()) {
+                match likeliest_plain(field) {
                     Some(encoding) => builder.set_column_encoding(path, encoding),
                     None => builder,
                 }

@@ -82,8 +82,13 @@ struct Search {
 }
 
 impl Search {
+    /// The columns that the cache holds.
+    fn columns(&self) -> impl Iterator<Item = &model::ColumnDef> {
+        self.schema.columns.iter().filter(|column| !column.data_type.is_blob())
+    }
+
     fn plan(&self, time: TimeRange, tables: &[TableUid]) -> ScanPlan {
-        let columns = || self.schema.columns.iter();
+        let columns = || self.columns();
         let precision = self.snapshot.precision;
         let field = |column: &model::ColumnDef| Field::new("", column.data_type.arrow(precision), true);
         ScanPlan {
@@ -105,7 +110,7 @@ impl Search {
         let runs = merged.runs.iter();
         let runs =
             runs.map(|run| BlockRun { table: run.table, end: u32::try_from(run.end).unwrap_or(u32::MAX) });
-        let ids = self.schema.columns.iter().map(|column| column.id);
+        let ids = self.columns().map(|column| column.id);
         RowBlock {
             owner: self.owner,
             schema_version: self.schema.version,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
+use arrow_schema::DataType;
 use model::TableUid;
 use proto::keys::RowKeys;
 use query::source::TimeRange;
@@ -207,14 +208,18 @@ impl MemtableSource {
         {
             return false;
         }
+        // Binary values can differ in size by megabytes, so the oldest slice does not represent the others.
+        let has_bytes = self.projection.columns.iter().any(|column| column.data_type == DataType::Binary);
+        let mut measured = slices.iter().take(if has_bytes { slices.len() } else { 1 });
         let mut last = None;
         slices.iter().all(|BlockSlice { block, start, end, .. }| {
             let ticks = block.ticks.get(*start..*end).unwrap_or_default();
             let (Some(first), Some(end)) = (ticks.first(), ticks.last()) else { return false };
             let follows = last.replace(*end).is_none_or(|last| last < *first);
             follows && block.complete && self.time.contains(*first) && self.time.contains(*end)
-        }) && self.rows_of(&oldest.block).widths.bytes(oldest.start..oldest.end)
-            <= COPIED_ROW_BYTES_MAX * (oldest.end - oldest.start)
+        }) && measured.all(|BlockSlice { block, start, end, .. }| {
+            self.rows_of(block).widths.bytes(*start..*end) <= COPIED_ROW_BYTES_MAX * (end - start)
+        })
     }
 }
 

@@ -43,6 +43,14 @@ pub struct ScanPlan {
     pub memory: QueryMemory,
 }
 
+impl ScanPlan {
+    /// Whether one of the output columns is a BLOB.
+    pub(crate) fn reads_blob(&self) -> bool {
+        let blob = self.schema.columns.iter().find(|column| column.data_type.is_blob());
+        blob.is_some_and(|blob| self.columns.contains(&ScanColumn::Column(blob.id)))
+    }
+}
+
 /// The rows and columns that one merge input reads.
 #[derive(Clone, Debug)]
 pub(crate) struct SourceRange {

@@ -17,7 +17,7 @@ use super::memtable_source::{MemtableSource, project};
 use super::merge::{Merge, Source};
 use super::merge_groups::{Inputs, MergeGroup, groups};
 use super::plan::{BATCH_BYTES, BATCH_ROWS, ScanPlan, SourceRange};
-use super::sort::sort_by_time;
+use super::sort::{sort_blobs_by_time, sort_by_time};
 use super::tag_columns::{TableBatch, TagColumns, tags_bytes};
 use super::unordered_scan::{PendingBlock, TableValues, UnorderedScan};
 use crate::arrays::value_array;
@@ -321,7 +321,10 @@ impl Scan {
             }
             // Keep about the size of the input batches.
             let batch_rows = batches.iter().map(RecordBatch::num_rows).max().unwrap_or(BATCH_ROWS);
-            self.sorted = sort_by_time(&self.plan.output, &batches, &ticks, batch_rows.max(1))?.into();
+            self.sorted = match self.plan.reads_blob() {
+                true => sort_blobs_by_time(&batches, &ticks)?.into(),
+                false => sort_by_time(&self.plan.output, &batches, &ticks, batch_rows.max(1))?.into(),
+            };
             self.held.resize(self.batch_bytes.unwrap_or_default() + bytes)?;
         }
         Ok(self.sorted.pop_front())

@@ -63,7 +63,7 @@ impl StoreSnapshot {
         last: Option<LastRows>,
         (blocks, latest): (&Shared<SummedBlocks>, &Shared<LatestRows>),
     ) -> Scan {
-        let requested = summary.latest.as_deref().zip(last);
+        let requested = summary.latest.as_deref().zip(last.filter(|_| !plan.reads_blob()));
         let hits =
             requested.and_then(|(requested, last)| last.lookup(requested, plan.time, &mut plan.tables));
         if hits.is_some() && matches!(&plan.tables, Selection::Listed(tables, _) if tables.is_empty()) {

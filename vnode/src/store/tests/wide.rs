@@ -83,7 +83,7 @@ async fn a_scan_past_the_budget_ends_in_an_error() {
                 None => panic!("{name}: no error"),
             }
         };
-        let error = crate::arrays::of_datafusion(error);
+        let error = query::from_datafusion(error);
         assert_eq!(error.code(), model::Code::OutOfMemory, "{name}: {error}");
     }
 }

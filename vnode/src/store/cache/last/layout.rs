@@ -24,7 +24,7 @@ pub(super) const TEXT_SLOT_BYTES: usize = 8;
 /// A cached row is a validity bitmap followed by a fixed-width slot per column.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Layout {
-    /// All columns except the primary timestamp, which is stored separately.
+    /// All columns except the primary timestamp, which is stored separately, and a BLOB, which is not cached.
     pub(super) slots: Vec<Slot>,
     pub(super) row_bytes: usize,
     /// Index of the second column of a composite key.
@@ -53,6 +53,7 @@ impl Slot {
 impl Layout {
     pub(super) fn new(schema: &TableSchema, precision: Precision, keeps_values: bool) -> Self {
         let columns = schema.columns.iter().filter(|column| column.id != ColumnId::TIMESTAMP);
+        let columns = columns.filter(|column| !column.data_type.is_blob());
         let mut at = columns.clone().count().div_ceil(8);
         let slots = columns.clone().map(|column| {
             let data_type = column.data_type.arrow(precision);
