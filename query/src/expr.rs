@@ -59,6 +59,10 @@ impl Ty {
         self.data.is_some_and(DataType::is_binary)
     }
 
+    pub(crate) fn is_blob(self) -> bool {
+        self.data == Some(DataType::Blob)
+    }
+
     pub(crate) fn is_json(self) -> bool {
         self.data == Some(DataType::Json)
     }

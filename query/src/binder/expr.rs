@@ -132,8 +132,8 @@ impl<'a> Binder<'a, '_> {
                 Typed::new(lit(text.as_str()), Ty::plain(DataType::Varchar(length)))
             }
             Value::Bytes(bytes) => {
-                let length = u16::try_from(bytes.len()).unwrap_or(u16::MAX);
-                Typed::new(lit(bytes.as_slice()), Ty::plain(DataType::Varbinary(length)))
+                let data_type = u16::try_from(bytes.len()).map_or(DataType::Blob, DataType::Varbinary);
+                Typed::new(lit(bytes.as_slice()), Ty::plain(data_type))
             }
         }
     }

@@ -15,11 +15,11 @@ use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue};
 use model::{Code, DataType, Decimal, Error, Precision, Result, Zone};
 
-use super::decimal;
 use super::kernel::Kernel;
 use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
 use super::registry::Registry;
 use super::string::bytes_max;
+use super::{blob, decimal};
 use crate::calendar::Calendar;
 use crate::expr::{Ty, Typed, scalar_ticks, timestamp_scalar};
 use crate::literal::{Raw, parse_binary};
@@ -46,6 +46,7 @@ pub(super) fn register(registry: &mut Registry) {
 /// `CAST(value AS to)` as written in a query. Only a VARCHAR can become a VARBINARY, and its bytes are taken as they are.
 pub(crate) fn explicit(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
     match (value.ty.data, to.data) {
+        (Some(DataType::Blob), _) | (Some(_), Some(DataType::Blob)) => blob::cast(value, to),
         (Some(DataType::Varchar(source)), Some(DataType::Varbinary(length))) => {
             let length = if length == 0 { source.max(1) } else { length };
             TEXT_BYTES.call(length, Ty::plain(DataType::Varbinary(length)), vec![value.expr]).folded()
@@ -89,7 +90,7 @@ pub(crate) fn cast(value: Typed, to: Ty, zone: Zone) -> Result<Typed> {
     CAST.call((target, Calendar { precision: to.precision, zone }), to, vec![value.expr]).folded()
 }
 
-/// `value` as VARBINARY or GEOMETRY: a value of that type, or a text constant, which is read as INSERT reads it.
+/// `value` as VARBINARY, BLOB or GEOMETRY: a value of that type, or a text constant, which is read as INSERT reads it.
 pub(crate) fn to_binary(value: Typed, to: Ty) -> Result<Typed> {
     let is_geometry = |ty: Ty| matches!(ty.data, Some(DataType::Geometry(_)));
     if value.ty.is_binary() && is_geometry(value.ty) == is_geometry(to) {
@@ -97,7 +98,11 @@ pub(crate) fn to_binary(value: Typed, to: Ty) -> Result<Typed> {
     }
     let text = value.text().ok_or_else(not_castable)?;
     let raw = if value.hex { Raw::Hex(text) } else { Raw::Quoted(text) };
-    let widest = if is_geometry(to) { DataType::Geometry(u16::MAX) } else { DataType::Varbinary(u16::MAX) };
+    let widest = match to.declared() {
+        DataType::Geometry(_) => DataType::Geometry(u16::MAX),
+        DataType::Blob => DataType::Blob,
+        _ => DataType::Varbinary(u16::MAX),
+    };
     let bytes = parse_binary(widest, raw).map_err(|misfit| misfit.into_error(text, "a string constant"))?;
     Ok(Typed::literal(ScalarValue::Binary(Some(bytes)), to))
 }
@@ -124,7 +129,7 @@ pub(crate) fn rescaled(value: Typed, to: Precision) -> Result<Typed> {
 
 fn not_castable() -> Error {
     Error::of(Code::ParameterType)
-        .hint("the only cast with VARBINARY, GEOMETRY or JSON is from VARCHAR to VARBINARY")
+        .hint("GEOMETRY and JSON have no casts; VARBINARY and BLOB need an explicit CAST, from VARCHAR or each other")
 }
 
 fn text_length(from: Ty) -> u16 {

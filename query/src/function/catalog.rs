@@ -6,7 +6,7 @@ use model::{Code, Error, Result};
 
 use super::registry::{Category, Function, Kind, Registry};
 use super::{
-    aggregate, cast, cipher, coerce, conditional, decimal, encoding, geometry, hash, hyperloglog, json,
+    aggregate, blob, cast, cipher, coerce, conditional, decimal, encoding, geometry, hash, hyperloglog, json,
     long_integers, mask, math, multi_row, ordered, over, pattern, percentile, random, sequence, statistics,
     string, sum, system, time, time_format, unsupported, week, window,
 };
@@ -23,6 +23,7 @@ pub(super) static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
     multi_row::register(&mut registry);
     statistics::register(&mut registry);
     over::register(&mut registry);
+    blob::register(&mut registry);
     cast::register(&mut registry);
     coerce::register(&mut registry);
     conditional::register(&mut registry);

@@ -47,7 +47,9 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
         Some(DataType::Varchar(_) | DataType::NChar(_)) => {
             TEXT_TO_DOUBLE.call((), ty, vec![value.expr]).folded()
         }
-        Some(DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Json) => Err(not_a_number()),
+        Some(DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Blob | DataType::Json) => {
+            Err(not_a_number())
+        }
         Some(DataType::Timestamp | DataType::Bool) => {
             value.arrow_cast(DataType::BigInt)?.arrow_cast(DataType::Double)
         }
@@ -57,7 +59,7 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
 }
 
 fn not_a_number() -> Error {
-    Error::of(Code::InvalidOperation).hint("use a numeric operand instead of VARBINARY, GEOMETRY or JSON")
+    Error::of(Code::InvalidOperation).hint("use a numeric operand instead of VARBINARY, BLOB, GEOMETRY or JSON")
 }
 
 /// As BIGINT: the type of `&` and `|`.
@@ -130,6 +132,7 @@ fn wider(a: Ty, b: Ty) -> Ty {
         (Some(Varbinary(x)), Some(Varbinary(y) | Varchar(y))) | (Some(Varchar(x)), Some(Varbinary(y))) => {
             Ty::plain(Varbinary(x.max(y)))
         }
+        _ if b.is_blob() => b,
         _ if a.is_binary() => a,
         _ if b.is_binary() => b,
         (Some(Varchar(x)), Some(Varchar(y))) => Ty::plain(Varchar(x.max(y))),

@@ -34,7 +34,7 @@ impl ColumnCast {
         let converted = match (from.0, to.0) {
             (DataType::Json, DataType::Json)
             | (DataType::Geometry(_), DataType::Geometry(_))
-            | (DataType::Varbinary(_), DataType::Varbinary(_))
+            | (DataType::Varbinary(_) | DataType::Blob, DataType::Varbinary(_))
             | (DataType::Varchar(_) | DataType::NChar(_), DataType::Json | DataType::Geometry(_)) => value,
             _ => cast::explicit(value, Ty::of(to.0, to.1), zone)?,
         };

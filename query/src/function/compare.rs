@@ -7,7 +7,7 @@ use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use super::cast::{self, rescaled, ticks};
 use super::coerce::{finer, to_double};
-use super::{decimal, json, long_integers};
+use super::{blob, decimal, json, long_integers};
 use crate::expr::{Ty, Typed, binary};
 
 /// A comparison that is NULL if an operand is. Wrap it in [`null_as_false`] unless NULL is treated as false.
@@ -65,6 +65,9 @@ pub(crate) fn to_condition(value: Typed) -> Result<Expr> {
 pub(crate) fn unify(left: Typed, right: Typed, zone: Zone) -> Result<Option<(Typed, Typed)>> {
     if left.ty.is_null() || right.ty.is_null() {
         return Ok(None);
+    }
+    if left.ty.is_blob() || right.ty.is_blob() {
+        return Err(blob::not_comparable());
     }
     if let Some((left, right)) = json::unify(&left, &right)? {
         return match left.ty.is_numeric() {

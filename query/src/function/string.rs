@@ -7,6 +7,7 @@ use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, resources_err};
 use model::{DataType, Result};
 
+use super::blob;
 use super::call::{Call, count_error, type_error, value_error};
 use super::coerce::checked_bigint;
 use super::kernel::{Args, Kernel, Output};
@@ -37,8 +38,8 @@ pub(super) fn register(registry: &mut Registry) {
         |(), args| texts(args, |s, _| Some(s.concat())),
     );
     registry.scalar("concat_ws", 3..=9, bind_concat_ws, |(), args| texts(args, concat_ws_row));
-    registry.scalar("substr", 2..=3, bind_text::<1>, |(), args| texts(args, substr_row));
-    registry.scalar("substring", 2..=3, bind_text::<1>, |(), args| texts(args, substr_row));
+    registry.scalar("substr", 2..=3, bind_substr, |(), args| texts(args, substr_row));
+    registry.scalar("substring", 2..=3, bind_substr, |(), args| texts(args, substr_row));
     registry.scalar("substring_index", 3..=3, bind_text::<2>, |(), args| {
         texts(args, |s, n| Some(substring_index(s.first()?, s.get(1)?, *n.first()?).into()))
     });
@@ -82,6 +83,10 @@ fn bind_unary(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
 fn bind_length(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
     let value = if call.arg(0)?.ty.is_binary() { call.arg(0)? } else { call.string(0)? };
     Ok(kernel.call((), Ty::plain(DataType::BigInt), vec![value.expr.clone()]))
+}
+
+fn bind_substr(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
+    if call.arg(0)?.ty.is_blob() { blob::bind_substr(call) } else { bind_text::<1>(call, kernel) }
 }
 
 fn bind_replace(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
@@ -298,19 +303,17 @@ fn trim<'t>(side: &str, what: &str, mut text: &'t str) -> &'t str {
 }
 
 fn substr(text: &str, start: i64, length: Option<i64>) -> String {
-    let characters = i64::try_from(text.chars().count()).unwrap_or(i64::MAX);
-    let skip = match start {
-        0 => return String::new(),
-        s if s > 0 => s - 1,
-        s => (characters.saturating_add(s)).max(0),
-    };
-    let take = length.unwrap_or(i64::MAX);
-    if take < 1 {
-        return String::new();
-    }
-    let (skip, take) =
-        (usize::try_from(skip).unwrap_or(usize::MAX), usize::try_from(take).unwrap_or(usize::MAX));
+    let (skip, take) = substr_span(text.chars().count(), start, length.unwrap_or(i64::MAX));
     text.chars().skip(skip).take(take).collect()
+}
+
+/// How many of `total` characters or bytes SUBSTR skips, and how many it takes at most.
+pub(super) fn substr_span(total: usize, start: i64, length: i64) -> (usize, usize) {
+    let size = |number: i64| usize::try_from(number.unsigned_abs()).unwrap_or(usize::MAX);
+    if start == 0 || length < 1 {
+        return (0, 0);
+    }
+    (if start > 0 { size(start) - 1 } else { total.saturating_sub(size(start)) }, size(length))
 }
 
 fn position(needle: &str, text: &str) -> i64 {

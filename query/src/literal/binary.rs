@@ -1,4 +1,4 @@
-//! VARBINARY and GEOMETRY: hexadecimal or plain text, and well-known text.
+//! VARBINARY, BLOB and GEOMETRY: hexadecimal or plain text, and well-known text.
 
 use std::borrow::Cow;
 use std::str::FromStr as _;

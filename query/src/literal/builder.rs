@@ -82,7 +82,7 @@ impl ColumnBuilder {
                 Values::Decimal { builder, precision, scale }
             }
             DataType::Timestamp => Values::Timestamp(PrimitiveBuilder::new()),
-            DataType::Varbinary(_) | DataType::Geometry(_) => Values::Bytes(BinaryBuilder::new()),
+            binary if binary.is_binary() => Values::Bytes(BinaryBuilder::new()),
             _ => Values::Text(StringBuilder::new()),
         };
         Self { data_type, values }

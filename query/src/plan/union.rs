@@ -64,6 +64,7 @@ fn united(left: Ty, right: Ty) -> Ty {
         (Varchar(l), NChar(r)) => Ty::plain(Varchar(l.max(r.saturating_mul(4)).min(VARCHAR_BYTES_MAX))),
         (NChar(l), NChar(r) | Varchar(r)) => Ty::plain(NChar(l.max(r).min(NCHAR_CHARS_MAX))),
         (Varbinary(l), Varbinary(r)) => Ty::plain(Varbinary(l.max(r))),
+        (Varbinary(_), DataType::Blob) => right,
         (Varchar(l), _) if !right.is_string() => Ty::plain(Varchar(l.max(TEXT_BYTES))),
         (NChar(l), _) if !right.is_string() => Ty::plain(NChar(l.max(TEXT_BYTES))),
         (DataType::Json, DataType::Json) if right.json_member => right,

@@ -72,7 +72,7 @@ impl Measurement {
     pub(super) fn new(name: String, stable: Option<Arc<StableInfo>>) -> Result<Self> {
         let size = |columns: &[ColumnDef]| Size {
             count: columns.len(),
-            bytes: columns.iter().map(|column| column.data_type.row_bytes()).sum(),
+            bytes: columns.iter().map(|column| column.data_type.limited_bytes()).sum(),
         };
         let sizes = match &stable {
             Some(stable) if stable.schema.key().is_some() => return Err(Error::with(Code::LineKey, name)),

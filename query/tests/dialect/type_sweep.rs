@@ -10,7 +10,7 @@ use query::plan::{Session, plan};
 use crate::store::Store;
 
 /// Name, type, a low and a high value.
-const COLUMNS: [[&str; 4]; 19] = [
+const COLUMNS: [[&str; 4]; 20] = [
     ["b", "BOOL", "false", "true"],
     ["i8", "TINYINT", "-128", "127"],
     ["i16", "SMALLINT", "-32768", "32767"],
@@ -29,6 +29,7 @@ const COLUMNS: [[&str; 4]; 19] = [
     ["nc", "NCHAR(8)", "'-1'", "'日本'"],
     ["t2", "TIMESTAMP", "-9223372036854775807", "9223372036854775807"],
     ["vb", "VARBINARY(8)", "''", r"'\xFF00'"],
+    ["bl", "BLOB", "''", r"'\xFF00'"],
     ["geo", "GEOMETRY(64)", "'POINT(0 0)'", "'POINT(1 2)'"],
 ];
 const OTHER_OPERANDS: [&str; 10] = [

@@ -12,6 +12,8 @@ use super::rank::{Rank, Ranker, RowOrder};
 
 /// Superseded rows that may accumulate, beyond two rows per group, before compaction.
 const REPLACED_ROWS_MAX: usize = 1_024;
+/// Bytes beyond which the chunks are compacted as soon as most of their rows are superseded.
+const REPLACED_BYTES_MAX: usize = 8 << 20;
 /// Chunks that may always accumulate before compaction.
 const CHUNKS_MIN: usize = 64;
 /// Each this many groups allow one more chunk.
@@ -112,6 +114,7 @@ impl SelectorGroups {
         }
         let (groups, chunks) = (self.chosen.len(), self.arguments.first().map_or(0, Vec::len));
         let is_full = self.chunk_rows > 2 * groups + REPLACED_ROWS_MAX
+            || (self.chunk_rows > 2 * groups && self.chunk_bytes > REPLACED_BYTES_MAX)
             || chunks > CHUNKS_MIN + groups / GROUPS_PER_CHUNK;
         if is_full { self.compact() } else { Ok(()) }
     }
