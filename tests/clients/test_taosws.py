@@ -29,6 +29,7 @@ TYPES = [
     ("NCHAR(8)", "'a涛𝄞'", "a涛𝄞"),
     ("NCHAR(8)", "''", ""),
     ("VARBINARY(8)", r"'\x01ff'", b"\x01\xff"),
+    ("BLOB", r"'\xdead'", b"\xde\xad"),
     ("GEOMETRY(64)", "'POINT(1 2)'", POINT),
     ("DECIMAL(10, 2)", "-123.45", Decimal("-123.45")),
     ("DECIMAL(38, 10)", "10000000000.0000000001", Decimal("10000000000.0000000001")),

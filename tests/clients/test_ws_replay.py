@@ -137,6 +137,18 @@ def test_variable_and_decimal_columns(http, new_database):
     )
 
 
+def test_blob_values_have_32_bit_lengths(http, new_database):
+    socket = Socket(http).log_in(new_database())
+    socket.query("CREATE TABLE t (ts TIMESTAMP, b BLOB)")
+    socket.query(r"INSERT INTO t VALUES (1, '\xdead') (2, NULL)")
+    reply = socket.query("SELECT b FROM t")
+    assert (reply["fields_types"], reply["fields_lengths"]) == ([18], [4 << 20])
+    assert socket.binary(7, 1, b"\1\0")[55:] == bytes.fromhex(
+        """02000000 34000000 02000000 01000000 00000080 0000000000000000
+        12 04004000 06000000 00000000 ffffffff 02000000 dead 00"""
+    )
+
+
 @pytest.mark.parametrize("path", ["/ws", "/rest/schemaless"])
 def test_java_and_go_schemaless(http, new_database, path):
     socket = Socket(http, path).log_in(new_database())

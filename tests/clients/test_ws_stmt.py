@@ -95,6 +95,15 @@ def test_every_type_as_column_and_tag(connect):
         assert client.select(f"SELECT tbname FROM st WHERE c{n} = ? AND ts = ?", *parameters) == [("a",)]
 
 
+def test_blobs(connect):
+    client = connect()
+    client.execute("CREATE STABLE st (ts TIMESTAMP, b BLOB) TAGS (g INT)")
+    values = [bytes(range(256)) * (16 << 10), None, b""]
+    columns = [times([MS, MS + 1, MS + 2]), taosws.blob_to_column(values)]
+    client.insert("INSERT INTO ? USING st TAGS (?) VALUES (?,?)", ("a", [taosws.int_to_tag(1)], columns))
+    assert client.rows("SELECT b FROM a") == [(value,) for value in values]
+
+
 def test_decimals_and_json_tags(connect):
     client = connect()
     client.execute("CREATE STABLE st (ts TIMESTAMP, d DECIMAL(10,2), e DECIMAL(38,4)) TAGS (j JSON)")

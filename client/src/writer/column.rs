@@ -85,7 +85,7 @@ impl Pending {
             (DataType::Float, _) => Self::Float(empty!(Float32Builder)),
             (DataType::Double, _) => Self::Double(empty!(Float64Builder)),
             (DataType::Varchar(_) | DataType::NChar(_), _) => Self::Text(empty!(StringBuilder)),
-            (DataType::Varbinary(_) | DataType::Geometry(_), _) => Self::Bytes(empty!(BinaryBuilder)),
+            (binary, _) if binary.is_binary() => Self::Bytes(empty!(BinaryBuilder)),
             (DataType::Timestamp, Precision::Ms) => Self::Ms(empty!(TimestampMillisecondBuilder)),
             (DataType::Timestamp, Precision::Us) => Self::Us(empty!(TimestampMicrosecondBuilder)),
             (DataType::Timestamp, Precision::Ns) => Self::Ns(empty!(TimestampNanosecondBuilder)),
@@ -221,7 +221,7 @@ impl ColumnBuilder {
         Ok(())
     }
 
-    /// Appends bytes to a VARBINARY column, or well-known binary to a GEOMETRY column.
+    /// Appends bytes to a VARBINARY or BLOB column, or well-known binary to a GEOMETRY column.
     ///
     /// # Errors
     /// [`Code::ValueTooLong`] past the declared length, [`Code::WrongValueType`] for any other column.
@@ -231,6 +231,11 @@ impl ColumnBuilder {
             return Err(self.column_error(Code::ValueTooLong, &shown()));
         }
         match &mut self.pending {
+            // Arrow's offsets have 32 bits.
+            Pending::Bytes(b) if i32::try_from(b.values_slice().len() + value.len()).is_err() => {
+                let error = self.column_error(Code::ValueTooLong, &shown());
+                return Err(error.hint("a column of a batch holds 2 GiB; write the batch and start another"));
+            }
             Pending::Bytes(b) => b.append_value(value),
             _ => return Err(self.column_error(Code::WrongValueType, &shown())),
         }

@@ -11,6 +11,7 @@ use arrow_schema::{DataType as Arrow, TimeUnit};
 use model::{Code, ColumnId, Error, Result, VgroupId};
 use proto::keys::RowKeys;
 use proto::names::NUMBERS_MAX;
+use proto::size::rows_bytes;
 use proto::write::{TableRun, WriteBlock};
 
 use super::batch::Finished;
@@ -30,9 +31,9 @@ pub(super) fn split(target: &Target, batch: &Finished) -> Result<Vec<(VgroupId, 
     u32::try_from(times.len())
         .map_err(|_| Error::with(Code::InvalidParameters, "too many rows in a batch"))?;
     let order = Order { ticks: ticks(times)?, keys: keys(target, columns)?, merges_repeats: *merges_repeats };
-    let rows_max = rows_max(columns);
+    let limit = RequestLimit::new(columns);
     if let [(table, rows)] = runs[..]
-        && rows <= rows_max
+        && limit.fitting(0..u32::try_from(rows).unwrap_or(u32::MAX)) >= rows
         && order.ascends_throughout()
     {
         // Rows of one device as they came from it: they go as they are.
@@ -44,7 +45,7 @@ pub(super) fn split(target: &Target, batch: &Finished) -> Result<Vec<(VgroupId, 
     let mut writes = Vec::new();
     for (vgroup, pieces) in target.vgroups.iter().zip(by_vgroup(target, tables, runs)?) {
         let ordered = ordered(pieces, &order);
-        for part in cut(&ordered, rows_max) {
+        for part in cut(&ordered, &limit) {
             let run = |(table, end): (Table, u32)| {
                 Ok(TableRun { table: Arc::clone(&tables.get(table)?.name), end })
             };
@@ -179,15 +180,44 @@ impl Order<'_> {
     }
 }
 
-/// How many rows a request of [`REQUEST_BYTES`] holds.
-fn rows_max(columns: &[(ColumnId, ArrayRef)]) -> usize {
-    let rows = columns.first().map_or(0, |(_, column)| column.len()).max(1);
-    let bytes: usize = columns.iter().map(|(_, column)| column.get_buffer_memory_size()).sum();
-    (REQUEST_BYTES / (bytes / rows).max(1)).max(1)
+/// Decides how many rows a request of [`REQUEST_BYTES`] holds.
+struct RequestLimit<'a> {
+    /// By the average size of a row.
+    rows_max: usize,
+    /// The binary columns that exceed a request. BLOB values differ too much in size for an average.
+    measured: Vec<&'a ArrayRef>,
 }
 
-/// Cuts rows into writes of at most `rows_max`, and of no more tables than a stream has numbers for.
-fn cut(ordered: &Ordered, rows_max: usize) -> Vec<Part<'_>> {
+impl<'a> RequestLimit<'a> {
+    fn new(columns: &'a [(ColumnId, ArrayRef)]) -> Self {
+        let rows = columns.first().map_or(0, |(_, column)| column.len()).max(1);
+        let arrays = columns.iter().map(|(_, column)| column);
+        let bytes: usize = arrays.clone().map(|array| array.get_buffer_memory_size()).sum();
+        let is_large = |array: &&ArrayRef| {
+            *array.data_type() == Arrow::Binary && array.get_buffer_memory_size() > REQUEST_BYTES
+        };
+        let rows_max = (REQUEST_BYTES / (bytes / rows).max(1)).max(1);
+        Self { rows_max, measured: arrays.filter(is_large).collect() }
+    }
+
+    /// The most rows in a request that starts with `rows`; at least one.
+    fn fitting(&self, rows: impl Iterator<Item = u32>) -> usize {
+        if self.measured.is_empty() {
+            return self.rows_max;
+        }
+        let mut bytes = 0;
+        let overflows = rows.take(self.rows_max).map(|row| row as usize).position(|row| {
+            bytes += self.measured.iter().map(|array| rows_bytes(*array, row..row + 1)).sum::<usize>();
+            bytes > REQUEST_BYTES
+        });
+        overflows.unwrap_or(self.rows_max).max(1)
+    }
+}
+
+/// Cuts rows into writes within `limit`, and of no more tables than a stream has numbers for.
+fn cut<'a>(ordered: &'a Ordered, limit: &RequestLimit<'_>) -> Vec<Part<'a>> {
+    let fitting = |first: usize| limit.fitting(ordered.rows.get(first..).unwrap_or_default().iter().copied());
+    let mut rows_max = fitting(0);
     let mut parts = Vec::new();
     let (mut first, mut at) = (0, 0);
     let mut runs = Vec::new();
@@ -199,7 +229,7 @@ fn cut(ordered: &Ordered, rows_max: usize) -> Vec<Part<'_>> {
         while at < *end {
             if at - first == rows_max || runs.len() == NUMBERS_MAX {
                 parts.push(part(first, at, std::mem::take(&mut runs)));
-                first = at;
+                (first, rows_max) = (at, fitting(at));
             }
             at = (*end).min(first + rows_max);
             runs.push((*table, u32::try_from(at - first).unwrap_or(u32::MAX)));

@@ -53,8 +53,8 @@ fn field(name: &str, data_type: DataType, precision: Precision) -> Field {
     let mut metadata = vec![("TYPE_NAME", data_type.name().to_owned())];
     if let DataType::Decimal { precision, scale } = data_type {
         metadata.extend([("PRECISION", precision.to_string()), ("SCALE", scale.to_string())]);
-    } else if data_type.has_length() {
-        metadata.push(("PRECISION", data_type.length().to_string()));
+    } else if data_type.has_length() || data_type.is_blob() {
+        metadata.push(("PRECISION", data_type.described_length().to_string()));
     }
     let arrow = match data_type.arrow(precision) {
         // Without a zone, Arrow means a wall-clock time and not an instant.

@@ -88,7 +88,7 @@ fn column_meta(column: &OutputColumn) -> Value {
         DataType::Decimal { precision, scale } => format!("DECIMAL({precision},{scale})"),
         other => other.name().to_owned(),
     };
-    json!([column.name, type_name, column.data_type.length()])
+    json!([column.name, type_name, column.data_type.described_length()])
 }
 
 /// Writes the value of one row, which is not NULL.
@@ -137,7 +137,7 @@ pub(crate) fn value_writer<'a>(
             let array = array.as_string_opt::<i32>()?;
             Box::new(|row, out| document(array.value(row), out))
         }
-        DataType::Varbinary(_) | DataType::Geometry(_) => {
+        DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Blob => {
             let array = array.as_binary_opt::<i32>()?;
             Box::new(|row, out| hex(array.value(row), out))
         }

@@ -2,7 +2,7 @@
 //!
 //! A block is a header, the type of each column, the data length of each column, the columns, and a zero byte. A
 //! fixed-width column is a null bitmap and the values. Any other is an offset for each row, -1 for NULL, and the values
-//! with 16-bit lengths. All integers are little-endian.
+//! with 16-bit lengths, or 32-bit for BLOB. All integers are little-endian.
 
 use std::ops::Range;
 
@@ -50,7 +50,7 @@ pub(super) fn fields(columns: &[Column], precision: Precision) -> Value {
         "fields_count": columns.len(),
         "fields_names": Vec::from_iter(columns.iter().map(|column| &column.name)),
         "fields_types": Vec::from_iter(types().map(DataType::wire_id)),
-        "fields_lengths": Vec::from_iter(types().map(DataType::length)),
+        "fields_lengths": Vec::from_iter(types().map(DataType::described_length)),
         "fields_precisions": precisions,
         "fields_scales": scales,
         "precision": precision_number(precision),
@@ -107,7 +107,7 @@ fn encode_column(column: &Column, array: &dyn Array, rows: Range<usize>, out: &m
             let texts = array.as_string_opt::<i32>().ok_or_else(mismatch)?;
             variable(column, texts, rows, out, |row, out| out.extend_from_slice(texts.value(row).as_bytes()))
         }
-        DataType::Varbinary(_) | DataType::Geometry(_) => {
+        DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Blob => {
             let values = array.as_binary_opt::<i32>().ok_or_else(mismatch)?;
             variable(column, values, rows, out, |row, out| out.extend_from_slice(values.value(row)))
         }
@@ -159,6 +159,13 @@ fn variable(
     for (index, row) in rows.enumerate().filter(|(_, row)| array.is_valid(*row)) {
         let at = out.len();
         patch(out, offsets + 4 * index, at - values);
+        if column.data_type.is_blob() {
+            out.extend([0; 4]);
+            write(row, out);
+            let length = out.len() - at - 4;
+            patch(out, at, length);
+            continue;
+        }
         out.extend([0; 2]);
         write(row, out);
         let length = u16::try_from(out.len() - at - 2).map_err(|_| {

@@ -30,7 +30,7 @@ struct Table {
 
 pub(super) struct OpenResult {
     /// The declared length of each column.
-    pub lengths: Vec<u16>,
+    pub lengths: Vec<u32>,
     /// The block that the last `fetch` announced.
     pub announced: Mutex<Option<Block>>,
     /// `None` marks the end, which tells a complete result from a failed encoder.
@@ -49,7 +49,7 @@ impl Results {
         let mut encoder = Encoder::new(rows);
         let first = encoder.next().await?;
         let (sender, blocks) = engine.result_queue();
-        let lengths = encoder.columns.iter().map(|column| column.data_type.length()).collect();
+        let lengths = encoder.columns.iter().map(|column| column.data_type.described_length()).collect();
         let id = self.insert(OpenResult { lengths, announced: Mutex::default(), blocks: blocks.into() })?;
         let mut fields = block::fields(&encoder.columns, encoder.precision);
         fields["id"] = id.into();

@@ -384,7 +384,7 @@ struct Described {
 impl Described {
     fn of(column: &Column, is_tag: bool) -> Self {
         let Column { name, data_type, is_key, .. } = column;
-        let (kind, length) = (data_type.described_name(), i32::from(data_type.length()));
+        let (kind, length) = (data_type.described_name(), data_type.described_length().cast_signed());
         Self { name: name.clone(), kind, length, is_tag, is_key: *is_key }
     }
 }

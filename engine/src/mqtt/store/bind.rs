@@ -189,6 +189,10 @@ impl<'a> Binder<'a> {
                 if matches!(data_type, DataType::NChar(_)) { text.chars().count() } else { text.len() }.max(1)
             }
             (Value::Bytes(bytes), DataType::Varbinary(_)) => bytes.len(),
+            (Value::Bytes(bytes), DataType::Blob) => {
+                check_size(format_args!("key={name} bytes"), bytes.len(), model::BLOB_BYTES_MAX as usize)?;
+                0
+            }
             _ => 0,
         };
         if length > usize::from(data_type.length()) {

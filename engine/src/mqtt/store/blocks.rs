@@ -141,7 +141,7 @@ fn array<'a>(
                     .with_data_type(data_type.arrow(precision)),
             )
         }
-        DataType::Varbinary(_) | DataType::Geometry(_) => Arc::new(BinaryArray::from_iter(each!(Bytes))),
+        binary if binary.is_binary() => Arc::new(BinaryArray::from_iter(each!(Bytes))),
         _ => Arc::new(StringArray::from_iter(each!(Text))),
     })
 }

@@ -38,7 +38,7 @@ pub(super) fn column_type(data_type: DataType, precision: Precision) -> &'static
         DataType::Double => "double precision",
         DataType::Timestamp if precision == Precision::Ns => "bigint",
         DataType::Timestamp => "timestamptz",
-        DataType::Varbinary(_) | DataType::Geometry(_) => "bytea",
+        DataType::Varbinary(_) | DataType::Geometry(_) | DataType::Blob => "bytea",
         DataType::Json => "jsonb",
         _ => "text",
     }

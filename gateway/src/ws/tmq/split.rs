@@ -16,8 +16,6 @@ use crate::ws::block;
 const PART_BYTES: usize = 4 << 20;
 /// Of Arrow data. NCHAR grows up to four times in a raw block.
 const BLOCK_BYTES_MAX: usize = 1 << 20;
-/// So few rows are not measured, because a row has at most 64 KiB.
-const UNMEASURED_ROWS: usize = 16;
 const BATCH_PREFIX: &str = r#"{"tmq_meta_version":"1.0","metas":["#;
 
 /// What a connector can decode.
@@ -157,7 +155,7 @@ fn next_rows(source: &Block, skip: usize) -> Range<usize> {
             .sum::<usize>()
     };
     let mut count = (all.end - start).min(block::ROWS_MAX);
-    while count > UNMEASURED_ROWS && bytes(count) > BLOCK_BYTES_MAX {
+    while count > 1 && bytes(count) > BLOCK_BYTES_MAX {
         count /= 2;
     }
     start..start + count

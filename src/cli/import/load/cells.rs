@@ -59,7 +59,7 @@ impl<'a> Cells<'a> {
         }
         let text = cell.trimmed();
         let value = match field.column.data_type {
-            DataType::Varchar(_) | DataType::NChar(_) | DataType::Varbinary(_) => {
+            DataType::Varchar(_) | DataType::NChar(_) | DataType::Varbinary(_) | DataType::Blob => {
                 return self.string(cell, field);
             }
             _ if text.is_empty() => return Ok(Value::Null),
@@ -90,7 +90,7 @@ impl<'a> Cells<'a> {
             (_, text) => text,
         };
         match field.column.data_type {
-            DataType::Varbinary(_) => sql_literal(text, field),
+            DataType::Varbinary(_) | DataType::Blob => sql_literal(text, field),
             string if string.fits(text) => Ok(Value::Text(text.to_owned())),
             _ => Err(Misfit::too_long(field)),
         }
