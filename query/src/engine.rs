@@ -1,6 +1,7 @@
-//! Runs plans: DataFusion, set up once.
+//! Optimizes and executes plans with DataFusion.
 
 mod plan_cache;
+mod states;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -8,65 +9,37 @@ use std::sync::Arc;
 
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{Field, Schema, SchemaRef};
-use async_trait::async_trait;
-use datafusion::catalog::Session as DfSession;
-use datafusion::common::Result as DfResult;
+use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::datasource::source_as_provider;
 use datafusion::execution::TaskContext;
-use datafusion::execution::context::{QueryPlanner, SessionState};
+use datafusion::execution::context::SessionState;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
-use datafusion::execution::session_state::SessionStateBuilder;
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::optimizer::OptimizerRule;
-use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
-use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
-use datafusion::optimizer::eliminate_filter::EliminateFilter;
-use datafusion::optimizer::eliminate_limit::EliminateLimit;
-use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
-use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
-use datafusion::optimizer::optimize_projections::OptimizeProjections;
-use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
-use datafusion::optimizer::push_down_filter::PushDownFilter;
-use datafusion::optimizer::push_down_limit::PushDownLimit;
-use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
-use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
-use datafusion::physical_optimizer::PhysicalOptimizerRule;
-use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
-use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
-use datafusion::physical_optimizer::join_selection::JoinSelection;
-use datafusion::physical_optimizer::limit_pushdown::LimitPushdown;
-use datafusion::physical_optimizer::output_requirements::OutputRequirements;
-use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
-use datafusion::physical_optimizer::update_aggr_exprs::OptimizeAggregateOrder;
 use datafusion::physical_plan::display::DisplayableExecutionPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream, displayable, execute_stream};
-use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner as _};
-use datafusion::prelude::SessionConfig;
 use futures::StreamExt as _;
-use model::{Error, Result};
+use model::{Error, Result, SqlDialect};
 use tokio::runtime::Handle;
 
 use crate::ast::Query;
 use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
-use crate::error::from_datafusion;
+use crate::error::{from_datafusion, to_datafusion};
 use crate::memory::{Budget, QueryMemory};
-use crate::operator::aggregate;
-use crate::operator::cooperative::{InsertYields, hide_yields};
-use crate::operator::join::MergeJoinPlanner;
-use crate::operator::node::{OperatorPlanner, ScanInTableOrder};
+use crate::operator::cooperative::hide_yields;
 use crate::operator::scan::VnodeTable;
-use crate::plan::{OutputColumn, Plan, Relations, Session, plan};
+use crate::plan::{OutputColumn, Plan, Relations, Session, plan, standard_error};
 
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
+use states::States;
 
 /// A batch of an operator (joins, sorts and aggregates make batches of their own) is made of so many rows that it takes
 /// no more than this if all values are as long as their columns allow. Values that long are rare, batches of few rows
 /// are slow: more than what a scan puts into a batch.
 const BATCH_BYTES_MAX: usize = 16 << 20;
-/// And no fewer rows than this.
-const BATCH_ROWS_MIN: usize = 64;
+/// And no fewer rows than this, which is the number of the largest BLOB values that fit.
+const BATCH_ROWS_MIN: usize = 4;
 
 /// How an [`Engine`] may spend the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,10 +62,10 @@ impl Default for EngineSettings {
 /// Runs plans. Made once, shared by all queries; a clone shares it too.
 #[derive(Clone)]
 pub struct Engine {
-    /// For plans over one vnode: no repartitioning, no merging.
-    narrow: Arc<SessionState>,
-    /// For plans over several.
-    wide: Arc<SessionState>,
+    /// For plans that are entirely in the dialect.
+    dialect: Arc<States>,
+    /// For plans with a part in standard SQL.
+    standard: Arc<States>,
     budget: Arc<Budget>,
     plans: Arc<PlanCache>,
     /// `None` outside a cluster.
@@ -164,41 +137,18 @@ impl Engine {
 
     /// An engine without the named optimizer rules, for tests that compare answers with a rule on and off.
     pub fn without_rules(settings: &EngineSettings, disabled: &[&str]) -> Result<Self> {
-        let (mut logical, mut physical) = (optimizer_rules(), physical_rules());
-        logical.retain(|rule| !disabled.contains(&rule.name()));
-        physical.retain(|rule| !disabled.contains(&rule.name()));
         let runtime = RuntimeEnvBuilder::new().build_arc().map_err(from_datafusion)?;
-        let state = |partitions: usize| {
-            let mut config = SessionConfig::new()
-                .with_target_partitions(partitions)
-                .with_collect_statistics(false)
-                // Rows come by vnode, table and time, which aggregations make use of; dealt out they would not.
-                .with_round_robin_repartition(false)
-                // OVER runs on one sorted stream.
-                .with_repartition_windows(false)
-                // Tables are never read from files here.
-                .with_information_schema(false)
-                .with_create_default_catalog_and_schema(false);
-            // Our plans are in their last form after one pass; the second would only find that out.
-            config.options_mut().optimizer.max_passes = 1;
-            let state = SessionStateBuilder::new()
-                .with_config(config)
-                .with_runtime_env(Arc::clone(&runtime))
-                .with_optimizer_rules(logical.clone())
-                .with_physical_optimizer_rules(physical.clone())
-                .with_query_planner(Arc::new(Planner))
-                .build();
-            Arc::new(state)
-        };
+        let states = |dialect| Arc::new(States::new(dialect, settings.parallelism, &runtime, disabled));
         let budget = Budget::new(settings.memory_bytes);
-        let (narrow, wide) = (state(1), state(settings.parallelism.max(1)));
-        Ok(Self { narrow, wide, budget, plans: Arc::default(), distributor: None })
+        let (dialect, standard) = (states(SqlDialect::Tdengine), states(SqlDialect::Standard));
+        Ok(Self { dialect, standard, budget, plans: Arc::default(), distributor: None })
     }
 
     /// An engine that can read the vgroups of other nodes, and serve their queries.
     #[must_use]
     pub fn in_cluster(self, dnodes: Arc<dyn Dnodes>) -> Self {
-        let (config, runtime) = (self.narrow.config().clone(), Arc::clone(self.narrow.runtime_env()));
+        let state = &self.dialect.narrow;
+        let (config, runtime) = (state.config().clone(), Arc::clone(state.runtime_env()));
         let distributor = Distributor::new(dnodes, config, runtime, Arc::clone(&self.budget));
         Self { distributor: Some(Arc::new(distributor)), ..self }
     }
@@ -228,11 +178,16 @@ impl Engine {
     }
 
     fn state(&self, plan: &Plan) -> &SessionState {
-        if plan.vnodes <= 1 { &self.narrow } else { &self.wide }
+        let states = if plan.has_standard { &self.standard } else { &self.dialect };
+        if plan.vnodes <= 1 { &states.narrow } else { &states.wide }
     }
 
     /// The physical plan. Between its steps it can be dropped.
-    async fn prepare(&self, plan: &Plan) -> DfResult<Prepared> {
+    async fn prepare(&self, plan: &Plan) -> Result<Prepared> {
+        self.optimize(plan).await.map_err(error_converter(plan.has_standard))
+    }
+
+    async fn optimize(&self, plan: &Plan) -> DfResult<Prepared> {
         let state = self.state(plan);
         let analyzed =
             state.analyzer().execute_and_check(plan.logical.clone(), state.config_options(), |_, _| {})?;
@@ -240,22 +195,22 @@ impl Engine {
         let optimized = state.optimizer().optimize(analyzed, state, |_, _| {})?;
         tokio::task::yield_now().await;
         let rows = (BATCH_BYTES_MAX / row_bytes_max(&optimized)?.max(1)).max(BATCH_ROWS_MIN);
-        let columns = plan.columns.clone();
+        let (columns, has_standard) = (plan.columns.clone(), plan.has_standard);
         if rows >= state.config().batch_size() {
             let physical = state.query_planner().create_physical_plan(&optimized, state).await?;
-            return Ok(Prepared { physical, columns, config: Arc::new(state.config().clone()) });
+            return Ok(Prepared { physical, columns, has_standard, config: Arc::new(state.config().clone()) });
         }
         let mut own = state.clone();
         *own.config_mut() = state.config().clone().with_batch_size(rows);
         let physical = own.query_planner().create_physical_plan(&optimized, &own).await?;
-        Ok(Prepared { physical, columns, config: Arc::new(own.config().clone()) })
+        Ok(Prepared { physical, columns, has_standard, config: Arc::new(own.config().clone()) })
     }
 
     /// What running a query needs, with its own part of the memory.
     fn context(&self, prepared: &Prepared) -> Arc<TaskContext> {
-        let shared = self.narrow.runtime_env().as_ref().clone();
+        let shared = self.dialect.narrow.runtime_env().as_ref().clone();
         let runtime = Arc::new(RuntimeEnv { memory_pool: self.budget.query(), ..shared });
-        let session = self.narrow.session_id().to_owned();
+        let session = self.dialect.narrow.session_id().to_owned();
         let config = prepared.config.as_ref().clone();
         let (scalar, higher) = (HashMap::new(), HashMap::new());
         let (aggregate, window) = (HashMap::new(), HashMap::new());
@@ -288,7 +243,7 @@ impl Engine {
                     Err(_) => (plan(query, relations, session)?, false),
                 };
                 tokio::task::yield_now().await;
-                let prepared = self.prepare(&plan).await.map_err(from_datafusion)?;
+                let prepared = self.prepare(&plan).await?;
                 if is_parameterized && !plan.single_use {
                     self.plans.insert(key, &prepared);
                 }
@@ -301,7 +256,7 @@ impl Engine {
 
     /// Starts a query.
     pub async fn execute(&self, plan: &Plan) -> Result<QueryStream> {
-        let prepared = self.prepare(plan).await.map_err(from_datafusion)?;
+        let prepared = self.prepare(plan).await?;
         tokio::task::yield_now().await;
         self.start(&prepared)
     }
@@ -310,25 +265,26 @@ impl Engine {
         let Executable { plan, context } = self.executable(prepared, false)?;
         let memory = QueryMemory::of(&context);
         let batches_between = batches_between(prepared.physical.as_ref());
-        let stream = execute_stream(plan, context).map_err(from_datafusion)?;
-        let stream = named(stream, &prepared.columns);
+        let convert = error_converter(prepared.has_standard);
+        let stream = named(execute_stream(plan, context).map_err(convert)?, &prepared.columns, convert);
         Ok(QueryStream { columns: prepared.columns.clone(), stream, memory, batches_between })
     }
 
     /// The plan as EXPLAIN shows it, a line an operator.
     pub async fn explain(&self, plan: &Plan) -> Result<Vec<String>> {
-        let prepared = self.prepare(plan).await.map_err(from_datafusion)?;
+        let prepared = self.prepare(plan).await?;
         let text = displayable(self.executable(&prepared, false)?.plan.as_ref()).indent(false).to_string();
         Ok(hide_yields(&text))
     }
 
     /// Runs the query to its end and gives its plan with what each operator did, a line an operator.
     pub async fn analyze(&self, plan: &Plan) -> Result<Vec<String>> {
-        let prepared = self.prepare(plan).await.map_err(from_datafusion)?;
+        let prepared = self.prepare(plan).await?;
         let Executable { plan, context } = self.executable(&prepared, true)?;
-        let mut stream = execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?;
+        let convert = error_converter(prepared.has_standard);
+        let mut stream = execute_stream(Arc::clone(&plan), context).map_err(convert)?;
         while let Some(batch) = stream.next().await {
-            batch.map_err(from_datafusion)?;
+            batch.map_err(convert)?;
         }
         let plan = with_task_metrics(plan).await.map_err(from_datafusion)?;
         let text = DisplayableExecutionPlan::with_metrics(plan.as_ref()).indent(false).to_string();
@@ -363,8 +319,13 @@ fn batches_between(plan: &dyn ExecutionPlan) -> usize {
     inputs.into_iter().map(|input| batches_between(input.as_ref())).sum::<usize>() + own
 }
 
-/// Gives the batches the names of the result's columns.
-fn named(stream: SendableRecordBatchStream, columns: &[OutputColumn]) -> SendableRecordBatchStream {
+/// In the dialect our binder has checked the query, so what DataFusion still finds is a bug. In standard SQL it is not.
+fn error_converter(has_standard: bool) -> fn(DataFusionError) -> Error {
+    if has_standard { standard_error } else { from_datafusion }
+}
+
+/// Gives the batches the names of the result's columns, and converts errors.
+fn named(stream: SendableRecordBatchStream, columns: &[OutputColumn], convert: fn(DataFusionError) -> Error) -> SendableRecordBatchStream {
     let fields: Vec<Field> = stream
         .schema()
         .fields()
@@ -375,68 +336,11 @@ fn named(stream: SendableRecordBatchStream, columns: &[OutputColumn]) -> Sendabl
     let schema = Arc::new(Schema::new(fields));
     let target = Arc::clone(&schema);
     let stream = stream.map(move |batch| {
-        let batch = batch?;
+        let batch = batch.map_err(|error| to_datafusion(convert(error)))?;
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
         Ok(RecordBatch::try_new_with_options(Arc::clone(&target), batch.columns().to_vec(), &options)?)
     });
     Box::pin(RecordBatchStreamAdapter::new(schema, stream))
-}
-
-/// Those of DataFusion's rules that our plans profit from; each pass costs every query.
-fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
-    vec![
-        Arc::new(SimplifyExpressions::new()),
-        Arc::new(ReplaceDistinctWithAggregate::new()),
-        Arc::new(ExtractEquijoinPredicate::new()),
-        Arc::new(EliminateDuplicatedExpr::new()),
-        Arc::new(EliminateFilter::new()),
-        Arc::new(EliminateCrossJoin::new()),
-        Arc::new(EliminateLimit::new()),
-        Arc::new(PropagateEmptyRelation::new()),
-        Arc::new(EliminateOuterJoin::new()),
-        Arc::new(PushDownLimit::new()),
-        Arc::new(PushDownFilter::new()),
-        Arc::new(OptimizeProjections::new()),
-    ]
-}
-
-/// Likewise of the rules over physical plans. Files, window functions and dynamic filters have no place here.
-fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
-    vec![
-        Arc::new(OutputRequirements::new_add_mode()),
-        Arc::new(JoinSelection::new()),
-        Arc::new(aggregate::FINALIZE_PER_VNODE),
-        Arc::new(ScanInTableOrder),
-        Arc::new(EnsureRequirements::new()),
-        Arc::new(CombinePartialFinalAggregate::new()),
-        Arc::new(OptimizeAggregateOrder::new()),
-        Arc::new(OutputRequirements::new_remove_mode()),
-        Arc::new(LimitPushdown::new()),
-        Arc::new(ProjectionPushdown::new()),
-        Arc::new(aggregate::PUSH_BELOW_UNION),
-        Arc::new(aggregate::PUSH_INTO_SCAN),
-        Arc::new(aggregate::RUN_LENGTH),
-        // Also what lets a query be cancelled.
-        Arc::new(InsertYields),
-    ]
-}
-
-#[derive(Debug)]
-struct Planner;
-
-#[async_trait]
-impl QueryPlanner for Planner {
-    async fn create_physical_plan(
-        &self,
-        logical_plan: &LogicalPlan,
-        session: &dyn DfSession,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
-            Arc::new(OperatorPlanner),
-            Arc::new(MergeJoinPlanner),
-        ]);
-        planner.create_physical_plan(logical_plan, session).await
-    }
 }
 
 /// Runs a plan to its end on a runtime of its own. For tests and tools.
@@ -488,7 +392,7 @@ mod tests {
         }
         let plan = plan(&query, &relations, &Session::default()).unwrap();
         let engine = Engine::new(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }).unwrap();
-        (futures::executor::block_on(engine.prepare(&plan)).unwrap().physical, engine.narrow)
+        (futures::executor::block_on(engine.prepare(&plan)).unwrap().physical, Arc::new(engine.dialect.narrow.clone()))
     }
 
     /// A pool that remembers who held something.

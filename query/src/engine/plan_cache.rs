@@ -27,14 +27,15 @@ pub(super) struct PlanCacheKey {
 
 impl PlanCacheKey {
     /// Splits a query into key and parameters. `None` if it is too wide to cache, reads a system table, whose rows
-    /// are part of the plan, or has a subquery outside FROM, whose result must not outlive one execution.
+    /// are part of the plan, or has a subquery outside FROM, whose result must not outlive one execution. Plans of
+    /// standard SQL hold the statement's time and the state of recursive queries, and are never cached.
     pub(super) fn split(
         query: &Query,
         relations: &Relations,
         session: &Session,
     ) -> Option<(Self, ScanParameters)> {
         relations.width().filter(|columns| *columns <= COLUMNS_MAX)?;
-        if query.has_subquery_outside_from() {
+        if query.standard().is_some() || query.has_subquery_outside_from() {
             return None;
         }
         let (mut query, mut relations) = (query.clone(), relations.without_vnodes());
@@ -86,6 +87,8 @@ impl PlanCache {
 pub(super) struct Prepared {
     pub(super) physical: Arc<dyn ExecutionPlan>,
     pub(super) columns: Vec<OutputColumn>,
+    /// Whether a part of it is in standard SQL.
+    pub(super) has_standard: bool,
     pub(super) config: Arc<SessionConfig>,
 }
 

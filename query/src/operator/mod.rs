@@ -5,12 +5,14 @@ pub(crate) mod aggregate;
 pub(crate) mod barrier;
 pub(crate) mod cooperative;
 pub(crate) mod fill;
+pub(crate) mod input_guard;
 pub(crate) mod join;
 pub(crate) mod node;
 pub(crate) mod partition;
 pub(crate) mod pushdown;
 pub(crate) mod scan;
 pub(crate) mod sequence;
+mod stored_time;
 mod values;
 pub(crate) mod window;
 

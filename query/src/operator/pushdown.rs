@@ -1,5 +1,6 @@
 //! What conditions say of time and of tables, read off DataFusion's expressions.
 
+use arrow_schema::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Column, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
@@ -121,7 +122,10 @@ pub(crate) fn names(expr: &Expr, name: &str) -> Option<Vec<String>> {
 
 fn is_name(expr: &Expr, name: &str) -> bool {
     match expr {
-        Expr::Cast(cast) => is_name(&cast.expr, name),
+        Expr::Cast(cast) => {
+            let to = cast.field.data_type();
+            (to.is_string() || matches!(to, DataType::Dictionary(..))) && is_name(&cast.expr, name)
+        }
         other => is_column(other, name),
     }
 }

@@ -8,7 +8,7 @@ use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{Schema, SchemaRef, SortOptions};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
@@ -27,6 +27,7 @@ use crate::error::to_datafusion;
 use crate::expr::{all_of, conjuncts, physical_expr};
 use crate::memory::QueryMemory;
 use crate::operator::pushdown::{self, Pushed};
+use crate::operator::stored_time::{has_zone, stored_condition, stored_field, stored_schema, with_zones};
 use crate::operator::values;
 use crate::source::{
     Relations, RowFilter, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary, SummedScan,
@@ -51,7 +52,7 @@ pub(crate) struct VnodeTable {
     pub(crate) columns: Vec<ScanColumn>,
     /// Bytes that a value of each may have at most.
     pub(crate) widths: Vec<u32>,
-    /// Fields under names that are unique in the plan, in the order of `columns`.
+    /// The fields of `columns`. In standard SQL their timestamps have a zone.
     pub(crate) schema: SchemaRef,
     pub(crate) reading: Reading,
     /// Rows are of one table: they come in order of time.
@@ -113,11 +114,11 @@ impl VnodeTable {
                     name_column = Some(field.name().clone());
                 }
                 columns.push(*column);
-                fields.push(Arc::clone(field));
+                fields.push(stored_field(field));
             }
         }
         let schema = Arc::new(Schema::new(fields));
-        let predicate = pushdown::unqualified(predicate)?;
+        let predicate = stored_condition(pushdown::unqualified(predicate)?, &self.schema)?;
         let names = name_column.and_then(|n| pushdown::names(&predicate, &n));
         let (tags, tags_suffice) = tag_conditions(&predicate, &columns, &schema)?;
         let df_schema = DFSchema::try_from(Arc::clone(&schema))?;
@@ -134,14 +135,15 @@ impl VnodeTable {
                 _ if !refs.iter().any(|c| &c.name == field.name()) => {}
                 ScanColumn::Column(id) => {
                     columns.push(*id);
-                    fields.push(Arc::clone(field));
+                    fields.push(stored_field(field));
                 }
                 ScanColumn::Tag(_) | ScanColumn::Tbname => return None,
             }
         }
         let schema = Arc::new(Schema::new(fields));
         let df_schema = DFSchema::try_from(Arc::clone(&schema)).ok()?;
-        let predicate = physical_expr(&pushdown::unqualified(filter.clone()).ok()?, &df_schema).ok()?;
+        let filter = stored_condition(pushdown::unqualified(filter.clone()).ok()?, &self.schema).ok()?;
+        let predicate = physical_expr(&filter, &df_schema).ok()?;
         (!columns.is_empty()).then_some(RowFilter { predicate, columns, schema })
     }
 
@@ -176,6 +178,12 @@ impl VnodeTable {
         }
         pushed
     }
+}
+
+/// Whether `filter` gives the same result for equal rows wherever it is evaluated.
+fn is_self_contained(filter: &Expr) -> bool {
+    let needs_plan = filter.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_))));
+    !filter.is_volatile() && !filter.contains_outer() && matches!(needs_plan, Ok(false))
 }
 
 /// For each tag that `predicate` is about, the parts of it that are about no other column; and whether these are all.
@@ -225,6 +233,9 @@ impl TableProvider for VnodeTable {
         Ok(filters
             .iter()
             .map(|filter| {
+                if !is_self_contained(filter) {
+                    return TableProviderFilterPushDown::Unsupported;
+                }
                 let exact = self.is_table_condition(filter)
                     || self
                         .time_name()
@@ -264,7 +275,7 @@ impl TableProvider for VnodeTable {
             relation: self.relation,
             child: self.child,
             columns: request_columns,
-            schema,
+            schema: stored_schema(schema),
             time: pushed.time,
             table_filter,
             row_filters,
@@ -438,7 +449,11 @@ impl VnodeScan {
     /// Whether every row that it gives is wanted, so that sums of them are as good.
     pub(crate) fn can_sum(&self) -> bool {
         let request = &self.request;
-        self.gives_rows() && request.row_filters.is_empty() && request.limit.is_none() && self.fetch.is_none()
+        // The tags of summed blocks keep their stored types.
+        let schema = self.schema();
+        let has_zoned_tag =
+            request.columns.iter().zip(schema.fields()).any(|(column, field)| matches!(column, ScanColumn::Tag(_)) && has_zone(field));
+        self.gives_rows() && !has_zoned_tag && request.row_filters.is_empty() && request.limit.is_none() && self.fetch.is_none()
     }
 
     /// As [`ExecutionPlan::execute`], with what `summary` allows in place of rows. `None` where there is no vnode.
@@ -463,10 +478,11 @@ impl VnodeScan {
         let schema = self.schema();
         let drop_columns = schema.fields().is_empty();
         let baseline = BaselineMetrics::new(&self.metrics, partition);
+        let output = Arc::clone(&schema);
         let rows = rows.map(move |batch| {
             let batch = batch?;
             baseline.record_output(batch.num_rows());
-            if drop_columns { without_columns(&batch) } else { Ok(batch) }
+            if drop_columns { without_columns(&batch) } else { with_zones(batch, &output) }
         });
         Box::pin(RecordBatchStreamAdapter::new(schema, rows))
     }

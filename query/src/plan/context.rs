@@ -22,6 +22,8 @@ pub(super) struct Context<'a> {
     pub(super) conjuncts_left: Cell<usize>,
     /// The scopes of the queries whose expressions contain the query being planned.
     pub(super) enclosing: RefCell<Vec<Scope>>,
+    /// Whether a part of the statement is in standard SQL.
+    pub(super) has_standard: Cell<bool>,
     counter: Cell<usize>,
 }
 
@@ -34,8 +36,28 @@ impl<'a> Context<'a> {
             depth: Cell::new(0),
             conjuncts_left: Cell::new(CONJUNCTS_MAX),
             enclosing: RefCell::default(),
+            has_standard: Cell::new(false),
             counter: Cell::new(0),
         }
+    }
+
+    /// Runs `plan` for the query of a view. It has its own names and subqueries, and shares the statement's budgets.
+    pub(super) fn with_relations<T>(&self, relations: &Relations, plan: impl FnOnce(&Context<'_>) -> T) -> T {
+        let inner = Context::new(relations, self.bind.session);
+        let swap_shared = || {
+            inner.vnodes.swap(&self.vnodes);
+            inner.depth.swap(&self.depth);
+            inner.conjuncts_left.swap(&self.conjuncts_left);
+            inner.has_standard.swap(&self.has_standard);
+            inner.counter.swap(&self.counter);
+        };
+        swap_shared();
+        let planned = plan(&inner);
+        swap_shared();
+        if inner.bind.is_single_use() {
+            self.bind.forbid_caching();
+        }
+        planned
     }
 
     /// A new number for naming columns uniquely within the plan.

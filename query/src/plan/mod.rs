@@ -7,6 +7,7 @@ mod conditions;
 mod context;
 mod delete;
 mod empty_children;
+mod expansion;
 mod fill;
 mod from;
 mod group;
@@ -19,14 +20,18 @@ mod parameterize;
 mod query;
 mod select;
 mod sequence;
+mod standard;
 mod subquery;
 mod union;
+mod view;
 mod window;
 
 pub use crate::session::Session;
 pub use crate::source::{Relations, no_table};
 pub use delete::{DeletePlan, plan_delete};
 pub(crate) use parameterize::parameterize;
+pub(crate) use standard::{MarkJoins, RowQuery, plan_row_query, standard_error};
+pub use view::check_view_columns;
 
 use std::collections::BTreeSet;
 
@@ -63,6 +68,8 @@ pub struct Plan {
     pub(crate) vnodes: usize,
     /// Whether it holds its statement's time or a random generator, and so must not be cached.
     pub(crate) single_use: bool,
+    /// Whether the query or one of its views is in standard SQL.
+    pub(crate) has_standard: bool,
 }
 
 impl Plan {
@@ -83,5 +90,8 @@ pub fn plan(query: &Query, relations: &Relations, session: &Session) -> Result<P
         .map(|c| OutputColumn { name: c.name.clone(), data_type: c.ty.declared(), precision: c.ty.precision })
         .collect();
     let logical = output::print_json_members(planned)?;
-    Ok(Plan { logical, columns, vnodes: cx.vnodes.get(), single_use: cx.bind.is_single_use() })
+    expansion::check(&logical)?;
+    let has_standard = cx.has_standard.get();
+    let single_use = has_standard || cx.bind.is_single_use();
+    Ok(Plan { logical, columns, vnodes: cx.vnodes.get(), single_use, has_standard })
 }

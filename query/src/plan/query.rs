@@ -2,7 +2,7 @@
 
 use model::{Code, Error, Result};
 
-use crate::ast::{Expr, OrderBy, Query, Select, SetExpr, TableRef, Window};
+use crate::ast::{Expr, ObjectName, OrderBy, Query, Select, SetExpr, TableRef, Window};
 use crate::binder::clauses::{BoundItem, SortKey};
 use crate::expr::Typed;
 use crate::operator::scan::Reading;
@@ -11,8 +11,10 @@ use crate::plan::from::{self, From};
 use crate::plan::join::{self, JoinClause};
 use crate::plan::output::{Output, Planned, Tail, finish};
 use crate::plan::select::{lists_children, plan_select};
+use crate::plan::standard::plan_standard;
 use crate::plan::subquery::plan_subqueries;
 use crate::plan::union::union;
+use crate::plan::view::{check_join_input, plan_view, view_named};
 
 /// Plans a query.
 pub(super) fn plan_query(cx: &Context<'_>, query: &Query) -> Result<Planned> {
@@ -84,6 +86,7 @@ fn plan_set(cx: &Context<'_>, set: &SetExpr) -> Result<Planned> {
     match set {
         SetExpr::Select(select) => plan_select(cx, plan_from(cx, select, &[])?, select, &[], None, None),
         SetExpr::Nested(query) => plan_query(cx, query),
+        SetExpr::Standard(query) => plan_standard(cx, query, plan_named),
         SetExpr::Union { all, left, right } => {
             let (left, right) = (plan_set(cx, left)?, plan_set(cx, right)?);
             union(cx, left, right, *all)
@@ -106,14 +109,26 @@ fn plan_from(cx: &Context<'_>, select: &Select, order_by: &[OrderBy]) -> Result<
     Ok(from)
 }
 
+/// Plans a view or system table that a standard query reads.
+fn plan_named(cx: &Context<'_>, name: &ObjectName) -> Result<From> {
+    plan_table_ref(cx, &TableRef::Table { name: name.clone(), alias: None }, Reading::Rows)
+}
+
 fn plan_table_ref(cx: &Context<'_>, table: &TableRef, reading: Reading) -> Result<From> {
     match table {
-        TableRef::Table { name, alias } => from::plan_table(cx, name, alias.as_deref(), reading),
+        TableRef::Table { name, alias } => match view_named(cx, name) {
+            Some(view) => {
+                Ok(from::plan_subquery(plan_view(cx, name, view)?, Some(alias.as_ref().unwrap_or(&name.name))))
+            }
+            None => from::plan_table(cx, name, alias.as_deref(), reading),
+        },
         TableRef::Subquery { query, alias } => {
             Ok(from::plan_subquery(plan_query(cx, query)?, alias.as_deref()))
         }
         TableRef::Join { left, right, kind, on, window_offset, limit } => {
             join::check_inputs(left, right, *kind)?;
+            check_join_input(cx, left, *kind)?;
+            check_join_input(cx, right, *kind)?;
             let left = plan_table_ref(cx, left, Reading::Rows)?;
             let right = plan_table_ref(cx, right, Reading::Rows)?;
             let clause =

@@ -1,0 +1,172 @@
+//! DataFusion's session states: the settings and optimizer rules that plans run with.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use datafusion::catalog::Session as DfSession;
+use datafusion::common::Result as DfResult;
+use datafusion::execution::context::{QueryPlanner, SessionState};
+use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::execution::session_state::SessionStateBuilder;
+use datafusion::functions_aggregate::first_last::first_value_udaf;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::{Optimizer, OptimizerRule};
+use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
+use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
+use datafusion::optimizer::eliminate_filter::EliminateFilter;
+use datafusion::optimizer::eliminate_limit::EliminateLimit;
+use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
+use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
+use datafusion::optimizer::optimize_projections::OptimizeProjections;
+use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
+use datafusion::optimizer::push_down_filter::PushDownFilter;
+use datafusion::optimizer::push_down_limit::PushDownLimit;
+use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
+use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
+use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
+use datafusion::physical_optimizer::join_selection::JoinSelection;
+use datafusion::physical_optimizer::limit_pushdown::LimitPushdown;
+use datafusion::physical_optimizer::output_requirements::OutputRequirements;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_optimizer::update_aggr_exprs::OptimizeAggregateOrder;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner as _};
+use datafusion::prelude::SessionConfig;
+use model::SqlDialect;
+
+use crate::operator::aggregate;
+use crate::operator::cooperative::InsertYields;
+use crate::operator::input_guard::GuardInputs;
+use crate::operator::join::MergeJoinPlanner;
+use crate::operator::node::{OperatorPlanner, ScanInTableOrder};
+use crate::plan::MarkJoins;
+
+/// The states for the plans of one SQL mode.
+pub(super) struct States {
+    /// For plans over one vnode: no repartitioning, no merging.
+    pub(super) narrow: SessionState,
+    /// For plans over several.
+    pub(super) wide: SessionState,
+}
+
+impl States {
+    /// `disabled` names optimizer rules to leave out.
+    pub(super) fn new(dialect: SqlDialect, parallelism: usize, runtime: &Arc<RuntimeEnv>, disabled: &[&str]) -> Self {
+        let mut logical = match dialect {
+            SqlDialect::Tdengine => dialect_rules(),
+            SqlDialect::Standard => standard_rules(),
+        };
+        let mut physical = physical_rules(dialect);
+        logical.retain(|rule| !disabled.contains(&rule.name()));
+        physical.retain(|rule| !disabled.contains(&rule.name()));
+        let state = |partitions: usize| {
+            SessionStateBuilder::new()
+                .with_config(config(dialect, partitions))
+                .with_runtime_env(Arc::clone(runtime))
+                .with_optimizer_rules(logical.clone())
+                .with_physical_optimizer_rules(physical.clone())
+                .with_query_planner(Arc::new(Planner))
+                // The rule for DISTINCT ON looks it up by name.
+                .with_aggregate_functions(vec![first_value_udaf()])
+                .build()
+        };
+        Self { narrow: state(1), wide: state(parallelism.max(1)) }
+    }
+}
+
+fn config(dialect: SqlDialect, partitions: usize) -> SessionConfig {
+    let mut config = SessionConfig::new()
+        .with_target_partitions(partitions)
+        .with_collect_statistics(false)
+        // Aggregations use the order of rows by vnode, table and time, which this would destroy.
+        .with_round_robin_repartition(false)
+        // OVER runs on one sorted stream.
+        .with_repartition_windows(false)
+        .with_information_schema(false)
+        .with_create_default_catalog_and_schema(false);
+    let optimizer = &mut config.options_mut().optimizer;
+    match dialect {
+        // These plans are final after one pass.
+        SqlDialect::Tdengine => optimizer.max_passes = 1,
+        SqlDialect::Standard => {
+            // A dynamic filter is shared memory, which does not reach other nodes.
+            optimizer.enable_dynamic_filter_pushdown = false;
+            optimizer.enable_topk_dynamic_filter_pushdown = false;
+            optimizer.enable_join_dynamic_filter_pushdown = false;
+            optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+            // There are no nested types.
+            optimizer.enable_leaf_expression_pushdown = false;
+        }
+    }
+    config
+}
+
+/// The rules that plans of the dialect profit from. Each one costs every query some time.
+fn dialect_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
+    vec![
+        Arc::new(SimplifyExpressions::new()),
+        Arc::new(ReplaceDistinctWithAggregate::new()),
+        Arc::new(ExtractEquijoinPredicate::new()),
+        Arc::new(EliminateDuplicatedExpr::new()),
+        Arc::new(EliminateFilter::new()),
+        Arc::new(EliminateCrossJoin::new()),
+        Arc::new(EliminateLimit::new()),
+        Arc::new(PropagateEmptyRelation::new()),
+        Arc::new(EliminateOuterJoin::new()),
+        Arc::new(PushDownLimit::new()),
+        Arc::new(PushDownFilter::new()),
+        Arc::new(OptimizeProjections::new()),
+    ]
+}
+
+/// All of DataFusion's rules, and ours after the first, which rewrites ANY and ALL.
+fn standard_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
+    let mut rules = Optimizer::new().rules;
+    rules.insert(rules.len().min(1), Arc::new(MarkJoins));
+    rules
+}
+
+/// The rules over physical plans. DataFusion's others concern files, statistics and dynamic filters.
+fn physical_rules(dialect: SqlDialect) -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
+    let mut rules: Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> = vec![
+        Arc::new(OutputRequirements::new_add_mode()),
+        Arc::new(JoinSelection::new()),
+        Arc::new(aggregate::FINALIZE_PER_VNODE),
+        Arc::new(ScanInTableOrder),
+        Arc::new(EnsureRequirements::new()),
+        Arc::new(CombinePartialFinalAggregate::new()),
+        Arc::new(OptimizeAggregateOrder::new()),
+        Arc::new(OutputRequirements::new_remove_mode()),
+        Arc::new(LimitPushdown::new()),
+        Arc::new(ProjectionPushdown::new()),
+        Arc::new(aggregate::PUSH_BELOW_UNION),
+        Arc::new(aggregate::PUSH_INTO_SCAN),
+        Arc::new(aggregate::RUN_LENGTH),
+    ];
+    if dialect == SqlDialect::Standard {
+        rules.push(Arc::new(GuardInputs));
+    }
+    // Also what lets a query be cancelled.
+    rules.push(Arc::new(InsertYields));
+    rules
+}
+
+#[derive(Debug)]
+struct Planner;
+
+#[async_trait]
+impl QueryPlanner for Planner {
+    async fn create_physical_plan(
+        &self,
+        logical_plan: &LogicalPlan,
+        session: &dyn DfSession,
+    ) -> DfResult<Arc<dyn ExecutionPlan>> {
+        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
+            Arc::new(OperatorPlanner),
+            Arc::new(MergeJoinPlanner),
+        ]);
+        planner.create_physical_plan(logical_plan, session).await
+    }
+}

@@ -1,0 +1,95 @@
+//! Values as text, in PostgreSQL's formats.
+
+use std::sync::Arc;
+
+use arrow::array::{Array as _, ArrayRef, AsArray as _, StringArray};
+use arrow::compute::cast;
+use arrow::datatypes::IntervalMonthDayNano;
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use arrow_schema::DataType as Arrow;
+use datafusion::common::Result as DfResult;
+use model::{Code, Error, VARCHAR_BYTES_MAX, Zone};
+
+use super::interval::{intervals, is_interval};
+use super::time::{self, SECOND_NS};
+use crate::error::to_datafusion;
+
+/// Prints each value. Instants are shown in `zone`.
+pub(super) fn print(array: &ArrayRef, zone: Zone) -> DfResult<ArrayRef> {
+    let texts: StringArray = match array.data_type() {
+        Arrow::Timestamp(_, label) => {
+            let zone = label.as_ref().map(|_| zone);
+            let times = time::to_nanos(array)?;
+            times.iter().map(|nanos| nanos.map(|nanos| timestamp(nanos, zone)).transpose()).collect::<DfResult<_>>()?
+        }
+        data_type if is_interval(data_type) => intervals(array)?.iter().map(|value| value.map(interval)).collect(),
+        Arrow::List(_) => {
+            let lists = array.as_list::<i32>().iter();
+            lists.map(|items| items.map(|items| list(&items, zone)).transpose()).collect::<DfResult<_>>()?
+        }
+        data_type if data_type.is_nested() => {
+            let formatter = ArrayFormatter::try_new(array, &FormatOptions::new().with_null("NULL"))?;
+            let text = |row| array.is_valid(row).then(|| formatter.value(row).try_to_string()).transpose();
+            (0..array.len()).map(text).collect::<Result<_, _>>()?
+        }
+        _ => return Ok(cast(array, &Arrow::Utf8)?),
+    };
+    Ok(Arc::new(texts))
+}
+
+/// Fails if a text does not fit the longest VARCHAR.
+pub(super) fn within_limit(texts: ArrayRef) -> DfResult<ArrayRef> {
+    let mut lengths = texts.as_string::<i32>().iter().flatten().map(str::len);
+    if let Some(bytes) = lengths.find(|bytes| *bytes > usize::from(VARCHAR_BYTES_MAX)) {
+        let error = Error::with(Code::ValueTooLong, format_args!("bytes={bytes} limit={VARCHAR_BYTES_MAX}"));
+        return Err(to_datafusion(error.hint("shorten the text of the result, for example with left(text, n)")));
+    }
+    Ok(texts)
+}
+
+fn timestamp(nanos: i128, zone: Option<Zone>) -> DfResult<String> {
+    let wall = zone.map_or(nanos, |zone| time::wall_clock(nanos, zone));
+    let minutes = (wall - nanos) / SECOND_NS / 60;
+    let sign = if minutes < 0 { '-' } else { '+' };
+    let offset = match (zone, minutes.abs() / 60, minutes.abs() % 60) {
+        (None, ..) => String::new(),
+        (_, hours, 0) => format!("{sign}{hours:02}"),
+        (_, hours, minutes) => format!("{sign}{hours:02}:{minutes:02}"),
+    };
+    Ok(format!("{}{}{offset}", time::date_time(wall)?.format("%Y-%m-%d %H:%M:%S"), fraction(wall)))
+}
+
+/// The point and the digits after it, without trailing zeros.
+fn fraction(nanos: i128) -> String {
+    format!(".{:09}", nanos.rem_euclid(SECOND_NS)).trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+fn interval(value: IntervalMonthDayNano) -> String {
+    let counts = [(value.months / 12, "year"), (value.months % 12, "mon"), (value.days, "day")];
+    let mut parts: Vec<String> = counts
+        .into_iter()
+        .filter(|(count, _)| *count != 0)
+        .map(|(count, unit)| format!("{count} {unit}{}", if count == 1 { "" } else { "s" }))
+        .collect();
+    if value.nanoseconds != 0 || parts.is_empty() {
+        let nanos = i128::from(value.nanoseconds).abs();
+        let (sign, seconds) = (if value.nanoseconds < 0 { "-" } else { "" }, nanos / SECOND_NS);
+        let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+        parts.push(format!("{sign}{hours:02}:{minutes:02}:{seconds:02}{}", fraction(nanos)));
+    }
+    parts.join(" ")
+}
+
+fn list(items: &ArrayRef, zone: Zone) -> DfResult<String> {
+    let is_special = |c: char| c.is_whitespace() || matches!(c, '{' | '}' | ',' | '"' | '\\');
+    let element = |text: Option<&str>| match text {
+        None => "NULL".to_owned(),
+        Some(text) if items.data_type().is_nested() => text.to_owned(),
+        Some(text) if text.is_empty() || text.eq_ignore_ascii_case("null") || text.contains(is_special) => {
+            format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+        }
+        Some(text) => text.to_owned(),
+    };
+    let elements: Vec<String> = print(items, zone)?.as_string::<i32>().iter().map(element).collect();
+    Ok(format!("{{{}}}", elements.join(",")))
+}

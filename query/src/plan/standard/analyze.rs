@@ -1,0 +1,91 @@
+//! Gives a plan from DataFusion's SQL planner its final types and PostgreSQL's semantics.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::{DFSchema, NullEquality, Result as DfResult};
+use datafusion::functions_window::expr_fn::row_number;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, ExprFunctionExt as _, Join, JoinType, LogicalPlan, LogicalPlanBuilder};
+use datafusion::optimizer::Analyzer;
+
+use super::source::column_named;
+use super::types::TimeTypes;
+use super::{casts, comparisons, floats, subqueries};
+use crate::function::standard;
+
+pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {
+    let plan = plan.transform_up_with_subqueries(count_duplicates)?.data;
+    let plan = plan.transform_up_with_subqueries(|node| subqueries::rewrite(node, times))?.data;
+    let plan = rewrite_expressions(plan, |mut expr, schema| {
+        comparisons::align(&mut expr, schema, times)?;
+        floats::align(&mut expr, schema);
+        Ok(casts::before_coercion(expr, schema, times))
+    })?;
+    let plan = plan.transform_up_with_subqueries(floats::align_union)?.data;
+    let mut analyzer = Analyzer::new();
+    analyzer.rules.extend(standard::analyzer_rules());
+    let plan = analyzer.execute_and_check(plan, &times.options(), |_, _| {})?;
+    rewrite_expressions(plan, |expr, schema| casts::after_coercion(expr, schema, times))
+}
+
+/// Applies `rewrite` to every expression bottom-up, and keeps the names of columns.
+fn rewrite_expressions(
+    plan: LogicalPlan,
+    rewrite: impl Fn(Expr, &DFSchema) -> DfResult<Expr>,
+) -> DfResult<LogicalPlan> {
+    let rewritten = plan.transform_up_with_subqueries(|node| {
+        let schema = merge_schema(&node.inputs());
+        let names = NamePreserver::new(&node);
+        let node = node.map_expressions(|expr| {
+            let name = names.save(&expr);
+            let expr = expr.transform_up(|part| rewrite(part, &schema).map(Transformed::yes))?;
+            Ok(expr.update_data(|expr| name.restore(expr)))
+        })?;
+        node.data.recompute_schema().map(Transformed::yes)
+    });
+    Ok(rewritten?.data)
+}
+
+/// Makes INTERSECT ALL and EXCEPT ALL match each row once, by numbering equal rows. DataFusion plans them as plain
+/// semi and anti joins.
+fn count_duplicates(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
+    let join = match node {
+        LogicalPlan::Join(join)
+            if matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti)
+                && join.null_equality == NullEquality::NullEqualsNull
+                && !matches!(*join.left, LogicalPlan::Distinct(_)) =>
+        {
+            join
+        }
+        other => return Ok(Transformed::no(other)),
+    };
+    let columns = |plan: &LogicalPlan| plan.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
+    let numbered = |plan: &LogicalPlan, name: &str| -> DfResult<Arc<LogicalPlan>> {
+        let number = row_number().partition_by(columns(plan)).build()?.alias(name);
+        Ok(Arc::new(LogicalPlanBuilder::from(plan.clone()).window([number])?.build()?))
+    };
+    let (left, right) = ("left#row", "right#row");
+    let counted = Join::try_new(
+        numbered(&join.left, left)?,
+        numbered(&join.right, right)?,
+        join.on.into_iter().chain([(column_named(left), column_named(right))]).collect(),
+        None,
+        join.join_type,
+        join.join_constraint,
+        join.null_equality,
+        false,
+    )?;
+    let plan = LogicalPlanBuilder::from(LogicalPlan::Join(counted)).project(columns(&join.left))?.build()?;
+    Ok(Transformed::yes(plan))
+}
+
+/// Evaluates the constant parts of a coerced expression.
+pub(super) fn simplify(expr: Expr, schema: &Arc<DFSchema>, times: TimeTypes) -> DfResult<Expr> {
+    let context = datafusion::logical_expr::simplify::SimplifyContext::builder()
+        .with_schema(Arc::clone(schema))
+        .with_config_options(Arc::new(times.options()))
+        .build();
+    datafusion::optimizer::simplify_expressions::ExprSimplifier::new(context).simplify(expr)
+}

@@ -1,0 +1,66 @@
+//! Where a decimal meets a float, the decimal is converted. DataFusion would convert the float, and round or overflow.
+
+use std::sync::Arc;
+
+use arrow_schema::DataType as Arrow;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::{Column, DFSchema, Result as DfResult};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, cast};
+
+/// The widest float among `types`.
+fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
+    types.filter(|data_type| data_type.is_floating()).max_by_key(|data_type| data_type.primitive_width()).cloned()
+}
+
+/// Converts the operands of `expr` that need a common type. Runs before type coercion.
+pub(super) fn align(expr: &mut Expr, schema: &DFSchema) {
+    let groups: Vec<Vec<&mut Expr>> = match expr {
+        Expr::BinaryExpr(binary) => vec![vec![&mut *binary.left, &mut *binary.right]],
+        Expr::Between(between) => vec![vec![&mut *between.expr, &mut *between.low, &mut *between.high]],
+        Expr::InList(list) => vec![[&mut *list.expr].into_iter().chain(&mut list.list).collect()],
+        Expr::Case(case) => {
+            let (mut tests, mut results): (Vec<&mut Expr>, Vec<&mut Expr>) =
+                case.when_then_expr.iter_mut().map(|(test, result)| (&mut **test, &mut **result)).unzip();
+            tests.extend(case.expr.as_deref_mut());
+            results.extend(case.else_expr.as_deref_mut());
+            vec![tests, results]
+        }
+        Expr::ScalarFunction(call) => match call.func.name() {
+            "coalesce" | "nullif" | "nvl" | "greatest" | "least" => vec![call.args.iter_mut().collect()],
+            _ => return,
+        },
+        _ => return,
+    };
+    for operands in groups {
+        let types: Vec<Arrow> = operands.iter().map(|operand| operand.get_type(schema).unwrap_or(Arrow::Null)).collect();
+        let Some(float) = widest_float(types.iter()) else { continue };
+        for (operand, _) in operands.into_iter().zip(&types).filter(|(_, data_type)| data_type.is_decimal()) {
+            *operand = cast(std::mem::take(operand), float.clone());
+        }
+    }
+}
+
+/// Converts the columns of the inputs of a union.
+pub(super) fn align_union(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
+    let LogicalPlan::Union(union) = &node else { return Ok(Transformed::no(node)) };
+    let floats: Vec<Option<Arrow>> = (0..union.schema.fields().len())
+        .map(|index| {
+            let fields = union.inputs.iter().filter_map(|input| input.schema().fields().get(index));
+            widest_float(fields.map(|field| field.data_type()))
+        })
+        .collect();
+    node.map_children(|input| {
+        let columns = input.schema().iter().zip(&floats).map(|((qualifier, field), float)| {
+            let column = Expr::Column(Column::from((qualifier, field)));
+            match float.clone().filter(|_| field.data_type().is_decimal()) {
+                Some(float) => cast(column, float).alias_qualified(qualifier.cloned(), field.name()),
+                None => column,
+            }
+        });
+        let columns: Vec<Expr> = columns.collect();
+        if columns.iter().all(|column| matches!(column, Expr::Column(_))) {
+            return Ok(Transformed::no(input));
+        }
+        Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(input))?)))
+    })
+}

@@ -1,0 +1,195 @@
+//! Rewrites syntax that DataFusion lacks or reads differently, and the functions that depend on the session.
+
+use std::ops::ControlFlow;
+
+use model::{Error, Precision, Result, Zone, format_timestamp};
+use sqlparser::ast::{
+    BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, TimezoneInfo, UnaryOperator, Value,
+    VisitMut as _, VisitorMut,
+};
+
+use super::names::folded_parts;
+use super::operators::{AT_TIME_ZONE, NEGATE, TYPED_AS};
+use super::types::TimeTypes;
+use crate::session::Session;
+
+/// The longest argument that is copied for its type. Copies of nested calls would multiply.
+const COPIED_BYTES_MAX: usize = 200;
+
+/// Rewrites `query` and all of its subqueries.
+pub(super) fn rewrite(query: &mut Query, session: &Session, times: TimeTypes) -> Result<()> {
+    query.visit(&mut Rewriter { session, times }).break_value().map_or(Ok(()), Err)
+}
+
+struct Rewriter<'a> {
+    session: &'a Session,
+    times: TimeTypes,
+}
+
+impl VisitorMut for Rewriter<'_> {
+    type Break = Error;
+
+    /// Turns FETCH FIRST into LIMIT.
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+        let Some(fetch) = query.fetch.take() else { return ControlFlow::Continue(()) };
+        let offset = match query.limit_clause.take() {
+            _ if fetch.with_ties || fetch.percent => {
+                let hint = "use LIMIT, or filter on rank() in a subquery";
+                return ControlFlow::Break(Error::not_supported(fetch).hint(hint));
+            }
+            None => None,
+            Some(LimitClause::LimitOffset { limit: None, offset, .. }) => offset,
+            Some(_) => return ControlFlow::Break(Error::not_supported("LIMIT with FETCH").hint("use one of them")),
+        };
+        let limit = Some(fetch.quantity.unwrap_or_else(|| number(1)));
+        query.limit_clause = Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() });
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        *expr = self.rewritten(std::mem::replace(expr, Expr::value(Value::Null)));
+        ControlFlow::Continue(())
+    }
+}
+
+impl Rewriter<'_> {
+    fn rewritten(&self, expr: Expr) -> Expr {
+        match expr {
+            Expr::AtTimeZone { timestamp, time_zone } => operator(*timestamp, AT_TIME_ZONE, *time_zone),
+            Expr::Substring { expr, substring_from, substring_for, .. } => {
+                let start = substring_from.map_or_else(|| number(1), |start| *start);
+                call("substr", [*expr, start].into_iter().chain(substring_for.map(|count| *count)).collect())
+            }
+            Expr::Cast { ref data_type, .. } => match text_length(data_type) {
+                Some(length) => call("left", vec![expr, number(length)]),
+                None => expr,
+            },
+            Expr::Value(ref literal) => match &literal.value {
+                Value::Number(digits, _) if is_double(digits) => cast(text(digits), DataType::DoublePrecision),
+                _ => expr,
+            },
+            Expr::Function(function) => self.session_function(&function).unwrap_or_else(|| type_strings(function)),
+            Expr::UnaryOp { op: UnaryOperator::Minus, expr } if !matches!(*expr, Expr::Value(_) | Expr::Interval(_)) => {
+                operator(Expr::value(Value::Null), NEGATE, *expr)
+            }
+            other => other,
+        }
+    }
+
+    /// The replacement of a function that needs the session.
+    fn session_function(&self, function: &Function) -> Option<Expr> {
+        let args: Vec<&Expr> = match &function.args {
+            FunctionArguments::None => Vec::new(),
+            FunctionArguments::List(list) => list.args.iter().map(plain_argument).collect::<Option<_>>()?,
+            FunctionArguments::Subquery(_) => return None,
+        };
+        if function.over.is_some() || function.filter.is_some() {
+            return None;
+        }
+        let now = || {
+            let precision = self.times.computed_precision();
+            let now_ns = self.session.now_ns - self.session.now_ns.rem_euclid(precision.ns_per_tick());
+            let time = text(&format_timestamp(now_ns, Precision::Ns, Zone::UTC));
+            cast(time, DataType::Timestamp(None, TimezoneInfo::Tz))
+        };
+        let name = folded_parts(&function.name).pop()?;
+        Some(match (name.as_str(), args.as_slice()) {
+            ("now" | "current_timestamp" | "transaction_timestamp" | "statement_timestamp", []) => now(),
+            ("localtimestamp", []) => cast(now(), DataType::Timestamp(None, TimezoneInfo::None)),
+            ("current_date", []) => cast(now(), DataType::Date),
+            ("current_time" | "localtime", []) => cast(now(), DataType::Time(None, TimezoneInfo::None)),
+            ("current_user" | "session_user" | "user", []) => {
+                text(self.session.user.rsplit_once('@').map_or(&self.session.user, |(name, _)| name))
+            }
+            ("current_database" | "current_schema", []) => {
+                cast(self.session.database.as_deref().map_or(Expr::value(Value::Null), text), DataType::Text)
+            }
+            ("date", [value]) => cast((*value).clone(), DataType::Date),
+            ("timezone", [zone, time]) => operator((*time).clone(), AT_TIME_ZONE, (*zone).clone()),
+            _ => return None,
+        })
+    }
+}
+
+/// Whether a number has an exponent, or too many digits for a DECIMAL.
+fn is_double(number: &str) -> bool {
+    let digits = number.bytes().filter(u8::is_ascii_digit).count();
+    number.contains(['e', 'E']) || digits > usize::from(model::DECIMAL_DIGITS_MAX)
+}
+
+fn plain_argument(arg: &FunctionArg) -> Option<&Expr> {
+    match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
+        _ => None,
+    }
+}
+
+/// The number of characters that a cast to `data_type` keeps.
+fn text_length(data_type: &DataType) -> Option<u64> {
+    use DataType::{Char, CharVarying, Character, CharacterVarying, Varchar};
+    match data_type {
+        Varchar(length) | Char(length) | Character(length) | CharacterVarying(length) | CharVarying(length) => {
+            match length.as_ref()? {
+                CharacterLength::IntegerLength { length, .. } => Some(*length),
+                CharacterLength::Max => None,
+            }
+        }
+        _ => None,
+    }
+}
+
+/// Gives the string literals in COALESCE and similar functions the type of another argument.
+fn type_strings(mut function: Function) -> Expr {
+    let is_string = |expr: &Expr| matches!(expr, Expr::Value(literal) if matches!(literal.value, Value::SingleQuotedString(_)));
+    let name = folded_parts(&function.name).pop().unwrap_or_default();
+    if matches!(name.as_str(), "coalesce" | "nullif" | "greatest" | "least")
+        && let FunctionArguments::List(list) = &mut function.args
+        && let Some(typed) = list.args.iter().filter_map(plain_argument).find(|arg| !is_string(arg))
+        && typed.to_string().len() <= COPIED_BYTES_MAX
+    {
+        let typed = typed.clone();
+        for arg in &mut list.args {
+            if let FunctionArg::Unnamed(FunctionArgExpr::Expr(literal)) = arg
+                && is_string(literal)
+            {
+                *literal = operator(typed.clone(), TYPED_AS, literal.clone());
+            }
+        }
+    }
+    Expr::Function(function)
+}
+
+fn operator(left: Expr, name: &str, right: Expr) -> Expr {
+    binary(left, BinaryOperator::Custom(name.to_owned()), right)
+}
+
+fn number(value: u64) -> Expr {
+    Expr::value(Value::Number(value.to_string(), false))
+}
+
+fn text(value: &str) -> Expr {
+    Expr::value(Value::SingleQuotedString(value.to_owned()))
+}
+
+fn cast(expr: Expr, data_type: DataType) -> Expr {
+    Expr::Cast { kind: CastKind::Cast, expr: Box::new(expr), data_type, array: false, format: None }
+}
+
+pub(super) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
+    Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) }
+}
+
+pub(super) fn call(name: &str, args: Vec<Expr>) -> Expr {
+    let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
+    Expr::Function(Function {
+        name: ObjectName::from(vec![Ident::new(name)]),
+        uses_odbc_syntax: false,
+        parameters: FunctionArguments::None,
+        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
+        filter: None,
+        null_treatment: None,
+        over: None,
+        within_group: Vec::new(),
+    })
+}

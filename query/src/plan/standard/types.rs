@@ -1,0 +1,102 @@
+//! The Arrow types of SQL's type names.
+
+use std::sync::Arc;
+
+use arrow_schema::{DataType as Arrow, Field, FieldRef};
+use datafusion::common::Result as DfResult;
+use datafusion::common::config::ConfigOptions;
+use datafusion::logical_expr::planner::TypePlanner;
+use model::{Precision, Zone, arrow_unit};
+use sqlparser::ast::{DataType as Sql, ExactNumberInfo, TimezoneInfo};
+
+use crate::calendar::zone_text;
+use crate::function::conversion::{Conversion, Target, instant_type};
+
+/// What the time types of one query depend on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TimeTypes {
+    /// The session's zone.
+    pub(super) zone: Zone,
+    /// The precision of the result: the finest of the tables that the query reads.
+    pub(super) precision: Precision,
+}
+
+impl TimeTypes {
+    /// The precision of TIMESTAMP and TIMESTAMPTZ. Nanoseconds are avoided because their range ends in 2262.
+    pub(super) fn computed_precision(self) -> Precision {
+        if self.precision == Precision::Ns { Precision::Ns } else { Precision::Us }
+    }
+
+    /// TIMESTAMPTZ.
+    pub(super) fn instant(self) -> Arrow {
+        instant_type(self.computed_precision(), self.zone)
+    }
+
+    /// TIMESTAMP.
+    pub(super) fn wall_clock(self) -> Arrow {
+        Arrow::Timestamp(arrow_unit(self.computed_precision()), None)
+    }
+
+    pub(super) fn conversion(self, target: Target) -> Conversion {
+        Conversion { target, zone: self.zone }
+    }
+
+    /// DataFusion's options for planning.
+    pub(super) fn options(self) -> ConfigOptions {
+        let mut options = ConfigOptions::default();
+        options.execution.time_zone = Some(zone_text(self.zone));
+        options.sql_parser.parse_float_as_decimal = true;
+        options.sql_parser.collect_spans = true;
+        options.sql_parser.map_string_types_to_utf8view = false;
+        options.sql_parser.enable_subquery_sort_elimination = false;
+        options
+    }
+}
+
+/// The precision that holds values of `unit`.
+pub(super) fn precision_of(unit: arrow_schema::TimeUnit) -> Precision {
+    [Precision::Ns, Precision::Us].into_iter().find(|precision| arrow_unit(*precision) == unit).unwrap_or(Precision::Ms)
+}
+
+/// Whether values of the type are text.
+pub(super) fn is_text(data_type: &Arrow) -> bool {
+    match data_type {
+        Arrow::Dictionary(_, values) => values.is_string(),
+        other => other.is_string(),
+    }
+}
+
+/// Whether values of the type are timestamps or dates.
+pub(super) fn is_time(data_type: &Arrow) -> bool {
+    matches!(data_type, Arrow::Timestamp(..) | Arrow::Date32 | Arrow::Date64)
+}
+
+/// Whether values of the type are intervals, or differences of timestamps.
+pub(super) fn is_interval(data_type: &Arrow) -> bool {
+    matches!(data_type, Arrow::Interval(_) | Arrow::Duration(_))
+}
+
+impl TypePlanner for TimeTypes {
+    fn plan_type_field(&self, sql: &Sql) -> DfResult<Option<FieldRef>> {
+        let data_type = match sql {
+            Sql::Timestamp(digits, zone) => {
+                let precision = match digits {
+                    None => self.computed_precision(),
+                    Some(..=3) => Precision::Ms,
+                    Some(4..=6) => Precision::Us,
+                    Some(_) => Precision::Ns,
+                };
+                match zone {
+                    TimezoneInfo::Tz | TimezoneInfo::WithTimeZone => instant_type(precision, self.zone),
+                    _ => Arrow::Timestamp(arrow_unit(precision), None),
+                }
+            }
+            Sql::Float(ExactNumberInfo::Precision(..=24)) => Arrow::Float32,
+            Sql::Float(_) => Arrow::Float64,
+            Sql::Character(_) | Sql::CharacterVarying(_) | Sql::CharVarying(_) | Sql::Nvarchar(_) => Arrow::Utf8,
+            Sql::Varbinary(_) | Sql::Blob(_) => Arrow::Binary,
+            _ => return Ok(None),
+        };
+        Ok(Some(Arc::new(Field::new("", data_type, true))))
+    }
+}

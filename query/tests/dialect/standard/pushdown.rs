@@ -1,0 +1,71 @@
+//! What reaches the scan.
+
+use super::store;
+use crate::store::Layout;
+
+/// 2024-01-01T00:00:00Z and the statement's time, in milliseconds.
+const NEW_YEAR: i64 = 1_704_067_200_000;
+const NOW: i64 = 1_717_200_000_000;
+
+fn plan(sql: &str) -> String {
+    store("UTC", Layout::Local).explain(sql).join("\n")
+}
+
+#[test]
+fn time_conditions_become_the_range_of_the_scan() {
+    let store = store("UTC", Layout::Local);
+    for (condition, first, last) in [
+        ("ts >= '2024-01-01'", NEW_YEAR, i64::MAX),
+        ("ts > now() - INTERVAL '1 hour'", NOW - 3_600_000 + 1, i64::MAX),
+        ("now() >= ts", i64::MIN, NOW),
+        ("ts BETWEEN TIMESTAMP '2024-01-01' AND current_date", NEW_YEAR, NOW),
+        ("ts >= '2024-01-01 00:00:00.0001' AND ts <= '2024-01-01 00:00:00.0029'", NEW_YEAR + 1, NEW_YEAR + 2),
+        ("ts > '2024-01-01 00:00:00.0009' AND ts < '2024-01-01 00:00:00.0021'", NEW_YEAR + 1, NEW_YEAR + 2),
+        ("ts::date = '2024-01-01'", NEW_YEAR, NEW_YEAR + 86_400_000 - 1),
+        ("ts >= date_trunc('year', now())", NEW_YEAR, i64::MAX),
+    ] {
+        let plan = store.explain(&format!("SELECT voltage FROM meters WHERE {condition}")).join("\n");
+        assert!(plan.contains(&format!("time=[{first}, {last}]")), "{condition}\n{plan}");
+        assert!(!plan.contains("FilterExec"), "{condition}\n{plan}");
+    }
+}
+
+#[test]
+fn conditions_on_tags_and_names_select_tables() {
+    let plan = plan("SELECT ts FROM meters m WHERE tbname IN ('d1', 'd3') AND m.location = 'Hamburg' LIMIT 2");
+    assert!(plan.contains(r#"tables=["d1", "d3"]"#) && plan.contains("location@0 = Hamburg"), "{plan}");
+    assert!(plan.contains("limit=2") && !plan.contains("FilterExec"), "{plan}");
+}
+
+#[test]
+fn random_conditions_are_evaluated_for_each_row() {
+    let plan = plan("SELECT ts FROM meters WHERE group_id > random() * 2");
+    assert!(plan.contains("FilterExec") && !plan.contains("tables where"), "{plan}");
+}
+
+#[test]
+fn simple_aggregates_use_block_sums() {
+    let plan = plan("SELECT location, count(*), min(voltage), max(current), avg(voltage) FROM meters GROUP BY 1");
+    assert!(plan.contains("SummedBlocks"), "{plan}");
+}
+
+#[test]
+fn one_table_is_not_sorted_by_time() {
+    let plan = plan("SELECT * FROM d1 ORDER BY ts LIMIT 1");
+    assert!(!plan.contains("SortExec"), "{plan}");
+}
+
+#[test]
+fn time_conditions_pass_through_views_of_both_modes() {
+    for dialect in ["tdengine", "standard"] {
+        let mut store = store("UTC", Layout::Local);
+        store.run(&format!("SET sql_dialect = '{dialect}'")).unwrap();
+        store.run("CREATE VIEW v AS SELECT ts, voltage / 2 AS half FROM meters").unwrap();
+        let store = store.standard();
+        let sql = "SELECT max(half) FROM v WHERE ts >= '2024-01-01'";
+        let plan = store.explain(sql).join("\n");
+        assert!(plan.contains(&format!("time=[{NEW_YEAR}, ")), "{plan}");
+        let half = if dialect == "standard" { "111" } else { "111.5" };
+        assert_eq!(super::lines(&store.query(sql).unwrap(), store.session.zone), half);
+    }
+}

@@ -1,0 +1,71 @@
+SELECT 7 / 2, -7 % 3, 7 / 2.0, 0.1 + 0.2 = 0.3, 1e3, 2.5::int, 2.5::float::int, 1 / 3.0 > 0.333333
+----
+3|-1|3.5|true|1000.0|3|2|true
+
+SELECT NULL, NULL = NULL, NULL OR true, 1 IN (2, NULL), NULL::int IS DISTINCT FROM 1
+----
+NULL|NULL|true|NULL|true
+
+SELECT u - 2, -u, u > -1, big > -1, big / 2 FROM kinds ORDER BY ts
+----
+-1|-1|true|true|9223372036854775807
+0|-2|true|true|3
+
+SELECT price * 1.19, price + 1, price = 19.99 FROM kinds ORDER BY ts LIMIT 1
+----
+23.7881|20.99|true
+
+SELECT round(price, 1), round(price, 1) > 19.95, round(-price, -1), sqrt(2.25), power(2, 0.5) > 1.414, -(-1) FROM kinds ORDER BY ts LIMIT 1
+----
+20.0|true|-20|1.5|true|1
+
+SELECT CASE WHEN voltage > 220 THEN current ELSE 0.25 END, greatest(current, 9.25), lag(current, 1, 0.5) OVER (ORDER BY ts), current IN (9.5, 1) FROM d2 ORDER BY ts
+----
+0.25|9.25|0.5|false
+9.5|9.5|8.0|true
+
+SELECT * FROM (VALUES (1, 1.5, TIMESTAMPTZ '2024-01-01'), (2.25, 10, '2024-01-02'::timestamptz)) v
+----
+1.00|1.5|2024-01-01 00:00:00
+2.25|10.0|2024-01-02 00:00:00
+
+SELECT 1e300 > 1.5, coalesce(1e-20, 0.5) > 0, 1e20 * 1.5
+----
+true|true|1.5e20
+
+SELECT 0.5 UNION ALL SELECT 1e20 ORDER BY 1
+----
+0.5
+1e20
+
+SELECT sum(price), max(price) FROM kinds
+----
+20.00|19.99
+
+SELECT count(*) FROM meters WHERE current > 9.5 AND voltage > 219.5
+----
+1
+
+SELECT x = 0, x < 0 FROM (SELECT -(voltage * 0)::float AS x FROM d2 LIMIT 1) q
+----
+true|false
+
+SELECT INTERVAL '14 months 1 day 90.5 seconds', max(ts) - min(ts), 2 * INTERVAL '1 hour' FROM d1
+----
+1 year 2 mons 1 day 00:01:30.5|1 day|02:00:00
+
+SELECT max(ts) - min(ts) >= INTERVAL '1 day', max(ts) - min(ts) < '25 hours' FROM d1
+----
+true|true
+
+SELECT ts::text, ts::time, ts::timestamp::text, ts::bigint, EXTRACT(hour FROM ts)::int FROM d2 ORDER BY d2.ts LIMIT 1
+----
+2024-01-01 00:00:00+05:30|00:00:00|2024-01-01 00:00:00|1704047400000|0
+
+SELECT DATE '2024-02-28' + 2, DATE '2024-03-01' - DATE '2024-02-01', 1704047400000::timestamptz
+----
+2024-03-01 00:00:00|29|2024-01-01 00:00:00
+
+SELECT now(), current_date, localtimestamp, current_date - INTERVAL '1 hour'
+----
+2024-06-01 05:30:00|2024-06-01 00:00:00|2024-06-01 05:30:00|2024-05-31 23:00:00
