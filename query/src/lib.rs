@@ -35,3 +35,5 @@ pub mod source;
 #[cfg(test)]
 mod tests;
 pub mod topic;
+
+pub use error::from_datafusion;

@@ -114,16 +114,6 @@ pub(crate) fn names<'a>(names: impl Iterator<Item = &'a str>, data_type: &DataTy
     Ok(Arc::new(dictionary.map_err(|e| Error::internal("cannot build the tbname column").caused_by(e))?))
 }
 
-/// Unwraps a Tidemark error that passed through DataFusion. Any other error is internal.
-pub(crate) fn of_datafusion(e: datafusion::error::DataFusionError) -> Error {
-    if let datafusion::error::DataFusionError::External(inner) = &e
-        && let Some(ours) = inner.downcast_ref::<Error>()
-    {
-        return ours.clone();
-    }
-    Error::internal(&e).caused_by(e)
-}
-
 /// Evaluates a boolean expression for each row of `batch`.
 pub(crate) fn evaluate_predicate(
     predicate: &dyn PhysicalExpr,

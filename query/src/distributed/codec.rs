@@ -172,7 +172,7 @@ impl PhysicalProtoConverterExtension for Operands {
     }
 }
 
-/// Encodes the dialect's functions.
+/// Encodes the functions of both SQL modes.
 #[derive(Debug)]
 struct Functions;
 

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::execution::TaskContext;
-use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule as _;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::codec::{decode_operator, decode_schema, encode_operator, encode_schema, malformed};
 use super::request::WireScanRequest;
+use crate::function::encode_udf;
 use crate::operator::aggregate::StrategyKind;
 use crate::operator::cooperative::{InsertYields, YieldExec};
 use crate::operator::scan::{Reading, ScanParts, VnodeScan};
@@ -46,7 +48,7 @@ impl Fragment {
                 return Ok(Some((Self { scan: scan.parts(), operators }, scan.vnodes())));
             }
             let &[input] = node.children().as_slice() else { return Ok(None) };
-            if !is_per_partition(node, input) || has_volatile_call(node)? {
+            if !is_per_partition(node, input) || needs_coordinator(node)? {
                 return Ok(None);
             }
             operators.push(Arc::clone(node));
@@ -132,12 +134,22 @@ fn is_per_partition(node: &Arc<dyn ExecutionPlan>, input: &Arc<dyn ExecutionPlan
     is_known && partitions(node) == partitions(input)
 }
 
-/// `RAND(seed)` is one sequence for the whole statement, and each task would start it again.
-fn has_volatile_call(node: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
-    let mut found = false;
+/// Whether `node` would lose something on its way to another node.
+fn needs_coordinator(node: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
+    let aggregate = StrategyKind::of(node).map(|(_, aggregate)| aggregate).or_else(|| node.downcast_ref());
+    // The encoding omits that the optimizer has reversed the order of a call.
+    let mut found = aggregate.is_some_and(|aggregate| aggregate.aggr_expr().iter().any(|call| call.is_reversed()));
     node.apply_expressions(&mut |expr| {
-        found |= is_volatile(expr);
+        found |= expr.exists(|part| Ok(is_local(part)))?;
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(found)
+}
+
+/// `RAND(seed)` is one sequence for the whole statement, and each task would start it again. Only the coordinator has
+/// the result of a subquery.
+fn is_local(expr: &Arc<dyn PhysicalExpr>) -> bool {
+    expr.is_volatile_node()
+        || expr.is::<ScalarSubqueryExpr>()
+        || expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| encode_udf(call.fun()).is_err())
 }

@@ -17,7 +17,7 @@ impl TableListRequest {
     /// Encodes the request for another node.
     ///
     /// # Errors
-    /// If the filter calls a function that is not part of the dialect.
+    /// If the filter calls a function that cannot be encoded.
     pub fn encode(&self) -> Result<Bytes> {
         let filter =
             self.filter.as_ref().map(WireTableFilter::encode).transpose().map_err(from_datafusion)?;

@@ -8,7 +8,9 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use model::{Code, Error, Result};
 
 use super::catalog::REGISTRY;
+use super::conversion;
 use super::kernel::{self, base_name};
+use super::standard::codec as standard;
 
 const VERSION_HINT: &str = "run the same Tidemark version and time zone database on all nodes";
 
@@ -18,7 +20,8 @@ const VERSION_HINT: &str = "run the same Tidemark version and time zone database
 /// [`Code::FunctionNotExist`] if the UDF is not registered.
 pub fn encode_udf(udf: &ScalarUDF) -> Result<Vec<u8>> {
     let json = kernel::encode(udf).filter(|_| REGISTRY.udfs.contains_key(base_name(udf.name())));
-    json.map(String::into_bytes).ok_or_else(|| unknown(udf.name()))
+    let bytes = json.map(String::into_bytes).or_else(|| standard::encode_udf(udf));
+    bytes.or_else(|| conversion::encode(udf)).ok_or_else(|| unknown(udf.name()))
 }
 
 /// Rebuilds a scalar UDF from its name and the output of [`encode_udf`]. The result equals the original.
@@ -26,6 +29,13 @@ pub fn encode_udf(udf: &ScalarUDF) -> Result<Vec<u8>> {
 /// # Errors
 /// [`Code::FunctionNotExist`] for an unknown name, [`Code::ParameterValue`] for malformed parameters.
 pub fn decode_udf(name: &str, bytes: &[u8]) -> Result<Arc<ScalarUDF>> {
+    if let Some(parameters) = bytes.strip_prefix(standard::PREFIX) {
+        let decoded = standard::decode_udf(name, parameters).ok_or_else(|| unknown(name))?;
+        return decoded.map_err(|error| malformed(name, &error));
+    }
+    if base_name(name) == conversion::NAME {
+        return conversion::decode(bytes).map(Arc::new).map_err(|error| malformed(name, &error));
+    }
     let decode = REGISTRY.udfs.get(base_name(name)).ok_or_else(|| unknown(name))?;
     decode(bytes).map_err(|error| malformed(name, &error))
 }
@@ -36,7 +46,7 @@ pub fn decode_udf(name: &str, bytes: &[u8]) -> Result<Arc<ScalarUDF>> {
 /// [`Code::FunctionNotExist`] if the UDAF is not registered.
 pub fn encode_udaf(udaf: &AggregateUDF) -> Result<Vec<u8>> {
     let json = REGISTRY.udafs.get(base_name(udaf.name())).and_then(|codec| (codec.encode)(udaf));
-    json.map(String::into_bytes).ok_or_else(|| unknown(udaf.name()))
+    json.map(String::into_bytes).or_else(|| standard::encode_udaf(udaf)).ok_or_else(|| unknown(udaf.name()))
 }
 
 /// Rebuilds an aggregate UDF from its name and the output of [`encode_udaf`]. The result equals the original.
@@ -44,6 +54,10 @@ pub fn encode_udaf(udaf: &AggregateUDF) -> Result<Vec<u8>> {
 /// # Errors
 /// [`Code::FunctionNotExist`] for an unknown name, [`Code::ParameterValue`] for malformed parameters.
 pub fn decode_udaf(name: &str, bytes: &[u8]) -> Result<Arc<AggregateUDF>> {
+    if let Some(parameters) = bytes.strip_prefix(standard::PREFIX) {
+        let decoded = standard::decode_udaf(name, parameters).ok_or_else(|| unknown(name))?;
+        return decoded.map_err(|error| malformed(name, &error));
+    }
     let codec = REGISTRY.udafs.get(base_name(name)).ok_or_else(|| unknown(name))?;
     (codec.decode)(bytes).map_err(|error| malformed(name, &error))
 }

@@ -215,7 +215,7 @@ fn print(json: &str) -> Option<String> {
 }
 
 /// JSON text of what `document` has under `key`.
-fn member_of(document: &str, key: &str) -> Option<String> {
+pub(super) fn member_of(document: &str, key: &str) -> Option<String> {
     let members: Map<String, Value> = serde_json::from_str(document).ok()?;
     let value = members.get(key).filter(|value| !value.is_null())?;
     serde_json::to_string(value).ok()

@@ -1,6 +1,7 @@
 //! SQL functions, casts and type coercion, and the UDFs that implement them.
 //!
 //! The dialect treats NULL, invalid text and overflow differently from DataFusion, so all scalar functions are ours.
+//! Standard SQL has its own functions, in `standard`.
 //! Every UDF in a plan can be rebuilt on another node: see [`encode_udf`] and [`encode_udaf`].
 //!
 //! To add a function, add one entry to the `register` function of its module. It gives the name, the arity, a function
@@ -13,6 +14,7 @@
 //! Then add a call to a file in `src/tests/corpus`, which the codec test reads.
 
 mod aggregate;
+mod blob;
 mod call;
 pub(crate) mod cast;
 mod catalog;
@@ -23,6 +25,7 @@ mod column_cast;
 pub(crate) mod compare;
 pub(crate) mod conditional;
 mod context;
+pub(crate) mod conversion;
 pub(crate) mod decimal;
 mod encoding;
 pub(crate) mod geometry;
@@ -43,6 +46,7 @@ mod random;
 mod registry;
 pub(crate) mod selector;
 pub(crate) mod sequence;
+pub(crate) mod standard;
 pub(crate) mod statistics;
 mod string;
 mod sum;
@@ -61,3 +65,4 @@ pub use codec::{decode_udaf, decode_udf, encode_udaf, encode_udf};
 pub use column_cast::ColumnCast;
 pub(crate) use context::BindContext;
 pub(crate) use registry::{Category, Function, Kind};
+pub use standard::standard_function_names;

@@ -21,14 +21,14 @@ pub(super) fn register(registry: &mut Registry) {
 }
 
 /// Code words, longest first where one begins another.
-const CODES: &[&str] = &[
+pub(super) const CODES: &[&str] = &[
     "hh24", "hh12", "yyyy", "month", "a.m.", "p.m.", "yyy", "mon", "day", "ddd", "tzh", "am", "pm", "yy",
     "mm", "dd", "dy", "hh", "mi", "ss", "ms", "us", "ns", "y", "d",
 ];
 
 /// A piece of a format.
 #[derive(Clone, Debug, PartialEq)]
-enum Piece {
+pub(super) enum Piece {
     /// Index into [`CODES`] by name, and how it was written.
     Code(&'static str, String),
     Text(String),
@@ -69,7 +69,7 @@ fn pieces(format: &str) -> Vec<Piece> {
 }
 
 /// Copies text up to the closing quote, and returns what follows it.
-fn push_quoted<'f>(mut format: &'f str, literal: &mut String) -> &'f str {
+pub(super) fn push_quoted<'f>(mut format: &'f str, literal: &mut String) -> &'f str {
     loop {
         let (text, after) = format.split_once('"').unwrap_or((format, ""));
         let Some(text) = text.strip_suffix('\\').filter(|_| text.len() < format.len()) else {
@@ -131,7 +131,7 @@ fn to_char(&Calendar { precision, zone }: &Calendar, args: &Args<'_>) -> Output 
     Ok(Arc::new(texts.collect::<StringArray>()))
 }
 
-fn written(ticks: i64, precision: Precision, zone: Zone, pieces: &[Piece]) -> String {
+pub(super) fn written(ticks: i64, precision: Precision, zone: Zone, pieces: &[Piece]) -> String {
     let Some(t) = local(ticks, precision, zone) else { return ticks.to_string() };
     let mut text = String::new();
     for piece in pieces {
@@ -242,6 +242,30 @@ fn read(text: &str, pieces: &[Piece], precision: Precision, zone: Zone) -> Resul
         rest = after;
     }
     assemble(&fields, precision, zone)
+}
+
+/// As [`read`], for standard SQL. `None` if the text does not match or the day does not exist.
+pub(super) fn read_strictly(text: &str, pieces: &[Piece], precision: Precision, zone: Zone) -> Option<i64> {
+    let mut fields = Fields { year: 1, ..Fields::default() };
+    let mut rest = text.trim();
+    for (index, piece) in pieces.iter().enumerate() {
+        let next = pieces.get(index + 1);
+        rest = match piece {
+            // The sign belongs to the offset.
+            Piece::Text(_) if matches!(next, Some(Piece::Code("tzh", _))) && rest.starts_with(['+', '-']) => rest,
+            Piece::Text(literal) => literal.chars().filter(|c| !c.is_whitespace()).fold(rest, skip),
+            Piece::Code(code, _) => {
+                read_code(code, rest, !matches!(next, Some(Piece::Code(..))), &mut fields).ok()??
+            }
+        };
+        rest = rest.trim_start();
+        if rest.is_empty() {
+            break;
+        }
+    }
+    let part = |value: Option<i64>| u32::try_from(value.unwrap_or(1)).ok();
+    NaiveDate::from_ymd_opt(fields.year, part(fields.month)?, part(fields.day)?)?;
+    assemble(&fields, precision, zone).ok()
 }
 
 /// A separator in the format skips any one separator. Other text skips any one character, but not a digit of a field.

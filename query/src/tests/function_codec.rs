@@ -253,9 +253,9 @@ fn unknown_names_are_rejected() {
         assert_eq!(decode_udf(name, b"null").unwrap_err().code(), Code::FunctionNotExist);
         assert_eq!(decode_udaf(name, b"null").unwrap_err().code(), Code::FunctionNotExist);
     }
-    let foreign = datafusion::functions::math::abs();
+    let foreign = datafusion::functions::core::arrow_typeof();
     assert_eq!(encode_udf(&foreign).unwrap_err().code(), Code::FunctionNotExist);
-    let foreign = datafusion::functions_aggregate::median::median_udaf();
+    let foreign = datafusion::functions_aggregate::array_agg::array_agg_udaf();
     assert_eq!(encode_udaf(&foreign).unwrap_err().code(), Code::FunctionNotExist);
 }
 

@@ -8,7 +8,7 @@ use arrow_schema::SchemaRef;
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::Expr as DfExpr;
 use datafusion::physical_expr::PhysicalExpr;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, SqlDialect};
 
 use crate::ast::Expr;
 use crate::binder::scope::Role;
@@ -36,15 +36,26 @@ impl ChildFilter {
     /// `Code::StableNotExist` where the relation is no super table; `Code::Syntax` for columns and unknown names;
     /// `Code::NoAggregation`.
     pub fn create(filter: Option<&Expr>, sql: &str, relation: &Relation, session: &Session) -> Result<Self> {
+        Self::create_in(SqlDialect::Tdengine, filter, sql, relation, session)
+    }
+
+    /// As [`Self::create`], for a statement that was parsed in `dialect`. The mode decides only how it is quoted.
+    pub fn create_in(
+        dialect: SqlDialect,
+        filter: Option<&Expr>,
+        sql: &str,
+        relation: &Relation,
+        session: &Session,
+    ) -> Result<Self> {
         if !matches!(relation.kind, RelationKind::Stable(_)) {
             return Err(Error::with(Code::StableNotExist, relation.name()));
         }
-        Self::compiled(TopicDefinition::new(sql, relation, session)?, filter)
+        Self::compiled(TopicDefinition::new(dialect, sql, relation, session)?, filter)
     }
 
     /// Compiles a definition read from the log.
     pub fn compile(definition: TopicDefinition) -> Result<Self> {
-        let Parsed::Children(filter) = parse(&definition.sql)? else {
+        let Parsed::Children(filter) = parse(&definition)? else {
             return Err(Error::of(Code::InvalidTopicQuery));
         };
         Self::compiled(definition, filter.as_ref())

@@ -6,6 +6,7 @@
 
 mod children;
 mod query;
+mod standard;
 
 pub use children::ChildFilter;
 pub use query::CompiledTopic;
@@ -14,13 +15,14 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field};
 use datafusion::common::Column;
-use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableKind, TableUid, Zone};
+use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, SqlDialect, TableKind, TableUid, Zone};
 use serde::{Deserialize, Serialize};
 
 use crate::ast::{CreateTopic, Expr, Query, ReloadTopic, Statement, TopicSource};
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind, TBNAME};
 use crate::calendar::zone_text;
 use crate::expr::Ty;
+use crate::parser::{ParseOptions, parse_with};
 use crate::session::Session;
 use crate::source::{Relation, RelationKind, ScanColumn};
 
@@ -43,6 +45,19 @@ pub struct TopicDefinition {
     pub zone: String,
     /// `now` in nanoseconds: the moment it was made.
     pub now_ns: i64,
+    /// The mode that the statement is written in.
+    #[serde(default, skip_serializing_if = "is_tdengine")]
+    pub dialect: SqlDialect,
+    /// What `current_user` returns. Only standard SQL records it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// What `current_database()` returns. Only standard SQL records it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database: Option<String>,
+}
+
+fn is_tdengine(dialect: &SqlDialect) -> bool {
+    *dialect == SqlDialect::Tdengine
 }
 
 /// Kind of a topic's table.
@@ -71,7 +86,7 @@ pub struct TopicColumn {
 
 impl TopicDefinition {
     /// The definition of `sql` over `relation` as it is now.
-    fn new(sql: &str, relation: &Relation, session: &Session) -> Result<Self> {
+    fn new(dialect: SqlDialect, sql: &str, relation: &Relation, session: &Session) -> Result<Self> {
         let (kind, uid, child, schema) = match &relation.kind {
             RelationKind::Stable(stable) => (TopicTable::Stable, stable.uid, None, &stable.schema),
             RelationKind::Child { table, stable } => {
@@ -81,6 +96,10 @@ impl TopicDefinition {
                 TableKind::Normal { schema } => (TopicTable::Normal, table.uid, None, schema),
                 TableKind::Child { .. } => return Err(Error::internal("a child given as a normal table")),
             },
+            RelationKind::View(view) => {
+                return Err(Error::with(Code::InvalidTopicQuery, format_args!("{} is a view", view.name))
+                    .hint("select from the view's table, and repeat the view's columns and conditions"));
+            }
             RelationKind::System { .. } => {
                 return Err(Error::with(Code::DatabaseNotExist, &relation.database.name));
             }
@@ -93,6 +112,7 @@ impl TopicDefinition {
         };
         let columns = schema.columns.iter().map(|c| column(c, false));
         let tags = schema.tags.iter().map(|c| column(c, true));
+        let is_standard = !is_tdengine(&dialect);
         Ok(Self {
             sql: sql.to_owned(),
             relation: uid,
@@ -102,6 +122,9 @@ impl TopicDefinition {
             columns: columns.chain(tags).collect(),
             zone: zone_text(session.zone),
             now_ns: session.now_ns,
+            dialect,
+            user: is_standard.then(|| session.user.clone()),
+            database: session.database.clone().filter(|_| is_standard),
         })
     }
 
@@ -111,7 +134,8 @@ impl TopicDefinition {
             Error::with(Code::TopicQueryInvalid, format_args!("unknown time zone: zone={}", self.zone))
                 .hint("update the system's time zone database and restart the server")
         })?;
-        Ok(Session { zone, now_ns: self.now_ns, precision: self.precision, ..Session::default() })
+        let user = self.user.clone().unwrap_or_else(|| Session::default().user);
+        Ok(Session { zone, now_ns: self.now_ns, precision: self.precision, user, database: self.database.clone() })
     }
 
     /// The statement's names, with the name of the table and each column's place in a scan.
@@ -159,8 +183,10 @@ enum Parsed {
     Children(Option<Expr>),
 }
 
-fn parse(sql: &str) -> Result<Parsed> {
-    match crate::parser::parse(sql)? {
+fn parse(definition: &TopicDefinition) -> Result<Parsed> {
+    // The statement has passed the server's limit on length, which may be above the default.
+    let options = ParseOptions { dialect: definition.dialect, sql_bytes_max: definition.sql.len() };
+    match parse_with(&definition.sql, &options)? {
         Statement::CreateTopic(CreateTopic { source: TopicSource::Query(query), .. })
         | Statement::ReloadTopic(ReloadTopic { query, .. })
         | Statement::Query(query) => Ok(Parsed::Query(query)),

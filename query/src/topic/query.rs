@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
-use arrow_schema::{Field, Schema, SchemaRef};
+use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
 use datafusion::common::DFSchema;
+use datafusion::logical_expr::Expr as DfExpr;
 use datafusion::physical_expr::PhysicalExpr;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, SqlDialect};
 
-use crate::ast::{Expr, ObjectName, Query, Select, SetExpr, TableRef};
+use crate::ast::{Expr, ObjectName, Query, Select, SetExpr, StandardQuery, TableRef};
 use crate::binder::clauses::bind_items;
 use crate::binder::items::expand;
 use crate::binder::visit::any;
@@ -19,7 +20,7 @@ use crate::expr::physical_expr;
 use crate::function::{self, json};
 use crate::plan::{OutputColumn, Relations, Session, no_table, plan};
 use crate::source::{RelationKind, ScanColumn};
-use crate::topic::{Parsed, TopicDefinition, parse, required};
+use crate::topic::{Parsed, TopicDefinition, parse, required, standard};
 
 /// A topic over a SELECT, ready to evaluate.
 #[derive(Clone, Debug)]
@@ -33,6 +34,13 @@ pub struct CompiledTopic {
     projection: Vec<Arc<dyn PhysicalExpr>>,
 }
 
+/// The select list of either mode. The vectors have one item for each column.
+struct Projection {
+    output: Vec<OutputColumn>,
+    types: Vec<Arrow>,
+    values: Vec<DfExpr>,
+}
+
 impl CompiledTopic {
     /// Checks and compiles the SELECT of a new topic. `sql` is the statement to keep: CREATE TOPIC or RELOAD TOPIC's
     /// SELECT.
@@ -42,25 +50,43 @@ impl CompiledTopic {
     /// `Code::DatabaseNotExist` for system tables.
     pub fn create(query: &Query, sql: &str, relations: &Relations, session: &Session) -> Result<Self> {
         check_sql(query, relations, session)?;
-        let (select, name) = topic_select(query)?;
+        let (dialect, name) = match query.standard().map(|query| query.tables.as_slice()) {
+            Some([name]) => (SqlDialect::Standard, name),
+            Some(_) => return Err(Error::of(Code::InvalidTopicQuery)),
+            None => (SqlDialect::Tdengine, topic_select(query)?.1),
+        };
         let relation = relations.get(name)?;
         if matches!(relation.kind, RelationKind::System { .. }) {
             return Err(no_table(Code::DatabaseNotExist, name));
         }
-        let definition = TopicDefinition::new(sql, relation, session)?;
-        Self::compiled(definition, select, &name.name)
+        Self::compiled(TopicDefinition::new(dialect, sql, relation, session)?, query)
     }
 
     /// Compiles a definition read from the log.
     pub fn compile(definition: TopicDefinition) -> Result<Self> {
-        let Parsed::Query(query) = parse(&definition.sql)? else {
+        let Parsed::Query(query) = parse(&definition)? else {
             return Err(Error::of(Code::InvalidTopicQuery));
         };
-        let (select, name) = topic_select(&query)?;
-        Self::compiled(definition, select, &name.name)
+        Self::compiled(definition, &query)
     }
 
-    fn compiled(definition: TopicDefinition, select: &Select, table: &str) -> Result<Self> {
+    fn compiled(definition: TopicDefinition, query: &Query) -> Result<Self> {
+        if let Some(query) = query.standard() {
+            return Self::of_standard(definition, query);
+        }
+        let (select, name) = topic_select(query)?;
+        Self::of_dialect(definition, select, &name.name)
+    }
+
+    fn of_standard(definition: TopicDefinition, query: &StandardQuery) -> Result<Self> {
+        let (_, sources) = definition.scope("");
+        let planned = standard::plan(&definition, query, &sources)?;
+        let (output, values): (Vec<_>, Vec<_>) = planned.items.into_iter().unzip();
+        let types = output.iter().map(|column| column.data_type.arrow(column.precision)).collect();
+        Self::new(definition, sources, planned.filter, Projection { output, types, values })
+    }
+
+    fn of_dialect(definition: TopicDefinition, select: &Select, table: &str) -> Result<Self> {
         let alias = match &select.from {
             Some(TableRef::Table { alias: Some(alias), .. }) => alias,
             _ => table,
@@ -74,14 +100,7 @@ impl CompiledTopic {
         };
         let items = expand(&select.items, &scope)?;
         let bound = bind_items(&mut Binder::rows(&cx, &scope, Clause::Select), &items)?;
-        let (columns, input) = required(sources, filter.iter().chain(bound.iter().map(|i| &i.value.expr)));
-        let df_schema = DFSchema::try_from(Arc::clone(&input)).map_err(from_datafusion)?;
-        let physical = |e: &_| physical_expr(e, &df_schema).map_err(from_datafusion);
-        let filter = filter.as_ref().map(physical).transpose()?;
-        let projection = bound
-            .iter()
-            .map(|i| physical(&json::printed(i.value.clone()).expr))
-            .collect::<Result<Vec<_>>>()?;
+        let values = bound.iter().map(|i| json::printed(i.value.clone()).expr).collect();
         let output: Vec<OutputColumn> = bound
             .iter()
             .map(|i| OutputColumn {
@@ -90,8 +109,23 @@ impl CompiledTopic {
                 precision: i.value.ty.precision,
             })
             .collect();
+        let types = bound.iter().map(|i| i.value.ty.arrow()).collect();
+        Self::new(definition, sources, filter, Projection { output, types, values })
+    }
+
+    fn new(
+        definition: TopicDefinition,
+        sources: Vec<(ScanColumn, Field)>,
+        filter: Option<DfExpr>,
+        Projection { output, types, values }: Projection,
+    ) -> Result<Self> {
+        let (columns, input) = required(sources, filter.iter().chain(&values));
+        let df_schema = DFSchema::try_from(Arc::clone(&input)).map_err(from_datafusion)?;
+        let physical = |e: &_| physical_expr(e, &df_schema).map_err(from_datafusion);
+        let filter = filter.as_ref().map(physical).transpose()?;
+        let projection = values.iter().map(physical).collect::<Result<Vec<_>>>()?;
         let fields: Vec<Field> =
-            bound.iter().map(|i| Field::new(&i.name, i.value.ty.arrow(), true)).collect();
+            output.iter().zip(types).map(|(column, data_type)| Field::new(&column.name, data_type, true)).collect();
         let schema = Arc::new(Schema::new(fields));
         Ok(Self { definition, columns, input, output, schema, filter, projection })
     }
@@ -135,7 +169,7 @@ impl CompiledTopic {
         let rows = passed.num_rows();
         let mut columns = Vec::with_capacity(self.projection.len());
         for (expr, field) in self.projection.iter().zip(self.schema.fields()) {
-            let value = expr.evaluate(&passed).and_then(|v| v.into_array(rows)).map_err(from_datafusion)?;
+            let value = self.values(expr, &passed)?;
             let value = if value.data_type() == field.data_type() {
                 value
             } else {
@@ -148,10 +182,17 @@ impl CompiledTopic {
             .map_err(Error::internal)
     }
 
+    fn values(&self, expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<ArrayRef> {
+        let values = match self.definition.dialect {
+            SqlDialect::Tdengine => expr.evaluate(batch).and_then(|v| v.into_array(batch.num_rows())),
+            SqlDialect::Standard => standard::evaluate_or_null(expr, batch),
+        };
+        values.map_err(from_datafusion)
+    }
+
     fn filtered(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let Some(filter) = &self.filter else { return Ok(batch.clone()) };
-        let mask =
-            filter.evaluate(batch).and_then(|v| v.into_array(batch.num_rows())).map_err(from_datafusion)?;
+        let mask = self.values(filter, batch)?;
         let mask = mask.as_boolean();
         if mask.null_count() == 0 && mask.true_count() == mask.len() {
             return Ok(batch.clone());

@@ -48,7 +48,7 @@ impl VnodeSource for MemoryVnode {
                     *stable == request.relation && request.child.is_none_or(|c| c == table.info.uid)
                 }
             };
-            if !wanted || !passes(table, &request) {
+            if !wanted || !filter_passes(table, request.table_filter.as_ref())? {
                 continue;
             }
             let rows: Vec<&Vec<Value>> = table
@@ -71,7 +71,7 @@ impl VnodeSource for MemoryVnode {
         let mut found: Vec<SelectedTable> = Vec::new();
         for table in tables.values() {
             let TableKind::Child { stable, .. } = &table.info.kind else { continue };
-            if *stable == request.stable && filter_passes(table, request.filter.as_ref()) {
+            if *stable == request.stable && filter_passes(table, request.filter.as_ref())? {
                 found.push(table.info.as_ref().into());
             }
         }
@@ -80,31 +80,27 @@ impl VnodeSource for MemoryVnode {
     }
 }
 
-fn passes(table: &MemoryTable, request: &ScanRequest) -> bool {
-    filter_passes(table, request.table_filter.as_ref())
-}
-
-fn filter_passes(table: &MemoryTable, filter: Option<&query::source::TableFilter>) -> bool {
-    let Some(filter) = filter else { return true };
+fn filter_passes(table: &MemoryTable, filter: Option<&query::source::TableFilter>) -> Result<bool> {
+    let Some(filter) = filter else { return Ok(true) };
     if filter.names.as_ref().is_some_and(|names| !names.contains(&table.info.name)) {
-        return false;
+        return Ok(false);
     }
-    let Some(predicate) = &filter.predicate else { return true };
+    let Some(predicate) = &filter.predicate else { return Ok(true) };
     let ids: Vec<_> = table.schema.tags.iter().map(|t| t.id).collect();
     let tables = [table.info.as_ref().into()];
     let holds = |predicate: &dyn PhysicalExpr, columns: &[ScanColumn], schema| {
         let batch = query::operator::table_batch(&tables, &ids, columns, schema).unwrap();
-        let mask = predicate.evaluate(&batch).unwrap().into_array(1).unwrap();
+        let mask = predicate.evaluate(&batch).map_err(query::from_datafusion)?.into_array(1).unwrap();
         let mask = mask.as_boolean();
-        mask.is_valid(0) && mask.value(0)
+        Result::<bool>::Ok(mask.is_valid(0) && mask.value(0))
     };
-    let passes = holds(predicate.as_ref(), &filter.columns, &filter.schema);
+    let passes = holds(predicate.as_ref(), &filter.columns, &filter.schema)?;
     // What a vnode may look for children by.
     for tag in filter.tags.iter().filter(|_| passes) {
         let columns = [ScanColumn::Tag(tag.tag)];
-        assert!(holds(tag.predicate.as_ref(), &columns, &tag.schema), "{} is no part of it", tag.predicate);
+        assert!(holds(tag.predicate.as_ref(), &columns, &tag.schema)?, "{} is no part of it", tag.predicate);
     }
-    passes
+    Ok(passes)
 }
 
 fn batch(table: &MemoryTable, rows: &[&Vec<Value>], request: &ScanRequest) -> RecordBatch {

@@ -10,7 +10,6 @@ use query::memory::QueryMemory;
 use query::source::{ScanColumn, ScanOrder, ScanRequest, TableChunks, TableListRequest, TimeRange};
 
 use super::table_filter::{Candidates, Directory};
-use crate::arrays::of_datafusion;
 use crate::background::LastCacheLoader;
 use crate::propose::{DeletePlan, vgroup_split};
 use crate::replica::Replica;
@@ -153,7 +152,7 @@ impl ScanPlanner {
         };
         let mut batches = snapshot.scan(scan);
         let mut found = RowCount::default();
-        while let Some(batch) = batches.try_next().await.map_err(of_datafusion)? {
+        while let Some(batch) = batches.try_next().await.map_err(query::from_datafusion)? {
             found.add(&batch);
         }
         Ok(found)

@@ -10,7 +10,7 @@ use model::{ColumnId, Error, Result, SchemaVersion, TableUid, Version};
 use parking_lot::RwLock;
 use query::source::{ScanColumn, TableFilter, TagCondition};
 
-use crate::arrays::{evaluate_predicate, names, of_datafusion, value_array};
+use crate::arrays::{evaluate_predicate, names, value_array};
 use crate::propose::no_stable;
 use crate::state::{Matching, VnodeState, Zone};
 use crate::store::{SelectedTable, TableDirectory};
@@ -180,7 +180,7 @@ fn passing(
 ) -> Result<Vec<SelectedTable>> {
     let Some(predicate) = &filter.predicate else { return Ok(tables) };
     let batch = tag_batch(&tables, filter, tags)?;
-    let mask = evaluate_predicate(predicate.as_ref(), &batch).map_err(of_datafusion)?;
+    let mask = evaluate_predicate(predicate.as_ref(), &batch).map_err(query::from_datafusion)?;
     let passing = tables.into_iter().zip(mask.iter()).filter(|(_, passes)| *passes == Some(true));
     Ok(passing.map(|(table, _)| table).collect())
 }

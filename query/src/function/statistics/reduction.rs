@@ -25,6 +25,9 @@ pub(in crate::function) trait Reduction: Params + Clone + Debug + Eq + Hash {
     /// The name under which the UDAF is registered.
     const NAME: &'static str;
 
+    /// Whether standard SQL calls it with WITHIN GROUP.
+    const WITHIN_GROUP: bool = false;
+
     /// What is known of one group. The default is a group without rows.
     type State: Default + Debug + Serialize + DeserializeOwned + Send + Sync + 'static;
 
@@ -56,11 +59,11 @@ pub(in crate::function) trait Reduction: Params + Clone + Debug + Eq + Hash {
 pub(in crate::function) struct ReductionUdaf<R> {
     /// Includes the parameters, because DataFusion identifies some expressions by their display names.
     name: String,
-    reduction: R,
+    pub(in crate::function) reduction: R,
 }
 
 impl<R: Reduction> ReductionUdaf<R> {
-    fn new(reduction: R) -> Self {
+    pub(in crate::function) fn new(reduction: R) -> Self {
         Self { name: format!("{}[{}]", R::NAME, to_json(&reduction)), reduction }
     }
 
@@ -115,6 +118,10 @@ impl<R: Reduction> AggregateUDFImpl for ReductionUdaf<R> {
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> DfResult<Vec<FieldRef>> {
         Ok(vec![Arc::new(Field::new(format_state_name(args.name, "state"), Arrow::LargeBinary, true))])
+    }
+
+    fn supports_within_group_clause(&self) -> bool {
+        R::WITHIN_GROUP
     }
 
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {

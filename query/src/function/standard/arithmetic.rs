@@ -1,0 +1,142 @@
+//! Arithmetic that fails on overflow and on division by zero. DataFusion's integer operators wrap, and its setting to
+//! check them does not reach other nodes.
+
+use arrow::array::{ArrayRef, Datum, Scalar};
+use arrow::compute::kernels::numeric;
+use arrow::compute::{CastOptions, cast_with_options};
+use arrow::datatypes::{Decimal128Type, IntervalMonthDayNano, IntervalMonthDayNanoType, UInt64Type};
+use arrow_schema::{ArrowError, DataType as Arrow};
+use datafusion::logical_expr::Operator;
+use model::{Code, Error, Result};
+
+use super::arguments::{Arguments, NS_PER_DAY};
+use super::definition::Param::{Any, Double, Interval};
+use super::definition::{Definition, Eval, Returns};
+
+pub(super) const NEGATE: &str = "checked_negate";
+pub(super) const NARROW: &str = "checked_aggregate";
+pub(super) const INTERVAL_MULTIPLY: &str = "interval_multiply";
+pub(super) const INTERVAL_DIVIDE: &str = "interval_divide";
+
+pub(super) const OPERATORS: &[Definition] = &[
+    binary("checked_add", |args| apply(args, numeric::add, i128::checked_add)),
+    binary("checked_subtract", |args| apply(args, numeric::sub, i128::checked_sub)),
+    binary("checked_multiply", |args| apply(args, numeric::mul, i128::checked_mul)),
+    binary("checked_divide", divide),
+    binary("checked_remainder", remainder),
+    Definition::new(NEGATE, &[Any], Returns::Operands, |args| {
+        numeric::neg(args.array(0)?).map_err(|error| failure(args, &error))
+    }),
+    Definition::new(NARROW, &[Any, Any], Returns::Argument(1), narrow),
+    Definition::new(INTERVAL_MULTIPLY, &[Interval, Double], Returns::Interval, |args| {
+        scale(args, |part, factor| part * factor)
+    }),
+    Definition::new(INTERVAL_DIVIDE, &[Interval, Double], Returns::Interval, |args| {
+        check_divisor(args)?;
+        scale(args, |part, divisor| part / divisor)
+    }),
+];
+
+const fn binary(name: &'static str, eval: Eval) -> Definition {
+    Definition::new(name, &[Any, Any], Returns::Operands, eval)
+}
+
+/// The function that implements an arithmetic operator.
+pub(super) fn checked(operator: Operator) -> Option<&'static str> {
+    match operator {
+        Operator::Plus => Some("checked_add"),
+        Operator::Minus => Some("checked_subtract"),
+        Operator::Multiply => Some("checked_multiply"),
+        Operator::Divide => Some("checked_divide"),
+        Operator::Modulo => Some("checked_remainder"),
+        _ => None,
+    }
+}
+
+pub(super) fn divide(args: &Arguments<'_>) -> Result<ArrayRef> {
+    check_divisor(args)?;
+    apply(args, numeric::div, i128::checked_div)
+}
+
+pub(super) fn remainder(args: &Arguments<'_>) -> Result<ArrayRef> {
+    check_divisor(args)?;
+    apply(args, numeric::rem, i128::checked_rem)
+}
+
+/// NULL divided by zero is NULL.
+fn check_divisor(args: &Arguments<'_>) -> Result<()> {
+    let (dividends, divisors) = (args.array(0)?, args.doubles(1)?);
+    let is_present = |row: usize| dividends.is_valid(if dividends.len() == 1 { 0 } else { row });
+    if (0..args.rows).any(|row| divisors.get(row) == Some(0.0) && is_present(row)) {
+        return Err(Error::of(Code::DivisionByZero));
+    }
+    Ok(())
+}
+
+type Kernel = fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError>;
+
+/// Operands of one type use `kernel`. BIGINT UNSIGNED beside a signed integer uses `wide`.
+fn apply(args: &Arguments<'_>, kernel: Kernel, wide: fn(i128, i128) -> Option<i128>) -> Result<ArrayRef> {
+    let datum = |(array, is_constant): &(ArrayRef, bool)| -> Box<dyn Datum> {
+        if *is_constant { Box::new(Scalar::new(array.clone())) } else { Box::new(array.clone()) }
+    };
+    if let [left, right] = args.values.as_slice()
+        && left.0.data_type() == right.0.data_type()
+    {
+        return kernel(&*datum(left), &*datum(right)).map_err(|error| failure(args, &error));
+    }
+    // The default type of this array has 28 digits before the point and 10 after it.
+    let (left, right) = (args.primitive::<Decimal128Type>(0)?, args.primitive::<Decimal128Type>(1)?);
+    let one = 10_i128.pow(arrow::datatypes::DECIMAL_DEFAULT_SCALE.unsigned_abs().into());
+    args.map::<UInt64Type>(|row| {
+        let result = wide(left.get(row)? / one, right.get(row)? / one);
+        Some(result.and_then(|result| u64::try_from(result).ok()).ok_or_else(|| overflow(args.result)))
+    })
+}
+
+fn failure(args: &Arguments<'_>, error: &ArrowError) -> Error {
+    match error {
+        ArrowError::DivideByZero => Error::of(Code::DivisionByZero),
+        ArrowError::ArithmeticOverflow(_) => overflow(args.result),
+        other => Error::internal(other),
+    }
+}
+
+fn overflow(data_type: &Arrow) -> Error {
+    let name = match data_type {
+        Arrow::Int64 => "BIGINT",
+        Arrow::UInt64 => "BIGINT UNSIGNED",
+        Arrow::Decimal128(..) => "DECIMAL",
+        _ => "integer",
+    };
+    Error::text(Code::ValueOutOfRange, format!("{name} out of range"))
+        .hint("cast an operand to a wider type, such as DOUBLE PRECISION")
+}
+
+/// Converts an aggregate that was computed in a wider type to the type of the second argument.
+fn narrow(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let strict = CastOptions { safe: false, ..CastOptions::default() };
+    cast_with_options(args.array(0)?, args.result, &strict).map_err(|_| overflow(args.result))
+}
+
+/// A fraction of a month becomes days of which 30 make a month, and a fraction of a day becomes time.
+fn scale(args: &Arguments<'_>, by: fn(f64, f64) -> f64) -> Result<ArrayRef> {
+    let (intervals, factors) = (args.intervals(0)?, args.doubles(1)?);
+    // Keeps a third of 30 days from becoming 9.999.. days.
+    let snap = |value: f64| if (value - value.round()).abs() < 1e-12 { value.round() } else { value };
+    args.map::<IntervalMonthDayNanoType>(|row| {
+        let (interval, factor) = (intervals.get(row)?, factors.get(row)?);
+        let months = snap(by(interval.months.into(), factor));
+        let days = snap(by(interval.days.into(), factor) + months.fract() * 30.0);
+        let nanos = by(interval.nanoseconds as f64, factor) + days.fract() * NS_PER_DAY as f64;
+        let small = |value: f64| i32::try_from(whole(value.trunc())?).ok();
+        let scaled = || Some(IntervalMonthDayNano::new(small(months)?, small(days)?, whole(nanos.round())?));
+        Some(scaled().ok_or_else(|| args.out_of_range("interval")))
+    })
+}
+
+/// A whole number as an integer, if it fits.
+#[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
+pub(super) fn whole(value: f64) -> Option<i64> {
+    (value.abs() < i64::MAX as f64).then_some(value as i64)
+}

@@ -1,0 +1,178 @@
+//! Plans operators and calls while DataFusion reads the syntax tree, before any type is fixed.
+
+use std::sync::Arc;
+
+use arrow_schema::DataType as Arrow;
+use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarValue};
+use datafusion::functions::unicode::strpos;
+use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction, WindowFunctionParams};
+use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawAggregateExpr, RawBinaryExpr, RawWindowExpr};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, WindowFunctionDefinition, cast, lit};
+use model::{Code, Error};
+use sqlparser::ast::BinaryOperator;
+
+use super::arithmetic::{INTERVAL_DIVIDE, INTERVAL_MULTIPLY, checked};
+use super::ordered_set::OrderedSet;
+use super::udf::{StandardUdf, call};
+use super::{date_part, text};
+use crate::calendar::Calendar;
+use crate::error::to_datafusion;
+use crate::expr::binary;
+
+/// `approx_percentile_cont` allocates its centroids without reserving memory.
+const CENTROIDS_MAX: i64 = 10_000;
+/// `string_agg` copies its delimiter for each row.
+const DELIMITER_BYTES_MAX: usize = 256;
+
+/// DataFusion returns these as unsigned integers, whose differences could not be negative.
+const UNSIGNED_RESULTS: &[&str] = &["row_number", "rank", "dense_rank", "ntile", "approx_distinct", "regr_count"];
+
+#[derive(Debug)]
+pub(super) struct Planner {
+    pub(super) calendar: Calendar,
+}
+
+type Planned<T> = DfResult<PlannerResult<T>>;
+
+impl ExprPlanner for Planner {
+    fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> Planned<RawBinaryExpr> {
+        let function = match raw.op {
+            BinaryOperator::StringConcat => text::CONCATENATE,
+            BinaryOperator::Arrow => text::JSON_MEMBER,
+            BinaryOperator::LongArrow => text::JSON_TEXT,
+            BinaryOperator::Plus => return Ok(arithmetic(raw, Operator::Plus, schema)),
+            BinaryOperator::Minus => return Ok(arithmetic(raw, Operator::Minus, schema)),
+            BinaryOperator::Multiply => return Ok(arithmetic(raw, Operator::Multiply, schema)),
+            BinaryOperator::Divide => return Ok(arithmetic(raw, Operator::Divide, schema)),
+            BinaryOperator::Modulo => return Ok(arithmetic(raw, Operator::Modulo, schema)),
+            _ => return Ok(PlannerResult::Original(raw)),
+        };
+        Ok(PlannerResult::Planned(call(function, vec![raw.left, raw.right])))
+    }
+
+    fn plan_extract(&self, args: Vec<Expr>) -> Planned<Vec<Expr>> {
+        Ok(PlannerResult::Planned(StandardUdf::build(date_part::NAME, self.calendar).call(args)))
+    }
+
+    fn plan_position(&self, args: Vec<Expr>) -> Planned<Vec<Expr>> {
+        Ok(PlannerResult::Planned(strpos().call(args)))
+    }
+
+    fn plan_substring(&self, args: Vec<Expr>) -> Planned<Vec<Expr>> {
+        Ok(PlannerResult::Planned(StandardUdf::build("substr", self.calendar).call(args)))
+    }
+
+    fn plan_overlay(&self, args: Vec<Expr>) -> Planned<Vec<Expr>> {
+        Ok(PlannerResult::Planned(StandardUdf::build("overlay", self.calendar).call(args)))
+    }
+
+    fn plan_aggregate(&self, mut raw: RawAggregateExpr) -> Planned<RawAggregateExpr> {
+        check_constants(raw.func.name(), &raw.args)?;
+        if let Some(set) = OrderedSet::of(&raw.func) {
+            check_ordered_set(set, &raw)?;
+            let is_descending = raw.order_by.drain(..).any(|key| !key.asc);
+            raw.func = Arc::new(OrderedSet { is_descending, ..set }.udaf());
+            return Ok(PlannerResult::Planned(aggregate_call(raw)));
+        }
+        Ok(match raw.func.name() {
+            // Applies the limit on the length of text.
+            "string_agg" => PlannerResult::Planned(call(text::CONCATENATE, vec![aggregate_call(raw), lit("")])),
+            name if UNSIGNED_RESULTS.contains(&name) => {
+                PlannerResult::Planned(cast(aggregate_call(raw), Arrow::Int64))
+            }
+            _ => PlannerResult::Original(raw),
+        })
+    }
+
+    fn plan_window(&self, raw: RawWindowExpr) -> Planned<RawWindowExpr> {
+        check_constants(raw.func_def.name(), &raw.args)?;
+        if let WindowFunctionDefinition::AggregateUDF(udaf) = &raw.func_def
+            && (udaf.name() == "string_agg" || OrderedSet::of(udaf).is_some())
+        {
+            let error = Error::not_supported("OVER with string_agg, mode or percentile_disc");
+            return Err(to_datafusion(error.hint("use GROUP BY, and join the result")));
+        }
+        if !UNSIGNED_RESULTS.contains(&raw.func_def.name()) {
+            return Ok(PlannerResult::Original(raw));
+        }
+        let RawWindowExpr { func_def, args, partition_by, order_by, window_frame, filter, null_treatment, distinct } =
+            raw;
+        let params =
+            WindowFunctionParams { args, partition_by, order_by, window_frame, filter, null_treatment, distinct };
+        Ok(PlannerResult::Planned(cast(Expr::from(WindowFunction { fun: func_def, params }), Arrow::Int64)))
+    }
+}
+
+/// Chooses the type that an operator computes in. `checks` later replaces the operators that could wrap.
+fn arithmetic(raw: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> PlannerResult<RawBinaryExpr> {
+    let (Ok(left_type), Ok(right_type)) = (raw.left.get_type(schema), raw.right.get_type(schema)) else {
+        return PlannerResult::Original(raw);
+    };
+    let is_interval = |data_type: &Arrow| matches!(data_type, Arrow::Interval(_) | Arrow::Duration(_));
+    let convert = |operand: Expr, from: &Arrow, to: Arrow| if *from == to { operand } else { cast(operand, to) };
+    let types = [&left_type, &right_type];
+    let RawBinaryExpr { op, left, right } = raw;
+    PlannerResult::Planned(match (operator, checked(operator)) {
+        (_, Some(function)) if types.iter().all(|data_type| data_type.is_integer()) => {
+            let widen = |operand, from: &Arrow| {
+                convert(operand, from, if *from == Arrow::UInt64 { Arrow::UInt64 } else { Arrow::Int64 })
+            };
+            call(function, vec![widen(left, &left_type), widen(right, &right_type)])
+        }
+        // DataFusion would round the other operand to the 24 bits of a FLOAT.
+        _ if types.contains(&&Arrow::Float32) && left_type != right_type && types.iter().all(|t| t.is_numeric()) => {
+            binary(convert(left, &left_type, Arrow::Float64), operator, convert(right, &right_type, Arrow::Float64))
+        }
+        (Operator::Multiply, _) if is_interval(&left_type) => call(INTERVAL_MULTIPLY, vec![left, right]),
+        (Operator::Multiply, _) if is_interval(&right_type) => call(INTERVAL_MULTIPLY, vec![right, left]),
+        (Operator::Divide, _) if is_interval(&left_type) => call(INTERVAL_DIVIDE, vec![left, right]),
+        _ => return PlannerResult::Original(RawBinaryExpr { op, left, right }),
+    })
+}
+
+fn aggregate_call(raw: RawAggregateExpr) -> Expr {
+    let RawAggregateExpr { func, args, distinct, filter, order_by, null_treatment } = raw;
+    Expr::AggregateFunction(AggregateFunction::new_udf(func, args, distinct, filter, order_by, null_treatment))
+}
+
+fn refused(code: Code, function: &str, hint: impl Into<String>) -> DataFusionError {
+    to_datafusion(Error::with(code, function).hint(hint.into()))
+}
+
+fn check_ordered_set(set: OrderedSet, raw: &RawAggregateExpr) -> DfResult<()> {
+    let (name, parameter) = if set.is_percentile { ("percentile_disc", "constant") } else { ("mode", "") };
+    match raw.args.as_slice() {
+        [_] if !set.is_percentile && !raw.distinct => Ok(()),
+        [_, fraction] if set.is_percentile && !raw.distinct && !fraction.any_column_refs() => Ok(()),
+        _ => Err(refused(Code::ParameterValue, name, format!("use {name}({parameter}) WITHIN GROUP (ORDER BY value)"))),
+    }
+}
+
+/// Checks the arguments that DataFusion reads only once, or that decide how much it allocates.
+fn check_constants(function: &str, args: &[Expr]) -> DfResult<()> {
+    let hint = match (function, args) {
+        ("approx_percentile_cont", [_, _, centroids])
+            if !matches!(centroids, Expr::Literal(ScalarValue::Int64(Some(1..=CENTROIDS_MAX)), _)) =>
+        {
+            format!("use from 1 to {CENTROIDS_MAX} centroids")
+        }
+        ("string_agg", [_, delimiter]) if !is_short_text(delimiter) => {
+            format!("use a constant delimiter of at most {DELIMITER_BYTES_MAX} bytes")
+        }
+        ("lag" | "lead" | "nth_value", [_, rest @ ..]) | ("ntile", rest)
+            if rest.iter().any(|argument| argument.any_column_refs() || argument.is_volatile()) =>
+        {
+            "use constants for the offset, the default and the number of buckets".to_owned()
+        }
+        _ => return Ok(()),
+    };
+    Err(refused(Code::ParameterValue, function, hint))
+}
+
+fn is_short_text(value: &Expr) -> bool {
+    match value {
+        Expr::Literal(value, _) => value.try_as_str().flatten().is_none_or(|text| text.len() <= DELIMITER_BYTES_MAX),
+        Expr::Cast(cast) => is_short_text(&cast.expr),
+        _ => false,
+    }
+}

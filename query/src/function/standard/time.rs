@@ -1,0 +1,220 @@
+//! Rounds timestamps down to calendar units and to bins.
+
+use arrow::array::ArrayRef;
+use arrow::datatypes::IntervalMonthDayNano;
+use chrono::{Datelike, Days, NaiveDate, NaiveTime};
+use model::{Error, Result, Zone};
+
+use super::arguments::{Arguments, NS_PER_DAY};
+use super::arithmetic::whole;
+use super::definition::Param::{Double, Interval, Text, Time};
+use super::definition::{Definition, Returns};
+use crate::calendar::{Calendar, WallClock, checked_add_months, local};
+
+/// Monday 2000-01-03, so that weekly buckets start on Mondays.
+const BUCKET_ORIGIN_S: i64 = 946_857_600;
+
+pub(super) const FUNCTIONS: &[Definition] = &[
+    Definition::new("date_trunc", &[Text, Time, Text], Returns::Argument(1), date_trunc).optional(1),
+    Definition::new("date_bin", &[Interval, Time, Time], Returns::Argument(1), |args| bin(args, 0)).optional(1),
+    Definition::new("time_bucket", &[Interval, Time, Time], Returns::Argument(1), |args| {
+        bin(args, BUCKET_ORIGIN_S)
+    })
+    .optional(1),
+    Definition::new("to_timestamp", &[Double], Returns::Instant, from_epoch),
+];
+
+/// A unit of `date_trunc` or a field of `date_part`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Unit {
+    /// A second or a fraction of it, in nanoseconds.
+    Fraction(i64),
+    Minute,
+    Hour,
+    Day,
+    Week,
+    Month,
+    Quarter,
+    Year,
+    Decade,
+    Century,
+    Millennium,
+}
+
+impl Unit {
+    /// Reads a lowercase name, singular or plural.
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        Some(match name.strip_suffix('s').unwrap_or(name) {
+            "nanosecond" => Self::Fraction(1),
+            "microsecond" => Self::Fraction(1_000),
+            "millisecond" => Self::Fraction(1_000_000),
+            "second" | "sec" => Self::Fraction(1_000_000_000),
+            "minute" | "min" => Self::Minute,
+            "hour" => Self::Hour,
+            "day" => Self::Day,
+            "week" => Self::Week,
+            "month" | "mon" => Self::Month,
+            "quarter" => Self::Quarter,
+            "year" => Self::Year,
+            "decade" => Self::Decade,
+            "century" => Self::Century,
+            "millennium" => Self::Millennium,
+            _ => return None,
+        })
+    }
+
+    /// The first day of the unit that contains `date`.
+    fn first_day(self, date: NaiveDate) -> Option<NaiveDate> {
+        let year = date.year();
+        let (year, month0) = match self {
+            Self::Fraction(_) | Self::Minute | Self::Hour | Self::Day => return Some(date),
+            Self::Week => return date.checked_sub_days(Days::new(date.weekday().num_days_from_monday().into())),
+            Self::Month => (year, date.month0()),
+            Self::Quarter => (year, date.month0() / 3 * 3),
+            Self::Year => (year, 0),
+            Self::Decade => (year - year.rem_euclid(10), 0),
+            Self::Century => (year - (year - 1).rem_euclid(100), 0),
+            Self::Millennium => (year - (year - 1).rem_euclid(1000), 0),
+        };
+        NaiveDate::from_ymd_opt(year, month0 + 1, 1)
+    }
+}
+
+/// Parses an argument again only when it differs from the previous row's.
+pub(super) struct Memo<'a, T>(pub(super) Option<(&'a str, T)>);
+
+impl<'a, T> Memo<'a, T> {
+    #[inline]
+    pub(super) fn get(&mut self, text: &'a str, parse: impl FnOnce(&str) -> Result<T>) -> Result<&T> {
+        let entry = match self.0.take().filter(|(known, _)| std::ptr::eq(*known, text) || *known == text) {
+            Some(entry) => entry,
+            None => (text, parse(text)?),
+        };
+        Ok(&self.0.insert(entry).1)
+    }
+}
+
+fn date_trunc(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let (units, (times, calendar)) = (args.texts(0)?, args.times(1)?);
+    let zones = args.has(2).then(|| args.texts(2)).transpose()?;
+    let (mut last_unit, mut last_zone) = (Memo(None), Memo(None));
+    let unit = |name: &str| {
+        Unit::parse(&name.to_ascii_lowercase()).ok_or_else(|| {
+            let hint = "use second, minute, hour, day, week, month, quarter or year, or date_bin for other lengths";
+            args.invalid(format_args!("unknown unit {name:?}")).hint(hint)
+        })
+    };
+    let zone = |name: &str| {
+        let unknown = || args.invalid(format_args!("unknown time zone {name:?}"));
+        Zone::parse(name).ok_or_else(|| unknown().hint("use a name such as 'Europe/Berlin'"))
+    };
+    args.map_times(|row| {
+        let (name, ticks) = (units.get(row)?, times.get(row)?);
+        let zone = match &zones {
+            Some(zones) => last_zone.get(zones.get(row)?, zone).copied(),
+            None => Ok(calendar.zone),
+        };
+        Some(zone.and_then(|zone| {
+            let start = truncate(ticks, *last_unit.get(name, unit)?, Calendar { zone, ..calendar });
+            start.ok_or_else(|| args.out_of_range("timestamp"))
+        }))
+    })
+}
+
+/// Units below a day keep the offset of `ticks`, so the two hours that a clock repeats stay apart.
+fn truncate(ticks: i64, unit: Unit, Calendar { precision, zone }: Calendar) -> Option<i64> {
+    let clock = WallClock::new(zone, precision);
+    let length_ns = match unit {
+        Unit::Fraction(ns) => ns,
+        Unit::Minute => 60_000_000_000,
+        Unit::Hour => 3_600_000_000_000,
+        _ => {
+            let first = unit.first_day(local(ticks, precision, zone)?.date())?;
+            let seconds = first.and_time(NaiveTime::MIN).and_utc().timestamp();
+            return Some(clock.instant(seconds.checked_mul(precision.ticks_per_second())?.into()));
+        }
+    };
+    let length = (length_ns / precision.ns_per_tick()).max(1);
+    ticks.checked_sub(i64::try_from(clock.reading(ticks)).ok()?.rem_euclid(length))
+}
+
+/// The length of a bin.
+enum Stride {
+    Ticks(i64),
+    Months(i64),
+}
+
+fn stride(args: &Arguments<'_>, interval: IntervalMonthDayNano, tick_ns: i64) -> Result<Stride> {
+    let ns = i128::from(interval.days) * i128::from(NS_PER_DAY) + i128::from(interval.nanoseconds);
+    let refused = |reason| -> Error { args.invalid(reason).hint("use a stride such as INTERVAL '15 minutes'") };
+    match (interval.months, ns) {
+        (1.., 0) => Ok(Stride::Months(interval.months.into())),
+        (0, 1..) if ns % i128::from(tick_ns) != 0 => {
+            Err(refused("the stride must be a multiple of the timestamp's precision"))
+        }
+        (0, 1..) => {
+            i64::try_from(ns / i128::from(tick_ns)).map(Stride::Ticks).map_err(|_| args.out_of_range("stride"))
+        }
+        (1.., _) => Err(refused("a stride cannot mix months with days or time")),
+        _ => Err(refused("the stride must be positive")),
+    }
+}
+
+/// Without an origin, fixed bins count from `origin_s` and months from the start of the local year 2000.
+fn bin(args: &Arguments<'_>, origin_s: i64) -> Result<ArrayRef> {
+    let (intervals, (times, calendar)) = (args.intervals(0)?, args.times(1)?);
+    let origins = args.has(2).then(|| args.times(2)).transpose()?;
+    let Calendar { precision, zone } = calendar;
+    let clock = WallClock::new(zone, precision);
+    let year_2000 = clock.instant((946_684_800 * precision.ticks_per_second()).into());
+    let is_instant = |index| args.array(index).is_ok_and(|array| has_zone(array.data_type()));
+    // An origin without a zone is a local time.
+    let is_origin_local = is_instant(1) && !is_instant(2);
+    let mut last = (IntervalMonthDayNano::ZERO, None);
+    args.map_times(|row| {
+        let (interval, ticks) = (intervals.get(row)?, times.get(row)?);
+        let origin = match &origins {
+            Some((origins, of)) => {
+                let ns = i128::from(origins.get(row)?) * i128::from(of.precision.ns_per_tick());
+                let origin = ns.div_euclid(precision.ns_per_tick().into());
+                Some(if is_origin_local { clock.instant(origin).into() } else { origin })
+            }
+            None => None,
+        };
+        if last.0 != interval || last.1.is_none() {
+            match stride(args, interval, precision.ns_per_tick()) {
+                Ok(stride) => last = (interval, Some(stride)),
+                Err(error) => return Some(Err(error)),
+            }
+        }
+        let origin = |default: i64| origin.map_or(Some(default), |origin| i64::try_from(origin).ok());
+        let start = match *last.1.as_ref()? {
+            Stride::Ticks(length) => origin(origin_s * precision.ticks_per_second())
+                .and_then(|origin| ticks.checked_sub(ticks.checked_sub(origin)?.rem_euclid(length))),
+            Stride::Months(months) => origin(year_2000).and_then(|origin| month_bin(ticks, origin, months, calendar)),
+        };
+        Some(start.ok_or_else(|| args.out_of_range("timestamp")))
+    })
+}
+
+fn has_zone(data_type: &arrow_schema::DataType) -> bool {
+    matches!(data_type, arrow_schema::DataType::Timestamp(_, Some(_)))
+}
+
+fn month_bin(ticks: i64, origin: i64, months: i64, Calendar { precision, zone }: Calendar) -> Option<i64> {
+    let month = |ticks| local(ticks, precision, zone).map(|t| i64::from(t.year()) * 12 + i64::from(t.month0()));
+    let elapsed = (month(ticks)? - month(origin)?).div_euclid(months) * months;
+    let start = checked_add_months(origin, elapsed, precision, zone)?;
+    if start <= ticks { Some(start) } else { checked_add_months(origin, elapsed - months, precision, zone) }
+}
+
+/// A double holds a present-day time to the microsecond.
+fn from_epoch(args: &Arguments<'_>) -> Result<ArrayRef> {
+    let (seconds, precision) = (args.doubles(0)?, args.calendar.precision);
+    args.map_times(|row| {
+        let micros = whole((seconds.get(row)? * 1e6).round());
+        let ticks = micros.and_then(|micros| micros.checked_mul(1_000 / precision.ns_per_tick()));
+        let is_in_calendar = |ticks: &i64| local(*ticks, precision, Zone::UTC).is_some();
+        Some(ticks.filter(is_in_calendar).ok_or_else(|| args.out_of_range("timestamp")))
+    })
+}
