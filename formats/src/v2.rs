@@ -117,6 +117,7 @@ message!(
     }
 );
 enumeration!(model::CacheModel = pb::CacheModel { None, LastRow, LastValue, Both });
+enumeration!(model::SqlDialect = pb::SqlDialect { Tdengine, Standard });
 enumeration!(model::Precision = pb::Precision { Ms, Us, Ns });
 message!(model::ColumnStorage = pb::ColumnStorage { encoding, compression, level });
 message!(model::ColumnDef = pb::ColumnDef { id, name, data_type, encoding, compression, level, is_key });

@@ -24,7 +24,7 @@ use super::permissions;
 use super::scratch::Scratch;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
-const FORMAT: u32 = 6;
+const FORMAT: u32 = 7;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
 const SCRATCH_DIR: &str = "tmp";

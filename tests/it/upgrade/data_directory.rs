@@ -40,7 +40,12 @@ fn format_6_opens_with_all_its_data() {
 }
 
 #[test]
-fn new_and_upgraded_directories_are_private_and_of_format_6() {
+fn format_7_opens_with_all_its_data() {
+    check(&Fixture::named("format-7"));
+}
+
+#[test]
+fn new_and_upgraded_directories_are_private_and_of_format_7() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
     upgraded.start_again();
@@ -49,7 +54,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_6() {
     assert!(new.terminate().success());
     for server in [upgraded, new] {
         let dir = server.data_dir();
-        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 6\n");
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 7\n");
         for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }
