@@ -13,7 +13,7 @@ use super::rank::{Rank, Ranker, RowOrder};
 /// Superseded rows that may accumulate, beyond two rows per group, before compaction.
 const REPLACED_ROWS_MAX: usize = 1_024;
 /// Bytes beyond which the chunks are compacted as soon as most of their rows are superseded.
-const REPLACED_BYTES_MAX: usize = 8 << 20;
+const REPLACED_BYTES_MAX: usize = 1 << 20;
 /// Chunks that may always accumulate before compaction.
 const CHUNKS_MIN: usize = 64;
 /// Each this many groups allow one more chunk.
@@ -211,11 +211,13 @@ pub(super) struct SelectorAccumulator {
     groups: SelectorGroups,
     /// The group of each row of a batch.
     zeros: Vec<usize>,
+    /// The largest size of `groups` so far. Without grouping, DataFusion adds up each growth and never subtracts.
+    peak_bytes: usize,
 }
 
 impl SelectorAccumulator {
     pub(super) fn new(order: RowOrder, has_tie: bool, types: &[Arrow]) -> DfResult<Self> {
-        Ok(Self { groups: SelectorGroups::new(order, has_tie, types)?, zeros: Vec::new() })
+        Ok(Self { groups: SelectorGroups::new(order, has_tie, types)?, zeros: Vec::new(), peak_bytes: 0 })
     }
 
     /// The only group, created if no row has arrived.
@@ -228,11 +230,13 @@ impl SelectorAccumulator {
 impl Accumulator for SelectorAccumulator {
     fn update_batch(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
         self.zeros.resize(arguments.first().map_or(0, Array::len), 0);
+        self.peak_bytes = self.peak_bytes.max(self.groups.size());
         self.groups.choose(arguments, &self.zeros, 1, None)
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> DfResult<()> {
         self.zeros.resize(states.first().map_or(0, Array::len), 0);
+        self.peak_bytes = self.peak_bytes.max(self.groups.size());
         self.groups.merge_batch(states, &self.zeros, 1)
     }
 
@@ -246,7 +250,7 @@ impl Accumulator for SelectorAccumulator {
     }
 
     fn size(&self) -> usize {
-        size_of_val(self) + self.zeros.capacity() * size_of::<usize>() + self.groups.size()
+        size_of_val(self) + self.zeros.capacity() * size_of::<usize>() + self.groups.size().max(self.peak_bytes)
     }
 }
 
