@@ -16,6 +16,7 @@ Row = tuple[Any, ...]
 ROOT = {"user": "root", "password": "taosdata"}
 FIXED = {1: "?", 2: "b", 3: "h", 4: "i", 5: "q", 6: "f", 7: "d", 9: "q", 11: "B", 12: "H", 13: "I", 14: "Q"}
 DECIMALS = (17, 21)
+BLOB = 18
 ENCODINGS = {8: "utf-8", 10: "utf-32-le", 15: "utf-8"}
 
 
@@ -44,7 +45,8 @@ def decode_column(reader: Reader, kind: int, size: bytes, rows: int, length: int
     offsets, area = reader.unpack(f"{rows}i"), reader.read(length)
 
     def value_at(at: int) -> str | bytes:
-        data = area[at + 2 : at + 2 + int.from_bytes(area[at : at + 2], "little")]
+        start = at + (4 if kind == BLOB else 2)
+        data = area[start : start + int.from_bytes(area[at:start], "little")]
         return data.decode(ENCODINGS[kind]) if kind in ENCODINGS else data
 
     return [None if at == -1 else value_at(at) for at in offsets]
