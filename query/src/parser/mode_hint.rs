@@ -8,10 +8,17 @@ use crate::ast::{Statement, TopicSource};
 /// A longer statement is not parsed a second time.
 const CHECKED_BYTES_MAX: usize = 64 << 10;
 
-/// Adds the hint to `error`, which came from parsing `sql` in `dialect`. An existing hint comes first.
+/// Adds the hint to a syntax error that came from parsing `sql` in `dialect`.
 pub(super) fn add(error: Error, sql: &str, dialect: SqlDialect, is_prepared: bool) -> Error {
-    let is_syntax = matches!(error.code(), Code::Syntax | Code::IncompleteSql);
-    if !is_syntax || sql.len() > CHECKED_BYTES_MAX || is_insert(sql) {
+    match error.code() {
+        Code::Syntax | Code::IncompleteSql => add_to_any(error, sql, dialect, is_prepared),
+        _ => error,
+    }
+}
+
+/// As [`add`], whatever the code is. An existing hint comes first.
+pub(super) fn add_to_any(error: Error, sql: &str, dialect: SqlDialect, is_prepared: bool) -> Error {
+    if sql.len() > CHECKED_BYTES_MAX || is_insert(sql) {
         return error;
     }
     let (other, name) = match dialect {

@@ -2,7 +2,7 @@
 
 use model::{Code, Error, Result};
 
-use super::{NameKind, Parser, words};
+use super::{NameKind, Parser, mode_hint, words};
 use crate::ast::{
     CreateTopic, Expr, Query, ReloadTopic, SelectItem, SetExpr, Statement, TableRef, TopicMeta, TopicSource,
     Window, walk,
@@ -71,7 +71,11 @@ impl Parser<'_> {
         let query = self.outermost_query();
         self.in_topic = false;
         let query = query?;
-        check_query(&query)?;
+        // Unknown syntax ends the query early, so that it seems to lack its FROM.
+        check_query(&query).map_err(|error| match self.end() {
+            Ok(()) => error,
+            Err(_) => mode_hint::add_to_any(error, self.sql, self.dialect, false),
+        })?;
         Ok(query)
     }
 

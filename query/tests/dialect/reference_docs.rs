@@ -1,6 +1,9 @@
-//! The `sql` blocks of `docs/sql/*.md` run against the sample schema of `docs/sql.md`.
+//! The `sql` blocks of `docs/sql/*.md` run against the sample schema of `docs/sql.md`. Those of `standard*.md` run in
+//! standard mode.
 
-use query::parser::split_statements;
+use model::SqlDialect;
+use query::ast::Statement;
+use query::parser::split_statements_in;
 
 use crate::oracle::rows;
 use crate::store::{Layout, Store};
@@ -8,15 +11,15 @@ use crate::store::{Layout, Store};
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
 
 /// The statements in the `sql` blocks of a page.
-fn examples(page: &str) -> Vec<&str> {
+fn examples(page: &str, dialect: SqlDialect) -> Vec<&str> {
     let blocks = page.split("```sql\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
-    blocks.flat_map(split_statements).collect()
+    blocks.flat_map(|block| split_statements_in(block, dialect)).collect()
 }
 
 fn sample_store(layout: Layout) -> Store {
     let entry = std::fs::read_to_string(format!("{DOCS}/sql.md")).unwrap();
     let section = entry.split_once("### Sample data").unwrap().1.split_once("\n#").unwrap().0;
-    let mut store = Store::with("UTC", &examples(section));
+    let mut store = Store::with("UTC", &examples(section, SqlDialect::Tdengine));
     store.distribute(layout);
     store
 }
@@ -27,10 +30,20 @@ fn run_examples(mut store: Store) {
     let mut count = 0;
     for entry in std::fs::read_dir(format!("{DOCS}/sql")).unwrap() {
         let path = entry.unwrap().path();
-        for sql in examples(&std::fs::read_to_string(&path).unwrap()) {
+        let name = path.file_name().unwrap().to_str().unwrap();
+        // Only the engine runs INSERT .. SELECT. `tests/it/sql_cases/examples.rs` runs all pages on a server.
+        if name == "insert-from.md" {
+            continue;
+        }
+        store.dialect = if name.starts_with("standard") { SqlDialect::Standard } else { SqlDialect::Tdengine };
+        for sql in examples(&std::fs::read_to_string(&path).unwrap(), store.dialect) {
             count += 1;
-            if let Err(error) = store.query(sql).map(|answer| rows(&answer)) {
-                failures.push(format!("{}: {sql}\n  {error}", path.file_name().unwrap().display()));
+            let outcome = match store.parse(sql) {
+                Ok(Statement::Query(_)) => store.query(sql).map(|answer| drop(rows(&answer))),
+                _ => store.run(sql),
+            };
+            if let Err(error) = outcome {
+                failures.push(format!("{name}: {sql}\n  {error}"));
             }
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use model::{
-    Code, DataType, DatabaseId, DatabaseInfo, DatabaseOptions, Error, Result, StableInfo, TableInfo,
+    Code, DataType, DatabaseId, DatabaseInfo, DatabaseOptions, Error, Result, SqlDialect, StableInfo, TableInfo,
     TableKind, TableSchema, TableUid, Value, Version, VgroupId, Zone,
 };
 use query::ast::{
@@ -13,8 +13,9 @@ use query::ast::{
 };
 use query::engine::{Engine, EngineSettings, QueryRequest};
 use query::literal::{LiteralContext, Raw, parse_tag, parse_value};
+use query::parser::{ParseOptions, parse_with};
 use query::plan::{OutputColumn, Relations, Session, no_table, plan, relations_named};
-use query::source::{Relation, RelationKind, VnodeSource};
+use query::source::{Relation, RelationKind, ResolvedView, VnodeSource};
 
 use crate::cluster::Cluster;
 use crate::insert::{Block, Token, blocks, shift};
@@ -25,6 +26,8 @@ const NOW_NS: i64 = 1_717_200_000_000_000_000;
 
 pub(crate) struct Store {
     pub(crate) session: Session,
+    /// The mode that statements are parsed in. `SET sql_dialect` changes it.
+    pub(crate) dialect: SqlDialect,
     databases: BTreeMap<String, Database>,
     next_uid: u64,
     pub(crate) engine: Engine,
@@ -45,6 +48,7 @@ pub(crate) enum Layout {
 struct Database {
     info: Arc<DatabaseInfo>,
     stables: BTreeMap<String, Arc<StableInfo>>,
+    views: BTreeMap<String, Query>,
     vnodes: Vec<MemoryVnode>,
 }
 
@@ -59,7 +63,7 @@ impl Store {
     pub(crate) fn new(zone: Zone) -> Self {
         let session = Session { zone, now_ns: NOW_NS, ..Session::default() };
         let engine = Engine::new(&EngineSettings { parallelism: 2, memory_bytes: 1 << 28 }).unwrap();
-        Self { session, databases: BTreeMap::new(), next_uid: 1, engine, cluster: None }
+        Self { session, dialect: SqlDialect::Tdengine, databases: BTreeMap::new(), next_uid: 1, engine, cluster: None }
     }
 
     /// Sends the scans of later queries to another node.
@@ -94,6 +98,16 @@ impl Store {
         store
     }
 
+    /// Switches to standard mode.
+    pub(crate) fn standard(self) -> Self {
+        Self { dialect: SqlDialect::Standard, ..self }
+    }
+
+    /// Parses a statement in the store's mode.
+    pub(crate) fn parse(&self, sql: &str) -> Result<Statement> {
+        parse_with(sql, &ParseOptions { dialect: self.dialect, ..ParseOptions::default() })
+    }
+
     /// Runs a statement that is no query.
     pub(crate) fn run(&mut self, sql: &str) -> Result<()> {
         if query::parser::is_insert(sql) {
@@ -102,10 +116,11 @@ impl Store {
             }
             return Ok(());
         }
-        match query::parser::parse(sql)? {
+        match self.parse(sql)? {
             Statement::CreateDatabase { name, options, .. } => self.create_database(&name, *options),
             Statement::DropDatabase { name, .. } => drop(self.databases.remove(&name)),
             Statement::FlushDatabase(_) => {}
+            Statement::SetDialect(dialect) => self.dialect = dialect,
             Statement::Use(name) => {
                 self.session.precision = self.databases[&name].info.options.precision;
                 self.session.database = Some(name);
@@ -122,6 +137,9 @@ impl Store {
                 let kind = TableKind::Normal { schema: Arc::clone(&schema) };
                 self.add_table(&name, kind, schema);
             }
+            Statement::CreateView { name, query, .. } => {
+                self.database(&name).views.insert(name.name.clone(), *query);
+            }
             Statement::CreateChildren(children) => {
                 for child in children {
                     self.create_child(&child)?;
@@ -137,11 +155,16 @@ impl Store {
 
     /// Asks a query as a server does, twice: the second time its plan is there.
     pub(crate) fn query(&self, sql: &str) -> Result<Answer> {
-        let Statement::Query(query) = query::parser::parse(sql)? else {
+        let Statement::Query(query) = self.parse(sql)? else {
             return Err(Error::not_supported("not a query"));
         };
+        self.answer(*query)
+    }
+
+    /// As [`Self::query`], for a parsed query.
+    pub(crate) fn answer(&self, query: Query) -> Result<Answer> {
         let relations = self.relations(&query)?;
-        let question = QueryRequest { query: *query, relations, session: self.session.clone() };
+        let question = QueryRequest { query, relations, session: self.session.clone() };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             self.engine.answer(question.clone()).await?.collect().await?;
@@ -152,7 +175,7 @@ impl Store {
 
     /// The answer to a query that is planned as it is written, whatever was asked before.
     pub(crate) fn query_anew(&self, sql: &str) -> Result<Answer> {
-        let Ok(Statement::Query(query)) = query::parser::parse(sql) else { panic!("not a query: {sql}") };
+        let Ok(Statement::Query(query)) = self.parse(sql) else { panic!("not a query: {sql}") };
         let plan = plan(&query, &self.relations(&query)?, &self.session)?;
         let batches = query::engine::block_on_collect(&self.engine, &plan)?;
         Ok(Answer { columns: plan.columns().to_vec(), batches })
@@ -160,7 +183,7 @@ impl Store {
 
     /// The plan of a query as EXPLAIN shows it.
     pub(crate) fn explain(&self, sql: &str) -> Vec<String> {
-        let Ok(Statement::Query(query)) = query::parser::parse(sql) else { panic!("not a query: {sql}") };
+        let Ok(Statement::Query(query)) = self.parse(sql) else { panic!("not a query: {sql}") };
         let plan = plan(&query, &self.relations(&query).unwrap(), &self.session).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(self.engine.explain(&plan)).unwrap()
@@ -182,6 +205,17 @@ impl Store {
         let database = database.ok_or_else(|| Error::of(Code::DatabaseNotSpecified))?;
         let database = self.databases.get(database).ok_or_else(|| info(Code::DatabaseNotExist))?;
         let relation = |kind, vnodes| Relation { database: Arc::clone(&database.info), kind, vnodes };
+        if let Some(query) = database.views.get(&name.name) {
+            let mut relations = Relations::new();
+            for name in relations_named(query) {
+                let database = name.database.as_ref().unwrap_or(&database.info.name);
+                let inner = self.relation(&ObjectName::new(Some(database), &name.name))?;
+                relations.insert(name, inner);
+            }
+            let name = format!("{}.{}", database.info.name, name.name);
+            let view = ResolvedView { name, query: query.clone(), relations };
+            return Ok(relation(RelationKind::View(Arc::new(view)), Vec::new()));
+        }
         let vnodes = database.vnodes.iter().enumerate();
         if let Some(stable) = database.stables.get(&name.name) {
             let sources = vnodes.map(|(index, vnode)| self.source(index, vnode)).collect();
@@ -203,7 +237,7 @@ impl Store {
     }
 
     pub(crate) fn topic(&self, sql: &str) -> Result<CreateTopic> {
-        match query::parser::parse(sql)? {
+        match self.parse(sql)? {
             Statement::CreateTopic(topic) => Ok(topic),
             _ => Err(Error::not_supported("not CREATE TOPIC")),
         }
@@ -220,7 +254,7 @@ impl Store {
         };
         // Two vnodes whatever VGROUPS says, so that super tables are merged from several.
         let vnodes = vec![MemoryVnode::default(), MemoryVnode::default()];
-        let database = Database { info: Arc::new(info), stables: BTreeMap::new(), vnodes };
+        let database = Database { info: Arc::new(info), stables: BTreeMap::new(), views: BTreeMap::new(), vnodes };
         self.databases.insert(name.to_owned(), database);
     }
 

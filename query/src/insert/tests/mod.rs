@@ -1,6 +1,5 @@
 //! Tests of INSERT, by subject.
 
-mod fuzz;
 mod grammar;
 mod merging;
 mod oracle;

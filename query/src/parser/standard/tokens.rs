@@ -198,7 +198,7 @@ impl Numbering {
         if *self.uses_question_marks.get_or_insert(digits.is_none()) != digits.is_none() {
             return Err("write all parameters as ?, or all as $1, $2 and so on");
         }
-        let number = digits.map_or(self.highest + 1, |digits| digits.parse().unwrap_or(usize::MAX));
+        let number = digits.map_or(self.highest.saturating_add(1), |digits| digits.parse().unwrap_or(usize::MAX));
         if number == 0 {
             return Err("the first parameter is $1");
         }
