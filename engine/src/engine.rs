@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use model::rules::ChainCompiler;
-use model::{Clock as _, Origin, Result, Zone};
+use model::{Clock as _, Origin, Result, SqlDialect, Zone};
+use query::parser::ParseOptions;
 use tokio::sync::watch;
 use vnode::VnodeMemory;
 
@@ -147,9 +148,14 @@ impl Engine {
         self.auth.session(token, peer)
     }
 
-    /// The context of a statement that starts now.
+    /// The context of a statement that starts now, in the TDengine dialect.
     pub fn context(&self, database: Option<String>, zone: Zone) -> StatementContext {
-        StatementContext { database, zone, now_ns: self.clock.now_ns() }
+        StatementContext { database, zone, dialect: SqlDialect::Tdengine, now_ns: self.clock.now_ns() }
+    }
+
+    /// How the text of a client's statement is parsed.
+    pub(crate) fn parse_options(&self, cx: &StatementContext) -> ParseOptions {
+        ParseOptions { sql_bytes_max: self.sql_bytes_max(), dialect: cx.dialect }
     }
 
     /// A queue for the encoded messages of one result. It enforces the idle timeout and the memory budget.

@@ -1,23 +1,25 @@
 //! Prepared statements. They hold no plan and no privilege: each execution resolves and authorizes its names again.
 
-use model::{Code, Error, Result, Zone};
+use model::{Code, Error, Result, SqlDialect, Zone};
 use query::ast::{ObjectName, Statement};
 use query::binding::{Binding, ParameterInfo, Role, check_count};
 use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
-use query::parser::{self, ParseOptions};
+use query::parser;
 use query::plan::OutputColumn;
 
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
-use crate::write::LoadProgress;
+use crate::write::{InsertSelect, LoadProgress};
 
-/// A statement that can be executed many times. It keeps the current database and the time zone of its preparation.
+/// A statement that can be executed many times. It keeps the current database, the time zone and the SQL mode of
+/// its preparation.
 pub struct PreparedStatement {
     body: Body,
     parameters: Vec<ParameterInfo>,
     database: Option<String>,
     zone: Zone,
+    dialect: SqlDialect,
 }
 
 enum Body {
@@ -58,7 +60,7 @@ impl PreparedStatement {
     }
 
     fn context(&self, engine: &Engine) -> StatementContext {
-        engine.context(self.database.clone(), self.zone)
+        engine.context(self.database.clone(), self.zone).with_dialect(self.dialect)
     }
 }
 
@@ -73,10 +75,13 @@ impl Engine {
         cx: &StatementContext,
         sql: &str,
     ) -> Result<PreparedStatement> {
-        let count = parser::count_parameters(sql, self.sql_bytes_max())?;
+        // INSERT .. VALUES has the dialect's strings and parameters in both modes.
+        let has_values = parser::is_insert(sql) && InsertSelect::of(sql, cx.dialect).is_none();
+        let grammar = if has_values { SqlDialect::Tdengine } else { cx.dialect };
+        let count = parser::count_parameters_in(sql, self.sql_bytes_max(), grammar)?;
         let mut parameters = vec![ParameterInfo::untyped(Role::Constant); count];
         let body = if !parser::is_insert(sql) {
-            match self.parse_unbound(sql, count)? {
+            match self.parse_unbound(cx, sql, count)? {
                 Statement::Query(_)
                 | Statement::Explain { .. }
                 | Statement::Show(_)
@@ -85,6 +90,8 @@ impl Engine {
             }
         } else if count == 0 {
             Body::Other(sql.to_owned())
+        } else if !has_values {
+            return Err(Error::not_supported("parameters in INSERT .. SELECT").hint("write the values as literals"));
         } else {
             let prepare = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
                 let template = InsertTemplate::parse(sql, context)?.with_current_columns(catalog)?;
@@ -95,13 +102,13 @@ impl Engine {
             parameters = described;
             Body::Template(Box::new(template))
         };
-        Ok(PreparedStatement { body, parameters, database: cx.database.clone(), zone: cx.zone })
+        Ok(PreparedStatement { body, parameters, database: cx.database.clone(), zone: cx.zone, dialect: cx.dialect })
     }
 
-    fn parse_unbound(&self, sql: &str, parameters: usize) -> Result<Statement> {
+    fn parse_unbound(&self, cx: &StatementContext, sql: &str, parameters: usize) -> Result<Statement> {
         match parameters {
-            0 => parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() }),
-            _ => parser::parse_prepared(sql, None),
+            0 => parser::parse_with(sql, &self.parse_options(cx)),
+            _ => parser::parse_prepared_in(sql, None, cx.dialect),
         }
     }
 
@@ -133,7 +140,7 @@ impl Engine {
     ) -> Result<Vec<OutputColumn>> {
         let Body::Read(sql) = &statement.body else { return Ok(Vec::new()) };
         let cx = statement.context(self);
-        let columns = match self.parse_unbound(sql, statement.parameters.len())? {
+        let columns = match self.parse_unbound(&cx, sql, statement.parameters.len())? {
             Statement::Query(query) => self.query_columns(session, &cx, *query).await,
             mut other => {
                 if let Statement::Explain { analyze, .. } = &mut other {
@@ -228,7 +235,7 @@ impl Engine {
                 format!("the parameters have {bytes} bytes, at most {bytes_max} are allowed"),
             ));
         }
-        let statement = parser::parse_prepared(sql, Some(row.constants(0)?))?;
+        let statement = parser::parse_prepared_in(sql, Some(row.constants(0)?), cx.dialect)?;
         self.execute_listed(session, cx, sql, statement).await
     }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use model::{Clock as _, Code, Error, Origin, Result, Version, Zone};
+use model::{Clock as _, Code, Error, Origin, Result, SqlDialect, Version, Zone};
 use query::ast::ObjectName;
 use tokio::sync::Notify;
 
@@ -168,11 +168,19 @@ pub struct StatementContext {
     pub database: Option<String>,
     /// The time zone of timestamps without an offset.
     pub zone: Zone,
+    /// The SQL mode of the statement's text.
+    pub dialect: SqlDialect,
     /// The value of `NOW` throughout the statement.
     pub now_ns: i64,
 }
 
 impl StatementContext {
+    /// This context in the SQL mode that a client has chosen.
+    #[must_use]
+    pub fn with_dialect(self, dialect: SqlDialect) -> Self {
+        Self { dialect, ..self }
+    }
+
     /// The database that `name` is qualified with, or else the current one.
     pub(crate) fn database_of<'a>(&'a self, name: &'a ObjectName) -> Result<&'a str> {
         let database = name.database.as_deref().or(self.database.as_deref());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, StringArray};
 use arrow::record_batch::RecordBatch;
 use datafusion::physical_plan::memory::MemoryStream;
-use model::{DataType, Error, Precision, Result};
+use model::{DataType, Error, Precision, Result, SqlDialect};
 use query::engine::QueryStream;
 use query::memory::QueryMemory;
 use query::plan::OutputColumn;
@@ -25,6 +25,8 @@ pub enum Outcome {
     Noted(String),
     /// The client should make this its current database.
     Use(String),
+    /// The client should send its next statements in this SQL mode. An interface that cannot keep it must refuse.
+    Dialect(SqlDialect),
 }
 
 /// The rows of a query and their memory reservation.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use model::SqlDialect;
 use query::lexer::{Lexer, Token, TokenKind};
 
 /// The width of the `sql` column.
@@ -9,26 +10,50 @@ const BYTES_MAX: usize = 2048;
 /// Functions whose arguments may be keys or passwords.
 const SECRET_FUNCTIONS: &[&str] =
     &["aes_decrypt", "aes_encrypt", "md5", "sha", "sha1", "sha2", "sm4_decrypt", "sm4_encrypt"];
+/// Those that only standard SQL has.
+const STANDARD_SECRET_FUNCTIONS: &[&str] = &["digest", "sha224", "sha256", "sha384", "sha512"];
 
 /// The start of a query's text. It is redacted only when it is displayed, so starting a query costs one short copy.
-pub(crate) struct QueryText(Box<str>);
+pub(crate) struct QueryText {
+    sql: Box<str>,
+    dialect: SqlDialect,
+}
 
 impl QueryText {
-    pub fn new(sql: &str) -> Self {
-        Self(truncated(sql).into())
+    pub fn new(sql: &str, dialect: SqlDialect) -> Self {
+        Self { sql: truncated(sql).into(), dialect }
     }
 
-    /// The text. If it calls a cipher or a hash function, every string is replaced by `?`, because a key can also
-    /// reach the call through a subquery.
+    /// The text. If it calls a cipher or a hash function, no string is shown, because a key can also reach the call
+    /// through a subquery.
     pub fn redacted(&self) -> String {
-        let text = |start: usize, end: usize| self.0.get(start..end).unwrap_or_default();
-        let tokens = Lexer::new(&self.0).tokens();
+        match self.dialect {
+            SqlDialect::Tdengine => self.without_strings(),
+            SqlDialect::Standard => self.up_to_first_string(),
+        }
+    }
+
+    /// Standard SQL has several kinds of strings, but each has a `'` or a `$` before its content.
+    fn up_to_first_string(&self) -> String {
+        let is_secret_function = |word: &str| {
+            SECRET_FUNCTIONS.iter().chain(STANDARD_SECRET_FUNCTIONS).any(|name| name.eq_ignore_ascii_case(word))
+        };
+        let mut words = self.sql.split(|c: char| !c.is_alphanumeric() && c != '_');
+        match self.sql.split_once(['\'', '$']) {
+            Some((start, _)) if words.any(is_secret_function) => format!("{start}? ..."),
+            _ => self.sql.to_string(),
+        }
+    }
+
+    fn without_strings(&self) -> String {
+        let text = |start: usize, end: usize| self.sql.get(start..end).unwrap_or_default();
+        let tokens = Lexer::new(&self.sql).tokens();
         let is_secret_function = |token: &Token| {
             let name = text(token.start, token.end).trim_matches('`');
             SECRET_FUNCTIONS.iter().any(|function| function.eq_ignore_ascii_case(name))
         };
         if !tokens.iter().any(is_secret_function) {
-            return self.0.to_string();
+            return self.sql.to_string();
         }
         let (mut shown, mut copied) = (String::new(), 0);
         // A string that the truncation has cut is an illegal token.
@@ -37,7 +62,7 @@ impl QueryText {
             shown.extend([text(copied, token.start), "?"]);
             copied = token.end;
         }
-        shown + text(copied, self.0.len())
+        shown + text(copied, self.sql.len())
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use crate::execution::outcome::{Outcome, ResultStream};
 use crate::execution::query_text::QueryText;
-use crate::session::Session;
+use crate::session::{Session, StatementContext};
 
 /// The registry of running queries.
 #[derive(Debug)]
@@ -56,15 +56,15 @@ impl RunningQueries {
         Self { last_id: AtomicU64::new((now_ns / 1_000).unsigned_abs()), running: Mutex::default() }
     }
 
-    pub fn register(self: &Arc<Self>, session: &Session, sql: &str, now_ns: i64) -> Registration {
+    pub fn register(self: &Arc<Self>, session: &Session, cx: &StatementContext, sql: &str) -> Registration {
         let connection = session.connection();
         let query = Arc::new(RunningQuery {
             id: self.last_id.fetch_add(1, Ordering::Relaxed) + 1,
             connection_id: connection.id,
             user: Arc::clone(&session.user),
             peer: connection.peer,
-            started_ns: now_ns,
-            text: QueryText::new(sql),
+            started_ns: cx.now_ns,
+            text: QueryText::new(sql, cx.dialect),
             is_killed: AtomicBool::new(false),
             kill: Notify::new(),
         });

@@ -15,10 +15,13 @@ mod show_rules;
 mod show_storage;
 mod topic;
 mod validate;
+mod view;
+mod view_expansion;
+mod view_impact;
 
 use model::Result;
 use query::ast::Statement;
-use query::parser::{self, ParseOptions};
+use query::parser;
 
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
@@ -35,13 +38,16 @@ impl Engine {
         if parser::is_insert(sql) {
             return self.insert(session, cx, sql).await.map(Outcome::Affected);
         }
-        let statement = parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() })?;
+        let statement = parser::parse_with(sql, &self.parse_options(cx))?;
         self.execute_listed(session, cx, sql, statement).await
     }
 
-    /// Runs a statement that was parsed from `sql`. A query is listed by SHOW QUERIES and can be killed. Other
+    /// Runs a statement that `sql` spells or describes. A query is listed by SHOW QUERIES and can be killed. Other
     /// statements are not: their text may hold credentials, and cancelling them would leave their outcome unknown.
-    pub(crate) async fn execute_listed(
+    ///
+    /// # Errors
+    /// As [`Self::execute`].
+    pub async fn execute_listed(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -53,7 +59,7 @@ impl Engine {
         if !is_query {
             return execution.await;
         }
-        self.running_queries.register(session, sql, cx.now_ns).run(execution).await
+        self.running_queries.register(session, cx, sql).run(execution).await
     }
 
     /// Runs a statement that is given as a syntax tree.
@@ -69,11 +75,12 @@ impl Engine {
         // A cancellation point: the client may have left while a long statement was parsed.
         tokio::task::yield_now().await;
         let watch = self.watch_impact(session, cx, &statement).await;
-        let outcome = self.dispatch(session, cx, statement).await;
-        match watch {
-            Some(watch) => self.report_impact(session, watch, outcome).await,
-            None => outcome,
+        let views = self.dependent_views(session, cx, &statement);
+        let mut outcome = self.dispatch(session, cx, statement).await;
+        if let Some(watch) = watch {
+            outcome = self.report_impact(session, watch, outcome).await;
         }
+        outcome.map(|outcome| view_impact::with_view_note(outcome, &views))
     }
 
     async fn dispatch(
@@ -88,6 +95,10 @@ impl Engine {
             Statement::Show(show) => self.show(session, cx, show).await,
             Statement::Describe(name) => self.describe(session, cx, &name).await,
             Statement::Delete { table, filter } => self.delete(session, cx, &table, filter.as_ref()).await,
+            Statement::CreateView { or_replace, name, query, text } => {
+                Box::pin(self.create_view(session, cx, or_replace, name, *query, text)).await
+            }
+            Statement::DropView { if_exists, name } => self.drop_view(session, cx, name, if_exists).await,
             Statement::CreateTopic(topic) => self.create_topic(session, cx, topic).await,
             Statement::ReloadTopic(topic) => self.reload_topic(session, cx, topic).await,
             Statement::CreateToken { if_not_exists, name, user, options } => {
@@ -106,6 +117,7 @@ impl Engine {
             Statement::Mqtt(statement) => Box::pin(self.mqtt_statement(session, cx, *statement)).await,
             Statement::Rules(statement) => Box::pin(self.rule_statement(session, statement)).await,
             Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
+            Statement::SetDialect(dialect) => Ok(Outcome::Dialect(dialect)),
             // No cache can make a query see stale data, so there is nothing to reset.
             Statement::ResetQueryCache => Ok(Outcome::Done),
             ddl => self.define(session, cx, ddl).await.map(|()| Outcome::Done),

@@ -4,11 +4,12 @@
 use std::fmt::Write as _;
 
 use mnode::{ReloadSpec, TopicKind, TopicSpec};
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, SqlDialect};
 use query::ast::{self, CreateTopic, ObjectName, Query, ReloadTopic, Statement, TopicSource};
+use query::parser::{ParseOptions, SQL_BYTES_MAX_LIMIT, parse_with};
 use query::plan::{OutputColumn, relations_named};
 use query::source::RelationKind;
-use query::topic::{ChildFilter, CompiledTopic};
+use query::topic::{ChildFilter, CompiledTopic, TopicDefinition};
 
 use super::select::Purpose;
 use crate::engine::Engine;
@@ -26,7 +27,8 @@ impl Engine {
         if let Ok(known) = self.visible_topic(session, &topic.name) {
             // A name conflict with a visible topic takes precedence over all other errors.
             return if topic.if_not_exists {
-                let with = if is_defined_by(&known.sql, &topic) { "" } else { " with another definition" };
+                let is_same = is_defined_by(&known.sql, &known.definition, &topic);
+                let with = if is_same { "" } else { " with another definition" };
                 Ok(Outcome::Noted(format!("topic {} exists{with}, nothing was changed", topic.name)))
             } else {
                 Err(Error::with(Code::TopicExists, &topic.name))
@@ -40,7 +42,8 @@ impl Engine {
             TopicSource::Stable { name, filter } => {
                 let relation = self.relation(session, cx, name, Purpose::Topic).await;
                 let relation = relation.map_err(|error| missing_stable(error, cx, name))?;
-                let compiled = ChildFilter::create(
+                let compiled = ChildFilter::create_in(
+                    cx.dialect,
                     filter.as_ref(),
                     &topic.sql,
                     &relation,
@@ -124,13 +127,25 @@ struct QueryTopic {
 }
 
 /// Whether the stored statement `sql` has the same definition as `topic`. Syntax trees are compared, so formatting
-/// does not matter, but `db.t` differs from `t`.
-fn is_defined_by(sql: &str, topic: &CreateTopic) -> bool {
-    match query::parser::parse(sql) {
-        Ok(Statement::CreateTopic(known)) => (&known.source, known.meta) == (&topic.source, topic.meta),
-        Ok(Statement::ReloadTopic(known)) => topic.source == TopicSource::Query(known.query),
+/// does not matter, but `db.t` differs from `t`, and a query differs from one in the other SQL mode.
+fn is_defined_by(sql: &str, definition: &str, topic: &CreateTopic) -> bool {
+    // A database topic has no compiled definition. Its statement has only names, which standard mode reads in any quotes.
+    let dialect = serde_json::from_str(definition).map_or(SqlDialect::Standard, |of: TopicDefinition| of.dialect);
+    match parse_with(sql, &ParseOptions { sql_bytes_max: SQL_BYTES_MAX_LIMIT, dialect }) {
+        Ok(Statement::CreateTopic(known)) => known.meta == topic.meta && is_same_source(&known.source, &topic.source),
+        Ok(Statement::ReloadTopic(known)) => is_same_source(&TopicSource::Query(known.query), &topic.source),
         _ => false,
     }
+}
+
+fn is_same_source(left: &TopicSource, right: &TopicSource) -> bool {
+    // A standard query also holds its text, which must not be compared.
+    if let (TopicSource::Query(left), TopicSource::Query(right)) = (left, right)
+        && let (Some(left), Some(right)) = (left.standard(), right.standard())
+    {
+        return left.query == right.query;
+    }
+    left == right
 }
 
 /// Rewords a query's "not found" errors for `AS STABLE`.
@@ -154,7 +169,7 @@ fn topic_meta(meta: ast::TopicMeta) -> mnode::TopicMeta {
     }
 }
 
-fn to_text(definition: &query::topic::TopicDefinition) -> Result<String> {
+fn to_text(definition: &TopicDefinition) -> Result<String> {
     serde_json::to_string(definition).map_err(Error::internal)
 }
 
@@ -164,7 +179,7 @@ fn schema_json(columns: &[OutputColumn]) -> String {
     for (at, column) in columns.iter().enumerate() {
         let comma = if at == 0 { "" } else { "," };
         let name = serde_json::Value::from(column.name.as_str());
-        let (data_type, length) = (column.data_type.described_name(), column.data_type.length());
+        let (data_type, length) = (column.data_type.described_name(), column.data_type.described_length());
         // Writing to a string cannot fail.
         let _ = write!(text, "{comma}{{\"name\":{name},\"type\":\"{data_type}\",\"length\":{length}}}");
     }

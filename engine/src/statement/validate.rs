@@ -2,7 +2,7 @@
 
 use model::Result;
 use query::ast::Statement;
-use query::parser::{self, ParseOptions};
+use query::parser;
 
 use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
@@ -17,7 +17,7 @@ impl Engine {
         if parser::is_insert(sql) {
             return self.validate_insert(session, cx, sql).await;
         }
-        match parser::parse_with(sql, &ParseOptions { sql_bytes_max: self.sql_bytes_max() })? {
+        match parser::parse_with(sql, &self.parse_options(cx))? {
             Statement::Query(query) => self.explain(session, cx, false, *query).await.map(drop),
             _ => Ok(()),
         }

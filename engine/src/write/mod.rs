@@ -8,5 +8,6 @@ mod template;
 
 pub use blocks::{StartedWrite, WriteTarget};
 pub use schemaless::{PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite};
+pub(crate) use select::InsertSelect;
 pub use template::LoadProgress;
 pub(crate) use template::{chunks, run_planning};

@@ -1,5 +1,6 @@
 //! Divides `INSERT .. SELECT` into its target and its query, which have separate parsers.
 
+use model::SqlDialect;
 use query::ast::ObjectName;
 use query::lexer::{Lexer, Token, TokenKind, unquote_name};
 
@@ -9,11 +10,12 @@ pub(crate) struct InsertSelect<'a> {
     pub(super) table: ObjectName,
     target: &'a str,
     query: &'a str,
+    dialect: SqlDialect,
 }
 
 impl<'a> InsertSelect<'a> {
     /// `None` for any other INSERT, of which this reads no more than the first column list.
-    pub(crate) fn of(sql: &'a str) -> Option<Self> {
+    pub(crate) fn of(sql: &'a str, dialect: SqlDialect) -> Option<Self> {
         let text = |token: Token| sql.get(token.start..token.end).unwrap_or_default();
         let is_word = |token: Token, word: &str| text(token).eq_ignore_ascii_case(word);
         let name = |token: Token| match token.kind {
@@ -26,10 +28,12 @@ impl<'a> InsertSelect<'a> {
             while token.kind == TokenKind::LeftParen {
                 token = ahead.next_token();
             }
-            is_word(token, "select")
+            // `(with, ..)` is a column list.
+            let is_column = matches!(ahead.next_token().kind, TokenKind::Comma | TokenKind::RightParen);
+            is_word(token, "select") || (is_word(token, "with") && !is_column)
         };
 
-        let mut lexer = Lexer::new(sql);
+        let mut lexer = Lexer::in_dialect(sql, dialect);
         lexer.next_token();
         if !is_word(lexer.next_token(), "into") {
             return None;
@@ -55,7 +59,7 @@ impl<'a> InsertSelect<'a> {
             None => None,
         };
         let (target, query) = sql.split_at_checked(next.start)?;
-        Some(Self { table: ObjectName::new(database.as_deref(), name(table)?), target, query })
+        Some(Self { table: ObjectName::new(database.as_deref(), name(table)?), target, query, dialect })
     }
 
     /// The query, padded so that errors have their line and column in the whole statement.
@@ -66,6 +70,19 @@ impl<'a> InsertSelect<'a> {
 
     /// An INSERT into the same columns, with one parameter for each column of the query.
     pub(super) fn template_text(&self, columns: usize) -> String {
-        format!("{} VALUES ({})", self.target, vec!["?"; columns].join(","))
+        format!("{} VALUES ({})", self.target_in_backticks(), vec!["?"; columns].join(","))
+    }
+
+    /// The parser of INSERT knows only backticks as the quotes of names.
+    fn target_in_backticks(&self) -> String {
+        let text = |start: usize, end: usize| self.target.get(start..end).unwrap_or_default();
+        let (mut target, mut copied) = (String::new(), 0);
+        let tokens = Lexer::in_dialect(self.target, self.dialect).tokens();
+        for token in tokens.iter().filter(|token| token.kind == TokenKind::Quoted) {
+            let name = unquote_name(text(token.start, token.end)).replace('`', "``");
+            target.extend([text(copied, token.start), "`", &name, "`"]);
+            copied = token.end;
+        }
+        target + text(copied, self.target.len())
     }
 }
