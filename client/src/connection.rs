@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model::{Code, Error, Result, TimeUnit, Zone};
+use model::{Code, Error, Result, SqlDialect, TimeUnit, Zone};
 use parking_lot::Mutex;
 use proto::v1;
 use tokio::time::Instant;
@@ -16,7 +16,8 @@ use crate::options::ConnectOptions;
 use crate::retry::{SLOW_FAILURE, cost, is_server_gone, is_transient};
 use crate::sql::{Answer, QueryResult};
 
-/// A session with a server or a cluster. Clones share the login, the current database and the TCP connections.
+/// A session with a server or a cluster. Clones share the login, the current database, the SQL mode and the TCP
+/// connections.
 ///
 /// An unread result buffers up to 8 MiB and delays no other call. Up to 64 concurrent calls share a TCP connection.
 ///
@@ -37,6 +38,7 @@ struct Inner {
     options: ConnectOptions,
     nodes: Nodes,
     database: Mutex<String>,
+    dialect: Mutex<SqlDialect>,
 }
 
 impl fmt::Debug for Connection {
@@ -57,7 +59,7 @@ impl Connection {
         }
         let nodes = Nodes::connect(&options).await?;
         let database = Mutex::new(options.database.clone());
-        Ok(Self { inner: Arc::new(Inner { options, nodes, database }) })
+        Ok(Self { inner: Arc::new(Inner { options, nodes, database, dialect: Mutex::default() }) })
     }
 
     /// Ends the session on every node, for all clones of this connection. Results that are still being sent fail.
@@ -76,6 +78,14 @@ impl Connection {
     /// the server is stopping, or [`Code::OutcomeUnknown`] if a leader was lost. In those cases a read-only statement has
     /// already been retried, and any other statement may or may not have been executed.
     pub async fn sql(&self, sql: &str) -> Result<QueryResult> {
+        self.sql_with_dialect(self.dialect(), sql).await
+    }
+
+    /// Like [`Self::sql`], but in the given SQL mode instead of the connection's.
+    ///
+    /// # Errors
+    /// As [`Self::sql`], and [`Code::NotSupported`] if the server is too old for the mode. Nothing is sent then.
+    pub async fn sql_with_dialect(&self, dialect: SqlDialect, sql: &str) -> Result<QueryResult> {
         if sql.len() > model::limits::STATEMENT_BYTES_MAX {
             return Err(model::limits::statement_too_long());
         }
@@ -83,6 +93,7 @@ impl Connection {
             sql: sql.to_owned(),
             database: self.database(),
             zone: self.inner.options.zone.clone(),
+            dialect: dialect.to_string(),
         };
         let repeat = if only_reads(sql) { Repeat::Always } else { Repeat::IfNotExecuted };
         let answer = self.execute(&request, repeat).await?;
@@ -90,9 +101,11 @@ impl Connection {
     }
 
     pub(crate) async fn execute(&self, request: &v1::ExecuteRequest, repeat: Repeat) -> Result<Answer> {
+        let dialect = SqlDialect::parse(&request.dialect)?;
         self.call(repeat, |session| {
             let (request, connection) = (session.request(request.clone()), self.clone());
             async move {
+                session.check_dialect(dialect).map_err(|error| proto::status::to_status(&error))?;
                 let stream = session.sql().execute(request).await?.into_inner();
                 Answer::open(stream, session, &connection).await
             }
@@ -177,6 +190,19 @@ impl Connection {
 
     pub(crate) fn set_database(&self, database: String) {
         *self.inner.database.lock() = database;
+    }
+
+    /// The SQL mode of [`Self::sql`]. It is [`SqlDialect::Tdengine`] at first.
+    #[must_use]
+    pub fn dialect(&self) -> SqlDialect {
+        *self.inner.dialect.lock()
+    }
+
+    /// Sets the SQL mode for every clone of this connection, as `SET sql_dialect` does. It outlasts reconnects.
+    ///
+    /// On a server that is too old for the mode, statements fail with [`Code::NotSupported`].
+    pub fn set_dialect(&self, dialect: SqlDialect) {
+        *self.inner.dialect.lock() = dialect;
     }
 
     /// Version of the server at the last login.
@@ -271,8 +297,9 @@ impl Connection {
 
 /// Whether the statement changes nothing, by its first word.
 fn only_reads(sql: &str) -> bool {
-    let word: String = sql.trim_start().chars().take_while(char::is_ascii_alphabetic).collect();
-    ["select", "show", "describe", "desc", "explain"].iter().any(|w| w.eq_ignore_ascii_case(&word))
+    let start = sql.trim_start_matches(|c: char| c.is_whitespace() || c == '(');
+    let word: String = start.chars().take_while(char::is_ascii_alphabetic).collect();
+    ["select", "with", "values", "show", "describe", "desc", "explain"].iter().any(|w| w.eq_ignore_ascii_case(&word))
 }
 
 #[cfg(test)]
@@ -282,6 +309,7 @@ mod tests {
     #[test]
     fn only_reading_statements_are_repeated() {
         assert!(only_reads("  select 1") && only_reads("SHOW DATABASES") && only_reads("desc t"));
+        assert!(only_reads("WITH a AS (SELECT 1) SELECT * FROM a") && only_reads("( (VALUES (1)))"));
         assert!(
             !only_reads("insert into t values (now, 1)") && !only_reads("create table t") && !only_reads("")
         );

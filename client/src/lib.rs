@@ -52,7 +52,7 @@ pub use consumer::{
 pub use decode::Column;
 #[doc(hidden)]
 pub use endpoint::endpoint_for;
-pub use model::{Code, DataType, Decimal, Error, Precision, Result, TimeUnit, Value};
+pub use model::{Code, DataType, Decimal, Error, Precision, Result, SqlDialect, TimeUnit, Value};
 pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;
 pub use retry::RetryPolicy;

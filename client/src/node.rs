@@ -1,9 +1,10 @@
 //! One server: its channels, the session there, and its health.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, SqlDialect};
 use parking_lot::Mutex;
 use proto::executor::executor_client::ExecutorClient;
 use proto::v1;
@@ -38,6 +39,8 @@ pub(crate) struct Node {
     login: tokio::sync::Mutex<()>,
     /// Shared by the nodes of a connection.
     server_version: Arc<Mutex<String>>,
+    /// As of the last login.
+    has_standard_sql: AtomicBool,
     /// A TCP connection of its own, so that probes do not queue behind rows.
     probes: OnceLock<Channel>,
     /// The last probe. Held while probing, so that all waiting calls share one.
@@ -69,6 +72,7 @@ impl Node {
             token: Mutex::new(None),
             login: tokio::sync::Mutex::new(()),
             server_version,
+            has_standard_sql: AtomicBool::new(false),
             probes: OnceLock::new(),
             health: tokio::sync::Mutex::new(None),
         }))
@@ -113,6 +117,7 @@ impl Node {
             .parse()
             .map_err(|_| Status::internal("the session token is not a valid header value"))?;
         *self.server_version.lock() = login.server_version;
+        self.has_standard_sql.store(login.has_standard_sql, Ordering::SeqCst);
         *self.token.lock() = Some(token.clone());
         Ok(Session { node: Arc::clone(self), lease, token })
     }
@@ -185,6 +190,15 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn node(&self) -> Arc<Node> {
         Arc::clone(&self.node)
+    }
+
+    /// An older server would ignore the SQL mode, and run the statement in the dialect.
+    pub(crate) fn check_dialect(&self, dialect: SqlDialect) -> Result<()> {
+        if dialect == SqlDialect::Tdengine || self.node.has_standard_sql.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        Err(Error::not_supported(format!("standard SQL on the server at {}", self.node.options.host))
+            .hint("upgrade the server, or use the SQL mode tdengine"))
     }
 
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {

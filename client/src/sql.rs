@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arrow_array::RecordBatch;
 use arrow_schema::SchemaRef;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, SqlDialect};
 use proto::v1;
 use proto::v1::execute_response::Part;
 use tokio::time::Instant;
@@ -183,6 +183,9 @@ impl Answer {
             Some(Part::End(end)) => {
                 if !end.database.is_empty() {
                     connection.set_database(end.database);
+                }
+                if !end.dialect.is_empty() {
+                    connection.set_dialect(SqlDialect::parse(&end.dialect).map_err(|e| refused(&e))?);
                 }
                 self.summary = Some(Summary {
                     rows: end.rows,

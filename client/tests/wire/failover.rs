@@ -339,3 +339,12 @@ async fn a_consumer_keeps_its_id_and_position_at_other_nodes() {
 async fn a_release_without_splits_has_no_layout() {
     assert_eq!(Nodes::start().await.connect(1).await.layout("d").await.unwrap(), None);
 }
+
+#[tokio::test]
+async fn a_release_without_standard_sql_is_not_sent_a_standard_statement() {
+    let nodes = Nodes::start().await;
+    let connection = nodes.connect(1).await;
+    connection.set_dialect(client::SqlDialect::Standard);
+    assert_eq!(values(&connection, "SELECT 1").await.unwrap_err().code(), Code::NotSupported);
+    assert!(nodes.disk.lock().statements.is_empty());
+}

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use engine::{Engine, MESSAGE_BYTES, Outcome, ResultSender, ResultStream, Session, StatementContext};
 use futures::TryStreamExt as _;
 use futures::stream::BoxStream;
-use model::{Clock as _, Code, Error, Result, Zone};
+use model::{Clock as _, Code, Error, Result, SqlDialect, Zone};
 use proto::convert::{precision_to_wire, value_to_wire};
 use proto::frame;
 use proto::size::parts;
@@ -43,12 +43,13 @@ impl v1::sql_server::Sql for SqlService {
         refuse_if_stopping(&self.0)?;
         let request = request.into_inner();
         let cx = context(&self.0, &request.database, &request.zone).map_err(|e| to_status(&e))?;
+        let cx = cx.with_dialect(dialect(&request.dialect).map_err(|e| to_status(&e))?);
         let (answers, stream) = self.0.result_queue();
         let engine = Arc::clone(&self.0);
         tokio::spawn(async move {
             // A client that leaves cancels its statement, even before the first row.
             tokio::select! {
-                outcome = run(&engine, &session, &cx, &request.sql, &answers) => {
+                outcome = run(&engine, &session, &cx, &request, &answers) => {
                     if let Err(error) = outcome {
                         answers.fail(&error);
                     }
@@ -137,12 +138,25 @@ fn context(engine: &Engine, database: &str, zone: &str) -> Result<StatementConte
     Ok(engine.context(database, zone))
 }
 
+fn dialect(name: &str) -> Result<SqlDialect> {
+    if name.is_empty() { Ok(SqlDialect::Tdengine) } else { SqlDialect::parse(name) }
+}
+
+/// The client holds the SQL mode. One that sends none would ignore the change, and go on in the dialect.
+fn changed_dialect(request: &v1::ExecuteRequest, dialect: SqlDialect) -> Result<String> {
+    if request.dialect.is_empty() && dialect != SqlDialect::Tdengine {
+        return Err(Error::with(Code::InvalidOperation, "this client cannot keep the setting sql_dialect")
+            .hint("upgrade the SDK or the tidemark command, or send the field `dialect` with each request"));
+    }
+    Ok(dialect.to_string())
+}
+
 #[expect(clippy::disallowed_methods, reason = "measures how long a statement took, decides nothing")]
 async fn run(
     engine: &Engine,
     session: &Session,
     cx: &StatementContext,
-    sql: &str,
+    request: &v1::ExecuteRequest,
     answers: &ResultSender<Part>,
 ) -> Result<()> {
     let started = Instant::now();
@@ -150,7 +164,8 @@ async fn run(
     let mut rows = 0;
     let mut affected_rows = None;
     let mut note = String::new();
-    match engine.execute(session, cx, sql).await? {
+    let mut dialect = String::new();
+    match engine.execute(session, cx, &request.sql).await? {
         Outcome::Rows(mut result) => {
             note = std::mem::take(&mut result.note);
             rows = tokio::select! {
@@ -159,17 +174,18 @@ async fn run(
             };
         }
         other => {
-            answers.send(Part::Header(v1::ResultHeader::default())).await?;
             match other {
                 Outcome::Affected(count) => affected_rows = Some(count),
                 Outcome::Use(name) => (database, affected_rows) = (name, Some(0)),
                 Outcome::Noted(text) => (note, affected_rows) = (text, Some(0)),
+                Outcome::Dialect(new) => (dialect, affected_rows) = (changed_dialect(request, new)?, Some(0)),
                 _ => affected_rows = Some(0),
             }
+            answers.send(Part::Header(v1::ResultHeader::default())).await?;
         }
     }
     let elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-    answers.finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note })).await
+    answers.finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note, dialect })).await
 }
 
 /// Sends the header and the batches, and returns the number of rows.
