@@ -136,7 +136,9 @@ def test_ingest_into_super_tables(cursor, db):
     assert rows(cursor, "SELECT * FROM a LIMIT 1") == [(T0, 1)]
 
 
-def test_parameters_are_values(cursor):
+@pytest.mark.parametrize("dialect", ["standard", "tdengine"])
+def test_parameters_are_values(cursor, dialect):
+    cursor.execute(f"SET sql_dialect = '{dialect}'")
     cursor.execute("CREATE TABLE t (ts TIMESTAMP, v INT, s VARCHAR(32), b VARBINARY(4))")
     data = [(T0 + timedelta(seconds=n), n, s, bytes([n])) for n, s in enumerate(["' OR ''='", "\\x41?", None])]
     cursor.executemany("INSERT INTO t VALUES (?, ?, ?, ?)", data)
@@ -145,7 +147,10 @@ def test_parameters_are_values(cursor):
         for name, value in zip(["ts", "v", "s", "b"], row, strict=True):
             assert rows(cursor, f"SELECT * FROM t WHERE {name} = ? /* ? */ AND s <> '?'", value) == [row]
     assert rows(cursor, "SELECT v FROM t WHERE v IN (?, ?, ?) LIMIT ? OFFSET ?", 0, None, 2, 1, 1) == [(2,)]
-    assert rows(cursor, "SELECT count(*) FROM t INTERVAL(?)", "2s") == [(2,), (1,)]
+    if dialect == "tdengine":
+        assert rows(cursor, "SELECT count(*) FROM t INTERVAL(?)", "2s") == [(2,), (1,)]
+    else:
+        assert rows(cursor, "SELECT v + $1 FROM t WHERE v = $1 AND s <> $2", 1, "") == [(2,)]
     assert rows(cursor, "SELECT ?, ? FROM t WHERE s LIKE ?", True, 1.5, "%OR%") == [(True, 1.5)]
     cursor.executemany("DELETE FROM t WHERE ts = ?", [(data[0][0],), (None,), (data[2][0],)])
     assert cursor.rowcount == 2
@@ -165,8 +170,23 @@ def test_prepared_insert_survives_alter_table(cursor, db, sql):
         cursor.execute(insert, ("a", "x", T0, 2))
 
 
+def test_sql_mode_is_standard_unless_a_header_or_set_changes_it(connect):
+    def half(cursor):
+        return rows(cursor, "SELECT 7 / 2")[0][0]
+
+    with connect().cursor() as first, connect().cursor() as second, connect(dialect="TDengine").cursor() as fixed:
+        assert (half(first), half(fixed)) == (3, 3.5)
+        first.execute("SET sql_dialect = 'tdengine'")
+        assert (half(first), half(second)) == (3.5, 3)
+        fixed.execute("SET sql_dialect = 'tdengine'")
+        with pytest.raises(dbapi.Error, match="set the dialect header to standard"):
+            fixed.execute("SET sql_dialect = 'standard'")
+    with pytest.raises(dbapi.Error, match="unknown SQL dialect"), connect(dialect="mysql").cursor() as cursor:
+        half(cursor)
+
+
 def test_use_and_time_zone(connect, db):
-    with connect(timezone="Asia/Shanghai").cursor() as cursor, connect().cursor() as other:
+    with connect(timezone="Asia/Shanghai").cursor() as cursor, connect(dialect="tdengine").cursor() as other:
         cursor.execute(f"USE {db}")
         cursor.executescript("CREATE TABLE t (ts TIMESTAMP, v INT)")
         cursor.executemany("INSERT INTO t VALUES ('2024-01-01 08:00:00', 1)", None)
@@ -186,7 +206,7 @@ def test_catalog_and_statements_follow_grants(connect, cursor, db, new_database,
     tables = [(t["table_name"], t["table_type"], len(t["table_columns"])) for t in schema["db_schema_tables"]]
     assert (schema["db_schema_name"], tables) == (db, [("c", "TABLE", 2), ("m", "STABLE", 3)])
     assert connect(database=other).adbc_get_table_schema("m").names == ["ts", "hidden"]
-    assert user.adbc_get_table_types() == ["STABLE", "TABLE"]
+    assert user.adbc_get_table_types() == ["STABLE", "TABLE", "VIEW"]
     assert user.adbc_get_info()["vendor_name"] == "Tidemark"
     with pytest.raises(dbapi.Error, match="NOT_FOUND"):
         user.adbc_get_table_schema("m", db_schema_filter=other)
@@ -200,15 +220,17 @@ def test_catalog_and_statements_follow_grants(connect, cursor, db, new_database,
             limited.adbc_ingest("t", pa.table({"ts": times(1), "v": [1]}))
 
 
-def test_errors(connect, cursor):
+@pytest.mark.parametrize("dialect", ["standard", "tdengine"])
+def test_errors(connect, cursor, dialect):
+    cursor.execute(f"SET sql_dialect = '{dialect}'")
     cursor.execute("CREATE TABLE t (ts TIMESTAMP, v TINYINT)")
     for query, parameters, message in [
-        ("SELECT FROM t", [], "0x2600.*line 1"),
+        ("SELECT v FROM t WHERE )", [], "0x2600.*line 1"),
         ("SELECT * FROM missing WHERE v = ?", [1], "NOT_FOUND.*missing"),
         ("SELECT ?, ?", [1], "expected=2 bound=1"),
         ("SELECT ?", [], "expected=1 bound=0"),
         ("SELECT ?", pa.record_batch({"a": [1, 2]}), "2 rows are bound"),
-        ("SELECT * FROM t LIMIT ?", [-1], "not negative"),
+        ("SELECT * FROM t LIMIT ?", [-1], "not negative|must be >= 0"),
         ("CREATE TOPIC x AS SELECT * FROM t WHERE v = ?", [], "not supported"),
         ("INSERT INTO t VALUES (now, ?)", [128], "'128' does not fit v TINYINT"),
     ]:

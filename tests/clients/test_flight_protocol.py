@@ -91,6 +91,22 @@ def test_tickets_and_handles_belong_to_their_user(root, grpc, new_database, sql)
         root.ticket("PreparedStatementQuery", handle)
 
 
+def test_handles_keep_their_sql_mode_and_server_info_follows_it(root):
+    def identifier_quote():
+        info = root.get(root.ticket("GetSqlInfo"))
+        return info["value"][info["info_name"].index(504)]
+
+    with pytest.raises(pa.ArrowInvalid, match="needs a handshake"):
+        root.query("SET sql_dialect = 'tdengine'")
+    [result] = root.action("CreatePreparedStatement", field(1, "SELECT 7 / 2 AS a"))
+    handle = field(1, result.body.to_pybytes().split(b"\x0a\x10", 1)[1][:16])
+    assert identifier_quote() == '"'
+    root.headers.append((b"dialect", b"tdengine"))
+    assert identifier_quote() == "`"
+    assert root.get(root.query("SELECT 7 / 2 AS a")) == {"a": [3.5]}
+    assert root.get(root.ticket("PreparedStatementQuery", handle)) == {"a": [3]}
+
+
 def test_unclaimed_tickets_are_bounded(root):
     root.headers = [root.flight.authenticate_basic_token("root", "taosdata")]
     tickets = [root.query("SELECT 1 AS a") for _ in range(257)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow_flight::sql::{Any, Command};
 use engine::{Engine, Session, StatementContext};
-use model::{Code, Error, Result, Zone};
+use model::{Code, Error, Result, SqlDialect, Zone};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tonic::{Request, Status};
@@ -13,21 +13,27 @@ use tonic::{Request, Status};
 use super::registry::Registry;
 use crate::http::{Authorization, parse_zone};
 
-/// What USE has set for the token of a handshake.
-pub(super) type CurrentDatabase = Arc<Mutex<Option<String>>>;
+/// What USE and SET have chosen for the token of a handshake. A header takes precedence.
+#[derive(Default)]
+pub(super) struct Settings {
+    database: Mutex<Option<String>>,
+    dialect: Mutex<Option<SqlDialect>>,
+}
 
 pub(super) struct Call {
     pub engine: Arc<Engine>,
     pub session: Session,
     pub cx: StatementContext,
     /// Absent if a header names the database, or there was no handshake.
-    current: Option<CurrentDatabase>,
+    for_use: Option<Arc<Settings>>,
+    /// Absent if a header names the SQL mode, or there was no handshake.
+    for_set: Option<Arc<Settings>>,
 }
 
 impl Call {
     pub fn new<T>(
         engine: &Arc<Engine>,
-        logins: &Registry<CurrentDatabase>,
+        logins: &Registry<Arc<Settings>>,
         request: &Request<T>,
     ) -> Result<Self> {
         let session =
@@ -38,17 +44,22 @@ impl Call {
         };
         let zone = header("timezone").map_or(Ok(Zone::UTC), |text| parse_zone("timezone", &text))?;
         let database = header("database");
-        let current = match authorization(request)? {
-            Authorization::Token(token) if database.is_none() => logins.get(&session.user, token.as_bytes()),
-            _ => None,
+        let dialect = header("dialect").map(|name| SqlDialect::parse(&name)).transpose()?;
+        let settings = match authorization(request)? {
+            Authorization::Token(token) => logins.get(&session.user, token.as_bytes()),
+            Authorization::Password { .. } => None,
         };
-        let cx = engine.context(database.or_else(|| current.as_ref()?.lock().clone()), zone);
-        Ok(Self { engine: Arc::clone(engine), session, cx, current })
+        let for_use = settings.clone().filter(|_| database.is_none());
+        let for_set = settings.filter(|_| dialect.is_none());
+        let database = database.or_else(|| for_use.as_ref()?.database.lock().clone());
+        let dialect = dialect.or_else(|| *for_set.as_ref()?.dialect.lock()).unwrap_or(SqlDialect::Standard);
+        let cx = engine.context(database, zone).with_dialect(dialect);
+        Ok(Self { engine: Arc::clone(engine), session, cx, for_use, for_set })
     }
 
     pub fn use_database(&self, name: String) -> Result<()> {
-        match &self.current {
-            Some(current) => *current.lock() = Some(name),
+        match &self.for_use {
+            Some(settings) => *settings.database.lock() = Some(name),
             None if self.cx.database == Some(name) => {}
             None => {
                 return Err(Error::with(
@@ -56,6 +67,19 @@ impl Call {
                     "USE needs a handshake, and no database header",
                 )
                 .hint("set the database header, or write db.table"));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn set_dialect(&self, dialect: SqlDialect) -> Result<()> {
+        match &self.for_set {
+            Some(settings) => *settings.dialect.lock() = Some(dialect),
+            None if self.cx.dialect == dialect => {}
+            None => {
+                let detail = "SET sql_dialect needs a handshake, and no dialect header";
+                return Err(Error::with(Code::InvalidOperation, detail)
+                    .hint(format!("set the dialect header to {dialect}")));
             }
         }
         Ok(())

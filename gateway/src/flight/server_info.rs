@@ -8,9 +8,19 @@ use arrow_flight::sql::{
     Nullable, Searchable, SqlInfo, SqlNullOrdering, SqlSupportedCaseSensitivity, SqlSupportedTransaction,
     XdbcDataType,
 };
-use model::{DataType, NCHAR_CHARS_MAX, VARCHAR_BYTES_MAX};
+use model::{DataType, NCHAR_CHARS_MAX, SqlDialect, VARCHAR_BYTES_MAX};
 
-pub(super) fn sql_info() -> Result<SqlInfoData> {
+/// The words of queries that SQL:2003 does not reserve. Tools highlight them, and quote names that equal one.
+const STANDARD_KEYWORDS: &str = "ANALYZE EXPLAIN ILIKE LIMIT OFFSET";
+const TDENGINE_KEYWORDS: &str = "ANALYZE ANTI ASOF COUNT_WINDOW EVENT_WINDOW EVERY EXPLAIN FILL JLIMIT LIMIT NMATCH \
+    OFFSET SEMI SESSION SLIDING SLIMIT SOFFSET STATE_WINDOW TAGS TBNAME WINDOW_OFFSET";
+
+/// Describes queries in the caller's SQL mode.
+pub(super) fn sql_info(dialect: SqlDialect) -> Result<SqlInfoData> {
+    let (quote, nulls, keywords) = match dialect {
+        SqlDialect::Standard => ("\"", SqlNullOrdering::SqlNullsSortedHigh, STANDARD_KEYWORDS),
+        SqlDialect::Tdengine => ("`", SqlNullOrdering::SqlNullsSortedLow, TDENGINE_KEYWORDS),
+    };
     let mut info = SqlInfoDataBuilder::new();
     info.append(SqlInfo::FlightSqlServerName, "Tidemark");
     info.append(SqlInfo::FlightSqlServerVersion, env!("CARGO_PKG_VERSION"));
@@ -26,11 +36,12 @@ pub(super) fn sql_info() -> Result<SqlInfoData> {
     info.append(SqlInfo::SqlDdlSchema, true);
     info.append(SqlInfo::SqlDdlTable, true);
     info.append(SqlInfo::SqlIdentifierCase, SqlSupportedCaseSensitivity::SqlCaseSensitivityLowercase as i32);
-    info.append(SqlInfo::SqlIdentifierQuoteChar, "`");
-    info.append(SqlInfo::SqlNullOrdering, SqlNullOrdering::SqlNullsSortedLow as i32);
+    info.append(SqlInfo::SqlIdentifierQuoteChar, quote);
+    info.append(SqlInfo::SqlNullOrdering, nulls as i32);
+    info.append(SqlInfo::SqlKeywords, Vec::from_iter(keywords.split_whitespace().map(str::to_owned)));
     info.append(SqlInfo::SqlSearchStringEscape, "\\");
     info.append(SqlInfo::SqlSchemaTerm, "database");
-    // No statement takes a catalog name.
+    // Only standard queries take a catalog name, and this mask has no bit for queries.
     info.append(SqlInfo::SqlCatalogsSupportedActions, 0);
     info.append(SqlInfo::SqlSupportsColumnAliasing, true);
     info.append(SqlInfo::SqlTransactionsSupported, false);
@@ -65,6 +76,11 @@ pub(super) fn type_info() -> Result<XdbcTypeInfoData> {
     ] {
         types.append(describe_type(data_type, xdbc, size));
     }
+    types.append(XdbcTypeInfo {
+        column_size: Some(model::BLOB_BYTES_MAX.cast_signed()),
+        searchable: Searchable::None,
+        ..describe_type(DataType::Blob, X::XdbcLongvarbinary, 0)
+    });
     types.build()
 }
 

@@ -18,7 +18,7 @@ use model::{Error, Origin, Result};
 use prost::Message as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::call::{Call, CurrentDatabase, authorization, decode_command, status, unsupported};
+use super::call::{Call, Settings, authorization, decode_command, status, unsupported};
 use super::registry::{Quota, Registry};
 use super::statement::{self, Executed, Statements};
 use super::upload::Upload;
@@ -37,7 +37,7 @@ pub(super) struct FlightSql {
     engine: Arc<Engine>,
     statements: Statements,
     /// By the token of each handshake.
-    logins: Registry<CurrentDatabase>,
+    logins: Registry<Arc<Settings>>,
 }
 
 impl FlightSql {
@@ -62,7 +62,7 @@ impl FlightSql {
         };
         let session = self.engine.authenticate(engine::Credentials::Token(&token), peer).await?;
         if is_new {
-            self.logins.insert(&session.user, token.as_bytes(), CurrentDatabase::default(), 0);
+            self.logins.insert(&session.user, token.as_bytes(), Arc::default(), 0);
         }
         Ok(token)
     }

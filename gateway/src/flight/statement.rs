@@ -183,6 +183,7 @@ pub(super) fn affected(call: &Call, outcome: Outcome) -> Result<u64> {
     match outcome {
         Outcome::Affected(count) => Ok(count),
         Outcome::Use(name) => call.use_database(name).map(|()| 0),
+        Outcome::Dialect(dialect) => call.set_dialect(dialect).map(|()| 0),
         Outcome::Rows(_) | Outcome::Done | Outcome::Noted(_) => Ok(0),
     }
 }

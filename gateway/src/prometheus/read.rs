@@ -63,7 +63,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     async fn metric(&mut self, scan: &MetricScan<'_>) -> Result<SeriesByTable> {
         let (mut series, mut candidates) = (SeriesByTable::new(), 0);
-        let mut tables = self.start(scan.tables()).await?;
+        let mut tables = self.start(scan, scan.tables()).await?;
         while let Some(batch) = tables.query.next().await.transpose()? {
             candidates += batch.num_rows();
             self.add_matching_tables(scan, &batch, &mut series)?;
@@ -113,7 +113,7 @@ impl Reader<'_> {
         names: Option<&[String]>,
         series: &mut SeriesByTable,
     ) -> Result<()> {
-        let mut rows = self.start(scan.samples(names)).await?;
+        let mut rows = self.start(scan, scan.samples(names)).await?;
         while let Some(batch) = rows.query.next().await.transpose()? {
             self.samples += batch.num_rows();
             self.check_size()?;
@@ -122,8 +122,11 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn start(&self, query: Statement) -> Result<ResultStream> {
-        match self.engine.execute_parsed(self.session, &self.engine.context(None, Zone::UTC), query).await? {
+    /// The query has no text, so SHOW QUERIES displays a description.
+    async fn start(&self, scan: &MetricScan<'_>, query: Statement) -> Result<ResultStream> {
+        let text = format!("/* Prometheus remote read of {}.{} */", scan.database.name, scan.stable.name);
+        let cx = self.engine.context(None, Zone::UTC);
+        match self.engine.execute_listed(self.session, &cx, &text, query).await? {
             Outcome::Rows(rows) => Ok(rows),
             _ => Err(Error::internal("a query returned no result set")),
         }

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use engine::Session;
-use model::{Code, Error, Origin, Place, Zone};
+use model::{Code, Error, Origin, Place, SqlDialect, Zone};
 use tokio::time::Instant;
 
 use self::failure::Failure;
@@ -52,10 +52,10 @@ async fn execute(
     let (head, body) = request.into_parts();
     let params = Params::of(&head.uri);
     let session = authenticate(gateway, &head.headers, &params, peer).await?;
-    let Options { session_zone, request_id, format } =
+    let Options { session_zone, dialect, request_id, format } =
         Options::parse(&params, started).map_err(Failure::parameter)?;
     let body = http::read_body(gateway, &head.headers, body).await.map_err(Failure::transport)?;
-    let cx = gateway.engine.context(database, session_zone);
+    let cx = gateway.engine.context(database, session_zone).with_dialect(dialect);
     let outcome = gateway.engine.execute(&session, &cx, statement(&body)?).await;
     let code = outcome.as_ref().err().map_or(0, |error| error.code().number());
     tracing::debug!(req_id = request_id, user = &*session.user, code, "REST statement");
@@ -84,6 +84,7 @@ async fn authenticate(
 /// The query parameters of a statement.
 struct Options {
     session_zone: Zone,
+    dialect: SqlDialect,
     request_id: Option<i128>,
     format: Format,
 }
@@ -99,7 +100,8 @@ impl Options {
         };
         // Connectors differ in whether the 64 bits are signed.
         let request_id = params.parse("req_id", "a decimal integer", |text| text.parse().ok())?;
-        Ok(Self { session_zone: session_zone.unwrap_or(Zone::UTC), request_id, format })
+        let dialect = params.get("dialect").map(SqlDialect::parse).transpose()?.unwrap_or_default();
+        Ok(Self { session_zone: session_zone.unwrap_or(Zone::UTC), dialect, request_id, format })
     }
 }
 

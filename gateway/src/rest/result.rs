@@ -13,7 +13,7 @@ use axum::response::Response;
 use engine::{MESSAGE_BYTES, Outcome, ResultSender, ResultStream, Session};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use model::{DataType, Error, Precision, Result};
+use model::{Code, DataType, Error, Precision, Result};
 use query::plan::OutputColumn;
 
 use super::json::{Encoder, Format};
@@ -44,6 +44,10 @@ pub(super) async fn respond(
         Outcome::Affected(count) => (affected(count, format)?, String::new()),
         Outcome::Noted(note) => (affected(0, format)?, note),
         Outcome::Done | Outcome::Use(_) => (affected(0, format)?, String::new()),
+        Outcome::Dialect(dialect) => {
+            return Err(Error::with(Code::InvalidOperation, "REST requests share no settings")
+                .hint(format!("add the parameter dialect={dialect} to the URL of each request")));
+        }
     };
     if !note.is_empty() {
         let escaped: String = note.escape_default().take(NOTE_CHARS_MAX).collect();

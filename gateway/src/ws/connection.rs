@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::{Outcome, Session, StatementContext};
-use model::{Result, Zone};
+use model::{Result, SqlDialect, Zone};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -17,6 +17,7 @@ pub(super) struct Connection {
     pub login: Arc<Login>,
     pub database: Mutex<Option<String>>,
     pub zone: Mutex<Zone>,
+    dialect: Mutex<SqlDialect>,
     pub results: Results,
 }
 
@@ -27,16 +28,18 @@ impl Connection {
             login,
             database: Mutex::default(),
             zone: Mutex::new(Zone::UTC),
+            dialect: Mutex::default(),
             results: Results::default(),
         }
     }
 
     /// The context of a statement that starts now.
     pub fn context(&self) -> StatementContext {
-        self.gateway.engine.context(self.database.lock().clone(), *self.zone.lock())
+        let cx = self.gateway.engine.context(self.database.lock().clone(), *self.zone.lock());
+        cx.with_dialect(*self.dialect.lock())
     }
 
-    /// Keeps a statement's rows for fetching or applies its USE, and returns the fields of the query reply.
+    /// Keeps a statement's rows for fetching or applies its USE or SET, and returns the fields of the query reply.
     pub async fn register(&self, session: &Session, outcome: Outcome) -> Result<Value> {
         let (mut fields, note) = match outcome {
             Outcome::Rows(mut rows) => {
@@ -48,6 +51,10 @@ impl Connection {
             Outcome::Noted(note) => (update_fields(0), note),
             Outcome::Use(database) => {
                 *self.database.lock() = Some(database);
+                (update_fields(0), String::new())
+            }
+            Outcome::Dialect(dialect) => {
+                *self.dialect.lock() = dialect;
                 (update_fields(0), String::new())
             }
         };
