@@ -96,7 +96,8 @@ pub(crate) async fn open(options: ConnectOptions) -> Result<Connection> {
     Connection::connect(options).await.inspect(|connection| OPENED.lock().push(connection.clone()))
 }
 
-/// Like [`open`], but reuses a connection with the same address and credentials, whatever its database and zone.
+/// Like [`open`], but reuses a connection with the same address and credentials, whatever its database, zone and
+/// SQL mode.
 pub(super) async fn shared(options: &ConnectOptions) -> Result<Connection> {
     let is_same = |other: &ConnectOptions| {
         other.host == options.host && other.user == options.user && other.password == options.password

@@ -99,6 +99,18 @@ fn lines_typed_ahead_are_all_run() {
 }
 
 #[test]
+fn set_changes_the_sql_mode_of_later_lines() {
+    let server = Server::start();
+    let mut shell = Shell::start(&server);
+    shell.type_in("set sql_dialect = 'standard';\r");
+    shell.read_until("SQL mode is standard.");
+    shell.read_until("tidemark> ");
+    shell.type_in("select length('a\\') + 23 / 2;\rexit\r");
+    shell.read_to_end();
+    assert!(shell.shown.contains(" 13\r\n"), "{}", shell.shown);
+}
+
+#[test]
 fn help_is_a_question_mark_and_tab_knows_what_follows() {
     let server = Server::start();
     let mut shell = Shell::start(&server);

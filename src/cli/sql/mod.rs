@@ -2,6 +2,8 @@
 
 mod complete;
 mod insert_file;
+mod quoted_names;
+mod quoting;
 mod repl;
 mod run;
 mod script;
@@ -12,7 +14,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use encoding_rs::Encoding;
-use model::{Error, Place, Result, Zone};
+use model::{Error, Place, Result, SqlDialect, Zone};
 
 use super::common::{Signals, machine_zone, parse_zone, print_error, quoted};
 use super::connect::ConnectArgs;
@@ -28,7 +30,7 @@ use script::Script;
                   complete. End a statement with `;`, or with `\\G` to print one value per line.\n\n\
                   Rows go to stdout; errors and notes go to stderr. A script stops at its first error with exit\n\
                   status 1. The shell also accepts `subscribe TOPIC -g GROUP;` (see `subscribe -h;`).\n\
-                  See docs/sql.md for the SQL dialect.\n\n\
+                  See docs/sql.md for the TDengine dialect, and docs/sql/standard.md for standard SQL.\n\n\
                   Examples:\n\
                   tidemark sql -d power -s 'SELECT count(*) FROM meters'\n\
                   tidemark sql -f schema.sql && tidemark sql -s 'SHOW DATABASES' -o json"
@@ -46,6 +48,9 @@ pub struct SqlArgs {
     /// Encoding of the file or stdin, such as windows-1252 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding, conflicts_with = "statements")]
     pub encoding: Option<&'static Encoding>,
+    /// SQL mode: tdengine or standard; `SET sql_dialect` changes it
+    #[arg(long, value_name = "MODE", value_parser = parse_dialect, default_value_t)]
+    pub dialect: SqlDialect,
     /// Output format
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
     pub output: Format,
@@ -68,13 +73,17 @@ fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
         .ok_or_else(|| "write an encoding such as windows-1252, gbk or shift_jis".to_owned())
 }
 
+fn parse_dialect(name: &str) -> Result<SqlDialect, String> {
+    SqlDialect::parse(name).map_err(|error| error.help().to_owned())
+}
+
 /// Runs it.
 pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
     let script = match (&args.statements, args.file.as_deref()) {
-        (Some(statements), _) => Some(Script::of(statements)?),
-        (None, Some("-")) => Some(Script::of_stdin(args.encoding)?),
-        (None, Some(path)) => Some(Script::of_file(path, args.encoding)?),
-        (None, None) if !io::stdin().is_terminal() => Some(Script::of_stdin(args.encoding)?),
+        (Some(statements), _) => Some(Script::of(statements, args.dialect)?),
+        (None, Some("-")) => Some(Script::of_stdin(args.encoding, args.dialect)?),
+        (None, Some(path)) => Some(Script::of_file(path, args.encoding, args.dialect)?),
+        (None, None) if !io::stdin().is_terminal() => Some(Script::of_stdin(args.encoding, args.dialect)?),
         (None, None) => None,
     };
     let default_zone = if script.is_some() { "UTC".to_owned() } else { machine_zone() };
@@ -85,6 +94,7 @@ pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
         // Else nothing would say that it is not there before a statement needs it, and then in other words.
         connection.sql(&format!("USE {}", quoted(&args.database))).await?;
     }
+    connection.set_dialect(args.dialect);
     let runner = Runner {
         connection,
         format: args.output,
@@ -168,7 +178,7 @@ mod tests {
     #[test]
     fn errors_are_where_the_script_has_them() {
         let script = "-- tables\nselect 1;\n  select\n from;";
-        let start = split::statements(script)[1].place;
+        let start = split::statements(script, SqlDialect::Tdengine)[1].place;
         let text = |error: Error, origin| located(error, origin, 2, start).to_string();
         let wrong = || Error::of(Code::IncompleteSql).at(Place { line: 2, column: 6 });
         let first = || Error::of(Code::IncompleteSql).at(Place { line: 1, column: 7 });

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use client::Connection;
-use model::{Error, Result};
+use model::{Error, Result, SqlDialect};
 use parking_lot::Mutex;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
@@ -27,6 +27,7 @@ const HELP: &str = "\
 Statements end with `;`, or with `\\G` to print one value per line. They can span several lines.
   SHOW DATABASES;   USE db;   SHOW STABLES;   DESCRIBE t;   SELECT ... ;
   subscribe TOPIC -g GROUP;    print a topic's rows as they arrive (options: subscribe -h;)
+  SET sql_dialect = 'standard';    write queries in standard SQL ('tdengine' switches back)
 Tab completes keywords and names (tables after `db.`). Ctrl-R searches the history. Ctrl-C cancels a running
 statement or discards the current input.
   help   show this help (also `?`)
@@ -77,7 +78,7 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
             Err(ReadlineError::Eof) => break,
             Err(error) => return Err(terminal(error)),
         };
-        let Some(line) = pending.add(&line) else { continue };
+        let Some(line) = pending.add(&line, runner.connection.dialect()) else { continue };
         if !holds_secret(&line) {
             let _ = editor.add_history_entry(line.trim());
         }
@@ -91,7 +92,7 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
         runner.signals.forget_interrupts();
         let mut printer =
             Printer::new(BufWriter::new(io::stdout()), runner.format, runner.zone).raw_text(runner.raw_text);
-        for statement in statements(&line) {
+        for statement in statements(&line, runner.connection.dialect()) {
             stale |= !only_reads(&statement.text);
             match runner.execute(&statement, &mut printer).await {
                 Ok(Ended::Done) => {}
@@ -128,7 +129,7 @@ impl Pending {
     }
 
     /// Takes a line; gives all of them once they are whole statements, or a command of the shell.
-    fn add(&mut self, line: &str) -> Option<String> {
+    fn add(&mut self, line: &str, dialect: SqlDialect) -> Option<String> {
         if line.trim().is_empty() && self.0.trim().is_empty() {
             return None;
         }
@@ -136,7 +137,7 @@ impl Pending {
             self.0.push('\n');
         }
         self.0.push_str(line);
-        (is_command(&self.0) || is_complete(&self.0)).then(|| std::mem::take(&mut self.0))
+        (is_command(&self.0) || is_complete(&self.0, dialect)).then(|| std::mem::take(&mut self.0))
     }
 }
 
@@ -207,15 +208,16 @@ fn holds_secret(line: &str) -> bool {
         has_settings || has_token || has_chain || (has(text, "set") && has(text, "password"))
     };
     has(line, "pass")
-        || statements(line)
+        || [SqlDialect::Tdengine, SqlDialect::Standard]
             .into_iter()
+            .flat_map(|dialect| statements(line, dialect))
             .any(|statement| !only_reads(&statement.text) && is_secret(&statement.text))
 }
 
 /// Names may be others after anything else.
 fn only_reads(statement: &str) -> bool {
     let first = first_word(statement);
-    ["select", "show", "describe", "desc", "explain", "insert", "delete"]
+    ["select", "with", "values", "show", "describe", "desc", "explain", "insert", "delete"]
         .iter()
         .any(|w| w.eq_ignore_ascii_case(first))
 }
@@ -228,17 +230,17 @@ mod tests {
     fn an_unfinished_statement_shows_in_the_prompt() {
         let mut pending = Pending::default();
         assert_eq!((pending.prompt(""), pending.prompt("power")), ("tidemark> ".into(), "power> ".into()));
-        assert_eq!(pending.add("  "), None);
+        assert_eq!(pending.add("  ", SqlDialect::Tdengine), None);
         assert_eq!(pending.prompt("power"), "power> ", "a blank line begins nothing");
-        assert_eq!(pending.add("select ';"), None);
+        assert_eq!(pending.add("select ';", SqlDialect::Tdengine), None);
         assert_eq!(pending.prompt("power"), "    -> ");
-        assert_eq!(pending.add("help"), None, "part of the text, no command");
+        assert_eq!(pending.add("help", SqlDialect::Tdengine), None, "part of the text, no command");
         assert_eq!(
-            pending.add("' from t; select 2;").as_deref(),
+            pending.add("' from t; select 2;", SqlDialect::Tdengine).as_deref(),
             Some("select ';\nhelp\n' from t; select 2;")
         );
         assert_eq!(pending.prompt("p"), "p> ", "a new one begins");
-        assert_eq!(pending.add("exit").as_deref(), Some("exit"));
+        assert_eq!(pending.add("exit", SqlDialect::Tdengine).as_deref(), Some("exit"));
     }
 
     #[test]

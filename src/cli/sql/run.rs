@@ -6,9 +6,10 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use client::{Column, Connection, QueryResult};
 use indicatif::ProgressBar;
-use model::{Code, Error, Result, Zone};
+use model::{Code, Error, Result, SqlDialect, Zone};
 
 use super::insert_file::InsertFile;
+use super::quoted_names;
 use super::script::Script;
 use super::split::{Statement, first_word};
 use crate::cli::common::{Signals, note, output_failed};
@@ -39,12 +40,26 @@ impl Runner {
         statement: &Statement,
         printer: &mut Printer<W>,
     ) -> Result<Ended> {
+        // With --continue, the statements after a SET that has failed must not run in the previous mode.
+        self.connection.set_dialect(statement.dialect);
         if let Some(words) = subscribe::words(&statement.text) {
             return subscribe::run(&words, &self.connect, self.zone, printer.out(), &mut self.signals).await;
         }
         if let Some(insert) = InsertFile::of(&statement.text) {
             return self.insert_file(&insert, printer).await;
         }
+        let done = self.send(statement, printer).await;
+        let is_abandoned = matches!(&done, Err(error) if matches!(error.code(), Code::Terminated | Code::Unreachable));
+        if statement.dialect == SqlDialect::Tdengine && !is_abandoned {
+            let lookup = async { Ok(quoted_names::warnings(&self.connection, &statement.text).await) };
+            for warning in unless_cancelled(&mut self.signals, lookup).await? {
+                note(&warning);
+            }
+        }
+        done
+    }
+
+    async fn send<W: Write>(&mut self, statement: &Statement, printer: &mut Printer<W>) -> Result<Ended> {
         let vertical = statement.vertical && self.format == Format::Table;
         let connection = self.connection.clone();
         let zone = self.zone;
@@ -89,6 +104,9 @@ impl Runner {
         let text = match (result.has_rows(), summary.affected_rows) {
             (true, _) => format!("{} ({seconds:.3} s)", rows(summary.rows)),
             (false, _) if changes_database(statement) => "Database changed.".to_owned(),
+            (false, _) if first_word(statement).eq_ignore_ascii_case("set") => {
+                format!("SQL mode is {}.", self.connection.dialect())
+            }
             (false, Some(affected)) => format!("ok, {} affected ({seconds:.3} s)", rows(affected)),
             (false, None) => format!("ok ({seconds:.3} s)"),
         };

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _};
 
 use encoding_rs::Encoding;
-use model::{Code, Error, Result};
+use model::{Code, Error, Result, SqlDialect};
 use tokio::sync::mpsc;
 
 use super::split::{Splitter, Statement};
@@ -14,16 +14,16 @@ use crate::text_reader::TextReader;
 pub(super) struct Script(mpsc::Receiver<Result<Statement>>);
 
 impl Script {
-    pub(super) fn of(text: &str) -> Result<Self> {
-        Self::spawn(io::Cursor::new(text.to_owned()), "-s".to_owned(), None)
+    pub(super) fn of(text: &str, dialect: SqlDialect) -> Result<Self> {
+        Self::spawn(io::Cursor::new(text.to_owned()), "-s".to_owned(), None, dialect)
     }
 
-    pub(super) fn of_stdin(encoding: Option<&'static Encoding>) -> Result<Self> {
-        Self::spawn(io::stdin(), "stdin".to_owned(), encoding)
+    pub(super) fn of_stdin(encoding: Option<&'static Encoding>, dialect: SqlDialect) -> Result<Self> {
+        Self::spawn(io::stdin(), "stdin".to_owned(), encoding, dialect)
     }
 
     /// A regular file is checked first: none of it runs if it has invalid bytes or an overlong statement.
-    pub(super) fn of_file(path: &str, encoding: Option<&'static Encoding>) -> Result<Self> {
+    pub(super) fn of_file(path: &str, encoding: Option<&'static Encoding>, dialect: SqlDialect) -> Result<Self> {
         let unreadable = |e: io::Error| {
             Error::text(Code::Io, format!("cannot read the script: path={path} cause={e}")).caused_by(e)
         };
@@ -33,10 +33,10 @@ impl Script {
             return Err(unreadable(io::ErrorKind::IsADirectory.into()));
         }
         if metadata.is_file() {
-            read(&file, path, encoding, |_| Ok(()))?;
+            read(&file, path, encoding, dialect, |_| Ok(()))?;
             file.rewind().map_err(unreadable)?;
         }
-        Self::spawn(file, path.to_owned(), encoding)
+        Self::spawn(file, path.to_owned(), encoding, dialect)
     }
 
     /// Reads on a detached thread, so that a blocked read delays neither Ctrl-C nor the exit.
@@ -44,12 +44,13 @@ impl Script {
         input: impl Read + Send + 'static,
         name: String,
         encoding: Option<&'static Encoding>,
+        dialect: SqlDialect,
     ) -> Result<Self> {
         let (sender, receiver) = mpsc::channel(1);
         let reader = std::thread::Builder::new().name("script".into()).spawn(move || {
             let send =
                 |statement| sender.blocking_send(Ok(statement)).map_err(|_| Error::of(Code::Terminated));
-            if let Err(error) = read(input, &name, encoding, send) {
+            if let Err(error) = read(input, &name, encoding, dialect, send) {
                 // Fails only if the script has already stopped.
                 let _ = sender.blocking_send(Err(error));
             }
@@ -68,6 +69,7 @@ fn read(
     input: impl Read,
     name: &str,
     encoding: Option<&'static Encoding>,
+    dialect: SqlDialect,
     mut each: impl FnMut(Statement) -> Result<()>,
 ) -> Result<()> {
     let with_hint = |error: Error| match error.code() {
@@ -77,7 +79,7 @@ fn read(
         _ => error,
     };
     let mut reader = TextReader::new(input, name, encoding);
-    let mut splitter = Splitter::default();
+    let mut splitter = Splitter::new(dialect);
     while let Some(chunk) = reader.next_chunk().map_err(with_hint)? {
         splitter.add(&chunk).into_iter().try_for_each(&mut each)?;
         if let Some(start) = splitter.overlong() {

@@ -1,9 +1,11 @@
-//! Where one statement ends and the next begins. Nothing else of SQL is known here.
+//! Where one statement ends and the next begins, and the SQL mode of each.
 
-use model::Place;
 use model::limits::STATEMENT_BYTES_MAX;
+use model::{Place, SqlDialect};
 use query::lexer::{Lexer, is_blank};
+use query::parser::{ParseOptions, parse_with};
 
+use super::quoting::Quoting;
 use crate::text_reader::Position;
 
 /// A statement without its terminator.
@@ -14,19 +16,21 @@ pub(super) struct Statement {
     pub(super) place: Place,
     /// Ended with `\G`: print one value a line.
     pub(super) vertical: bool,
+    /// The SQL mode that the script has chosen before it.
+    pub(super) dialect: SqlDialect,
 }
 
 /// The statements of a script; the last needs no terminator. Empty ones are left out.
-pub(super) fn statements(script: &str) -> Vec<Statement> {
-    let mut splitter = Splitter::default();
+pub(super) fn statements(script: &str, dialect: SqlDialect) -> Vec<Statement> {
+    let mut splitter = Splitter::new(dialect);
     let mut found = splitter.add(script);
     found.extend(splitter.rest());
     found
 }
 
 /// Whether the text's last statement has its terminator, or there is none.
-pub(super) fn is_complete(text: &str) -> bool {
-    let mut splitter = Splitter::default();
+pub(super) fn is_complete(text: &str, dialect: SqlDialect) -> bool {
+    let mut splitter = Splitter::new(dialect);
     splitter.add(text);
     splitter.rest().is_none()
 }
@@ -35,6 +39,21 @@ pub(super) fn is_complete(text: &str) -> bool {
 pub(super) fn first_word(statement: &str) -> &str {
     let token = Lexer::new(statement).next_token();
     statement.get(token.start..token.end).unwrap_or_default()
+}
+
+/// The SQL mode after a statement. Statements are split before the earlier ones have run, so SET is recognized here.
+fn dialect_after(statement: &str, dialect: SqlDialect) -> SqlDialect {
+    if first_word(statement).eq_ignore_ascii_case("set")
+        && let Ok(query::ast::Statement::SetDialect(new)) =
+            parse_with(statement, &ParseOptions { dialect, ..ParseOptions::default() })
+    {
+        return new;
+    }
+    dialect
+}
+
+fn is_word_char(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
 }
 
 /// Splits a script that arrives in chunks, which may end anywhere. Looks at each character once.
@@ -47,6 +66,9 @@ pub(super) struct Splitter {
     state: State,
     /// The current line has more than blanks so far.
     mid_line: bool,
+    quoting: Quoting,
+    /// The length of the word at the end of `pending`. Only standard mode counts it.
+    word_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,9 +79,18 @@ enum State {
     After(char),
     /// After `--` in a `subscribe` statement, where a letter makes it an option.
     OptionOrComment,
-    Quoted(char),
+    Quoted(Quote),
     /// After a backslash within these quotes.
-    Escaped(char),
+    Escaped(Quote),
+    /// After a closing quote, which may be the first of a doubled one.
+    Closed(Quote),
+    /// After the `$` at this offset of the statement, which may begin `$tag$`.
+    DollarTag(usize),
+    /// After the `$tag$` at these offsets of the statement.
+    DollarQuoted {
+        start: usize,
+        end: usize,
+    },
     /// `kept` if it is sent as a part of the statement.
     LineComment {
         kept: bool,
@@ -67,11 +98,25 @@ enum State {
     /// `leading` if it comes before the statement.
     BlockComment {
         leading: bool,
-        after_star: bool,
+        /// The comments around it.
+        depth: usize,
+        /// The last character, unless it completed `/*` or `*/`.
+        last: Option<char>,
     },
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Quote {
+    mark: char,
+    has_escapes: bool,
+}
+
 impl Splitter {
+    /// For a script that begins in the SQL mode `dialect`.
+    pub(super) fn new(dialect: SqlDialect) -> Self {
+        Self { quoting: Quoting::new(dialect), ..Self::default() }
+    }
+
     /// Returns the statements that end in `chunk`.
     pub(super) fn add(&mut self, chunk: &str) -> Vec<Statement> {
         let mut found = Vec::new();
@@ -96,24 +141,37 @@ impl Splitter {
     fn take(&mut self, vertical: bool) -> Option<Statement> {
         let mut text = std::mem::take(&mut self.pending);
         text.truncate(text.trim_end_matches(is_blank).len());
-        (!text.is_empty()).then_some(Statement { text, place: self.start.place, vertical })
+        let dialect = self.quoting.dialect;
+        self.quoting = Quoting::new(dialect_after(&text, dialect));
+        (!text.is_empty()).then_some(Statement { text, place: self.start.place, vertical, dialect })
     }
 
     fn step(&mut self, c: char, found: &mut Vec<Statement>) -> State {
         let next = match (self.state, c) {
-            (State::Quoted(quote), _) if c == quote => State::Code,
-            (State::Quoted(quote @ ('\'' | '"')), '\\') => State::Escaped(quote),
+            (State::Quoted(quote), _) if c == quote.mark => State::Closed(quote),
+            (State::Quoted(quote), '\\') if quote.has_escapes => State::Escaped(quote),
             (State::Quoted(quote) | State::Escaped(quote), _) => State::Quoted(quote),
+            (State::Closed(quote), _) if c == quote.mark => State::Quoted(quote),
+            (State::DollarTag(start), '$') => State::DollarQuoted { start, end: self.pending.len() + 1 },
+            (State::DollarTag(_), _) if is_word_char(c) => self.state,
+            (State::DollarQuoted { start, end }, '$') if self.repeats_tag(start, end) => State::Code,
+            (State::DollarQuoted { .. }, _) => self.state,
             (State::LineComment { .. } | State::OptionOrComment, '\n' | '\r') => return self.code(c, found),
             (State::LineComment { kept: false }, _) => return self.state,
             (State::OptionOrComment, 'a'..='z' | 'A'..='Z') => State::Code,
             (State::LineComment { .. } | State::OptionOrComment, _) => State::LineComment { kept: true },
-            (State::BlockComment { leading: true, after_star: true }, '/') => {
+            (State::BlockComment { leading: true, depth: 0, last: Some('*') }, '/') => {
                 self.pending.clear();
                 return State::Code;
             }
-            (State::BlockComment { after_star: true, .. }, '/') => State::Code,
-            (State::BlockComment { leading, .. }, _) => State::BlockComment { leading, after_star: c == '*' },
+            (State::BlockComment { depth: 0, last: Some('*'), .. }, '/') => State::Code,
+            (State::BlockComment { leading, depth, last: Some('*') }, '/') => {
+                State::BlockComment { leading, depth: depth - 1, last: None }
+            }
+            (State::BlockComment { leading, depth, last: Some('/') }, '*') if self.nests_comments(leading) => {
+                State::BlockComment { leading, depth: depth + 1, last: None }
+            }
+            (State::BlockComment { leading, depth, .. }, _) => State::BlockComment { leading, depth, last: Some(c) },
             (State::After('-'), '-') if self.pending == "-" => {
                 self.pending.clear();
                 return State::LineComment { kept: false };
@@ -121,14 +179,14 @@ impl Splitter {
             (State::After('-'), '-') if self.is_subscribe() => State::OptionOrComment,
             (State::After('-'), '-') => State::LineComment { kept: true },
             (State::After('/'), '*') => {
-                State::BlockComment { leading: self.pending == "/", after_star: false }
+                State::BlockComment { leading: self.pending == "/", depth: 0, last: None }
             }
             (State::After('\\'), 'G') => {
                 self.pending.pop();
                 found.extend(self.take(true));
                 return State::Code;
             }
-            (State::Code | State::After(_), _) => return self.code(c, found),
+            (State::Code | State::After(_) | State::Closed(_) | State::DollarTag(_), _) => return self.code(c, found),
         };
         self.pending.push(c);
         next
@@ -139,15 +197,25 @@ impl Splitter {
         /// DOS tools end a file with it.
         const CTRL_Z: char = '\x1a';
         let between = self.pending.is_empty();
+        let is_in_word = self.quoting.dialect == SqlDialect::Standard
+            && (is_word_char(c) || (c == '$' && self.word_bytes > 0));
+        let word = self.pending.get(self.pending.len().saturating_sub(self.word_bytes)..).unwrap_or_default();
+        if !is_in_word && !word.is_empty() {
+            self.quoting.add_word(word);
+        }
+        self.word_bytes = if is_in_word { self.word_bytes + c.len_utf8() } else { 0 };
+        let is_standard_query = self.quoting.is_standard_query();
         let next = match c {
             ';' => {
                 found.extend(self.take(false));
                 return State::Code;
             }
             // Not in the middle of a line of SQL, where a stray `#` would silently cut off a condition.
-            '#' if between || !self.mid_line => return State::LineComment { kept: false },
+            // In a standard query it is an operator.
+            '#' if between || !(self.mid_line || is_standard_query) => return State::LineComment { kept: false },
             _ if between && (is_blank(c) || c == CTRL_Z) => return State::Code,
-            '\'' | '"' | '`' => State::Quoted(c),
+            '\'' | '"' | '`' => State::Quoted(Quote { mark: c, has_escapes: self.quoting.has_escapes(c, word) }),
+            '$' if is_standard_query && !is_in_word => State::DollarTag(self.pending.len()),
             '-' | '/' | '\\' => State::After(c),
             _ => State::Code,
         };
@@ -158,74 +226,20 @@ impl Splitter {
         next
     }
 
+    /// Whether a `$` now would complete the same `$tag$` as that at `start..end`.
+    fn repeats_tag(&self, start: usize, end: usize) -> bool {
+        let (tag, content) = (self.pending.get(start..end - 1), self.pending.get(end..));
+        tag.zip(content).is_some_and(|(tag, content)| content.ends_with(tag))
+    }
+
+    fn nests_comments(&self, leading: bool) -> bool {
+        self.quoting.is_standard_query() || (leading && self.quoting.dialect == SqlDialect::Standard)
+    }
+
     fn is_subscribe(&self) -> bool {
         self.pending.get(.."subscribe".len()).is_some_and(|word| word.eq_ignore_ascii_case("subscribe"))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn texts(script: &str) -> Vec<String> {
-        statements(script).into_iter().map(|s| s.text).collect()
-    }
-
-    #[test]
-    fn terminators_count_outside_of_quotes_and_comments_only() {
-        assert_eq!(texts("a; b ;\n;c"), ["a", "b", "c"]);
-        assert_eq!(
-            texts("insert into t values ('a;b\\';', \";\"); x"),
-            ["insert into t values ('a;b\\';', \";\")", "x"]
-        );
-        assert_eq!(texts("select `a;``b`; y"), ["select `a;``b`", "y"]);
-        assert_eq!(texts("a -- no; really\n; b"), ["a -- no; really", "b"]);
-        assert_eq!(texts("a /* ; */; b"), ["a /* ; */", "b"]);
-        assert_eq!(texts("select ts - -1; b"), ["select ts - -1", "b"]);
-        assert_eq!(texts("-- only\n/* comments */ ; "), Vec::<String>::new());
-        assert_eq!(texts("größe; b"), ["größe", "b"]);
-    }
-
-    #[test]
-    fn a_statement_knows_where_it_begins() {
-        let script = "-- größe\n/* ; */ a\n;\n  b\\G; c /* never ends";
-        let found = statements(script);
-        let places: Vec<_> = found.iter().map(|s| (s.text.as_str(), s.place.line, s.place.column)).collect();
-        assert_eq!(places, [("a", 2, 9), ("b", 4, 3), ("c /* never ends", 4, 8)]);
-        // Character by character is the same.
-        let mut splitter = Splitter::default();
-        let mut lines: Vec<_> =
-            script.split_inclusive(|_| true).flat_map(|line| splitter.add(line)).collect();
-        assert_eq!(lines.len(), 2, "the last may go on");
-        lines.extend(splitter.rest());
-        assert_eq!(lines, found);
-        assert_eq!(texts("/* never ends"), ["/* never ends"]);
-    }
-
-    #[test]
-    fn backslash_g_asks_for_one_value_a_line() {
-        let found = statements("select 1\\G select 2; select '\\G'\\G;");
-        assert_eq!(found.iter().map(|s| s.vertical).collect::<Vec<_>>(), [true, false, true]);
-        assert_eq!(found.len(), 3);
-    }
-
-    #[test]
-    fn a_statement_goes_on_until_its_terminator() {
-        assert!(is_complete("select 1;") && is_complete("") && is_complete("a; b\\G -- done"));
-        assert!(!is_complete("select 1") && !is_complete("a; b") && !is_complete("select ';"));
-    }
-
-    #[test]
-    fn a_long_option_of_subscribe_is_no_comment() {
-        assert!(is_complete("subscribe t -g g --from earliest;"));
-        assert!(is_complete("-- mine\nSubscribe t --from x; select 1;"));
-        assert!(!is_complete("subscribe t -- all of it;"), "a comment all the same");
-        assert!(!is_complete("select 1 --from;"));
-    }
-
-    #[test]
-    fn i16_a_hash_begins_a_comment_only_before_a_line_or_statement() {
-        assert_eq!(texts("#!it's;\na; # b;\rc\n  # d;\ne"), ["a", "c\n  \ne"]);
-        assert_eq!(texts("a #1; b '\n# text'"), ["a #1", "b '\n# text'"]);
-    }
-}
+mod tests;

@@ -268,7 +268,7 @@ async fn hidden_events(args: &SubscribeArgs) -> Result<()> {
         text_literal(&args.topic)
     );
     let connection = connect::shared(&args.connect.options()).await?;
-    let rows = connection.sql(&sql).await?.rows().await?;
+    let rows = connection.sql_with_dialect(model::SqlDialect::Tdengine, &sql).await?.rows().await?;
     let meta: Option<String> = rows.iter().next().map(|row| row.get(0)).transpose()?;
     if meta.as_deref() == Some("only") {
         let text = format!("topic {} has only metadata events", args.topic);

@@ -80,7 +80,7 @@ async fn has_group(topic: &str, consumer: &Consumer) -> Result<bool> {
         text_literal(&config.group)
     );
     let connection = connect::shared(&config.connect).await?;
-    let rows = connection.sql(&sql).await?.rows().await?;
+    let rows = connection.sql_with_dialect(model::SqlDialect::Tdengine, &sql).await?.rows().await?;
     let count: Option<i64> = rows.iter().next().map(|row| row.get(0)).transpose()?;
     Ok(count.is_some_and(|count| count > 0))
 }

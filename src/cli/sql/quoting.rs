@@ -1,0 +1,58 @@
+//! Which quoting rules apply at the current point of a statement.
+//!
+//! In standard mode only queries are standard SQL. Other statements keep the dialect's strings and comments, so the
+//! rules depend on the words that have been read so far.
+
+use model::SqlDialect;
+
+/// The quoting rules of one statement.
+#[derive(Debug, Default)]
+pub(super) struct Quoting {
+    pub(super) dialect: SqlDialect,
+    is_insert: bool,
+    /// Its subqueries are in the dialect.
+    is_delete: bool,
+    is_standard_query: bool,
+    previous: Word,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Word {
+    #[default]
+    None,
+    As,
+    Other,
+}
+
+impl Quoting {
+    pub(super) fn new(dialect: SqlDialect) -> Self {
+        Self { dialect, ..Self::default() }
+    }
+
+    /// Takes the next word outside quotes and comments. Only standard mode needs them.
+    pub(super) fn add_word(&mut self, word: &str) {
+        let is = |keyword: &str| word.eq_ignore_ascii_case(keyword);
+        let is_first = self.previous == Word::None;
+        self.is_insert |= is_first && (is("insert") || is("import"));
+        self.is_delete |= is_first && is("delete");
+        let begins_query = is("select")
+            || (is_first && is("explain"))
+            || (self.previous != Word::Other && (is("with") || is("values")));
+        self.is_standard_query |= begins_query && !self.is_delete;
+        self.previous = if is("as") { Word::As } else { Word::Other };
+    }
+
+    /// Whether a standard query has begun, which has `$$..$$` strings and nested comments.
+    pub(super) fn is_standard_query(&self) -> bool {
+        self.is_standard_query
+    }
+
+    /// Whether a backslash escapes the next character after `quote`, which directly follows the word `prefix`.
+    pub(super) fn has_escapes(&self, quote: char, prefix: &str) -> bool {
+        match quote {
+            '\'' => !self.is_standard_query || prefix.eq_ignore_ascii_case("e"),
+            '"' => self.dialect == SqlDialect::Tdengine || (self.is_insert && !self.is_standard_query),
+            _ => false,
+        }
+    }
+}
