@@ -7,6 +7,7 @@
 mod assignment;
 mod bad_input;
 mod bench;
+mod blob;
 #[cfg(target_os = "linux")]
 mod cluster;
 mod command_line;
@@ -14,6 +15,7 @@ mod composite;
 mod crash;
 mod damage;
 mod decimal;
+mod differential;
 mod effectively_once;
 mod examples;
 mod field;
@@ -55,6 +57,8 @@ mod running_queries;
 mod saved_files;
 mod security;
 mod shell;
+mod standard_sql;
+mod sql_cases;
 mod storage;
 mod subscribe_command;
 mod support;
@@ -63,6 +67,7 @@ mod tmq_conformance;
 mod topic_impact;
 mod unread_results;
 mod upgrade;
+mod views;
 mod wal_options;
 #[cfg(target_os = "linux")]
 mod wal_read_mode;
