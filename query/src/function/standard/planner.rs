@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarValue};
 use datafusion::functions::unicode::strpos;
+use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawAggregateExpr, RawBinaryExpr, RawWindowExpr};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, WindowFunctionDefinition, cast, lit};
@@ -84,13 +85,19 @@ impl ExprPlanner for Planner {
         })
     }
 
-    fn plan_window(&self, raw: RawWindowExpr) -> Planned<RawWindowExpr> {
+    fn plan_window(&self, mut raw: RawWindowExpr) -> Planned<RawWindowExpr> {
         check_constants(raw.func_def.name(), &raw.args)?;
         if let WindowFunctionDefinition::AggregateUDF(udaf) = &raw.func_def
             && (udaf.name() == "string_agg" || OrderedSet::of(udaf).is_some())
         {
             let error = Error::not_supported("OVER with string_agg, mode or percentile_disc");
             return Err(to_datafusion(error.hint("use GROUP BY, and join the result")));
+        }
+        // Unlike these two, MIN and MAX can slide. The AND keeps the requirement of a boolean argument.
+        if let name @ ("bool_and" | "bool_or") = raw.func_def.name() {
+            let extreme = if name == "bool_and" { min_udaf() } else { max_udaf() };
+            raw.func_def = WindowFunctionDefinition::AggregateUDF(extreme);
+            raw.args = raw.args.into_iter().map(|value| value.and(lit(true))).collect();
         }
         if !UNSIGNED_RESULTS.contains(&raw.func_def.name()) {
             return Ok(PlannerResult::Original(raw));

@@ -42,7 +42,6 @@ fn overflow_and_division_by_zero_are_errors() {
                 "-b FROM m",
                 "-t FROM m",
                 "b / -1 FROM m",
-                "abs(b) FROM m",
                 "u + 1 FROM m",
                 "u - 8 FROM m",
                 "count(*) FROM m WHERE b + 1 < 0",
@@ -57,6 +56,7 @@ fn overflow_and_division_by_zero_are_errors() {
             ],
         );
         assert_refused(&store, Code::WrongValueType, &["s::int FROM m", "count(*) FROM m WHERE tbname::int = 1"]);
+        assert_refused(&store, Code::ParameterValue, &["abs(b) FROM m"]);
         let divisions = ["1 / 0", "1 / i FROM m", "1 % i FROM m", "f / d FROM m", "d % d FROM m", "n / i FROM m"];
         assert_refused(&store, Code::DivisionByZero, &divisions);
         assert_refused(&store, Code::DivisionByZero, &["mod(1, i) FROM m", "INTERVAL '1 day' / i FROM m"]);
@@ -88,6 +88,7 @@ fn aggregates() {
                 ("sum(b), avg(i), mode() WITHIN GROUP (ORDER BY i), count(*) FROM e", "NULL,NULL,NULL,0"),
                 ("avg(n::decimal(38,2)), sum(n::decimal(38,2)) FROM d1", "1.875000,3.75"),
                 ("sum(i + 1) OVER (ORDER BY ts ROWS 1 PRECEDING) FROM m ORDER BY ts", "8;9;4;3"),
+                ("every(ok) OVER w, bool_or(ok) OVER w FROM m WINDOW w AS (ORDER BY ts ROWS 1 PRECEDING) ORDER BY ts", "true,true;false,true;false,true;true,true"),
                 ("variance(i), var_samp(i), every(ok) FROM m", "13.0,13.0,false"),
                 ("mode() WITHIN GROUP (ORDER BY ok), mode() WITHIN GROUP (ORDER BY tbname DESC) FROM m", "true,d2"),
                 ("percentile_disc(0.75) WITHIN GROUP (ORDER BY i), percentile_disc(0.75) WITHIN GROUP (ORDER BY i DESC) FROM m", "7,0"),
