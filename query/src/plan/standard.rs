@@ -7,6 +7,7 @@
 //! 4. `result` converts the result columns to our types.
 
 mod analyze;
+mod cast_names;
 mod casts;
 mod comparisons;
 mod correlation;
@@ -89,7 +90,14 @@ fn logical_plan(
     syntax::rewrite(&mut tree, session, times)?;
     let provider = Provider::new(sources, session, times);
     let planned = catch_unwind(AssertUnwindSafe(|| {
-        let plan = SqlToRel::new(&provider).sql_statement_to_plan(Statement::Query(Box::new(tree)))?;
+        let build = |tree| SqlToRel::new(&provider).sql_statement_to_plan(Statement::Query(Box::new(tree)));
+        let plan = match build(tree.clone()) {
+            Ok(plan) if !cast_names::has_collision(&plan) => plan,
+            first => {
+                cast_names::mark(&mut tree);
+                build(tree).or(first)?
+            }
+        };
         analyze::analyze(plan, times)
     }));
     match planned {

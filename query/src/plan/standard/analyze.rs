@@ -12,18 +12,18 @@ use datafusion::optimizer::Analyzer;
 
 use super::source::column_named;
 use super::types::TimeTypes;
-use super::{casts, comparisons, floats, subqueries};
+use super::{cast_names, casts, comparisons, floats, subqueries};
 use crate::function::standard;
 
 pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {
     let plan = plan.transform_up_with_subqueries(count_duplicates)?.data;
     let plan = plan.transform_up_with_subqueries(|node| subqueries::rewrite(node, times))?.data;
-    let plan = rewrite_expressions(plan, |mut expr, schema| {
+    let plan = rewrite_expressions(plan, |expr, schema| {
+        let mut expr = cast_names::unnamed(expr);
         comparisons::align(&mut expr, schema, times)?;
         floats::align(&mut expr, schema);
         Ok(casts::before_coercion(expr, schema, times))
     })?;
-    let plan = plan.transform_up_with_subqueries(floats::align_union)?.data;
     let mut analyzer = Analyzer::new();
     analyzer.rules.extend(standard::analyzer_rules());
     let plan = analyzer.execute_and_check(plan, &times.options(), |_, _| {})?;
@@ -38,12 +38,17 @@ fn rewrite_expressions(
     let rewritten = plan.transform_up_with_subqueries(|node| {
         let schema = merge_schema(&node.inputs());
         let names = NamePreserver::new(&node);
-        let node = node.map_expressions(|expr| {
+        let rewrite_named = |expr: Expr| -> DfResult<Transformed<Expr>> {
             let name = names.save(&expr);
             let expr = expr.transform_up(|part| rewrite(part, &schema).map(Transformed::yes))?;
             Ok(expr.update_data(|expr| name.restore(expr)))
+        };
+        let node = node.map_expressions(|expr| match expr {
+            // Each key of a grouping set is a column.
+            Expr::GroupingSet(_) => expr.map_children(rewrite_named),
+            _ => rewrite_named(expr),
         })?;
-        node.data.recompute_schema().map(Transformed::yes)
+        floats::align_union(node.data)?.recompute_schema().map(Transformed::yes)
     });
     Ok(rewritten?.data)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Column, DFSchema, Result as DfResult};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, Union, cast};
 
 /// The widest float among `types`.
 fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
@@ -41,15 +41,16 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema) {
 }
 
 /// Converts the columns of the inputs of a union.
-pub(super) fn align_union(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
-    let LogicalPlan::Union(union) = &node else { return Ok(Transformed::no(node)) };
+pub(super) fn align_union(node: LogicalPlan) -> DfResult<LogicalPlan> {
+    let LogicalPlan::Union(union) = &node else { return Ok(node) };
     let floats: Vec<Option<Arrow>> = (0..union.schema.fields().len())
         .map(|index| {
             let fields = union.inputs.iter().filter_map(|input| input.schema().fields().get(index));
             widest_float(fields.map(|field| field.data_type()))
         })
         .collect();
-    node.map_children(|input| {
+    let is_stale = union.schema.fields().iter().zip(&floats).any(|(field, float)| float.is_some() && field.data_type().is_decimal());
+    let aligned = node.map_children(|input| {
         let columns = input.schema().iter().zip(&floats).map(|((qualifier, field), float)| {
             let column = Expr::Column(Column::from((qualifier, field)));
             match float.clone().filter(|_| field.data_type().is_decimal()) {
@@ -62,5 +63,9 @@ pub(super) fn align_union(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan
             return Ok(Transformed::no(input));
         }
         Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(input))?)))
-    })
+    })?;
+    match aligned.data {
+        LogicalPlan::Union(union) if is_stale => Union::try_new_with_loose_types(union.inputs).map(LogicalPlan::Union),
+        other => Ok(other),
+    }
 }

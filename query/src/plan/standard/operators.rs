@@ -7,6 +7,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
 use model::{Code, Error, Zone};
 use sqlparser::ast::BinaryOperator as Op;
 
+use super::cast_names;
 use super::comparisons::literal_text;
 use super::types::{TimeTypes, is_interval, is_text, is_time, precision_of};
 use crate::error::to_datafusion;
@@ -31,6 +32,9 @@ impl ExprPlanner for Operators {
                 return self.at_time_zone(raw.left, &raw.right, schema).map(PlannerResult::Planned);
             }
             Op::Custom(name) if name == NEGATE => return Ok(PlannerResult::Planned(negate(raw.right, schema))),
+            Op::Custom(name) if name == cast_names::NAMED => {
+                return Ok(PlannerResult::Planned(cast_names::named(raw.left)));
+            }
             Op::Custom(name) if name == TYPED_AS => {
                 let data_type = raw.left.get_type(schema).ok().filter(|ty| !is_text(ty) && !ty.is_null());
                 return Ok(PlannerResult::Planned(data_type.into_iter().fold(raw.right, cast)));

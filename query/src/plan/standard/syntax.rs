@@ -160,7 +160,7 @@ fn type_strings(mut function: Function) -> Expr {
     Expr::Function(function)
 }
 
-fn operator(left: Expr, name: &str, right: Expr) -> Expr {
+pub(super) fn operator(left: Expr, name: &str, right: Expr) -> Expr {
     binary(left, BinaryOperator::Custom(name.to_owned()), right)
 }
 

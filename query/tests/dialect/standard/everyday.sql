@@ -180,3 +180,18 @@ amb|Ham|db|root
 SELECT count(*) FROM tidemark.db.meters WHERE meters.voltage BETWEEN 220 AND 221
 ----
 3
+
+SELECT ts::date::timestamptz, ts, count(*) FROM d2 GROUP BY ts::date::timestamptz, ts ORDER BY 2
+----
+2024-01-01 00:00:00|2024-01-01 00:00:00|1
+2024-01-01 00:00:00|2024-01-01 00:00:15|1
+
+SELECT sum(current), sum(current::int), max(voltage::text), max(voltage::float) FROM d2
+----
+17.5|18|223|223.0
+
+SELECT ts::date, count(*) FROM meters GROUP BY ROLLUP (ts::date) ORDER BY 1
+----
+2024-01-01 00:00:00|5
+2024-01-02 00:00:00|1
+NULL|6

@@ -47,13 +47,18 @@ fn endless_queries_yield() {
 
 #[test]
 fn exponential_plans_are_refused() {
+    // The stack of the server's query threads.
+    std::thread::Builder::new().stack_size(8 << 20).spawn(plan_deepest_nesting).unwrap().join().unwrap();
+}
+
+fn plan_deepest_nesting() {
     let store = store("UTC", Layout::Local);
     for (outer, code) in [
         ("SELECT *, *, *, *, *, *, *, *, *, * FROM (#) q", Code::TooManyColumns),
         ("SELECT voltage FROM d1 WHERE voltage > ALL (#)", Code::NotSupported),
         ("SELECT voltage FROM d1 WHERE voltage IN (#) OR current > 1", Code::NotSupported),
     ] {
-        let nested = (0..20).fold("SELECT voltage FROM d1".to_owned(), |inner, _| outer.replace('#', &inner));
+        let nested = (0..60).fold("SELECT voltage FROM d1".to_owned(), |inner, _| outer.replace('#', &inner));
         assert_eq!(store.query(&nested).unwrap_err().code(), code, "{outer}");
     }
 }

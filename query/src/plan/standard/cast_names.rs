@@ -1,0 +1,55 @@
+//! Tells a cast apart from its operand.
+//!
+//! DataFusion identifies grouping keys and aggregates by name, and a cast has the name of its operand. So `GROUP BY v,
+//! v::text` and `sum(v), sum(v::float)` collide. Such a query is planned again with a temporary alias on each cast.
+
+use std::collections::HashSet;
+use std::ops::ControlFlow;
+
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::logical_expr::utils::grouping_set_to_exprlist;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use sqlparser::ast::{self, Query, Value, visit_expressions_mut};
+
+use super::syntax::operator;
+
+/// The operator that gives `left` an alias.
+pub(super) const NAMED: &str = "NAMED";
+const PREFIX: &str = "cast#";
+
+/// Whether two grouping keys of one aggregation have the same name.
+pub(super) fn has_collision(plan: &LogicalPlan) -> bool {
+    let walked = plan.apply_with_subqueries(|node| {
+        let LogicalPlan::Aggregate(aggregate) = node else { return Ok(TreeNodeRecursion::Continue) };
+        let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
+        let names: HashSet<String> = keys.iter().map(|key| key.schema_name().to_string()).collect();
+        Ok(if names.len() < keys.len() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    matches!(walked, Ok(TreeNodeRecursion::Stop))
+}
+
+/// Puts [`NAMED`] around every cast that is not one of a literal.
+pub(super) fn mark(query: &mut Query) {
+    let _ = visit_expressions_mut(query, |expr| {
+        if matches!(expr, ast::Expr::Cast { expr: operand, .. } if !matches!(**operand, ast::Expr::Value(_))) {
+            let cast = std::mem::replace(expr, ast::Expr::value(Value::Null));
+            *expr = operator(cast, NAMED, ast::Expr::value(Value::Null));
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
+/// `cast` with an alias that includes its type.
+pub(super) fn named(cast: Expr) -> Expr {
+    let Expr::Cast(to) = &cast else { return cast };
+    let name = format!("{PREFIX}({} AS {})", to.expr.schema_name(), to.field.data_type());
+    cast.alias(name)
+}
+
+/// Removes the alias of [`named`].
+pub(super) fn unnamed(expr: Expr) -> Expr {
+    match expr {
+        Expr::Alias(alias) if alias.name.starts_with(PREFIX) => *alias.expr,
+        other => other,
+    }
+}
