@@ -167,10 +167,7 @@ impl<'a> Binder<'a, '_> {
             Expr::Function { name, args, .. } if function::is_selector(name) || name == "mode" => {
                 (name, args)
             }
-            _ => {
-                let hint = "the first argument must be FIRST, LAST, LAST_ROW, MIN, MAX or MODE";
-                return Err(function::type_error("cols").hint(hint));
-            }
+            _ => return Err(Error::of(Code::ColsSelector)),
         };
         let function = function::lookup(name)?;
         let call = self.aggregate_call(function, args)?;

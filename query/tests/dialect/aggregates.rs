@@ -220,7 +220,7 @@ fn invalid_calls_are_refused() {
         ("GROUP_CONCAT(i,',')", Code::ParameterType),
         ("GROUP_CONCAT(s,s)", Code::ParameterType),
         ("GROUP_CONCAT(REPEAT(s,30000),',')", Code::FunctionFailed),
-        ("COLS(SUM(i), ts)", Code::ParameterType),
+        ("COLS(SUM(i), ts)", Code::ColsSelector),
         ("MODE(MAX(i))", Code::NestedAggregates),
     ] {
         refused(&s, &format!("SELECT {list} FROM a"), code);

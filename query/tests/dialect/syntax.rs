@@ -123,7 +123,7 @@ fn cols_expands_to_one_item_per_output() {
         [cols("t.ts", "ts"), cols("a + 1", "a + 1"), cols("b", "c"), cols("d", "e")]
     );
     assert_eq!(items("SELECT COLS(MAX(v), a) + 1 FROM t")[0].0, expr("cols(max(v), a) + 1"));
-    assert_refused("SELECT COLS(MAX(v), a, b) c FROM t", Code::Syntax, "alias");
+    assert_refused("SELECT COLS(MAX(v), a, b) c FROM t", Code::ColsAlias, "alias");
 }
 
 #[test]

@@ -47,7 +47,8 @@ impl SortedRows {
         for key in &groups.keys {
             // The aggregation evaluates the key again, and must get the same value.
             if key.row.expr.is_volatile() {
-                return Err(Error::not_supported("a random partition key in a query that needs time order"));
+                let feature = "RAND or a subquery in a partition key of a query that needs time order";
+                return Err(Error::not_supported(feature).hint("compute the key in a subquery in FROM"));
             }
             let index = rows.add(partition_column(&key.row.expr, input));
             if !rows.keys.contains(&index) {
