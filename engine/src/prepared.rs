@@ -4,6 +4,7 @@ use model::{Code, Error, Result, SqlDialect, Zone};
 use query::ast::{ObjectName, Statement};
 use query::binding::{Binding, ParameterInfo, Role, check_count};
 use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
+use query::lexer::with_dialect_quotes;
 use query::parser;
 use query::plan::OutputColumn;
 
@@ -75,10 +76,13 @@ impl Engine {
         cx: &StatementContext,
         sql: &str,
     ) -> Result<PreparedStatement> {
-        // INSERT .. VALUES has the dialect's strings and parameters in both modes.
+        // INSERT .. VALUES has the dialect's grammar in both modes.
         let has_values = parser::is_insert(sql) && InsertSelect::of(sql, cx.dialect).is_none();
-        let grammar = if has_values { SqlDialect::Tdengine } else { cx.dialect };
-        let count = parser::count_parameters_in(sql, self.sql_bytes_max(), grammar)?;
+        let (text, grammar) = match has_values {
+            true => (with_dialect_quotes(sql, cx.dialect), SqlDialect::Tdengine),
+            false => (sql.into(), cx.dialect),
+        };
+        let count = parser::count_parameters_in(&text, self.sql_bytes_max(), grammar)?;
         let mut parameters = vec![ParameterInfo::untyped(Role::Constant); count];
         let body = if !parser::is_insert(sql) {
             match self.parse_unbound(cx, sql, count)? {
@@ -94,7 +98,7 @@ impl Engine {
             return Err(Error::not_supported("parameters in INSERT .. SELECT").hint("write the values as literals"));
         } else {
             let prepare = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
-                let template = InsertTemplate::parse(sql, context)?.with_current_columns(catalog)?;
+                let template = InsertTemplate::parse(&text, context)?.with_current_columns(catalog)?;
                 Ok((template.describe(None, catalog)?, template))
             };
             let (described, template) =

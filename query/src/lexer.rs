@@ -3,9 +3,14 @@
 //!
 //! INSERT does not come through here: [`crate::insert`] reads its values from the bytes.
 
+mod standard;
+
 use std::borrow::Cow;
 
 use model::SqlDialect;
+
+pub use standard::with_dialect_quotes;
+pub(crate) use standard::{dialect_literal, dialect_string};
 
 /// What a token is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +128,8 @@ impl<'a> Lexer<'a> {
         Self::in_dialect(sql, SqlDialect::Tdengine)
     }
 
-    /// As [`Self::new`], but in standard mode `"x"` is a name. The queries of that mode have a lexer of their own.
+    /// As [`Self::new`], but in standard mode `"x"` is a name and a backslash is an ordinary character. The queries
+    /// of that mode have a lexer of their own.
     #[must_use]
     pub fn in_dialect(sql: &'a str, dialect: SqlDialect) -> Self {
         Self { sql, bytes: sql.as_bytes(), at: 0, ascii_blanks_only: false, dialect }
@@ -228,10 +234,11 @@ impl<'a> Lexer<'a> {
     }
 
     fn quoted(&mut self, quote: u8, kind: TokenKind) -> TokenKind {
+        let has_escapes = kind == TokenKind::Text && self.dialect == SqlDialect::Tdengine;
         self.at += 1;
         while let Some(byte) = self.peek(0) {
             self.at += 1;
-            if byte == b'\\' && kind == TokenKind::Text && self.peek(0).is_some() {
+            if byte == b'\\' && has_escapes && self.peek(0).is_some() {
                 self.at += 1;
             } else if byte == quote {
                 if self.peek(0) != Some(quote) {

@@ -61,7 +61,8 @@ impl Query {
     }
 
     /// The tables of the query and of all its subqueries, with repetitions. Those of FROM come first.
-    pub(crate) fn tables(&self) -> Vec<&ObjectName> {
+    #[must_use]
+    pub fn tables(&self) -> Vec<&ObjectName> {
         Sources::of(self).tables
     }
 }

@@ -7,7 +7,7 @@ use model::{Result, Value};
 
 use super::{DEPTH_MAX, NameKind, Parser, words};
 use crate::ast::{At, BinaryOp, Expr, JSON_CONTAINS, JSON_MEMBER, SubqueryKind};
-use crate::lexer::{TokenKind, fold, unquote_text};
+use crate::lexer::{TokenKind, dialect_literal, fold, unquote_text};
 
 /// An expression with the height of its tree. The height is bounded: whoever walks the tree recurses that deep.
 pub(super) struct Tree {
@@ -237,8 +237,11 @@ impl Parser<'_> {
         let expr = match token.kind {
             TokenKind::Integer => integer_literal(text),
             TokenKind::Float => float_literal(text),
-            TokenKind::Text if is_hex_text(text) => Expr::HexText(unquote_text(text).into_owned()),
-            TokenKind::Text => Expr::Literal(Value::Text(unquote_text(text).into_owned())),
+            TokenKind::Text => {
+                let source = dialect_literal(text, self.dialect);
+                let text = unquote_text(&source).into_owned();
+                if is_hex_text(&source) { Expr::HexText(text) } else { Expr::Literal(Value::Text(text)) }
+            }
             TokenKind::Duration => {
                 Expr::Duration(model::DurationLiteral::parse(text).ok_or_else(|| self.unexpected())?)
             }

@@ -39,7 +39,7 @@ pub(crate) mod words;
 use model::{Code, Error, Place, Result, SqlDialect};
 
 use crate::ast::{At, Expr, ObjectName, Query, Statement};
-use crate::lexer::{Lexer, Token, TokenKind, fold, unquote_name, unquote_text};
+use crate::lexer::{Lexer, Token, TokenKind, dialect_string, fold, unquote_name, unquote_text};
 
 use parameter::Parameters;
 pub use parameter::{count_parameters, count_parameters_in, parse_prepared, parse_prepared_in};
@@ -481,7 +481,7 @@ impl<'a> Parser<'a> {
 
     fn string(&mut self) -> Result<String> {
         let token = self.expect(TokenKind::Text)?;
-        Ok(unquote_text(self.text_of(token)).into_owned())
+        Ok(unquote_text(&dialect_string(self.text_of(token), self.dialect)).into_owned())
     }
 
     fn integer(&mut self) -> Result<u64> {

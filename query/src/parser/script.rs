@@ -38,7 +38,7 @@ pub fn split_statements_in(script: &str, mut dialect: SqlDialect) -> Vec<&str> {
 fn first_statement(script: &str, dialect: SqlDialect) -> (&str, &str) {
     let text = |start, end| script.get(start..end).unwrap_or_default();
     let is_insert = is_insert(script);
-    let mut lexer = Lexer::in_dialect(script, if is_insert { SqlDialect::Tdengine } else { dialect });
+    let mut lexer = Lexer::in_dialect(script, dialect);
     let first = lexer.next_token();
     // The subqueries of DELETE are in the dialect.
     let may_be_standard =

@@ -4,7 +4,7 @@ use model::{Code, Error, Result};
 
 use super::{NameKind, Parser};
 use crate::ast::{Expr, SelectItem};
-use crate::lexer::{TokenKind, unquote_text};
+use crate::lexer::{TokenKind, dialect_string, unquote_text};
 
 /// Words that continue an expression.
 const OPERATORS: &[&str] =
@@ -45,7 +45,7 @@ impl Parser<'_> {
         let named = self.take_word("AS");
         let token = self.peek();
         let alias = match token.kind {
-            TokenKind::Text => unquote_text(self.text_of(token)).into_owned(),
+            TokenKind::Text => unquote_text(&dialect_string(self.text_of(token), self.dialect)).into_owned(),
             TokenKind::WideWord => self.text_of(token).to_owned(),
             _ if self.at_alias() || (named && self.at_any_name()) => self.name_of(token),
             _ if named => return Err(self.unexpected_name()),

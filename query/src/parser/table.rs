@@ -10,7 +10,7 @@ use super::{NameKind, Parser, check_name, is_system_database};
 use crate::ast::{
     AlterTable, ColumnSpec, CreateChild, DropTable, ObjectName, Statement, TableOptions, TagLiteral,
 };
-use crate::lexer::{TokenKind, unquote_text};
+use crate::lexer::{TokenKind, dialect_literal, unquote_text};
 
 const COMMENT_BYTES_MAX: usize = 1_024;
 
@@ -280,9 +280,9 @@ impl Parser<'_> {
         if self.take(TokenKind::Plus) || self.take(TokenKind::Minus) {
             self.expect(TokenKind::Duration)?;
         } else if token.kind == TokenKind::Text {
-            let source = self.text_of(token);
-            let hex = super::expr::is_hex_text(source);
-            return Ok(TagLiteral { text: unquote_text(source).into_owned(), quoted: true, hex });
+            let source = dialect_literal(self.text_of(token), self.dialect);
+            let hex = super::expr::is_hex_text(&source);
+            return Ok(TagLiteral { text: unquote_text(&source).into_owned(), quoted: true, hex });
         }
         Ok(TagLiteral { text: self.source_from(start.start).to_owned(), quoted: false, hex: false })
     }

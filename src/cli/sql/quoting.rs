@@ -1,7 +1,7 @@
 //! Which quoting rules apply at the current point of a statement.
 //!
-//! In standard mode only queries are standard SQL. Other statements keep the dialect's strings and comments, so the
-//! rules depend on the words that have been read so far.
+//! In standard mode only queries have `E'..'`, `$$..$$` and nested comments, so the rules depend on the words that
+//! have been read so far.
 
 use model::SqlDialect;
 
@@ -9,7 +9,6 @@ use model::SqlDialect;
 #[derive(Debug, Default)]
 pub(super) struct Quoting {
     pub(super) dialect: SqlDialect,
-    is_insert: bool,
     /// Its subqueries are in the dialect.
     is_delete: bool,
     is_standard_query: bool,
@@ -33,7 +32,6 @@ impl Quoting {
     pub(super) fn add_word(&mut self, word: &str) {
         let is = |keyword: &str| word.eq_ignore_ascii_case(keyword);
         let is_first = self.previous == Word::None;
-        self.is_insert |= is_first && (is("insert") || is("import"));
         self.is_delete |= is_first && is("delete");
         let begins_query = is("select")
             || (is_first && is("explain"))
@@ -50,8 +48,8 @@ impl Quoting {
     /// Whether a backslash escapes the next character after `quote`, which directly follows the word `prefix`.
     pub(super) fn has_escapes(&self, quote: char, prefix: &str) -> bool {
         match quote {
-            '\'' => !self.is_standard_query || prefix.eq_ignore_ascii_case("e"),
-            '"' => self.dialect == SqlDialect::Tdengine || (self.is_insert && !self.is_standard_query),
+            '\'' | '"' if self.dialect == SqlDialect::Tdengine => true,
+            '\'' => self.is_standard_query && prefix.eq_ignore_ascii_case("e"),
             _ => false,
         }
     }

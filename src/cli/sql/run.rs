@@ -7,6 +7,7 @@ use arrow::array::RecordBatch;
 use client::{Column, Connection, QueryResult};
 use indicatif::ProgressBar;
 use model::{Code, Error, Result, SqlDialect, Zone};
+use query::lexer::with_dialect_quotes;
 
 use super::insert_file::InsertFile;
 use super::quoted_names;
@@ -45,7 +46,7 @@ impl Runner {
         if let Some(words) = subscribe::words(&statement.text) {
             return subscribe::run(&words, &self.connect, self.zone, printer.out(), &mut self.signals).await;
         }
-        if let Some(insert) = InsertFile::of(&statement.text) {
+        if let Some(insert) = InsertFile::of(&with_dialect_quotes(&statement.text, statement.dialect)) {
             return self.insert_file(&insert, printer).await;
         }
         let done = self.send(statement, printer).await;

@@ -146,3 +146,19 @@ async fn every_node_of_a_cluster_answers_and_failover_keeps_the_mode() {
     cluster.kill(1);
     assert_eq!(lines(&connection, sql).await, expected);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_statements_have_standard_quotes() {
+    let (_server, connection) = start().await;
+    for sql in [
+        r#"CREATE STABLE d.p (ts TIMESTAMP, "Path" VARCHAR(16), b VARBINARY(4)) TAGS (root VARCHAR(8))"#,
+        r"CREATE TABLE d.p1 USING d.p TAGS ('C:\')",
+        r#"INSERT INTO d."p1" (ts, "Path", b) VALUES (1000, 'C:\temp\', '\x0102') (2000, '\xyz"', NULL)"#,
+        r"INSERT INTO d.p2 USING d.p TAGS ('D:\new') VALUES (1000, 'gone', NULL)",
+        r"DELETE FROM d.p WHERE root = 'D:\new'",
+    ] {
+        query(&connection, sql).await;
+    }
+    let sql = r#"SELECT root, "Path", coalesce(encode(b, 'hex'), '') FROM d.p ORDER BY ts"#;
+    assert_eq!(lines(&connection, sql).await, [r"C:\,C:\temp\,0102", r#"C:\,\xyz","#]);
+}

@@ -2,7 +2,7 @@
 
 use model::SqlDialect;
 use query::ast::ObjectName;
-use query::lexer::{Lexer, Token, TokenKind, unquote_name};
+use query::lexer::{Lexer, Token, TokenKind, unquote_name, with_dialect_quotes};
 
 /// The text of `INSERT INTO [db.]table [(name, ..)] query`.
 #[derive(Debug)]
@@ -70,19 +70,6 @@ impl<'a> InsertSelect<'a> {
 
     /// An INSERT into the same columns, with one parameter for each column of the query.
     pub(super) fn template_text(&self, columns: usize) -> String {
-        format!("{} VALUES ({})", self.target_in_backticks(), vec!["?"; columns].join(","))
-    }
-
-    /// The parser of INSERT knows only backticks as the quotes of names.
-    fn target_in_backticks(&self) -> String {
-        let text = |start: usize, end: usize| self.target.get(start..end).unwrap_or_default();
-        let (mut target, mut copied) = (String::new(), 0);
-        let tokens = Lexer::in_dialect(self.target, self.dialect).tokens();
-        for token in tokens.iter().filter(|token| token.kind == TokenKind::Quoted) {
-            let name = unquote_name(text(token.start, token.end)).replace('`', "``");
-            target.extend([text(copied, token.start), "`", &name, "`"]);
-            copied = token.end;
-        }
-        target + text(copied, self.target.len())
+        format!("{} VALUES ({})", with_dialect_quotes(self.target, self.dialect), vec!["?"; columns].join(","))
     }
 }

@@ -135,9 +135,9 @@ fn scripts_split_by_the_rules_of_each_mode() {
         r"SELECT '\';'",
         "SET sql_dialect = standard",
         r"SELECT '\', $$;$$ /* /* */ ; */ a",
-        r#"INSERT INTO t VALUES (1, '\';', "\";")"#,
+        r#"INSERT INTO "t;\" VALUES (1, ';\')"#,
         r"INSERT INTO t SELECT '\'",
-        r#"DELETE FROM "t\" WHERE a = '\';'"#,
+        r#"DELETE FROM "t\" WHERE a = ';\'"#,
         "SET sql_dialect = tdengine",
         r#"SELECT "\";""#,
     ];

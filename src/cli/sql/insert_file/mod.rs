@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 
 use client::Connection;
-use model::{Code, Error, Place, Result};
+use model::{Code, Error, Place, Result, SqlDialect};
 use query::lexer::{Lexer, Token, TokenKind, unquote_text};
 use tokio::sync::mpsc;
 
@@ -30,7 +30,7 @@ struct Block<'a> {
 }
 
 impl<'a> InsertFile<'a> {
-    /// `None` if `sql` has no FILE clause, or is malformed around one. It then goes to the server as it is.
+    /// Takes `sql` with the dialect's quotes. `None` if it has no FILE clause, or is malformed around one. It then goes to the server as it is.
     pub(super) fn of(sql: &'a str) -> Option<Self> {
         let text = |token: Token| sql.get(token.start..token.end).unwrap_or_default();
         let is_word = |token: Token, word: &str| text(token).eq_ignore_ascii_case(word);
@@ -104,7 +104,8 @@ impl<'a> InsertFile<'a> {
 impl Block<'_> {
     /// The block begins on line 2 of the statement that is sent.
     async fn send(&self, values: &str, connection: &Connection) -> Result<u64> {
-        Ok(connection.sql(&format!("INSERT INTO\n{}{values}", self.text)).await?.affected_rows())
+        let sql = format!("INSERT INTO\n{}{values}", self.text);
+        Ok(connection.sql_with_dialect(SqlDialect::Tdengine, &sql).await?.affected_rows())
     }
 
     /// Moves an error in the block's own text to its place in the user's statement.

@@ -79,7 +79,7 @@ fn set_changes_the_quoting_of_the_following_statements() {
         "SET sql_dialect TO standard",
         r#"select 'a\', "b\", E'c''\';', $$;'$$, $x$ $$; $x$, a$b$, $1 /* /* */ ; */"#,
         r"create view v as (values ('\'))",
-        r#"insert into t values ('\';', "\";")"#,
+        r#"insert into "t;\" values (';\')"#,
         r"insert into t select '\'",
         "set sql_dialect = 'unknown'",
         "set sql_dialect = 'tdengine'",
