@@ -152,6 +152,24 @@ fn many_chunks_are_loaded_and_copied_also_into_their_source() {
 }
 
 #[test]
+fn rows_of_a_query_with_one_key_are_merged_across_chunks() {
+    let server = server();
+    server.sql(&format!("INSERT INTO d.t FILE '{}'", file(&server, "many.csv", numbered(40_000))));
+    server.sql(&format!(
+        "CREATE TABLE d.u (ts TIMESTAMP, a INT, b INT, c INT); INSERT INTO d.u VALUES ({START_MS}, 7, 7, 7);
+         CREATE TABLE d.k (ts TIMESTAMP, k VARCHAR(8) COMPOSITE KEY, a INT)"
+    ));
+    let halves = "SELECT ts, i, NULL, NULL FROM d.t UNION ALL SELECT ts, NULL, i, NULL FROM d.t";
+    assert_eq!(affected(&server, &format!("INSERT INTO d.u {halves}")), 40_000);
+    assert_eq!(rows(&server, "SELECT COUNT(a), COUNT(b), COUNT(c) FROM d.u"), ["40000,40000,0"]);
+
+    // Each timestamp has two composite keys, and only one of them is repeated.
+    let keyed = "SELECT ts, 'x', i FROM d.t UNION ALL SELECT ts, IF(i < 100, 'y', 'x'), NULL FROM d.t";
+    assert_eq!(affected(&server, &format!("INSERT INTO d.k {keyed}")), 40_100);
+    assert_eq!(rows(&server, "SELECT COUNT(*), COUNT(a) FROM d.k"), ["40100,40000"]);
+}
+
+#[test]
 fn a_file_may_have_a_bom_crlf_quotes_and_empty_lines() {
     let server = server();
     let content = "\u{feff}'2023-11-14 22:13:20', 1 , 'it''s, \\'so\\''\r\n\r\n  \r\n\

@@ -17,7 +17,7 @@ use query::insert::{
     InsertCatalog, InsertContext, InsertTarget, PreparedInsert, TargetKind, parse_insert, prepare_insert,
     table_names,
 };
-use query::lexer::{Lexer, TokenKind};
+use query::lexer::{Lexer, TokenKind, with_dialect_quotes};
 
 use super::select::InsertSelect;
 use crate::engine::Engine;
@@ -33,11 +33,12 @@ impl Engine {
     /// vgroups: an overload, a full disk or concurrent DDL can still fail one vgroup's part. The result of
     /// a query is validated and written in chunks.
     pub(crate) async fn insert(&self, session: &Session, cx: &StatementContext, sql: &str) -> Result<u64> {
-        if let Some(statement) = InsertSelect::of(sql) {
-            return self.insert_select(session, cx, &statement).await;
+        if let Some(statement) = InsertSelect::of(sql, cx.dialect) {
+            return self.insert_select(session, cx, sql, &statement).await;
         }
-        let plan = self.bind_insert(session, cx, sql, parse_insert).await?;
-        self.write_plan(session, plan, cx.now_ns, || mentions_clock(sql)).await
+        let sql = with_dialect_quotes(sql, cx.dialect);
+        let plan = self.bind_insert(session, cx, &sql, parse_insert).await?;
+        self.write_plan(session, plan, cx.now_ns, || mentions_clock(&sql)).await
     }
 
     /// Checks an INSERT without writing anything.
@@ -47,9 +48,9 @@ impl Engine {
         cx: &StatementContext,
         sql: &str,
     ) -> Result<()> {
-        match InsertSelect::of(sql) {
+        match InsertSelect::of(sql, cx.dialect) {
             Some(statement) => Box::pin(self.bind_insert_select(session, cx, &statement)).await.map(drop),
-            None => self.bind_insert(session, cx, sql, parse_insert).await.map(drop),
+            None => self.bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), parse_insert).await.map(drop),
         }
     }
 
@@ -67,7 +68,7 @@ impl Engine {
             return Err(Error::not_supported("preparing a statement other than INSERT")
                 .hint("execute the statement directly"));
         }
-        self.bind_insert(session, cx, sql, prepare_insert).await
+        self.bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), prepare_insert).await
     }
 
     pub(crate) async fn bind_insert<T>(
@@ -246,7 +247,7 @@ impl InsertCatalog for Names<'_> {
         let table = self.table(&database.info, &name.name)?;
         let stable = match (table.as_deref().map(|table| &table.kind), using) {
             (None, None) => return Err(self.missing(name)),
-            (None, Some(using)) => using,
+            (None, Some(using)) => database.check_no_view(&name.name).map(|()| using)?,
             (Some(TableKind::Child { stable, .. }), Some(using)) if *stable == using.uid => using,
             (Some(TableKind::Child { stable, .. }), None) => {
                 database.stable_by_uid(*stable).ok_or_else(|| self.missing(name))?
@@ -260,13 +261,13 @@ impl InsertCatalog for Names<'_> {
     }
 
     fn check_children(&mut self, database: &DatabaseInfo, stable: TableUid, names: &[&str]) -> Result<()> {
-        let stables = &self.metadata.catalog().database(&database.name)?.stables;
+        let entry = self.metadata.catalog().database(&database.name)?;
         for &name in names {
             match self.table(database, name)?.as_deref().map(|table| &table.kind) {
                 Some(TableKind::Child { stable: of, .. }) if *of == stable => {}
                 Some(_) => return Err(Error::with(Code::OtherStable, name)),
-                None if stables.contains_key(name) => return Err(Error::with(Code::TableExists, name)),
-                None => {}
+                None if entry.stables.contains_key(name) => return Err(Error::with(Code::TableExists, name)),
+                None => entry.check_no_view(name)?,
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use model::Result;
 use query::binding::Binding;
-use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
+use query::insert::{InsertCatalog, InsertContext, InsertPlan, InsertTemplate};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::insert::mentions_clock;
@@ -36,11 +36,24 @@ impl Engine {
     ) -> Result<u64> {
         let bytes = bindings.iter().map(|binding| template.planning_bytes(binding)).sum();
         let _memory = self.reserve_request(bytes).await?;
+        let plan = self.plan_bound(session, cx, template, bindings, rows_before, bytes).await?;
+        self.write_plan(session, plan, cx.now_ns, || mentions_clock(template.sql())).await
+    }
+
+    /// Validates all rows. The caller has reserved `bytes` for that.
+    pub(super) async fn plan_bound(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        template: &InsertTemplate,
+        bindings: &[Binding],
+        rows_before: usize,
+        bytes: usize,
+    ) -> Result<InsertPlan> {
         let plan = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
             run_planning(bytes, || template.plan(bindings, rows_before, context, catalog))
         };
-        let plan = self.with_insert_catalog(session, cx, plan, |_| template.table_names(bindings)).await?;
-        self.write_plan(session, plan, cx.now_ns, || mentions_clock(template.sql())).await
+        self.with_insert_catalog(session, cx, plan, |_| template.table_names(bindings)).await
     }
 
     /// Writes any number of rows in chunks of bounded size.

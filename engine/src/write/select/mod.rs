@@ -3,28 +3,32 @@
 //! Each scan takes its snapshot when it starts, which can be after the query's first rows. A query that reads the target
 //! therefore runs to its end, into a temporary file, before anything is written.
 
+mod key_set;
+mod repeats;
 mod spool;
 mod syntax;
 
 use arrow::compute::concat_batches;
 use arrow::record_batch::RecordBatch;
 use futures::future::BoxFuture;
-use model::{Code, DataType, Error, Result, TableKind, Zone};
+use model::{Code, ColumnId, DataType, Error, Result, TableKind, Zone};
 use proto::size::batch_bytes;
 use query::ast::{ObjectName, Query, Statement};
 use query::binding::{Binding, ParameterInfo, Role};
 use query::function::ColumnCast;
-use query::insert::{InsertCatalog, InsertContext, InsertTemplate};
-use query::parser::{self, ParseOptions};
+use query::insert::{InsertCatalog, InsertContext, InsertTemplate, TargetKind};
+use query::parser;
 use query::plan::{OutputColumn, relations_named};
 
-use super::template::{LoadProgress, run_planning};
+use super::insert::mentions_clock;
+use super::template::{LoadProgress, chunks, run_planning};
 use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
+use repeats::WrittenKeys;
 use spool::SpoolWriter;
-pub(super) use syntax::InsertSelect;
+pub(crate) use syntax::InsertSelect;
 
 /// Batches are joined until they reach one of these sizes. A smaller result is validated whole before it is written.
 const CHUNK_ROWS: usize = 32_768;
@@ -41,6 +45,7 @@ struct Target {
     template: InsertTemplate,
     /// One for each column of the query.
     casts: Vec<ColumnCast>,
+    composite_key: Option<ColumnId>,
 }
 
 impl Engine {
@@ -50,21 +55,26 @@ impl Engine {
         cx: &StatementContext,
         statement: &InsertSelect<'_>,
     ) -> Result<BoundSelect> {
-        let options = ParseOptions { sql_bytes_max: self.sql_bytes_max() };
+        let options = self.parse_options(cx);
         let Statement::Query(query) = parser::parse_with(&statement.query_text(), &options)? else {
             return Err(Error::internal("the source of an INSERT is not a query"));
         };
         let query = *query;
         let columns = self.query_columns(session, cx, query.clone()).await?;
         let sql = statement.template_text(columns.len());
+        let table = ObjectName::new(Some(cx.database_of(&statement.table)?), statement.table.name.clone());
         let bind = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
             let template = InsertTemplate::parse(&sql, context)?.with_current_columns(catalog)?;
-            Ok((template.describe(None, catalog)?, template))
+            let composite_key = match catalog.target(&table, None)?.kind {
+                TargetKind::Normal(schema) => schema.key().map(|key| key.id),
+                TargetKind::Child(stable) | TargetKind::Stable(stable) => stable.schema.key().map(|key| key.id),
+            };
+            Ok((template.describe(None, catalog)?, template, composite_key))
         };
-        let (parameters, template) = self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
+        let (parameters, template, composite_key) = self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
         let casts = columns.iter().zip(&parameters).map(|(from, to)| column_cast(from, to, cx.zone));
         let casts = casts.collect::<Result<_>>()?;
-        Ok(BoundSelect { query, columns, target: Target { template, casts } })
+        Ok(BoundSelect { query, columns, target: Target { template, casts, composite_key } })
     }
 
     /// Returns the number of rows. Chunks that were written before an error stay.
@@ -74,20 +84,22 @@ impl Engine {
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
+        sql: &'a str,
         statement: &'a InsertSelect<'a>,
     ) -> BoxFuture<'a, Result<u64>> {
-        Box::pin(self.run_insert_select(session, cx, statement))
+        Box::pin(self.run_insert_select(session, cx, sql, statement))
     }
 
     async fn run_insert_select(
         &self,
         session: &Session,
         cx: &StatementContext,
+        sql: &str,
         statement: &InsertSelect<'_>,
     ) -> Result<u64> {
         let BoundSelect { query, columns, target } = self.bind_insert_select(session, cx, statement).await?;
         let reads_target = self.reads_table(cx, &query, &statement.table).await?;
-        let run = Box::pin(self.execute_parsed(session, cx, Statement::Query(Box::new(query))));
+        let run = Box::pin(self.execute_listed(session, cx, sql, Statement::Query(Box::new(query))));
         let Outcome::Rows(result) = run.await? else {
             return Err(Error::internal("the query of an INSERT has no result"));
         };
@@ -98,7 +110,8 @@ impl Engine {
             )
             .hint("run the statement again"));
         }
-        let mut load = Load { engine: self, session, cx, target, progress: LoadProgress::default() };
+        let keys = WrittenKeys::new(target.composite_key, &result.query.memory);
+        let mut load = Load { engine: self, session, cx, target, keys, progress: LoadProgress::default() };
         let loaded = load.write_all(Chunks { result, has_ended: false }, reads_target).await;
         let written = load.progress.affected;
         loaded.map(|()| written).map_err(|error| after_rows(error, written, reads_target))
@@ -109,6 +122,10 @@ impl Engine {
         let database = cx.database_of(table)?;
         let Some(target) = self.find(database, &table.name).await? else { return Ok(true) };
         for name in relations_named(query) {
+            // A view may read any table.
+            if self.is_view(cx.database_of(&name)?, &name.name) {
+                return Ok(true);
+            }
             if cx.database_of(&name)? == database
                 && self.find(database, &name.name).await?.is_some_and(|source| share_rows(&source, &target))
             {
@@ -188,6 +205,7 @@ struct Load<'a> {
     session: &'a Session,
     cx: &'a StatementContext,
     target: Target,
+    keys: WrittenKeys,
     progress: LoadProgress,
 }
 
@@ -216,7 +234,7 @@ impl Load<'_> {
 
     async fn write(&mut self, chunk: RecordBatch) -> Result<()> {
         self.session.check_open()?;
-        let Target { template, casts } = &self.target;
+        let Target { template, casts, .. } = &self.target;
         let arrays = run_planning(batch_bytes(&chunk), || {
             casts
                 .iter()
@@ -225,6 +243,16 @@ impl Load<'_> {
                 .collect::<Result<Vec<_>>>()
         });
         let binding = Binding::new(arrays?)?;
-        self.engine.insert_chunks(self.session, self.cx, template, &binding, &mut self.progress).await
+        let Self { engine, session, cx, .. } = *self;
+        for part in chunks(template, &binding) {
+            let (rows, bytes) = (part.rows(), template.planning_bytes(&part));
+            let _memory = engine.reserve_request(bytes).await?;
+            let mut plan = engine.plan_bound(session, cx, template, &[part], self.progress.rows, bytes).await?;
+            run_planning(bytes, || self.keys.merge(&mut plan))?;
+            let is_server_timed = || mentions_clock(template.sql());
+            self.progress.affected += engine.write_plan(session, plan, cx.now_ns, is_server_timed).await?;
+            self.progress.rows += rows;
+        }
+        Ok(())
     }
 }
