@@ -1,8 +1,6 @@
 //! The owner of a database that the server needs. SQL cannot give a user CREATEDB, but the mnode honours it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use mnode::Database;
 use model::Code;
 

@@ -57,7 +57,7 @@ mod unsupported;
 mod week;
 pub(crate) mod window;
 
-pub(crate) use call::{Aggregation, Call, type_error};
+pub(crate) use call::{Aggregation, Call};
 #[cfg(test)]
 pub(crate) use catalog::registered_names;
 pub(crate) use catalog::{category, is_aggregate, is_count, is_non_scalar, is_selector, lookup};

@@ -104,10 +104,10 @@ mod tests {
             let mut random = StdRng::seed_from_u64(seed);
             let (mut compact, mut plain) = (KeySet::default(), BTreeSet::new());
             for _ in 0..30 {
-                let start = [i64::MIN, -500, 0, 700, i64::MAX - 1_000][random.random_range(0..5)];
+                let start: i64 = [i64::MIN, -500, 0, 700, i64::MAX - 1_000][random.random_range(0..5)];
                 let count = random.random_range(0..600);
                 let key = |_| Key {
-                    ticks: start + random.random_range(0..=1_000),
+                    ticks: start + random.random_range(0..=1_000_i64),
                     number: random.random_range(0..=(seed % 2).cast_signed()),
                     text: "k".repeat(random.random_range(0..=usize::from(seed % 3 == 0))),
                 };
