@@ -11,7 +11,7 @@ mod node;
 mod output;
 mod window;
 
-pub(crate) use exec::MergeJoinPlanner;
+pub(crate) use exec::{MergeJoinExec, MergeJoinPlanner};
 pub(crate) use node::{JoinSide, MergeJoin};
 
 /// Which rows of the other input match a driving row.

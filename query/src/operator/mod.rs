@@ -9,8 +9,10 @@ pub(crate) mod join;
 pub(crate) mod node;
 pub(crate) mod partition;
 pub(crate) mod pushdown;
+mod run_sort;
 pub(crate) mod scan;
 pub(crate) mod sequence;
+mod stream_input;
 mod values;
 pub(crate) mod window;
 

@@ -1,6 +1,10 @@
 //! LIMIT inside each partition, and SLIMIT over them.
 
-use arrow::array::ArrayRef;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray as _, UInt64Array, make_array};
+use arrow::compute::{partition, take_arrays};
 use arrow::record_batch::RecordBatch;
 use datafusion::common::{Result as DfResult, ScalarValue};
 
@@ -114,8 +118,26 @@ pub(crate) fn runs(batch: &RecordBatch, keys: &[usize]) -> DfResult<Vec<(usize, 
     if columns.is_empty() {
         return Ok(vec![(0, batch.num_rows())]);
     }
-    let partitions = arrow::compute::partition(&columns)?;
-    Ok(partitions.ranges().into_iter().map(|r| (r.start, r.len())).collect())
+    Ok(equal_ranges(&columns)?.into_iter().map(|r| (r.start, r.len())).collect())
+}
+
+/// The longest ranges of rows that are equal in all `columns`, of which there is at least one.
+pub(crate) fn equal_ranges(columns: &[ArrayRef]) -> DfResult<Vec<Range<usize>>> {
+    let ranges = partition(&columns.iter().map(comparable).collect::<Vec<_>>())?.ranges();
+    if ranges.len() < 2 || columns.iter().all(|column| column.as_any_dictionary_opt().is_none()) {
+        return Ok(ranges);
+    }
+    // Joins the ranges that only a duplicate dictionary entry has split.
+    let firsts = UInt64Array::from_iter_values(ranges.iter().map(|range| range.start as u64));
+    let equal = partition(&take_arrays(columns, &firsts, None)?)?.ranges();
+    let joined = |equal: Range<usize>| Some(ranges.get(equal.start)?.start..ranges.get(equal.end - 1)?.end);
+    Ok(equal.into_iter().filter_map(joined).collect())
+}
+
+/// The array to compare for run boundaries. Dictionary indices are cheaper to compare than text, and a
+/// duplicate dictionary entry only splits a run.
+pub(crate) fn comparable(key: &ArrayRef) -> ArrayRef {
+    key.as_any_dictionary_opt().map_or_else(|| Arc::clone(key), |names| make_array(names.keys().to_data()))
 }
 
 /// Keys of one row.
@@ -125,9 +147,7 @@ pub(crate) fn row_key(batch: &RecordBatch, keys: &[usize], row: usize) -> DfResu
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use arrow::array::{AsArray, Int32Array};
+    use arrow::array::{AsArray, DictionaryArray, Int32Array, StringArray};
     use arrow::datatypes::Int32Type;
     use arrow_schema::{DataType, Field, Schema};
 
@@ -150,6 +170,13 @@ mod tests {
         out.extend(run.push(batch(&[(Some(1), 4), (Some(1), 5), (Some(2), 6)])).unwrap());
         out.extend(run.finish().unwrap());
         out.iter().flat_map(|b| b.column(1).as_primitive::<Int32Type>().values().to_vec()).collect()
+    }
+
+    #[test]
+    fn duplicate_dictionary_entries_are_equal() {
+        let names = Arc::new(StringArray::from(vec!["a", "b", "a"]));
+        let column = DictionaryArray::new(Int32Array::from(vec![0, 0, 2, 1, 1, 2]), names);
+        assert_eq!(equal_ranges(&[Arc::new(column) as ArrayRef]).unwrap(), [0..3, 3..5, 5..6]);
     }
 
     #[test]

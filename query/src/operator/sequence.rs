@@ -3,6 +3,7 @@
 //! Each reads rows that are sorted by partition and, within a partition, in the order of evaluation.
 
 mod fold;
+mod last_rows;
 mod number;
 mod shift;
 mod steps;
@@ -19,6 +20,7 @@ use datafusion::common::{Result as DfResult, ScalarValue, internal_datafusion_er
 use crate::operator::partition::{row_key, runs};
 
 pub(crate) use fold::{EqualTimes, FoldCall, Folds};
+pub(crate) use last_rows::LastRows;
 pub(crate) use number::RowNumber;
 pub(crate) use shift::Shift;
 pub(crate) use unique::Unique;

@@ -1,10 +1,11 @@
 //! The intermediate state between planning FROM and WHERE and planning the rest of a SELECT.
 
+use arrow_schema::DataType;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan};
 
 use crate::ast::{Expr, Limit, OrderBy, Select};
 use crate::binder::items::Item;
-use crate::binder::scope::Scope;
+use crate::binder::scope::{Role, Scope};
 use crate::plan::output::Planned;
 use crate::source::TimeRange;
 
@@ -28,5 +29,12 @@ impl SelectInput<'_> {
     /// The expressions of PARTITION BY and GROUP BY.
     pub(super) fn keys(&self) -> impl Iterator<Item = &Expr> {
         self.select.partition_by.iter().map(|part| &part.expr).chain(&self.select.group_by)
+    }
+
+    /// The table name before its cast to text, if `key` is that cast. Operators compare it at a fraction of the cost.
+    pub(super) fn stored_table_name<'e>(&self, key: &'e DfExpr) -> Option<&'e DfExpr> {
+        let DfExpr::Cast(cast) = key else { return None };
+        let is_name = self.scope.role(cast.expr.try_as_col()?) == Some(Role::Tbname);
+        (is_name && *cast.field.data_type() == DataType::Utf8).then_some(cast.expr.as_ref())
     }
 }

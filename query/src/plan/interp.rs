@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field};
 use datafusion::common::Column;
-use datafusion::logical_expr::{Expr as DfExpr, SortExpr};
+use datafusion::logical_expr::{Expr as DfExpr, SortExpr, cast};
 use model::{Code, DataType, Error, Result};
 
 use crate::ast::{At, Expr};
@@ -49,7 +49,9 @@ pub(super) fn plan_interp(cx: &Context<'_>, input: &mut SelectInput<'_>) -> Resu
     let column = |index: usize| Column::new_unqualified(format!("i{number}_{index}"));
     let time_index = keys.values.len();
     let composite_key = scope.key_beside(&time.expr);
-    let exprs = keys.values.iter().chain([&time]).chain(&values).map(|value| value.expr.clone());
+    let names: Vec<_> = keys.values.iter().map(|key| input.stored_table_name(&key.expr)).collect();
+    let exprs = keys.values.iter().zip(&names).map(|(key, name)| name.unwrap_or(&key.expr));
+    let exprs = exprs.chain([&time.expr]).chain(values.iter().map(|value| &value.expr)).cloned();
     let exprs: Vec<DfExpr> = exprs.chain(composite_key.clone()).collect();
     let width = exprs.len();
     let sort = (0..keys.partition_keys).chain([time_index]).chain(composite_key.map(|_| width - 1));
@@ -85,7 +87,13 @@ pub(super) fn plan_interp(cx: &Context<'_>, input: &mut SelectInput<'_>) -> Resu
 
     let mut computed = std::mem::take(&mut input.scope.computed);
     computed.retain(|(_, value)| !value.expr.any_column_refs());
-    computed.extend(keys.uses.into_iter().map(|key| (key.source, Typed::column(column(key.index), key.ty))));
+    for key in keys.uses {
+        let mut value = Typed::column(column(key.index), key.ty);
+        if names.get(key.index).is_some_and(Option::is_some) {
+            value.expr = cast(value.expr, Arrow::Utf8);
+        }
+        computed.push((key.source, value));
+    }
     computed.extend([
         (pseudo_column("_irowts"), Typed { timeline: true, ..Typed::column(column(time_index), time.ty) }),
         (pseudo_column("_isfilled"), Typed::column(column(width), Ty::plain(DataType::Bool))),

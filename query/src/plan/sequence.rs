@@ -13,14 +13,14 @@ use model::{Code, DataType, Error, Result};
 
 use crate::ast::{Expr, Limit};
 use crate::binder::clauses::{SortKey, bind_items, bind_key, bind_order};
-use crate::binder::scope::SourceKind;
+use crate::binder::scope::{Role, SourceKind};
 use crate::binder::{Binder, Clause};
 use crate::error::from_datafusion;
 use crate::expr::{Ty, Typed};
 use crate::function::sequence::{Algorithm, Fold};
 use crate::operator::node::{Operator, OperatorNode};
 use crate::operator::partition::PartitionLimit;
-use crate::operator::sequence::{EqualTimes, FoldCall, Folds, RowNumber, Shift, Unique};
+use crate::operator::sequence::{EqualTimes, FoldCall, Folds, LastRows, RowNumber, Shift, Unique};
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
@@ -53,6 +53,13 @@ pub(super) fn plan_sequences(cx: &Context<'_>, input: &mut SelectInput<'_>) -> R
 
     let mut plan = layout.project(std::mem::take(&mut input.plan))?;
     if let Algorithm::Tail { rows, offset } = first.call.algorithm {
+        let role = |key: usize| input.scope.role(layout.column(key).try_as_col()?);
+        // Tables arrive one by one in time order, so their earlier rows can be dropped before the sort.
+        if input.scope.tables.len() == 1 && keys.iter().any(|&key| role(key) == Some(Role::Tbname)) {
+            let ascending = sort.iter().map(|key| key.expr.clone().sort(true, true)).collect();
+            let last_rows = Arc::new(LastRows { keys: keys.clone(), rows: offset + rows });
+            plan = OperatorNode::plan(plan, ascending, last_rows).map_err(from_datafusion)?;
+        }
         input.plan = plan_tail(plan, keys, sort, rows, offset)?;
         return Ok(SequenceOrder { keys: order, spans_partitions: false });
     }
@@ -144,9 +151,10 @@ fn add_keys(cx: &Context<'_>, input: &mut SelectInput<'_>, layout: &mut Layout) 
     let mut computed = Vec::new();
     for part in &input.select.partition_by {
         let key = bind_key(&cx.bind, &input.scope, &part.expr, &input.items, &[])?;
-        let column = layout.add(key.expr.clone());
+        let name = input.stored_table_name(&key.expr);
+        let column = layout.add(name.unwrap_or(&key.expr).clone());
         // The result is sorted by the same columns, which DataFusion then finds in order.
-        if !matches!(part.expr, Expr::Literal(_)) {
+        if name.is_none() && !matches!(part.expr, Expr::Literal(_)) {
             computed.push((part.expr.clone(), Typed { expr: layout.column(column), ..key }));
         }
         if !columns.contains(&column) {

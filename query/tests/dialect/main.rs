@@ -27,6 +27,7 @@ mod store;
 mod subqueries;
 mod sums;
 mod syntax;
+mod table_order;
 mod topics;
 mod type_sweep;
 mod vnode;

@@ -10,7 +10,6 @@ mod rewrite;
 mod run_length;
 mod scan_pushdown;
 mod strategy_kind;
-mod stream_input;
 mod union_pushdown;
 
 pub(crate) use per_vnode::FINALIZE_PER_VNODE;

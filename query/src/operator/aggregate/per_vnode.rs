@@ -15,7 +15,7 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning, PhysicalExpr, PlanP
 use super::exec::{Strategy, StrategyExec};
 use super::lineage::scan_columns;
 use super::rewrite::{AggregateRule, Replacement, rebuild, swap_input};
-use super::stream_input::StreamInput;
+use crate::operator::stream_input::StreamInput;
 use crate::source::ScanColumn;
 
 /// Must run before `EnsureRequirements`, which would add the repartitioning.

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray as _, UInt32Array, make_array};
+use arrow::array::UInt32Array;
 use arrow::compute::{partition, take_record_batch};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SchemaRef;
@@ -28,6 +28,7 @@ use super::lineage::{depends_only_on, scan_columns};
 use super::rewrite::{AggregateRule, Replacement, is_simple, reads_unordered_rows, replace_partial_stage};
 use crate::function::kernel;
 use crate::memory::{QueryMemory, Reservation};
+use crate::operator::partition::comparable;
 use crate::operator::window::NUMBER_PREFIX;
 use crate::source::ScanColumn;
 
@@ -242,10 +243,4 @@ impl Groups {
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
-}
-
-/// The array to compare for run boundaries. Dictionary indices are cheaper to compare than text, and a
-/// duplicate dictionary entry only splits a run.
-fn comparable(key: &ArrayRef) -> ArrayRef {
-    key.as_any_dictionary_opt().map_or_else(|| Arc::clone(key), |names| make_array(names.keys().to_data()))
 }

@@ -20,9 +20,9 @@ use super::latest_rows::Latest;
 use super::lineage::is_constant_per_table;
 use super::rewrite::{AggregateRule, Replacement, reads_unordered_rows, replace_partial_stage, swap_input};
 use super::run_length::by_runs;
-use super::stream_input::StreamInput;
 use crate::operator::cooperative::YieldExec;
 use crate::operator::scan::VnodeScan;
+use crate::operator::stream_input::StreamInput;
 use crate::source::{Summand, Summary, SummedBlocks};
 
 pub(crate) const PUSH_INTO_SCAN: AggregateRule = AggregateRule { name: "PushAggregateIntoScan", rewrite };

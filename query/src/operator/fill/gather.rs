@@ -12,22 +12,24 @@ pub(super) struct Gather {
     arrays: Vec<ArrayRef>,
     /// An index into `arrays`, and a row.
     rows: Vec<(usize, usize)>,
+    /// The size of a value, if the type has a fixed one.
+    width: Option<usize>,
 }
 
 impl Gather {
     /// Appends a row and returns its approximate size in bytes.
+    #[inline]
     pub(super) fn push(&mut self, array: &ArrayRef, row: usize) -> usize {
         // Rows alternate between a default and two neighbours at most.
         let mut recent = self.arrays.iter().enumerate().rev().take(3);
         let known = recent.find(|(_, known)| Arc::ptr_eq(known, array)).map(|(index, _)| index);
         let index = known.unwrap_or_else(|| {
+            self.width = array.data_type().primitive_width();
             self.arrays.push(Arc::clone(array));
             self.arrays.len() - 1
         });
         self.rows.push((index, row));
-        let value_bytes =
-            array.data_type().primitive_width().unwrap_or_else(|| rows_bytes(array, row..row + 1));
-        value_bytes + size_of::<(usize, usize)>()
+        self.width.unwrap_or_else(|| rows_bytes(array, row..row + 1)) + size_of::<(usize, usize)>()
     }
 
     /// The collected rows. There must be at least one.

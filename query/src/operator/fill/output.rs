@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, BooleanArray, Int64Array, new_null_array};
+use arrow::array::{Array, ArrayRef, BooleanArray, Int64Array, UInt32Array, new_null_array};
+use arrow::compute::{concat, take};
 use arrow::record_batch::RecordBatch;
 use datafusion::common::{Result as DfResult, internal_err};
+use proto::size::rows_bytes;
 
 use super::gather::Gather;
 use super::linear::{Share, interpolate};
@@ -78,7 +80,10 @@ impl ValueColumn {
 /// An output batch under construction.
 pub(super) struct Output<'a> {
     operator: &'a FillOperator,
-    keys: Vec<Gather>,
+    /// The keys of each partition as arrays of one row, and its first row in the batch.
+    partitions: Vec<(Arc<[ArrayRef]>, usize)>,
+    /// The size of the keys in a row of the last partition.
+    key_bytes: usize,
     times: Vec<i64>,
     columns: Vec<ValueColumn>,
     is_filled: Vec<bool>,
@@ -100,7 +105,8 @@ impl<'a> Output<'a> {
         }
         Ok(Self {
             operator,
-            keys: (0..operator.keys).map(|_| Gather::default()).collect(),
+            partitions: Vec::new(),
+            key_bytes: 0,
             times: Vec::new(),
             columns,
             is_filled: Vec::new(),
@@ -114,7 +120,7 @@ impl<'a> Output<'a> {
     }
 
     /// Appends the row at `point`, unless it is omitted. Each key is an array of one row.
-    pub(super) fn push(&mut self, keys: &[ArrayRef], series: &[Series], point: i64) {
+    pub(super) fn push(&mut self, keys: &Arc<[ArrayRef]>, series: &[Series], point: i64) {
         let operator = self.operator;
         let sources = series.iter().map(|series| Source::of(series, point, operator));
         if operator.omits_unfilled && sources.clone().all(|source| matches!(source, Source::Default)) {
@@ -128,12 +134,30 @@ impl<'a> Output<'a> {
             }
             self.bytes += column.push(source, point);
         }
-        for (column, key) in self.keys.iter_mut().zip(keys) {
-            self.bytes += column.push(key, 0);
+        if self.partitions.last().is_none_or(|(last, _)| !Arc::ptr_eq(last, keys)) {
+            self.partitions.push((Arc::clone(keys), self.times.len()));
+            self.key_bytes = keys.iter().map(|key| rows_bytes(key, 0..1)).sum();
         }
+        self.bytes += self.key_bytes;
         self.times.push(point);
         self.is_filled.push(is_filled);
         self.origins.push(if is_filled { origin } else { Some(point) });
+    }
+
+    /// Repeats the keys of each partition for its rows.
+    fn key_columns(&self) -> DfResult<Vec<ArrayRef>> {
+        let ends = self.partitions.iter().skip(1).map(|(_, first)| *first).chain([self.times.len()]);
+        let mut partitions = Vec::with_capacity(self.times.len());
+        for (partition, end) in (0_u32..).zip(ends) {
+            partitions.resize(end, partition);
+        }
+        let partitions = UInt32Array::from(partitions);
+        let column = |key: usize| {
+            let values = self.partitions.iter().filter_map(|(keys, _)| keys.get(key));
+            let values: Vec<&dyn Array> = values.map(AsRef::as_ref).collect();
+            Ok(take(&concat(&values)?, &partitions, None)?)
+        };
+        (0..self.operator.keys).map(column).collect()
     }
 
     pub(super) fn finish(self) -> DfResult<RecordBatch> {
@@ -145,7 +169,7 @@ impl<'a> Output<'a> {
             return unnamed(types.map(|kind| new_null_array(kind, 0)).collect());
         }
         let Some(time_type) = types.nth(*keys) else { return internal_err!("FILL has no time column") };
-        let mut arrays = self.keys.iter().map(Gather::finish).collect::<DfResult<Vec<_>>>()?;
+        let mut arrays = self.key_columns()?;
         arrays.push(arrow::compute::cast(&Int64Array::from(self.times), time_type)?);
         for column in &self.columns {
             arrays.push(column.finish()?);

@@ -1,6 +1,7 @@
 //! A run of the operator: queues the samples of each partition, and emits a point once its value is certain.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::datatypes::Int64Type;
@@ -24,7 +25,7 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 struct Partition {
     key: Vec<ScalarValue>,
     /// The same values as arrays of one row.
-    key_arrays: Vec<ArrayRef>,
+    key_arrays: Arc<[ArrayRef]>,
     series: Vec<Series>,
     /// The next point to emit. `None` after the last one.
     point: Option<i64>,

@@ -96,8 +96,9 @@ fn properties(driving: &Side, schema: SchemaRef) -> Arc<PlanProperties> {
     Arc::new(PlanProperties::new(equivalence, partitioning, EmissionType::Incremental, Boundedness::Bounded))
 }
 
+/// Requires each input as one partition, sorted by its keys and time.
 #[derive(Clone, Debug)]
-struct MergeJoinExec {
+pub(crate) struct MergeJoinExec {
     driving: Side,
     other: Side,
     matching: Matching,

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array as _, AsArray as _};
+use arrow::array::{Array as _, ArrayRef, AsArray as _, UInt64Array};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
-use arrow::compute::cast;
+use arrow::compute::{cast, take_arrays};
 use arrow::datatypes::Int64Type;
 use arrow::record_batch::RecordBatch;
 use arrow::row::{Row, RowConverter, Rows, SortField};
@@ -13,6 +13,8 @@ use datafusion::common::Result as DfResult;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::PhysicalExpr;
 use futures::TryStreamExt as _;
+
+use crate::operator::partition::equal_ranges;
 
 /// Encodes keys so that they compare in the sort order of the inputs. `None` without keys.
 pub(super) fn key_converter(
@@ -42,16 +44,35 @@ impl Input {
         let nulls = keys.iter().fold(times.logical_nulls(), |all, key| {
             NullBuffer::union(all.as_ref(), key.logical_nulls().as_ref())
         });
-        let keys = converter.map(|converter| converter.convert_columns(&keys)).transpose()?;
+        let keys = converter.map(|converter| KeyRuns::of(&keys, converter)).transpose()?;
         let times = times.as_primitive::<Int64Type>().values().clone();
         Ok(Some(Cursor { batch, keys, times, nulls, row: 0 }))
     }
 }
 
-/// A position in a batch.
+/// The runs of equal keys in a batch.
+struct KeyRuns {
+    /// One for each run.
+    keys: Rows,
+    /// The row after each run.
+    ends: Vec<usize>,
+    /// The run that was looked up last.
+    current: usize,
+}
+
+impl KeyRuns {
+    fn of(keys: &[ArrayRef], converter: &RowConverter) -> DfResult<Self> {
+        let ranges = equal_ranges(keys)?;
+        let firsts = UInt64Array::from_iter_values(ranges.iter().map(|range| range.start as u64));
+        let keys = converter.convert_columns(&take_arrays(keys, &firsts, None)?)?;
+        Ok(Self { keys, ends: ranges.iter().map(|range| range.end).collect(), current: 0 })
+    }
+}
+
+/// A position in a batch. It only moves forward.
 pub(super) struct Cursor {
     pub(super) batch: RecordBatch,
-    keys: Option<Rows>,
+    keys: Option<KeyRuns>,
     times: ScalarBuffer<i64>,
     nulls: Option<NullBuffer>,
     pub(super) row: usize,
@@ -63,9 +84,16 @@ impl Cursor {
         self.times.get(self.row).copied()
     }
 
-    /// The keys of the current row, which must exist. `None` for a join without keys.
-    pub(super) fn key(&self) -> Option<Row<'_>> {
-        self.keys.as_ref().map(|keys| keys.row(self.row))
+    /// The keys of the current row, if the join has keys, and the next row of the batch with other keys. `None` at the
+    /// end of the batch.
+    pub(super) fn run(&mut self) -> Option<(Option<Row<'_>>, usize)> {
+        let Some(runs) = &mut self.keys else {
+            return (self.row < self.times.len()).then_some((None, self.times.len()));
+        };
+        while *runs.ends.get(runs.current)? <= self.row {
+            runs.current += 1;
+        }
+        Some((Some(runs.keys.row(runs.current)), *runs.ends.get(runs.current)?))
     }
 
     /// Whether the time or a key of the current row is NULL.

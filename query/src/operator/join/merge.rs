@@ -74,9 +74,16 @@ impl Merge {
 
     fn pair_rows(&mut self) -> Pause {
         let Some(cursor) = &mut self.cursor else { return Pause::NeedsDriving };
+        let mut run_end = cursor.row;
         while let Some(time) = cursor.time() {
             if !cursor.has_null() {
-                if !self.window.slide_to(cursor.key(), time) {
+                if cursor.row >= run_end
+                    && let Some((key, end)) = cursor.run()
+                {
+                    self.window.set_group(key);
+                    run_end = end;
+                }
+                if !self.window.slide_to(time) {
                     return Pause::NeedsOther;
                 }
                 while let Some(position) = self.window.position(self.emitted) {

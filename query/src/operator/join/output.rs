@@ -64,7 +64,7 @@ impl Output {
     ) -> DfResult<RecordBatch> {
         let rows =
             UInt64Array::from(std::mem::replace(&mut self.driving, Vec::with_capacity(self.other.len())));
-        let mut columns = take_arrays(driving.columns(), &rows, None)?;
+        let mut columns = select(driving, &rows)?;
         let fields = self.schema.fields().iter().take(self.schema.fields().len().saturating_sub(2));
         for (index, field) in fields.skip(driving.num_columns()).enumerate() {
             let null = new_null_array(field.data_type(), 1);
@@ -90,5 +90,15 @@ impl Output {
         let is_first =
             pairs.map(|(passes, &row)| passes == Some(true) && self.last_passed.replace(row) != Some(row));
         Ok(filter_record_batch(&batch, &BooleanArray::from(is_first.collect::<Vec<_>>()))?)
+    }
+}
+
+/// The `rows` of `batch`. If each row has one match, they are consecutive and need no copy.
+fn select(batch: &RecordBatch, rows: &UInt64Array) -> DfResult<Vec<ArrayRef>> {
+    let first = rows.values().first().and_then(|first| usize::try_from(*first).ok());
+    let is_consecutive = rows.values().is_sorted_by(|row, next| row + 1 == *next);
+    match first.filter(|_| is_consecutive) {
+        Some(first) => Ok(batch.columns().iter().map(|column| column.slice(first, rows.len())).collect()),
+        None => Ok(take_arrays(batch.columns(), rows, None)?),
     }
 }

@@ -33,6 +33,10 @@ pub(super) struct Window {
     held_bytes: usize,
     /// The first row that has not entered the window.
     cursor: Option<Cursor>,
+    /// The rows from `cursor` up to this one have the keys of `group`.
+    group_end: usize,
+    /// The keys at `cursor` are greater than `group`.
+    is_past_group: bool,
     is_exhausted: bool,
     memory: Reservation,
 }
@@ -47,17 +51,25 @@ impl Window {
             released: 0,
             held_bytes: 0,
             cursor: None,
+            group_end: 0,
+            is_past_group: false,
             is_exhausted: false,
             memory,
         }
     }
 
-    /// Moves the window to a driving row. Returns false if that needs another batch; call it again after [`Self::load`].
-    pub(super) fn slide_to(&mut self, key: Option<Row<'_>>, time: i64) -> bool {
+    /// Sets the keys of the following driving rows.
+    pub(super) fn set_group(&mut self, key: Option<Row<'_>>) {
         if self.group.as_ref().map(OwnedRow::row) != key {
             self.group = key.map(|key| key.owned());
             self.matches.clear();
+            (self.group_end, self.is_past_group) = (0, false);
         }
+    }
+
+    /// Moves the window to a driving row. Returns false if that needs another batch; call it again after [`Self::load`].
+    #[inline]
+    pub(super) fn slide_to(&mut self, time: i64) -> bool {
         let shifted = |offset: i64| i128::from(time) + i128::from(offset);
         let first = self.matching.first.map_or(i128::MIN, shifted);
         let last = self.matching.last_inclusive.map_or(i128::MAX, shifted);
@@ -70,18 +82,26 @@ impl Window {
             if matches!(self.matching.keep, Keep::Earliest(count) if self.matches.len() >= count) {
                 return true;
             }
-            let Some(time) = cursor.time() else { return false };
-            match cursor.key().cmp(&key) {
-                Ordering::Greater => return true,
-                Ordering::Equal if cursor.has_null() => {}
-                Ordering::Equal if i128::from(time) > last => return true,
-                Ordering::Equal if i128::from(time) >= first => {
+            while cursor.row >= self.group_end {
+                if self.is_past_group {
+                    return true;
+                }
+                let Some((key, end)) = cursor.run() else { return false };
+                match key.cmp(&self.group.as_ref().map(OwnedRow::row)) {
+                    Ordering::Less => cursor.row = end,
+                    Ordering::Equal => self.group_end = end,
+                    Ordering::Greater => self.is_past_group = true,
+                }
+            }
+            match cursor.time().filter(|_| !cursor.has_null()) {
+                Some(time) if i128::from(time) > last => return true,
+                Some(time) if i128::from(time) >= first => {
                     self.matches.push_back(Match { time, batch, row: cursor.row });
                     if matches!(self.matching.keep, Keep::Latest(count) if self.matches.len() > count) {
                         self.matches.pop_front();
                     }
                 }
-                Ordering::Equal | Ordering::Less => {}
+                _ => {}
             }
             cursor.row += 1;
         }
@@ -102,11 +122,12 @@ impl Window {
             self.batches.push_back((batch.clone(), bytes));
         }
         self.is_exhausted = next.is_none();
-        self.cursor = next;
+        (self.cursor, self.group_end) = (next, 0);
         self.memory.resize(self.held_bytes).map_err(to_datafusion)
     }
 
     /// Where a match is: an index into [`Self::batches`], and a row.
+    #[inline]
     pub(super) fn position(&self, index: usize) -> Option<(usize, usize)> {
         self.matches.get(index).map(|found| (found.batch - self.released, found.row))
     }

@@ -18,7 +18,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 /// previous one has ended, so no scan holds memory or a connection while it waits.
 #[derive(Debug)]
 pub(super) struct ConcatExec {
-    input: Arc<dyn ExecutionPlan>,
+    pub(super) input: Arc<dyn ExecutionPlan>,
     properties: Arc<PlanProperties>,
 }
 

@@ -1,4 +1,4 @@
-//! Removes the sort below an operator whose partitions are tables.
+//! Removes the sort below an operator whose partitions are tables, and replaces a sort by tags with a cheaper one.
 //!
 //! A vnode can deliver its tables one by one, each in time order, and a table lives in one vnode. Reading the vnodes one
 //! after the other therefore keeps the rows of every table together.
@@ -8,15 +8,21 @@ use std::sync::Arc;
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::physical_expr::LexOrdering;
 use datafusion::physical_expr::expressions::{CastExpr, Column};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::output_requirements::OutputRequirementExec;
+use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use model::ColumnId;
 
 use super::concat::ConcatExec;
 use super::exec::OperatorExec;
+use crate::operator::join::MergeJoinExec;
+use crate::operator::run_sort::RunSortExec;
 use crate::operator::scan::VnodeScan;
 use crate::source::ScanColumn;
 
@@ -31,19 +37,18 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
         _config: &ConfigOptions,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
         plan.transform_up(|node| {
-            let Some(exec) = node.downcast_ref::<OperatorExec>().filter(|exec| accepts_table_order(exec))
-            else {
-                return Ok(Transformed::no(node));
-            };
-            let input = Arc::clone(&exec.input).transform_up(|node| {
-                let ordered = node.downcast_ref::<VnodeScan>().map(VnodeScan::in_table_order);
-                Ok(match ordered {
-                    Some(scan) => Transformed::yes(Arc::new(scan) as Arc<dyn ExecutionPlan>),
-                    None => Transformed::no(node),
-                })
-            })?;
-            let exec = OperatorExec::new(ConcatExec::over(input.data), None, Arc::clone(&exec.operator));
-            Ok(Transformed::yes(Arc::new(exec) as Arc<dyn ExecutionPlan>))
+            if let Some(exec) = node.downcast_ref::<OperatorExec>().filter(|exec| accepts_table_order(exec)) {
+                let input = ConcatExec::over(in_table_order(&exec.input)?);
+                let exec = OperatorExec::new(input, None, Arc::clone(&exec.operator));
+                return Ok(Transformed::yes(Arc::new(exec) as Arc<dyn ExecutionPlan>));
+            }
+            if node.is::<OperatorExec>() || node.is::<MergeJoinExec>() {
+                return sort_inputs_by_runs(node);
+            }
+            if node.is::<OutputRequirementExec>() {
+                return sort_result_by_runs(node);
+            }
+            Ok(Transformed::no(node))
         })
         .data()
     }
@@ -54,6 +59,69 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
 
     fn schema_check(&self) -> bool {
         true
+    }
+}
+
+/// `plan` with its scan delivering table by table.
+fn in_table_order(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan>> {
+    let ordered = Arc::clone(plan).transform_up(|node| {
+        Ok(match node.downcast_ref::<VnodeScan>().map(VnodeScan::in_table_order) {
+            Some(scan) => Transformed::yes(Arc::new(scan) as Arc<dyn ExecutionPlan>),
+            None => Transformed::no(node),
+        })
+    });
+    ordered.data()
+}
+
+/// Puts a [`RunSortExec`] above each input of `node` that is required in the order of tags and time.
+fn sort_inputs_by_runs(node: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc<dyn ExecutionPlan>>> {
+    let (mut inputs, mut is_changed) = (Vec::new(), false);
+    for (input, required) in node.children().into_iter().zip(node.required_input_ordering()) {
+        let sort = required.map(|required| LexOrdering::from(required.into_single()));
+        let sort = sort.filter(|sort| is_by_tags_and_time(input, sort));
+        is_changed |= sort.is_some();
+        inputs.push(match sort {
+            Some(sort) => RunSortExec::over(in_table_order(input)?, sort),
+            None => Arc::clone(input),
+        });
+    }
+    if !is_changed {
+        return Ok(Transformed::no(node));
+    }
+    let recompute = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
+    node.replace_children(inputs, recompute).map(Transformed::yes)
+}
+
+/// Replaces the last sort of a query if its input comes table by table from an operator. Earlier sorts are left alone,
+/// because `EnsureRequirements` may remove them.
+fn sort_result_by_runs(root: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc<dyn ExecutionPlan>>> {
+    root.map_children(|node| {
+        let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(Transformed::no(node)) };
+        let is_in_runs = is_by_tags_and_time(sort.input(), sort.expr())
+            && sort.input().exists(|node| Ok(node.is::<ConcatExec>()))?;
+        if !is_in_runs || sort.fetch().is_some() {
+            return Ok(Transformed::no(node));
+        }
+        Ok(Transformed::yes(RunSortExec::over(Arc::clone(sort.input()), sort.expr().clone())))
+    })
+}
+
+/// Whether `plan` reads one scan, and `sort` is by some of its tags or the table name, and then by its timestamp.
+fn is_by_tags_and_time(plan: &Arc<dyn ExecutionPlan>, sort: &LexOrdering) -> bool {
+    let Some((time, keys)) = sort.split_last() else { return false };
+    let is_time =
+        origin(plan, &time.expr).is_some_and(|(_, column)| column == ScanColumn::Column(ColumnId::TIMESTAMP));
+    is_time
+        && !time.options.descending
+        && !keys.is_empty()
+        && keys.iter().all(|key| is_of_table(plan, &key.expr))
+}
+
+/// Whether `expr` is a tag or the table name, as it is or cast.
+fn is_of_table(plan: &Arc<dyn ExecutionPlan>, expr: &Arc<dyn PhysicalExpr>) -> bool {
+    match expr.downcast_ref::<CastExpr>() {
+        Some(cast) => is_of_table(plan, cast.expr()),
+        None => origin(plan, expr).is_some_and(|(_, column)| !matches!(column, ScanColumn::Column(_))),
     }
 }
 
@@ -78,7 +146,8 @@ fn accepts_table_order(exec: &OperatorExec) -> bool {
         })
 }
 
-/// The scan column that `expr` over the output of `plan` is a copy of. `plan` may only filter and project.
+/// The scan column that `expr` over the output of `plan` is a copy of. `plan` may only filter, project, and run
+/// operators that read table by table and keep that order.
 fn origin<'p>(
     plan: &'p Arc<dyn ExecutionPlan>,
     expr: &Arc<dyn PhysicalExpr>,
@@ -102,6 +171,10 @@ fn column_origin(plan: &Arc<dyn ExecutionPlan>, index: usize) -> Option<(&VnodeS
             None => index,
         };
         return column_origin(filter.input(), index);
+    }
+    if let Some(exec) = plan.downcast_ref::<OperatorExec>() {
+        let tables = exec.input.downcast_ref::<ConcatExec>().filter(|_| exec.operator.keeps_order())?;
+        return column_origin(&tables.input, index);
     }
     let projection = plan.downcast_ref::<ProjectionExec>()?;
     origin(projection.input(), &projection.expr().get(index)?.expr)

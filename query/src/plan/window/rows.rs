@@ -11,7 +11,6 @@ use super::output_exprs;
 use crate::ast::Expr;
 use crate::binder::groups::Groups;
 use crate::binder::items::ItemSource;
-use crate::binder::scope::Role;
 use crate::binder::visit::walk;
 use crate::binder::{Binder, Clause};
 use crate::error::from_datafusion;
@@ -49,7 +48,7 @@ impl SortedRows {
             if key.row.expr.is_volatile() {
                 return Err(Error::not_supported("a random partition key in a query that needs time order"));
             }
-            let index = rows.add(partition_column(&key.row.expr, input));
+            let index = rows.add(input.stored_table_name(&key.row.expr).unwrap_or(&key.row.expr).clone());
             if !rows.keys.contains(&index) {
                 rows.keys.push(index);
             }
@@ -99,21 +98,6 @@ impl SortedRows {
         let sort =
             self.keys.iter().copied().chain(time).map(|index| Ok(self.column(index)?.sort(true, true)));
         OperatorNode::plan(plan, sort.collect::<Result<_>>()?, Arc::new(operator)).map_err(from_datafusion)
-    }
-}
-
-/// The table name is cheaper to compare before its cast to text.
-fn partition_column(key: &DfExpr, input: &SelectInput<'_>) -> DfExpr {
-    match key {
-        DfExpr::Cast(cast)
-            if cast
-                .expr
-                .try_as_col()
-                .is_some_and(|column| input.scope.role(column) == Some(Role::Tbname)) =>
-        {
-            cast.expr.as_ref().clone()
-        }
-        _ => key.clone(),
     }
 }
 

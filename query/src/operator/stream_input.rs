@@ -12,13 +12,13 @@ use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use parking_lot::Mutex;
 
 /// The one partition of such a plan.
-pub(super) struct StreamInput {
+pub(crate) struct StreamInput {
     schema: SchemaRef,
     stream: Mutex<Option<SendableRecordBatchStream>>,
 }
 
 impl StreamInput {
-    pub(super) fn plan(stream: SendableRecordBatchStream) -> DfResult<Arc<dyn ExecutionPlan>> {
+    pub(crate) fn plan(stream: SendableRecordBatchStream) -> DfResult<Arc<dyn ExecutionPlan>> {
         let schema = stream.schema();
         let input = Self { schema: Arc::clone(&schema), stream: Mutex::new(Some(stream)) };
         Ok(Arc::new(StreamingTableExec::try_new(schema, vec![Arc::new(input)], None, [], false, None)?))

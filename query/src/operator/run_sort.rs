@@ -1,0 +1,125 @@
+//! Sorts rows by keys and time when they arrive in long runs of equal keys, as the tables of a scan do.
+//!
+//! It orders the runs instead of the rows, and merges only the runs of one key that overlap in time. Like any sort, it
+//! holds its whole input. If query memory has no room for that, DataFusion's sort takes over and spills.
+
+mod buffer;
+
+use std::fmt;
+use std::sync::Arc;
+
+use arrow::record_batch::RecordBatch;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{Result as DfResult, internal_err};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_expr::{EquivalenceProperties, LexOrdering};
+use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PhysicalExpr, PlanProperties,
+};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+
+use crate::error::to_datafusion;
+use crate::memory::QueryMemory;
+use crate::operator::stream_input::StreamInput;
+use buffer::RunBuffer;
+
+/// Sorts all partitions of its input into one. Equal rows keep the order of their partitions and of their arrival.
+#[derive(Clone, Debug)]
+pub(super) struct RunSortExec {
+    input: Arc<dyn ExecutionPlan>,
+    sort: LexOrdering,
+    properties: Arc<PlanProperties>,
+}
+
+impl RunSortExec {
+    /// `sort` has at least one key, and ends with an ascending timestamp that is never NULL.
+    pub(super) fn over(input: Arc<dyn ExecutionPlan>, sort: LexOrdering) -> Arc<dyn ExecutionPlan> {
+        let mut equivalence = EquivalenceProperties::new(input.schema());
+        equivalence.add_ordering(sort.iter().cloned());
+        let partitioning = Partitioning::UnknownPartitioning(1);
+        let properties =
+            PlanProperties::new(equivalence, partitioning, EmissionType::Final, Boundedness::Bounded);
+        Arc::new(Self { input, sort, properties: Arc::new(properties) })
+    }
+
+    /// Reads the input and returns the sorted rows.
+    async fn sorted(self, context: Arc<TaskContext>) -> DfResult<BoxStream<'static, DfResult<RecordBatch>>> {
+        let mut partitions = Vec::new();
+        for partition in 0..self.input.properties().partitioning.partition_count() {
+            let batches = self.input.execute(partition, Arc::clone(&context))?;
+            partitions.push(batches.map_ok(move |batch| (partition, batch)).boxed());
+        }
+        let mut input = stream::select_all(partitions);
+        let memory = QueryMemory::of(&context).reservation("rows of a sort");
+        let mut buffer = RunBuffer::new(&self.sort, &self.schema())?;
+        while let Some((partition, batch)) = input.try_next().await? {
+            buffer.push(partition, batch)?;
+            // The spilling sort needs room for a sorted copy of the rows that it takes over.
+            if memory.resize(buffer.bytes().saturating_mul(2)).is_err() {
+                let held = stream::iter(buffer.into_batches().map(Ok));
+                let rest = input.map(|next| next.map(|(_, batch)| batch));
+                let rows = Box::pin(RecordBatchStreamAdapter::new(self.schema(), held.chain(rest)));
+                return Ok(SortExec::new(self.sort, StreamInput::plan(rows)?).execute(0, context)?.boxed());
+            }
+        }
+        let rows_max = context.session_config().batch_size().max(1);
+        let batches = std::iter::from_fn(move || {
+            let batch = buffer.pop(rows_max).transpose();
+            memory.resize(buffer.bytes()).map_or_else(|error| Some(Err(to_datafusion(error))), |()| batch)
+        });
+        Ok(stream::iter(batches).boxed())
+    }
+}
+
+impl DisplayAs for RunSortExec {
+    fn fmt_as(&self, _t: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SortByRuns: expr=[{}]", self.sort)
+    }
+}
+
+impl ExecutionPlan for RunSortExec {
+    fn name(&self) -> &str {
+        "RunSortExec"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
+        vec![false]
+    }
+
+    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
+        vec![&self.input]
+    }
+
+    fn apply_expressions(
+        &self,
+        f: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> DfResult<TreeNodeRecursion>,
+    ) -> DfResult<TreeNodeRecursion> {
+        for sort in self.sort.iter() {
+            if f(&sort.expr)? == TreeNodeRecursion::Stop {
+                return Ok(TreeNodeRecursion::Stop);
+            }
+        }
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn with_new_children(
+        self: Arc<Self>,
+        mut children: Vec<Arc<dyn ExecutionPlan>>,
+    ) -> DfResult<Arc<dyn ExecutionPlan>> {
+        let Some(input) = children.pop() else { return internal_err!("a sort has one input") };
+        Ok(Self::over(input, self.sort.clone()))
+    }
+
+    fn execute(&self, _partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
+        let batches = stream::once(self.clone().sorted(context)).try_flatten();
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
+    }
+}

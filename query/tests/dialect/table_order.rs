@@ -1,0 +1,119 @@
+//! Plans that use the order of a scan, against the same queries with a full sort.
+
+use query::engine::{Engine, EngineSettings};
+use serde_json::json;
+
+use crate::acceptance::answer;
+use crate::oracle::rows;
+use crate::store::{Layout, Store};
+
+/// Neither names nor tags are in the order of creation. Some tables share a tag, and one has none.
+const TABLES: [(&str, &str); 7] =
+    [("f", "2"), ("b", "1"), ("g", "NULL"), ("a", "2"), ("e", "7"), ("c", "2"), ("d", "-1")];
+
+const BY_RUNS: [&str; 10] = [
+    "SELECT g, _wstart, _wend, SUM(v) FROM m PARTITION BY g SESSION(ts, 10a)",
+    "SELECT g, _wstart, COUNT(*) FROM m WHERE v > 0 PARTITION BY g STATE_WINDOW(v)",
+    "SELECT g, ts, DIFF(v) FROM m PARTITION BY g",
+    "SELECT g, _irowts, INTERP(v) FROM m PARTITION BY g RANGE(0, 300) EVERY(25a) FILL(PREV)",
+    "SELECT tbname, _irowts, INTERP(v) FROM m PARTITION BY tbname RANGE(0, 300) EVERY(25a) FILL(LINEAR)",
+    "SELECT tbname, ts, v FROM m PARTITION BY tbname SLIMIT 3 SOFFSET 1 LIMIT 2",
+    "SELECT x.g, x.ts, y.ts, y.v FROM m x LEFT ASOF JOIN m y ON x.g = y.g AND x.ts > y.ts",
+    "SELECT x.tbname, x.ts, y.ts FROM m x LEFT ASOF JOIN m y ON x.tbname = y.tbname AND x.ts < y.ts",
+    "SELECT x.ts, y.ts FROM m x LEFT ASOF JOIN m y ON x.g = y.g AND x.ts >= y.ts JLIMIT 2",
+    "SELECT x.ts, y.ts FROM m x LEFT WINDOW JOIN m y ON x.g = y.g WINDOW_OFFSET(-3a, 3a)",
+];
+
+/// Each table has `count` rows, 10 ms apart. No two rows have the same time.
+fn fixture(count: usize) -> Store {
+    let mut store =
+        Store::with("UTC", &["CREATE STABLE m (ts TIMESTAMP, v INT) TAGS (g INT, note VARCHAR(1000))"]);
+    for (table, (name, tag)) in TABLES.into_iter().enumerate() {
+        let note = name.repeat(1000);
+        let values: Vec<_> = (0..count).map(|row| format!("({}, {})", 10 * row + table, row % 5)).collect();
+        store.run(&format!("CREATE TABLE {name} USING m TAGS ({tag}, '{note}')")).unwrap();
+        store.run(&format!("INSERT INTO {name} VALUES {}", values.join(" "))).unwrap();
+    }
+    store
+}
+
+fn with_full_sorts(mut store: Store) -> Store {
+    let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };
+    store.engine = Engine::without_rules(&settings, &["ScanInTableOrder"]).unwrap();
+    store
+}
+
+#[track_caller]
+fn assert_same_rows(store: &Store, reference: &Store, sql: &str) {
+    let [got, expected] = [store, reference].map(|store| rows(&store.query(sql).expect(sql)));
+    assert!(!expected.is_empty(), "{sql}");
+    assert_eq!(got, expected, "{sql}");
+}
+
+#[test]
+fn tags_and_names_are_sorted_by_runs() {
+    let reference = with_full_sorts(fixture(20));
+    for layout in [Layout::Local, Layout::Mixed] {
+        let mut store = fixture(20);
+        store.distribute(layout);
+        for sql in BY_RUNS {
+            let plan = store.explain(sql).join("\n");
+            assert!(plan.contains("SortByRuns") && !plan.contains("SortExec"), "{sql}\n{plan}");
+            assert_same_rows(&store, &reference, sql);
+        }
+    }
+}
+
+#[test]
+fn long_and_interleaved_runs_are_sorted() {
+    let (mut store, mut reference) = (fixture(1500), with_full_sorts(fixture(1500)));
+    store.set_batch_rows(1200);
+    reference.set_batch_rows(1200);
+    assert_same_rows(&store, &reference, "SELECT g, tbname, ts, CSUM(v) FROM m PARTITION BY g");
+}
+
+#[test]
+fn data_columns_are_not_sorted_by_runs() {
+    let plan = fixture(3).explain("SELECT DIFF(v) FROM m PARTITION BY g, v").join("\n");
+    assert!(!plan.contains("SortByRuns") && plan.contains("SortExec"), "{plan}");
+}
+
+#[test]
+fn runs_beyond_query_memory_are_spilled() {
+    // With their notes, the rows take 70 MB.
+    let mut store = fixture(10_000);
+    store.set_batch_rows(500);
+    store.engine = Engine::new(&EngineSettings { parallelism: 2, memory_bytes: 100 << 20 }).unwrap();
+    let sql =
+        "SELECT COUNT(note), MIN(step), MAX(step) FROM (SELECT note, DIFF(ts) step FROM m PARTITION BY g)";
+    answer(&store, sql, json!([[69_995, 2, 10]]));
+}
+
+#[test]
+fn tail_by_table_sorts_only_the_last_rows() {
+    let sql = "SELECT tbname, ts, TAIL(v, 2, 3) FROM m WHERE g = 2 PARTITION BY tbname";
+    for batch_rows in [3, 100] {
+        let mut store = fixture(20);
+        store.set_batch_rows(batch_rows);
+        let plan = store.explain(sql).join("\n");
+        let (_, below) = plan.split_once("LastRows").expect(&plan);
+        assert!(!below.contains("Sort"), "{plan}");
+        let expected =
+            json!([["a", 163, 1], ["a", 153, 0], ["c", 165, 1], ["c", 155, 0], ["f", 160, 1], ["f", 150, 0]]);
+        answer(&store, sql, expected);
+    }
+    let sql = "SELECT ts, TAIL(v, 5, 1) FROM m WHERE g = 7 PARTITION BY tbname";
+    answer(&fixture(3), sql, json!([[14, 1], [4, 0]]));
+}
+
+#[test]
+fn table_names_are_not_expanded_for_each_row() {
+    let store = fixture(3);
+    for sql in [
+        "SELECT SUM(x) FROM (SELECT DIFF(v) x FROM m PARTITION BY tbname)",
+        "SELECT SUM(x) FROM (SELECT INTERP(v) x FROM m PARTITION BY tbname RANGE(0, 30) EVERY(5a) FILL(PREV))",
+    ] {
+        let plan = store.explain(sql).join("\n");
+        assert!(!plan.contains("AS Utf8") && !plan.contains("Sort"), "{plan}");
+    }
+}
