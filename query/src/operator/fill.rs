@@ -3,7 +3,6 @@
 //! The input has the partition keys, the time, then the values, and is sorted by keys and time. Output is produced
 //! lazily in bounded batches, so memory does not depend on the number of points.
 
-mod gather;
 mod linear;
 mod output;
 mod points;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, Decimal128Array, Float64Array};
+use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{Decimal128Type, Float64Type, i256};
 use arrow_schema::DataType;
@@ -33,9 +34,10 @@ pub(super) fn interpolate(from: &ArrayRef, to: &ArrayRef, shares: &[Share]) -> D
     };
     let (from, to) = (cast(from, &wide)?, cast(to, &wide)?);
     let values: ArrayRef = if wide == DataType::Float64 {
-        let ends = from.as_primitive::<Float64Type>().iter().zip(to.as_primitive::<Float64Type>());
-        let values = ends.zip(shares).map(|((a, b), share)| Some(float(a?, b?, *share)));
-        Arc::new(values.collect::<Float64Array>())
+        let ends = from.as_primitive::<Float64Type>().values().iter();
+        let ends = ends.zip(to.as_primitive::<Float64Type>().values().iter());
+        let values: Vec<f64> = ends.zip(shares).map(|((a, b), share)| float(*a, *b, *share)).collect();
+        Arc::new(Float64Array::try_new(values.into(), NullBuffer::union(from.nulls(), to.nulls()))?)
     } else {
         let ends = from.as_primitive::<Decimal128Type>().iter().zip(to.as_primitive::<Decimal128Type>());
         let values = ends.zip(shares).map(|((a, b), share)| exact(a?, b?, *share, kind.is_integer()));

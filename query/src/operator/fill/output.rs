@@ -1,32 +1,38 @@
-//! Chooses the values at each point and builds output batches.
+//! Chooses the values at each point and builds output batches, one column at a time.
 
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, BooleanArray, Int64Array, UInt32Array, new_null_array};
-use arrow::compute::{concat, take};
+use arrow::buffer::{BooleanBuffer, NullBuffer};
+use arrow::compute::{cast, concat, filter_record_batch, interleave, take};
 use arrow::record_batch::RecordBatch;
 use datafusion::common::{Result as DfResult, internal_err};
 use proto::size::rows_bytes;
 
-use super::gather::Gather;
 use super::linear::{Share, interpolate};
-use super::series::{Sample, Series};
+use super::series::{Position, Sample, Series};
 use super::{FillMode, FillOperator};
+
+/// The default is the first array of a column.
+const DEFAULT: Position = (0, 0);
+/// The most bytes that describe one value until its batch is built.
+const REFERENCE_BYTES: usize = 2 * size_of::<Position>() + size_of::<Share>();
 
 /// Where the value at a point comes from.
 #[derive(Clone, Copy)]
-enum Source<'a> {
-    Sample(Sample<'a>),
-    Between(Sample<'a>, Sample<'a>),
+enum Source {
+    Sample(Sample),
+    Between(Sample, Sample),
     Default,
 }
 
-impl<'a> Source<'a> {
-    /// The cursor of `series` must be at `point`.
-    fn of(series: &'a Series, point: i64, operator: &FillOperator) -> Self {
-        let distance = |sample: &Sample<'_>| sample.time.abs_diff(point);
-        let previous = series.previous().filter(|sample| distance(sample) <= operator.distance_max);
-        let next = series.next().filter(|sample| distance(sample) <= operator.distance_max);
+impl Source {
+    /// `previous` is the last sample at or before `point`, and `next` the first one after it.
+    #[inline]
+    fn of(point: i64, previous: Option<Sample>, next: Option<Sample>, operator: &FillOperator) -> Self {
+        let distance = |sample: &Sample| sample.time.abs_diff(point);
+        let previous = previous.filter(|sample| distance(sample) <= operator.distance_max);
+        let next = next.filter(|sample| distance(sample) <= operator.distance_max);
         match (operator.mode, previous, next) {
             (_, Some(previous), _) if previous.time == point => Self::Sample(previous),
             (FillMode::Linear, Some(previous), Some(next)) => Self::Between(previous, next),
@@ -40,38 +46,75 @@ impl<'a> Source<'a> {
     }
 }
 
-/// One value column of a batch.
+/// What the columns have found at one point.
+#[derive(Clone, Copy, Default)]
+struct Found {
+    has_value: bool,
+    /// The point if a column has a sample there. Otherwise the time of the first neighbour that was copied.
+    origin: Option<i64>,
+}
+
+impl Found {
+    #[inline]
+    fn add(&mut self, source: Source, point: i64) {
+        self.has_value |= !matches!(source, Source::Default);
+        if let Source::Sample(sample) = source
+            && (sample.time == point || self.origin.is_none())
+        {
+            self.origin = Some(sample.time);
+        }
+    }
+}
+
+/// One value column of a batch. It refers to samples, and copies their values at the end.
 struct ValueColumn {
-    /// An array of one row.
-    default: ArrayRef,
-    values: Gather,
+    arrays: Vec<ArrayRef>,
+    default_bytes: usize,
+    values: Vec<Position>,
     /// For linear interpolation: the later sample of each row, and the position between the two.
-    line: Option<(Gather, Vec<Share>)>,
+    line: Option<(Vec<Position>, Vec<Share>)>,
 }
 
 impl ValueColumn {
-    /// Appends the value at `point`, and returns its size in bytes.
-    fn push(&mut self, source: Source<'_>, point: i64) -> usize {
-        let default = Sample { time: point, values: &self.default, row: 0 };
-        let (from, to, share) = match source {
-            Source::Sample(sample) => (sample, sample, Share::START),
-            Source::Between(from, to) if self.line.is_some() => {
-                (from, to, Share { part: point.abs_diff(from.time), span: to.time.abs_diff(from.time) })
-            }
-            Source::Between(..) | Source::Default => (default, default, Share::START),
-        };
-        let mut bytes = self.values.push(from.values, from.row);
-        if let Some((ends, shares)) = &mut self.line {
-            bytes += ends.push(to.values, to.row) + size_of::<Share>();
-            shares.push(share);
+    /// Appends the values at `points`. `found` has one entry for each.
+    fn extend(&mut self, series: &mut Series, points: &[i64], found: &mut [Found], operator: &FillOperator) {
+        let Self { arrays, values, line, .. } = self;
+        values.reserve(points.len());
+        if let Some((ends, shares)) = line {
+            ends.reserve(points.len());
+            shares.reserve(points.len());
         }
-        bytes
+        let mut found = found.iter_mut();
+        series.visit(points, arrays, |point, previous, next| {
+            let source = Source::of(point, previous, next, operator);
+            if let Some(found) = found.next() {
+                found.add(source, point);
+            }
+            let (from, to, share) = match source {
+                Source::Sample(sample) => (sample.position, sample.position, Share::START),
+                Source::Between(from, to) if line.is_some() => {
+                    let share = Share { part: point.abs_diff(from.time), span: to.time.abs_diff(from.time) };
+                    (from.position, to.position, share)
+                }
+                Source::Between(..) | Source::Default => (DEFAULT, DEFAULT, Share::START),
+            };
+            values.push(from);
+            if let Some((ends, shares)) = line.as_mut() {
+                ends.push(to);
+                shares.push(share);
+            }
+        });
     }
 
-    fn finish(&self) -> DfResult<ArrayRef> {
-        let values = self.values.finish()?;
+    fn finish(mut self) -> DfResult<ArrayRef> {
+        // A NULL default would make the copy check every value for NULL.
+        if let Some(default) = self.arrays.first_mut().filter(|_| !self.values.contains(&DEFAULT)) {
+            *default = default.slice(0, 0);
+        }
+        let arrays: Vec<&dyn Array> = self.arrays.iter().map(AsRef::as_ref).collect();
+        let values = interleave(&arrays, &self.values)?;
         match &self.line {
-            Some((ends, shares)) => interpolate(&values, &ends.finish()?, shares),
+            Some((ends, shares)) => interpolate(&values, &interleave(&arrays, ends)?, shares),
             None => Ok(values),
         }
     }
@@ -80,15 +123,11 @@ impl ValueColumn {
 /// An output batch under construction.
 pub(super) struct Output<'a> {
     operator: &'a FillOperator,
-    /// The keys of each partition as arrays of one row, and its first row in the batch.
-    partitions: Vec<(Arc<[ArrayRef]>, usize)>,
-    /// The size of the keys in a row of the last partition.
-    key_bytes: usize,
+    /// The keys of each partition as arrays of one row, and the row after its last.
+    partitions: Vec<(Vec<ArrayRef>, usize)>,
     times: Vec<i64>,
     columns: Vec<ValueColumn>,
-    is_filled: Vec<bool>,
-    origins: Vec<Option<i64>>,
-    bytes: usize,
+    found: Vec<Found>,
 }
 
 impl<'a> Output<'a> {
@@ -98,58 +137,45 @@ impl<'a> Output<'a> {
             let default = column.default.to_array()?;
             let is_linear = operator.mode == FillMode::Linear && default.data_type().is_numeric();
             columns.push(ValueColumn {
-                default,
-                values: Gather::default(),
+                default_bytes: rows_bytes(&default, 0..1),
+                arrays: vec![default],
+                values: Vec::new(),
                 line: is_linear.then(Default::default),
             });
         }
-        Ok(Self {
-            operator,
-            partitions: Vec::new(),
-            key_bytes: 0,
-            times: Vec::new(),
-            columns,
-            is_filled: Vec::new(),
-            origins: Vec::new(),
-            bytes: 0,
-        })
+        Ok(Self { operator, partitions: Vec::new(), times: Vec::new(), columns, found: Vec::new() })
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        self.bytes
+    /// The points so far, including those that will be omitted.
+    pub(super) fn points(&self) -> usize {
+        self.times.len()
     }
 
-    /// Appends the row at `point`, unless it is omitted. Each key is an array of one row.
-    pub(super) fn push(&mut self, keys: &Arc<[ArrayRef]>, series: &[Series], point: i64) {
-        let operator = self.operator;
-        let sources = series.iter().map(|series| Source::of(series, point, operator));
-        if operator.omits_unfilled && sources.clone().all(|source| matches!(source, Source::Default)) {
-            return;
+    /// The most bytes that a row of a partition takes.
+    pub(super) fn row_bytes(&self, keys: &[ArrayRef], series: &[Series]) -> usize {
+        let keys = keys.iter().map(|key| rows_bytes(key, 0..1));
+        let columns = self.columns.iter().zip(series);
+        let values = columns.map(|(column, series)| column.default_bytes.max(series.value_bytes_max()));
+        size_of::<i64>() + keys.chain(values.map(|bytes| bytes + REFERENCE_BYTES)).sum::<usize>()
+    }
+
+    /// Appends the rows of one partition at `points`. Each key is an array of one row.
+    pub(super) fn extend(&mut self, keys: &[ArrayRef], series: &mut [Series], points: &[i64]) {
+        let first = self.times.len();
+        self.times.extend(points);
+        self.partitions.push((keys.to_vec(), self.times.len()));
+        self.found.resize(self.times.len(), Found::default());
+        let found = self.found.get_mut(first..).unwrap_or_default();
+        for (column, series) in self.columns.iter_mut().zip(series) {
+            column.extend(series, points, found, self.operator);
         }
-        let (mut is_filled, mut origin) = (true, None);
-        for (column, source) in self.columns.iter_mut().zip(sources) {
-            if let Source::Sample(sample) = source {
-                is_filled &= sample.time != point;
-                origin = origin.or(Some(sample.time));
-            }
-            self.bytes += column.push(source, point);
-        }
-        if self.partitions.last().is_none_or(|(last, _)| !Arc::ptr_eq(last, keys)) {
-            self.partitions.push((Arc::clone(keys), self.times.len()));
-            self.key_bytes = keys.iter().map(|key| rows_bytes(key, 0..1)).sum();
-        }
-        self.bytes += self.key_bytes;
-        self.times.push(point);
-        self.is_filled.push(is_filled);
-        self.origins.push(if is_filled { origin } else { Some(point) });
     }
 
     /// Repeats the keys of each partition for its rows.
     fn key_columns(&self) -> DfResult<Vec<ArrayRef>> {
-        let ends = self.partitions.iter().skip(1).map(|(_, first)| *first).chain([self.times.len()]);
         let mut partitions = Vec::with_capacity(self.times.len());
-        for (partition, end) in (0_u32..).zip(ends) {
-            partitions.resize(end, partition);
+        for (partition, (_, end)) in (0_u32..).zip(&self.partitions) {
+            partitions.resize(*end, partition);
         }
         let partitions = UInt32Array::from(partitions);
         let column = |key: usize| {
@@ -160,30 +186,35 @@ impl<'a> Output<'a> {
         (0..self.operator.keys).map(column).collect()
     }
 
+    /// The batch. There must be at least one point.
     pub(super) fn finish(self) -> DfResult<RecordBatch> {
-        let FillOperator { schema, keys, pseudo_columns, .. } = self.operator;
-        let rows = self.times.len();
-        let types = schema.fields().iter().map(|field| field.data_type());
-        let mut types = types.chain(pseudo_columns.iter().map(|field| field.data_type()));
-        if rows == 0 {
-            return unnamed(types.map(|kind| new_null_array(kind, 0)).collect());
-        }
-        let Some(time_type) = types.nth(*keys) else { return internal_err!("FILL has no time column") };
+        let FillOperator { schema, keys, pseudo_columns, omits_unfilled, .. } = self.operator;
+        let Some(time_type) = schema.fields().get(*keys).map(|field| field.data_type()) else {
+            return internal_err!("FILL has no time column");
+        };
         let mut arrays = self.key_columns()?;
-        arrays.push(arrow::compute::cast(&Int64Array::from(self.times), time_type)?);
-        for column in &self.columns {
+        let (times, found) = (Int64Array::from(self.times), self.found);
+        arrays.push(cast(&times, time_type)?);
+        for column in self.columns {
             arrays.push(column.finish()?);
         }
         let sort_only = schema.fields().iter().skip(arrays.len());
-        arrays.extend(sort_only.map(|field| new_null_array(field.data_type(), rows)));
+        arrays.extend(sort_only.map(|field| new_null_array(field.data_type(), times.len())));
         if !pseudo_columns.is_empty() {
-            arrays.push(Arc::new(BooleanArray::from(self.is_filled)));
-            arrays.push(arrow::compute::cast(&Int64Array::from(self.origins), time_type)?);
+            let is_filled = mask(&found, |row, found| found.origin != times.values().get(row).copied());
+            arrays.push(Arc::new(BooleanArray::new(is_filled, None)));
+            let origins: Vec<i64> = found.iter().map(|found| found.origin.unwrap_or_default()).collect();
+            let nulls = NullBuffer::new(mask(&found, |_, found| found.origin.is_some()));
+            arrays.push(cast(&Int64Array::try_new(origins.into(), Some(nulls))?, time_type)?);
         }
-        unnamed(arrays)
+        let batch = RecordBatch::try_from_iter(arrays.into_iter().map(|array| ("", array)))?;
+        if !*omits_unfilled {
+            return Ok(batch);
+        }
+        Ok(filter_record_batch(&batch, &BooleanArray::new(mask(&found, |_, found| found.has_value), None))?)
     }
 }
 
-fn unnamed(arrays: Vec<ArrayRef>) -> DfResult<RecordBatch> {
-    Ok(RecordBatch::try_from_iter(arrays.into_iter().map(|array| ("", array)))?)
+fn mask(found: &[Found], is_set: impl Fn(usize, &Found) -> bool) -> BooleanBuffer {
+    BooleanBuffer::collect_bool(found.len(), |row| found.get(row).is_some_and(|found| is_set(row, found)))
 }

@@ -49,6 +49,7 @@ impl Points {
     }
 
     /// The point that follows `point`.
+    #[inline]
     pub(super) fn next(&self, point: i64) -> Option<i64> {
         let next = match &self.step {
             Step::Every(ticks) => point.checked_add_unsigned(*ticks)?,
@@ -60,6 +61,7 @@ impl Points {
     }
 
     /// A lower bound of the first point after `time`.
+    #[inline]
     pub(super) fn bound_after(&self, time: i64) -> i64 {
         let Step::Every(ticks) = self.step else { return time };
         if time < self.range.first {

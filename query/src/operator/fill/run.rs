@@ -1,7 +1,6 @@
 //! A run of the operator: queues the samples of each partition, and emits a point once its value is certain.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::datatypes::Int64Type;
@@ -25,7 +24,7 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 struct Partition {
     key: Vec<ScalarValue>,
     /// The same values as arrays of one row.
-    key_arrays: Arc<[ArrayRef]>,
+    key_arrays: Vec<ArrayRef>,
     series: Vec<Series>,
     /// The next point to emit. `None` after the last one.
     point: Option<i64>,
@@ -44,16 +43,27 @@ impl Partition {
         })
     }
 
-    /// Whether no later row can change the values at `point`, where the cursors must be.
-    fn is_settled(&self, point: i64, operator: &FillOperator) -> bool {
+    /// The last time at which no later row can change the values.
+    fn settled_until(&self, operator: &FillOperator) -> Option<i64> {
         let lookahead = match operator.mode {
             FillMode::Constant | FillMode::Prev => 0,
             FillMode::Next | FillMode::Near | FillMode::Linear => operator.distance_max,
         };
-        let is_known = |series: &Series| {
-            series.next().is_some() || series.previous().is_some_and(|sample| sample.time == point)
-        };
-        self.latest > point.saturating_add_unsigned(lookahead) || self.series.iter().all(is_known)
+        let out_of_reach = self.latest.checked_sub_unsigned(lookahead).and_then(|time| time.checked_sub(1));
+        let sampled = self.series.iter().map(Series::latest).min().unwrap_or(Some(i64::MAX));
+        out_of_reach.max(sampled)
+    }
+
+    /// Removes the next points up to `last`, at most `count`.
+    fn take_points(&mut self, last: Option<i64>, count: usize, operator: &FillOperator) -> Vec<i64> {
+        let mut points = Vec::new();
+        while points.len() < count
+            && let Some(point) = self.point.filter(|point| Some(*point) <= last)
+        {
+            points.push(point);
+            self.point = operator.points.next(point);
+        }
+        points
     }
 
     fn bytes(&self) -> usize {
@@ -111,8 +121,8 @@ impl Running for Run {
     fn more(&mut self) -> DfResult<Option<RecordBatch>> {
         let operator = &self.operator;
         let mut output = Output::new(operator)?;
-        let mut points = 0;
-        while points < BATCH_POINTS_MAX && output.bytes() < BATCH_BYTES_MAX {
+        let mut bytes = 0;
+        while output.points() < BATCH_POINTS_MAX && bytes < BATCH_BYTES_MAX {
             let is_complete = self.has_ended || self.partitions.len() > 1;
             let Some(partition) = self.partitions.front_mut() else { break };
             let Some(point) = partition.point else {
@@ -123,14 +133,17 @@ impl Running for Run {
                 continue;
             };
             partition.series.iter_mut().for_each(|series| series.seek(point));
-            if !is_complete && !partition.is_settled(point, operator) {
+            let last = if is_complete { Some(i64::MAX) } else { partition.settled_until(operator) };
+            let row_bytes = output.row_bytes(&partition.key_arrays, &partition.series);
+            let room = (BATCH_BYTES_MAX - bytes).div_ceil(row_bytes).min(BATCH_POINTS_MAX - output.points());
+            let points = partition.take_points(last, room, operator);
+            if points.is_empty() {
                 break;
             }
-            output.push(&partition.key_arrays, &partition.series, point);
-            partition.point = operator.points.next(point);
-            points += 1;
+            output.extend(&partition.key_arrays, &mut partition.series, &points);
+            bytes += points.len() * row_bytes;
         }
-        (points > 0).then(|| output.finish()).transpose()
+        (output.points() > 0).then(|| output.finish()).transpose()
     }
 
     fn is_done(&self) -> bool {

@@ -2,18 +2,22 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, Int64Array, UInt64Array};
 use datafusion::common::Result as DfResult;
+use proto::size::rows_bytes;
 
 use super::Points;
 
+/// An index into a list of arrays, and a row.
+pub(super) type Position = (usize, usize);
+
 /// A value and its time.
 #[derive(Clone, Copy)]
-pub(super) struct Sample<'a> {
+pub(super) struct Sample {
     pub(super) time: i64,
-    pub(super) values: &'a ArrayRef,
-    pub(super) row: usize,
+    pub(super) position: Position,
 }
 
 /// Samples copied from one input batch. Never empty.
@@ -23,18 +27,12 @@ struct Chunk {
     bytes: usize,
 }
 
-impl Chunk {
-    fn sample(&self, row: usize) -> Option<Sample<'_>> {
-        Some(Sample { time: *self.times.get(row)?, values: &self.values, row })
-    }
-}
-
-/// A queue of samples with a cursor. It holds only the samples that are next to a point.
+/// A queue of samples. It holds only the samples that are next to a point.
 #[derive(Default)]
 pub(super) struct Series {
     chunks: VecDeque<Chunk>,
-    /// How many samples of the first chunk are at or before the cursor.
-    passed: usize,
+    /// The size of the largest value so far.
+    value_bytes_max: usize,
     bytes: usize,
 }
 
@@ -50,8 +48,8 @@ impl Series {
     ) -> DfResult<()> {
         let value_nulls = values.logical_nulls().filter(|_| ignores_null);
         let nulls = arrow::buffer::NullBuffer::union(times.nulls(), value_nulls.as_ref());
-        let mut latest = self.chunks.back().and_then(|chunk| chunk.times.last().copied());
-        let mut kept = Vec::new();
+        let mut latest = self.latest();
+        let mut kept = Vec::with_capacity(rows.len());
         // The latest sample, if it is needed only when a point follows it.
         let mut candidate = None;
         let mut next_point = i64::MIN;
@@ -74,32 +72,62 @@ impl Series {
         }
         let indices = UInt64Array::from_iter_values(kept.iter().map(|(row, _)| *row as u64));
         let values = arrow::compute::take(values.as_ref(), &indices, None)?;
-        let times: Vec<i64> = kept.into_iter().map(|(_, time)| time).collect();
+        let times: Vec<i64> = kept.iter().map(|(_, time)| *time).collect();
+        let widest = || (0..values.len()).map(|row| rows_bytes(&values, row..row + 1)).max();
+        let widest = values.data_type().primitive_width().or_else(widest);
+        self.value_bytes_max = self.value_bytes_max.max(widest.unwrap_or_default());
         let bytes = values.get_array_memory_size() + times.capacity() * size_of::<i64>();
         self.bytes += bytes;
         self.chunks.push_back(Chunk { times, values, bytes });
         Ok(())
     }
 
-    /// Moves the cursor forward to `point`, and releases the samples that are no longer needed.
+    /// Releases the chunks that `point` and later points do not need.
     pub(super) fn seek(&mut self, point: i64) {
-        while let Some(next) = self.next().filter(|next| next.time <= point) {
-            let row = next.row;
-            if row < self.passed {
-                self.bytes -= self.chunks.pop_front().map_or(0, |chunk| chunk.bytes);
-            }
-            self.passed = row + 1;
+        while self.second_chunk_time().is_some_and(|time| time <= point) {
+            self.bytes -= self.chunks.pop_front().map_or(0, |chunk| chunk.bytes);
         }
     }
 
-    /// The last sample at or before the cursor.
-    pub(super) fn previous(&self) -> Option<Sample<'_>> {
-        self.chunks.front()?.sample(self.passed.checked_sub(1)?)
+    /// Calls `visit` with each of the ascending `points`, the last sample at or before it, and the first sample after
+    /// it. The positions of the samples refer to `arrays`, which it extends.
+    pub(super) fn visit(
+        &mut self,
+        mut points: &[i64],
+        arrays: &mut Vec<ArrayRef>,
+        mut visit: impl FnMut(i64, Option<Sample>, Option<Sample>),
+    ) {
+        while let Some(&first) = points.first() {
+            self.seek(first);
+            let array = arrays.len();
+            arrays.extend(self.chunks.iter().take(2).map(|chunk| Arc::clone(&chunk.values)));
+            let times = self.chunks.front().map(|chunk| chunk.times.as_slice()).unwrap_or_default();
+            let sample = |row: usize| times.get(row).map(|&time| Sample { time, position: (array, row) });
+            let beyond = self.second_chunk_time().map(|time| Sample { time, position: (array + 1, 0) });
+            let (within, later) =
+                points.split_at(points.partition_point(|point| beyond.is_none_or(|next| *point < next.time)));
+            let mut passed = times.partition_point(|time| *time <= first);
+            for &point in within {
+                while times.get(passed).is_some_and(|time| *time <= point) {
+                    passed += 1;
+                }
+                visit(point, passed.checked_sub(1).and_then(sample), sample(passed).or(beyond));
+            }
+            points = later;
+        }
     }
 
-    /// The first sample after the cursor.
-    pub(super) fn next(&self) -> Option<Sample<'_>> {
-        self.chunks.front()?.sample(self.passed).or_else(|| self.chunks.get(1)?.sample(0))
+    fn second_chunk_time(&self) -> Option<i64> {
+        self.chunks.get(1)?.times.first().copied()
+    }
+
+    /// The time of the latest sample.
+    pub(super) fn latest(&self) -> Option<i64> {
+        self.chunks.back()?.times.last().copied()
+    }
+
+    pub(super) fn value_bytes_max(&self) -> usize {
+        self.value_bytes_max
     }
 
     pub(super) fn bytes(&self) -> usize {

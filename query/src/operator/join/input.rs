@@ -96,6 +96,12 @@ impl Cursor {
         Some((Some(runs.keys.row(runs.current)), *runs.ends.get(runs.current)?))
     }
 
+    /// The times from the current row up to `end`. Empty if the batch has a NULL time or key.
+    pub(super) fn times_before(&self, end: usize) -> &[i64] {
+        let has_nulls = self.nulls.as_ref().is_some_and(|nulls| nulls.null_count() > 0);
+        self.times.get(self.row..end).filter(|_| !has_nulls).unwrap_or_default()
+    }
+
     /// Whether the time or a key of the current row is NULL.
     pub(super) fn has_null(&self) -> bool {
         self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(self.row))

@@ -102,6 +102,13 @@ impl Merge {
             }
             self.emitted = 0;
             cursor.row += 1;
+            let mut row = cursor.row;
+            let times = cursor.times_before(run_end.min(row + self.output.room()));
+            self.window.slide_over(times, |position| {
+                self.output.push(row, Some(position));
+                row += 1;
+            });
+            cursor.row = row;
         }
         Pause::NeedsDriving
     }

@@ -49,7 +49,13 @@ impl Output {
         self.driving.len() >= self.rows_max
     }
 
+    /// The number of pairs until it is full.
+    pub(super) fn room(&self) -> usize {
+        self.rows_max.saturating_sub(self.driving.len())
+    }
+
     /// Pairs a row of the driving batch with a position in the window, or with NULLs.
+    #[inline]
     pub(super) fn push(&mut self, driving: usize, other: Option<(usize, usize)>) {
         self.driving.push(driving as u64);
         self.other.push(other.map_or(NO_MATCH, |(batch, row)| (batch + 1, row)));
@@ -66,8 +72,10 @@ impl Output {
             UInt64Array::from(std::mem::replace(&mut self.driving, Vec::with_capacity(self.other.len())));
         let mut columns = select(driving, &rows)?;
         let fields = self.schema.fields().iter().take(self.schema.fields().len().saturating_sub(2));
+        // A row of NULLs makes the copy check every value for NULL.
+        let null_rows = usize::from(self.other.contains(&NO_MATCH));
         for (index, field) in fields.skip(driving.num_columns()).enumerate() {
-            let null = new_null_array(field.data_type(), 1);
+            let null = new_null_array(field.data_type(), null_rows);
             let held = window.batches().filter_map(|batch| batch.columns().get(index));
             let sources: Vec<&dyn Array> = [&null].into_iter().chain(held).map(AsRef::as_ref).collect();
             columns.push(interleave(&sources, &self.other)?);

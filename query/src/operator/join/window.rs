@@ -107,6 +107,29 @@ impl Window {
         }
     }
 
+    /// A faster way through further driving rows of the same group, if each matches only the latest earlier row. Calls
+    /// `pair` with the position of the match of each of the first `times`, as long as the current batch decides it.
+    pub(super) fn slide_over(&mut self, times: &[i64], mut pair: impl FnMut((usize, usize))) {
+        let Matching { first: None, last_inclusive: Some(offset), keep: Keep::Latest(1), .. } = self.matching
+        else {
+            return;
+        };
+        let (Some(cursor), Some(latest)) = (&mut self.cursor, self.matches.back_mut()) else { return };
+        let batch = (self.released + self.batches.len()).saturating_sub(1);
+        let ahead = cursor.times_before(self.group_end);
+        let Some(&last_ahead) = ahead.last() else { return };
+        let mut passed = 0;
+        for last in times.iter().map_while(|time| time.checked_add(offset).filter(|last| *last < last_ahead))
+        {
+            while let Some(&time) = ahead.get(passed).filter(|time| **time <= last) {
+                *latest = Match { time, batch, row: cursor.row + passed };
+                passed += 1;
+            }
+            pair((latest.batch - self.released, latest.row));
+        }
+        cursor.row += passed;
+    }
+
     /// Takes the next batch, or `None` at the end of the input. Invalidates the positions from [`Self::position`].
     pub(super) fn load(&mut self, next: Option<Cursor>) -> DfResult<()> {
         let unused = self.matches.front().map_or(self.batches.len(), |oldest| oldest.batch - self.released);

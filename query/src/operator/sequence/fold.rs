@@ -154,7 +154,9 @@ impl Run {
         let mut keep = BooleanBuffer::new_unset(starts.len());
         for (call, result) in self.operator.calls.iter().zip(results) {
             let of_call = match (call.fold, result.nulls()) {
-                (Fold::Diff { drops_null: false, .. }, _) => !&BooleanBuffer::from(starts),
+                (Fold::Diff { drops_null: false, .. }, _) => {
+                    BooleanBuffer::collect_bool(starts.len(), |row| starts.get(row) == Some(&false))
+                }
                 (Fold::StateCount | Fold::StateDuration { .. } | Fold::FillForward, _) | (_, None) => {
                     return BooleanBuffer::new_set(starts.len());
                 }

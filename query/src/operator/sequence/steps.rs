@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayAccessor, ArrayIter, ArrayRef, AsArray, PrimitiveArray, new_null_array};
+use arrow::array::{Array, ArrayAccessor, ArrayRef, AsArray, PrimitiveArray, new_null_array};
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::interleave;
 use arrow::datatypes::{ArrowNativeTypeOp, ArrowPrimitiveType, Float64Type, Int64Type, UInt64Type};
 use arrow_schema::DataType;
@@ -121,14 +122,19 @@ fn scan<A: ArrayAccessor, O: ArrowPrimitiveType, S: Default>(
     state: &mut S,
     next: impl Fn(&mut S, A::Item, i64) -> Option<O::Native>,
 ) -> ArrayRef {
-    let rows = ArrayIter::new(values).zip(rows.times.iter().zip(rows.starts));
-    let results = rows.map(|(value, (&time, &starts))| {
+    let nulls = values.logical_nulls();
+    let mut results = vec![O::Native::default(); values.len()];
+    let mut rows = results.iter_mut().zip(rows.times.iter().zip(rows.starts));
+    let has_result = BooleanBuffer::collect_bool(values.len(), |row| {
+        let Some((result, (&time, &starts))) = rows.next() else { return false };
         if starts {
             *state = S::default();
         }
-        next(state, value?, time)
+        let is_valid = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
+        is_valid && next(state, values.value(row), time).map(|value| *result = value).is_some()
     });
-    Arc::new(results.collect::<PrimitiveArray<O>>())
+    let nulls = Some(NullBuffer::new(has_result)).filter(|nulls| nulls.null_count() > 0);
+    Arc::new(PrimitiveArray::<O>::new(results.into(), nulls))
 }
 
 fn wrong_type(values: &ArrayRef) -> datafusion::common::DataFusionError {
