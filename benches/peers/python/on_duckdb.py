@@ -4,6 +4,7 @@ import os
 
 import duckdb
 
+from duckdb_series import SERIES
 from sql import each_metric, filled
 
 # It has no network to save on, so that it is given more at once than the servers are.
@@ -27,6 +28,7 @@ QUERIES = {
     "high_cpu": f"""SELECT ts, {each_metric("{}")} FROM cpu
         WHERE device = $device AND ts >= $begin AND ts < $end AND usage_user > 90""",
     "lastpoint": f"""SELECT device, max(ts), {each_metric("arg_max({}, ts)")} FROM cpu GROUP BY device""",
+    **SERIES,
 }
 
 
@@ -51,7 +53,7 @@ class Database:
     def settle(self, table):
         self.connection.execute("CHECKPOINT")
         blocks = "SELECT (used_blocks * block_size)::BIGINT FROM pragma_database_size()"
-        return self.connection.execute(blocks).fetchone()[0]
+        return self.connection.execute(blocks).fetchall()[0][0]
 
     def parquet(self, table, file):
         rows = f"SELECT * EXCLUDE ({', '.join(self.tags_of(table))}) FROM {table} ORDER BY device, ts"

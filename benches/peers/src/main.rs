@@ -23,8 +23,8 @@ use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
 use crate::workload::{
-    Bench, acked, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance, rules, sinks,
-    storage, stream,
+    Bench, acked, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance, rules,
+    series, sinks, storage, stream,
 };
 
 /// That of `tidemark` itself. The clients of all peers are in this process, and allocate from it.
@@ -88,6 +88,8 @@ enum Row {
     Children,
     /// All of those four.
     Storage,
+    /// Windows, DIFF, INTERP and ASOF JOIN, against DuckDB.
+    Series,
     /// Three nodes: replicated writes against NATS, the cost of replicas, failover, and idle CPU.
     Cluster,
     /// QoS 1 publishes of 100 clients, against mosquitto.
@@ -136,7 +138,9 @@ async fn run(args: Args) -> Result<()> {
     let bench = Bench { tidemark, rounds, percent, vgroups, databases };
     let rows = match row {
         Row::ServeReference => return peer::reference::serve().await,
-        Row::All => [&QUEUE[..], &STORAGE, &[Row::Cluster], &INTEGRATIONS, &[Row::Rules]].concat(),
+        Row::All => {
+            [&QUEUE[..], &STORAGE, &[Row::Series, Row::Cluster], &INTEGRATIONS, &[Row::Rules]].concat()
+        }
         Row::Integrations => INTEGRATIONS.to_vec(),
         Row::Storage => STORAGE.to_vec(),
         row => vec![row],
@@ -163,6 +167,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Hosts => storage::run(bench, Kind::Cpu).await?,
         Row::TimeOrder => storage::by_time(bench).await?,
         Row::Children => vec![storage::create_children(bench).await?],
+        Row::Series => series::run(bench).await?,
         Row::Cluster => cluster::run(bench).await?,
         Row::Mqtt => mqtt::ingest(bench).await?,
         Row::MqttIdle => vec![mqtt::idle(bench).await?],

@@ -63,6 +63,23 @@ impl Process {
         kib.map(|kib| kib * 1024.0)
             .ok_or_else(|| Error::Odd(format!("/proc/{}/status without RssAnon", self.id())))
     }
+
+    /// The largest [`Self::anon_bytes`] while `work` runs, sampled every `period` and at the end.
+    pub async fn peak_anon_bytes(
+        &self,
+        period: Duration,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<f64> {
+        let mut samples = tokio::time::interval(period);
+        let mut peak = 0.0_f64;
+        tokio::pin!(work);
+        loop {
+            tokio::select! {
+                done = &mut work => return done.and_then(|()| Ok(peak.max(self.anon_bytes()?))),
+                _ = samples.tick() => peak = peak.max(self.anon_bytes()?),
+            }
+        }
+    }
 }
 
 /// CPU seconds of the process called `id`: user's and system's.

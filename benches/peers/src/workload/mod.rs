@@ -13,6 +13,7 @@ pub mod mqtt;
 pub mod publish;
 pub mod rebalance;
 pub mod rules;
+pub mod series;
 pub mod sinks;
 pub mod storage;
 pub mod stream;

@@ -10,7 +10,6 @@ use crate::error::Result;
 use crate::figures::{Cost, Line, Meter, float, median, note, thousands};
 use crate::peer::database::{self, Database};
 use crate::peer::tidemark::{DATABASE, run};
-use crate::process::Process;
 use crate::workload::Bench;
 
 const AIM: f64 = 2.0;
@@ -146,23 +145,10 @@ async fn written(ours: &Ours, work: impl Future<Output = Result<()>>) -> Result<
     ours.create().await?;
     ours.create_children().await?;
     let meter = Meter::start(&ours.server.process)?;
-    let anon_bytes = most_anon_bytes(&ours.server.process, work).await?;
+    let anon_bytes = ours.server.process.peak_anon_bytes(Duration::from_millis(20), work).await?;
     let cost = meter.stop()?;
     run(ours.connection()?, &format!("FLUSH DATABASE {DATABASE}")).await?;
     Ok(Written { cost, flushed_cpu_s: meter.stop()?.cpu_s, anon_bytes })
-}
-
-/// The most memory of its own that a process has while `work` goes on.
-async fn most_anon_bytes(process: &Process, work: impl Future<Output = Result<()>>) -> Result<f64> {
-    let mut looks = tokio::time::interval(Duration::from_millis(20));
-    let mut most = 0.0_f64;
-    tokio::pin!(work);
-    loop {
-        tokio::select! {
-            done = &mut work => return done.map(|()| most),
-            _ = looks.tick() => most = most.max(process.anon_bytes()?),
-        }
-    }
 }
 
 impl Turns {

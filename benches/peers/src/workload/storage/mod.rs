@@ -20,6 +20,7 @@ use crate::peer::database::{self, Database};
 use crate::peer::driver::Call;
 
 pub use children::run as create_children;
+pub use ours::{number, settle};
 
 /// What takes part: all hold the same rows once they are written.
 struct Setup {

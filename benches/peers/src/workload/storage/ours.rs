@@ -121,21 +121,7 @@ impl Ours {
 
     /// Flushes and merges, so that files are as they stay.
     pub async fn settle(&self) -> Result<()> {
-        let connection = self.connection()?;
-        run(connection, &format!("FLUSH DATABASE {DATABASE}")).await?;
-        run(connection, &format!("COMPACT DATABASE {DATABASE}")).await?;
-        let started = now();
-        while started.elapsed() < COMPACT {
-            let shown = connection.sql("SHOW COMPACTS").await?.rows().await?;
-            let states = shown.iter().map(|row| row.by_name::<String>("status"));
-            let states = states.collect::<model::Result<Vec<_>>>()?;
-            match states.iter().all(|state| state != "running" && state != "waiting") {
-                true if states.iter().all(|state| state == "done") => return Ok(()),
-                true => return Err(Error::Odd(format!("the compaction ended as {states:?}"))),
-                false => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
-        Err(Error::Odd(format!("the compaction takes longer than {COMPACT:?}")))
+        settle(self.connection()?).await
     }
 
     /// Runs a query once with each of the parameters.
@@ -159,8 +145,26 @@ impl Ours {
     }
 }
 
+/// Flushes the database and waits for its compaction.
+pub async fn settle(connection: &Connection) -> Result<()> {
+    run(connection, &format!("FLUSH DATABASE {DATABASE}")).await?;
+    run(connection, &format!("COMPACT DATABASE {DATABASE}")).await?;
+    let started = now();
+    while started.elapsed() < COMPACT {
+        let shown = connection.sql("SHOW COMPACTS").await?.rows().await?;
+        let states = shown.iter().map(|row| row.by_name::<String>("status"));
+        let states = states.collect::<model::Result<Vec<_>>>()?;
+        match states.iter().all(|state| state != "running" && state != "waiting") {
+            true if states.iter().all(|state| state == "done") => return Ok(()),
+            true => return Err(Error::Odd(format!("the compaction ended as {states:?}"))),
+            false => tokio::time::sleep(Duration::from_millis(50)).await,
+        }
+    }
+    Err(Error::Odd(format!("the compaction takes longer than {COMPACT:?}")))
+}
+
 /// What a cell adds to the sum by which answers are compared.
-fn number(value: &Value) -> f64 {
+pub fn number(value: &Value) -> f64 {
     match value {
         Value::Int(value) => float(value.unsigned_abs()) * if *value < 0 { -1.0 } else { 1.0 },
         Value::UInt(value) => float(*value),
