@@ -32,6 +32,7 @@ mod store;
 mod subqueries;
 mod sums;
 mod syntax;
+mod table_order;
 mod topics;
 mod type_sweep;
 mod views;
