@@ -1,6 +1,7 @@
 //! The owner of a database that the server needs. SQL cannot give a user CREATEDB, but the mnode honours it.
 
 use std::collections::BTreeMap;
+
 use mnode::Database;
 use model::Code;
 

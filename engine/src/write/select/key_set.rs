@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn regular_timestamps_take_under_a_byte_each() {
         let mut set = KeySet::default();
-        let key = |row| Key { ticks: 1_700_000_000_000 + row * 10_000, number: 0, text: String::new() };
+        let key = |row: i64| Key { ticks: 1_700_000_000_000 + row * 10_000, number: 0, text: String::new() };
         for rows in Vec::from_iter((0..100_000).map(key)).chunks(50) {
             set.insert(rows).unwrap();
         }
