@@ -61,6 +61,10 @@ fn data_error(error: &ArrowError) -> Option<Error> {
         ArrowError::InvalidArgumentError(text) if text.contains("to store in a Decimal") => {
             Error::with(Code::DecimalOverflow, plain_text(text))
         }
+        ArrowError::InvalidArgumentError(text) if text.contains("non UTF-8") => {
+            Error::with(Code::WrongValueType, "bytes that are not UTF-8 cannot be used as text")
+                .hint("compare them as bytes, or use TRY_CAST(value AS text) to get NULL instead")
+        }
         ArrowError::ComputeError(text) => Error::with(Code::ParameterValue, plain_text(text)).hint(CHECK_VALUES),
         ArrowError::NotYetImplemented(text) => Error::not_supported(plain_text(text)),
         ArrowError::OffsetOverflowError(_) => {

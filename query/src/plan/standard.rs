@@ -7,6 +7,7 @@
 //! 4. `result` converts the result columns to our types.
 
 mod analyze;
+mod bytes;
 mod cast_names;
 mod casts;
 mod comparisons;
@@ -17,6 +18,7 @@ mod from_columns;
 mod lineage;
 mod mark_joins;
 mod names;
+mod operands;
 mod operators;
 mod provider;
 mod result;

@@ -12,7 +12,7 @@ use datafusion::optimizer::Analyzer;
 
 use super::source::column_named;
 use super::types::TimeTypes;
-use super::{cast_names, casts, comparisons, floats, subqueries};
+use super::{bytes, cast_names, casts, comparisons, floats, subqueries};
 use crate::function::standard;
 
 pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {
@@ -21,6 +21,7 @@ pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPl
     let plan = rewrite_expressions(plan, |expr, schema| {
         let mut expr = cast_names::unnamed(expr);
         comparisons::align(&mut expr, schema, times)?;
+        bytes::decode_literals(&mut expr, schema)?;
         floats::align(&mut expr, schema);
         Ok(casts::before_coercion(expr, schema, times))
     })?;

@@ -7,6 +7,8 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Column, DFSchema, Result as DfResult};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, Union, cast};
 
+use super::operands::common_type_groups;
+
 /// The widest float among `types`.
 fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
     types.filter(|data_type| data_type.is_floating()).max_by_key(|data_type| data_type.primitive_width()).cloned()
@@ -14,24 +16,7 @@ fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
 
 /// Converts the operands of `expr` that need a common type. Runs before type coercion.
 pub(super) fn align(expr: &mut Expr, schema: &DFSchema) {
-    let groups: Vec<Vec<&mut Expr>> = match expr {
-        Expr::BinaryExpr(binary) => vec![vec![&mut *binary.left, &mut *binary.right]],
-        Expr::Between(between) => vec![vec![&mut *between.expr, &mut *between.low, &mut *between.high]],
-        Expr::InList(list) => vec![[&mut *list.expr].into_iter().chain(&mut list.list).collect()],
-        Expr::Case(case) => {
-            let (mut tests, mut results): (Vec<&mut Expr>, Vec<&mut Expr>) =
-                case.when_then_expr.iter_mut().map(|(test, result)| (&mut **test, &mut **result)).unzip();
-            tests.extend(case.expr.as_deref_mut());
-            results.extend(case.else_expr.as_deref_mut());
-            vec![tests, results]
-        }
-        Expr::ScalarFunction(call) => match call.func.name() {
-            "coalesce" | "nullif" | "nvl" | "greatest" | "least" => vec![call.args.iter_mut().collect()],
-            _ => return,
-        },
-        _ => return,
-    };
-    for operands in groups {
+    for operands in common_type_groups(expr) {
         let types: Vec<Arrow> = operands.iter().map(|operand| operand.get_type(schema).unwrap_or(Arrow::Null)).collect();
         let Some(float) = widest_float(types.iter()) else { continue };
         for (operand, _) in operands.into_iter().zip(&types).filter(|(_, data_type)| data_type.is_decimal()) {

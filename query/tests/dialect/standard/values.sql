@@ -69,3 +69,24 @@ SELECT DATE '2024-02-28' + 2, DATE '2024-03-01' - DATE '2024-02-01', 17040474000
 SELECT now(), current_date, localtimestamp, current_date - INTERVAL '1 hour'
 ----
 2024-06-01 05:30:00|2024-06-01 00:00:00|2024-06-01 05:30:00|2024-05-31 23:00:00
+
+SELECT raw = '\x6162', '\x6162' <> raw, raw IN ('\xFF', '\x6162'), raw BETWEEN '\x61' AND '\x62', raw = 'ab',
+       CASE raw WHEN '\x6162' THEN 1 END, raw || '\xFF' FROM kinds WHERE raw = '\x6162'
+----
+true|false|true|true|true|1|6162ff
+
+SELECT coalesce(raw, '\x00'), '\xFF00'::bytea, TRY_CAST('\xF' AS bytea), '\x41' || 'b', length('\x41') FROM kinds WHERE u = 2
+----
+00|ff00|NULL|\x41b|4
+
+SELECT u FROM kinds WHERE raw = '\xF'
+----
+error InvalidVarbinary: even number of hexadecimal digits
+
+SELECT CAST(raw || '\xFF' AS text) FROM kinds
+----
+error WrongValueType: not UTF-8
+
+SELECT TRY_CAST(raw || '\xFF' AS text) FROM kinds WHERE u = 1
+----
+NULL
