@@ -167,14 +167,29 @@ impl<'a> Binder<'a, '_> {
     }
 
     fn arithmetic(&mut self, left: &Expr, op: Operator, right: &Expr) -> Result<Typed> {
-        if let Some(time) = self.time_arithmetic(left, op, right)? {
-            return Ok(time);
-        }
-        let (l, r) = (self.value(left)?, self.value(right)?);
+        let zone = self.cx.session.zone;
+        // Each operand is bound once: a second time would double the work at each level of a chain.
+        let (l, r) = match (left, op, right) {
+            (_, Operator::Plus | Operator::Minus, Expr::Duration(duration)) => {
+                let l = self.value(left)?;
+                if l.ty.is_timestamp() {
+                    let count = if op == Operator::Plus { duration.count } else { duration.count.saturating_neg() };
+                    return time::shift(l, DurationLiteral { count, ..*duration }, zone)?.folded();
+                }
+                (l, self.value(right)?)
+            }
+            (Expr::Duration(duration), Operator::Plus, _) => {
+                let r = self.value(right)?;
+                if r.ty.is_timestamp() {
+                    return time::shift(r, *duration, zone)?.folded();
+                }
+                (self.value(left)?, r)
+            }
+            _ => (self.value(left)?, self.value(right)?),
+        };
         if let Some(exact) = decimal::arithmetic::bind(&l, op, &r)? {
             return Ok(exact);
         }
-        let zone = self.cx.session.zone;
         match op {
             Operator::BitwiseAnd | Operator::BitwiseOr => {
                 let (l, r) = (coerce::to_bigint(l, zone)?, coerce::to_bigint(r, zone)?);
@@ -186,24 +201,6 @@ impl<'a> Binder<'a, '_> {
             Operator::Divide | Operator::Modulo => math::divide(l, r, op == Operator::Modulo)?.folded(),
             _ => Typed::double(binary(to_double(l)?.expr, op, to_double(r)?.expr)).folded(),
         }
-    }
-
-    /// A TIMESTAMP plus or minus a duration. Months and years follow the calendar of the session's zone.
-    fn time_arithmetic(&mut self, left: &Expr, op: Operator, right: &Expr) -> Result<Option<Typed>> {
-        let (time, duration) = match (left, op, right) {
-            (time, Operator::Plus, Expr::Duration(d)) | (Expr::Duration(d), Operator::Plus, time) => {
-                (time, *d)
-            }
-            (time, Operator::Minus, Expr::Duration(d)) => {
-                (time, DurationLiteral { count: d.count.saturating_neg(), ..*d })
-            }
-            _ => return Ok(None),
-        };
-        let value = self.value(time)?;
-        if !value.ty.is_timestamp() {
-            return Ok(None);
-        }
-        time::shift(value, duration, self.cx.session.zone)?.folded().map(Some)
     }
 
     fn case(

@@ -68,3 +68,12 @@ fn timestamps_of_different_precisions_compare_as_instants() {
     let sql = "SELECT a.e < b.e, b.e - a.e, TIMEDIFF(a.e, b.ts, 1s) FROM a JOIN fine.b b ON a.ts = b.ts";
     answer(&store, sql, json!([[true, 1, 1]]));
 }
+
+#[test]
+fn a_long_chain_of_durations_is_added_to_a_number() {
+    let store = column("INT", &["7"]);
+    let chain = " + 1s - 1a".repeat(30);
+    answer(&store, &format!("SELECT v{chain}, '5'{chain} FROM t"), json!([[29_977.0, 29_975.0]]));
+    let nested = format!("SELECT {}v{} FROM t", "1a + (".repeat(30), ")".repeat(30));
+    answer(&store, &nested, json!([[37.0]]));
+}
