@@ -12,6 +12,7 @@ use sqlparser::ast::{
 use super::names::folded_parts;
 use super::operators::{AT_TIME_ZONE, NEGATE, TYPED_AS};
 use super::types::TimeTypes;
+use super::{intervals, patterns};
 use crate::session::Session;
 
 /// The longest argument that is copied for its type. Copies of nested calls would multiply.
@@ -48,6 +49,10 @@ impl VisitorMut for Rewriter<'_> {
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        if let Err(error) = patterns::rewrite(expr) {
+            return ControlFlow::Break(error);
+        }
+        intervals::rewrite(expr);
         *expr = self.rewritten(std::mem::replace(expr, Expr::value(Value::Null)));
         ControlFlow::Continue(())
     }
@@ -70,8 +75,14 @@ impl Rewriter<'_> {
                 _ => expr,
             },
             Expr::Function(function) => self.session_function(&function).unwrap_or_else(|| type_strings(function)),
-            Expr::UnaryOp { op: UnaryOperator::Minus, expr } if !matches!(*expr, Expr::Value(_) | Expr::Interval(_)) => {
+            Expr::UnaryOp { op: UnaryOperator::Minus, expr } if !matches!(*expr, Expr::Value(_)) => {
                 operator(Expr::value(Value::Null), NEGATE, *expr)
+            }
+            Expr::AnyOp { left, compare_op: BinaryOperator::Eq, right, .. } if !elements(&right).is_empty() => {
+                Expr::InList { expr: left, list: elements(&right).to_vec(), negated: false }
+            }
+            Expr::AllOp { left, compare_op: BinaryOperator::NotEq, right } if !elements(&right).is_empty() => {
+                Expr::InList { expr: left, list: elements(&right).to_vec(), negated: true }
             }
             other => other,
         }
@@ -109,6 +120,14 @@ impl Rewriter<'_> {
             ("timezone", [zone, time]) => operator((*time).clone(), AT_TIME_ZONE, (*zone).clone()),
             _ => return None,
         })
+    }
+}
+
+/// The elements of `ARRAY[..]`, or none for another expression.
+fn elements(expr: &Expr) -> &[Expr] {
+    match expr {
+        Expr::Array(array) => &array.elem,
+        _ => &[],
     }
 }
 
@@ -168,7 +187,7 @@ fn number(value: u64) -> Expr {
     Expr::value(Value::Number(value.to_string(), false))
 }
 
-fn text(value: &str) -> Expr {
+pub(super) fn text(value: &str) -> Expr {
     Expr::value(Value::SingleQuotedString(value.to_owned()))
 }
 

@@ -195,3 +195,33 @@ SELECT ts::date, count(*) FROM meters GROUP BY ROLLUP (ts::date) ORDER BY 1
 2024-01-01 00:00:00|5
 2024-01-02 00:00:00|1
 NULL|6
+
+SELECT DISTINCT location FROM meters WHERE location SIMILAR TO '(H|X)%' AND location NOT SIMILAR TO 'amb'
+----
+Hamburg
+
+SELECT 'abc' SIMILAR TO 'a_c', 'abc' SIMILAR TO 'a.c', 'abc' SIMILAR TO 'a|c', 'a%' SIMILAR TO 'a#%' ESCAPE '#',
+       'a1' SIMILAR TO '[a_]\d+'
+----
+true|false|false|true|true
+
+SELECT 1 FROM meters WHERE 'a' SIMILAR TO location
+----
+error NotSupported: use ~ or LIKE
+
+SELECT 'a_b' LIKE 'a#_b' ESCAPE '#', 'axb' LIKE 'a#_b' ESCAPE '#', 'A\b' ILIKE 'a\b' ESCAPE ''
+----
+true|false|true
+
+SELECT INTERVAL '01:30', '1 day 02:00:03.5'::interval, INTERVAL '-00:30:01', -INTERVAL '1 hour 30 minutes'
+----
+01:30:00|1 day 02:00:03.5|-00:30:01|-01:30:00
+
+SELECT count(*) FILTER (WHERE location = ANY (ARRAY['Bremen', 'Kiel'])), count(*) FILTER (WHERE voltage <> ALL (ARRAY[221]))
+FROM meters
+----
+2|3
+
+SELECT count(voltage::text ~ '.*') FROM meters
+----
+5
