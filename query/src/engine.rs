@@ -20,6 +20,7 @@ use datafusion::physical_plan::display::DisplayableExecutionPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream, displayable, execute_stream};
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use model::{Error, Result, SqlDialect};
 use tokio::runtime::Handle;
 
@@ -27,6 +28,7 @@ use crate::ast::Query;
 use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
 use crate::error::{from_datafusion, to_datafusion};
 use crate::memory::{Budget, QueryMemory};
+use crate::opaque::Opaque;
 use crate::operator::cooperative::hide_yields;
 use crate::operator::scan::VnodeTable;
 use crate::plan::{OutputColumn, Plan, Relations, Session, plan, standard_error};
@@ -63,13 +65,13 @@ impl Default for EngineSettings {
 #[derive(Clone)]
 pub struct Engine {
     /// For plans that are entirely in the dialect.
-    dialect: Arc<States>,
+    dialect: Opaque<States>,
     /// For plans with a part in standard SQL.
-    standard: Arc<States>,
+    standard: Opaque<States>,
     budget: Arc<Budget>,
     plans: Arc<PlanCache>,
     /// `None` outside a cluster.
-    distributor: Option<Arc<Distributor>>,
+    distributor: Option<Opaque<Distributor>>,
 }
 
 /// A query with everything needed to plan it.
@@ -138,7 +140,7 @@ impl Engine {
     /// An engine without the named optimizer rules, for tests that compare answers with a rule on and off.
     pub fn without_rules(settings: &EngineSettings, disabled: &[&str]) -> Result<Self> {
         let runtime = RuntimeEnvBuilder::new().build_arc().map_err(from_datafusion)?;
-        let states = |dialect| Arc::new(States::new(dialect, settings.parallelism, &runtime, disabled));
+        let states = |dialect| Opaque::new(States::new(dialect, settings.parallelism, &runtime, disabled));
         let budget = Budget::new(settings.memory_bytes);
         let (dialect, standard) = (states(SqlDialect::Tdengine), states(SqlDialect::Standard));
         Ok(Self { dialect, standard, budget, plans: Arc::default(), distributor: None })
@@ -150,7 +152,7 @@ impl Engine {
         let state = &self.dialect.narrow;
         let (config, runtime) = (state.config().clone(), Arc::clone(state.runtime_env()));
         let distributor = Distributor::new(dnodes, config, runtime, Arc::clone(&self.budget));
-        Self { distributor: Some(Arc::new(distributor)), ..self }
+        Self { distributor: Some(Opaque::new(distributor)), ..self }
     }
 
     /// The service that runs the tasks of other nodes on `threads`. `None` outside a cluster.
@@ -182,15 +184,16 @@ impl Engine {
         if plan.vnodes <= 1 { &states.narrow } else { &states.wide }
     }
 
-    /// The physical plan. Between its steps it can be dropped.
-    async fn prepare(&self, plan: &Plan) -> Result<Prepared> {
-        self.optimize(plan).await.map_err(error_converter(plan.has_standard))
+    /// The physical plan. Between its steps it can be dropped. The future's type is erased for the reason that
+    /// [`Opaque`] gives.
+    fn prepare<'a>(&'a self, plan: &'a Plan) -> BoxFuture<'a, Result<Prepared>> {
+        Box::pin(async move { self.optimize(plan).await.map_err(error_converter(plan.has_standard)) })
     }
 
     async fn optimize(&self, plan: &Plan) -> DfResult<Prepared> {
         let state = self.state(plan);
         let analyzed =
-            state.analyzer().execute_and_check(plan.logical.clone(), state.config_options(), |_, _| {})?;
+            state.analyzer().execute_and_check((*plan.logical).clone(), state.config_options(), |_, _| {})?;
         tokio::task::yield_now().await;
         let optimized = state.optimizer().optimize(analyzed, state, |_, _| {})?;
         tokio::task::yield_now().await;

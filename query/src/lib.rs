@@ -11,7 +11,7 @@
 //! 3. Physical operators: [`operator`]
 //! 4. Functions: [`function`]
 //! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `error`
-//! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`binding`], [`literal`], [`lexer`], [`ast`]
+//! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`binding`], [`literal`], [`lexer`], [`ast`], `opaque`
 
 pub mod ast;
 mod binder;
@@ -26,6 +26,7 @@ pub mod insert;
 pub mod lexer;
 pub mod literal;
 pub mod memory;
+mod opaque;
 pub mod operator;
 pub mod parser;
 pub mod plan;

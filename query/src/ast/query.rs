@@ -1,10 +1,9 @@
 //! SELECT, UNION and FROM.
 
-use std::sync::Arc;
-
 use model::DurationLiteral;
 
 use super::{Expr, Fill, InterpRange, ObjectName, StandardQuery, Surround, Window};
+use crate::opaque::Opaque;
 
 /// A SELECT, or several under UNION, with what stands behind them.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,7 +35,7 @@ pub enum SetExpr {
     /// ( query )
     Nested(Box<Query>),
     /// A query of standard mode. It is always the whole body of an outermost [`Query`] without ORDER BY or limits.
-    Standard(Arc<StandardQuery>),
+    Standard(Opaque<StandardQuery>),
 }
 
 /// LIMIT n [OFFSET m].

@@ -1,11 +1,10 @@
 //! A query of standard mode.
 
-use std::sync::Arc;
-
 use model::Place;
 use sqlparser::tokenizer::Span;
 
 use super::{ObjectName, Query, SetExpr};
+use crate::opaque::Opaque;
 
 /// A query in standard SQL that is within the parser's limits and only reads tables.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,6 +46,6 @@ impl Query {
 
 impl From<StandardQuery> for Query {
     fn from(query: StandardQuery) -> Self {
-        Self { body: SetExpr::Standard(Arc::new(query)), order_by: Vec::new(), slimit: None, limit: None }
+        Self { body: SetExpr::Standard(Opaque::new(query)), order_by: Vec::new(), slimit: None, limit: None }
     }
 }

@@ -39,6 +39,7 @@ use datafusion::logical_expr::LogicalPlan;
 use model::{DataType, Precision, Result};
 
 use crate::ast::{ObjectName, Query};
+use crate::opaque::Opaque;
 use context::Context;
 
 /// The tables that a query and all of its subqueries read, each once. Those of FROM come first.
@@ -62,7 +63,7 @@ pub struct OutputColumn {
 /// A planned query.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    pub(crate) logical: LogicalPlan,
+    pub(crate) logical: Opaque<LogicalPlan>,
     pub(crate) columns: Vec<OutputColumn>,
     /// Most vnodes that one of its scans reads.
     pub(crate) vnodes: usize,
@@ -93,5 +94,5 @@ pub fn plan(query: &Query, relations: &Relations, session: &Session) -> Result<P
     expansion::check(&logical)?;
     let has_standard = cx.has_standard.get();
     let single_use = has_standard || cx.bind.is_single_use();
-    Ok(Plan { logical, columns, vnodes: cx.vnodes.get(), single_use, has_standard })
+    Ok(Plan { logical: Opaque::new(logical), columns, vnodes: cx.vnodes.get(), single_use, has_standard })
 }

@@ -160,10 +160,10 @@ impl Encoded {
 
     /// Replaces every function in `plan` with its decoded encoding.
     fn rebuild(&mut self, plan: Plan) -> Plan {
-        let rebuilt = plan.logical.transform_up(|node| {
+        let rebuilt = (*plan.logical).clone().transform_up(|node| {
             node.map_expressions(|expr| expr.transform_up(|expr| Ok(self.rebuild_call(expr))))
         });
-        Plan { logical: rebuilt.unwrap().data, ..plan }
+        Plan { logical: crate::opaque::Opaque::new(rebuilt.unwrap().data), ..plan }
     }
 
     fn rebuild_call(&mut self, original: Expr) -> Transformed<Expr> {
