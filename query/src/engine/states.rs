@@ -86,8 +86,9 @@ fn config(dialect: SqlDialect, partitions: usize) -> SessionConfig {
         .with_repartition_windows(false)
         .with_information_schema(false)
         .with_create_default_catalog_and_schema(false);
-    // The check fails on harmless differences, such as those that a join with an empty input leaves.
-    config.options_mut().execution.skip_physical_aggregate_schema_check = dialect == SqlDialect::Standard;
+    // The check fails on harmless differences, such as those that a join with an empty input leaves, or a condition
+    // that is never NULL but whose physical expression says that it may be.
+    config.options_mut().execution.skip_physical_aggregate_schema_check = true;
     let optimizer = &mut config.options_mut().optimizer;
     match dialect {
         // These plans are final after one pass.
