@@ -90,8 +90,8 @@ pub enum Misfit {
     OutOfRange,
     /// A bare word for a string.
     Symbol,
-    /// Longer than declared.
-    TooLong,
+    /// Longer than this type: the length is in characters for NCHAR, and otherwise in bytes.
+    TooLong(DataType, usize),
     /// `\x` without an even number of hexadecimal digits.
     Hex,
     /// No well-known text of a geometry.
@@ -115,7 +115,7 @@ impl Misfit {
             Self::Timestamp => "invalid timestamp".into(),
             Self::OutOfRange => "timestamp out of range".into(),
             Self::Symbol => "invalid data or symbol".into(),
-            Self::TooLong => "value too long".into(),
+            Self::TooLong(..) => "value too long".into(),
             Self::Hex => "invalid varbinary value".into(),
             Self::Geometry => "Invalid function para value".into(),
             Self::Json(reason) => reason.into(),
@@ -126,7 +126,11 @@ impl Misfit {
     #[must_use]
     pub fn into_error(self, near: &str, column: &str) -> Error {
         match self {
-            Self::TooLong => Error::with(Code::ValueTooLong, column),
+            Self::TooLong(data_type, length) => {
+                let unit = if matches!(data_type, DataType::NChar(_)) { "characters" } else { "bytes" };
+                Error::with(Code::ValueTooLong, column)
+                    .hint(format!("{length} {unit} do not fit {data_type}: shorten the value or widen the column"))
+            }
             Self::DecimalOverflow(data_type) => {
                 Decimal::overflow(column, data_type, near.split([',', ')', ' ']).next().unwrap_or(near))
             }
@@ -204,7 +208,11 @@ fn string(data_type: DataType, raw: Raw<'_>) -> Result<Option<&str>, Misfit> {
         Raw::Bare(text) if number::is_number(text) || number::word_bool(text).is_some() => text,
         Raw::Bare(_) | Raw::Shifted { .. } => return Err(Misfit::Symbol),
     };
-    if data_type.fits(text) { Ok(Some(text)) } else { Err(Misfit::TooLong) }
+    if data_type.fits(text) {
+        return Ok(Some(text));
+    }
+    let length = if matches!(data_type, DataType::NChar(_)) { text.chars().count() } else { text.len() };
+    Err(Misfit::TooLong(data_type, length))
 }
 
 #[cfg(test)]

@@ -116,7 +116,7 @@ fn float(value: f64, to: DataType) -> Option<Value> {
 
 fn binary(bytes: &[u8], to: DataType) -> Result<Value, Misfit> {
     if !to.fits_bytes(bytes) {
-        return Err(Misfit::TooLong);
+        return Err(Misfit::TooLong(to, bytes.len()));
     }
     if matches!(to, DataType::Geometry(_)) {
         wkb::reader::read_wkb(bytes).map_err(|_| Misfit::Geometry)?;
@@ -137,15 +137,11 @@ fn rescale(ticks: i64, from: Precision, to: Precision) -> Result<i64, Misfit> {
 #[cold]
 fn explain(misfit: Misfit, value: Scalar<'_>, column: &ColumnDef, precision: Precision) -> Error {
     let ColumnDef { name, data_type, .. } = column;
-    let too_long =
-        |length: usize| Error::with(Code::ValueTooLong, format!("{name} {data_type} length={length}"));
     let detail = format!("'{:.64}' does not fit {name} {data_type}", value.to_string());
     let hint = match (misfit, value) {
-        (Misfit::TooLong, Scalar::Bytes(bytes)) => return too_long(bytes.len()),
-        (Misfit::TooLong, Scalar::Text(text)) if matches!(data_type, DataType::NChar(_)) => {
-            return too_long(text.chars().count());
+        (Misfit::TooLong(_, length), _) => {
+            return Error::with(Code::ValueTooLong, format!("{name} {data_type} length={length}"));
         }
-        (Misfit::TooLong, _) => return too_long(value.to_string().len()),
         (Misfit::OutOfRange, _) => return Error::with(Code::TimestampOutOfRange, detail),
         (Misfit::Timestamp, Scalar::Time { .. }) => {
             format!("round timestamps to {precision}, or use a database with a finer PRECISION")

@@ -394,5 +394,8 @@ fn misfit_error(scan: &mut Scan<'_>, misfit: Misfit, span: Span, column: &str) -
     let place = scan.place(span.start);
     let near = if span.quoted { scan.quoted_at(span.start) } else { scan.near(span.start) };
     let error = misfit.into_error(crate::parser::clip(&near, 64), column);
-    if column.is_empty() { error.at(place) } else { error.at(place).hint(format!("in column {column}")) }
+    if column.is_empty() || matches!(misfit, Misfit::TooLong(..)) {
+        return error.at(place);
+    }
+    error.at(place).hint(format!("in column {column}"))
 }

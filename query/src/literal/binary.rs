@@ -32,7 +32,7 @@ pub(super) fn parse(data_type: DataType, raw: Raw<'_>) -> Result<Option<Cow<'_, 
             _ => Cow::Borrowed(text.as_bytes()),
         },
     };
-    if data_type.fits_bytes(&bytes) { Ok(Some(bytes)) } else { Err(Misfit::TooLong) }
+    if data_type.fits_bytes(&bytes) { Ok(Some(bytes)) } else { Err(Misfit::TooLong(data_type, bytes.len())) }
 }
 
 fn hex(digits: &str) -> Option<Vec<u8>> {
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(varbinary(Raw::Quoted("null")), Ok(Some(b"null".to_vec())));
         assert_eq!(varbinary(Raw::Hex("x0")), Err(Misfit::Hex));
         assert_eq!(varbinary(Raw::Hex("x+1")), Err(Misfit::Hex));
-        assert_eq!(varbinary(Raw::Hex("x0102030405")), Err(Misfit::TooLong));
+        assert_eq!(varbinary(Raw::Hex("x0102030405")), Err(Misfit::TooLong(DataType::Varbinary(4), 5)));
         assert_eq!(varbinary(Raw::Bare("7")), Err(Misfit::Symbol));
         assert_eq!(varbinary(Raw::Bare("NULL")), Ok(None));
     }
@@ -113,6 +113,6 @@ mod tests {
         assert_eq!(geometry("POLYGON((0 0, 1 0, 0 0))").unwrap().unwrap().len(), 13 + 3 * 16);
         assert_eq!(geometry("POINT(1)"), Err(Misfit::Geometry));
         assert_eq!(geometry(""), Err(Misfit::Geometry));
-        assert_eq!(geometry("LINESTRING(0 0, 1 1, 2 2, 3 3)"), Err(Misfit::TooLong));
+        assert!(matches!(geometry("LINESTRING(0 0, 1 1, 2 2, 3 3)"), Err(Misfit::TooLong(_, 73))));
     }
 }

@@ -124,12 +124,12 @@ fn strings_keep_the_source_of_numbers_and_bools() {
     }
     assert_eq!(value(varchar, "NULL"), Ok(Value::Null));
     assert_eq!(value(varchar, "abc"), Err(Misfit::Symbol));
-    assert_eq!(value(varchar, "'123456789'"), Err(Misfit::TooLong));
+    assert_eq!(value(varchar, "'123456789'"), Err(Misfit::TooLong(varchar, 9)));
     assert_eq!(value(varchar, "'日本'"), Ok(Value::Text("日本".into())), "six bytes");
-    assert_eq!(value(varchar, "'日本語'"), Err(Misfit::TooLong), "nine bytes");
+    assert_eq!(value(varchar, "'日本語'"), Err(Misfit::TooLong(varchar, 9)), "nine bytes");
     assert_eq!(value(DataType::NChar(4), "'日本語字'"), Ok(Value::Text("日本語字".into())));
-    assert_eq!(value(DataType::NChar(4), "'日本語字s'"), Err(Misfit::TooLong));
-    let error = Misfit::TooLong.into_error("x", "v");
+    assert_eq!(value(DataType::NChar(4), "'日本語字s'"), Err(Misfit::TooLong(DataType::NChar(4), 5)));
+    let error = Misfit::TooLong(varchar, 9).into_error("x", "v");
     assert_eq!((error.code(), error.message()), (Code::ValueTooLong, "Value too long for column/tag: v"));
 }
 

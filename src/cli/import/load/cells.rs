@@ -183,7 +183,7 @@ fn sql_literal(text: &str, field: &Field) -> Result<Value, Misfit> {
         text.strip_prefix('\\').filter(|rest| rest.starts_with('x')).map_or(Raw::Quoted(text), Raw::Hex);
     let context = LiteralContext::new(field.column.precision, Zone::UTC, 0);
     literal::parse_value(field.column.data_type, raw, &context).map_err(|misfit| match misfit {
-        literal::Misfit::TooLong => Misfit::too_long(field),
+        literal::Misfit::TooLong(..) => Misfit::too_long(field),
         _ => Misfit::wrong_type(field),
     })
 }
