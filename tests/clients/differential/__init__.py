@@ -1,0 +1,1 @@
+"""Seeded differential tests: standard SQL against DuckDB, and the dialect against plain loops."""
