@@ -1,4 +1,4 @@
-//! Replays every captured TDengine answer against a server.
+//! Replays every captured TDengine answer against one node and against three.
 //!
 //! `tests/oracle/differences.tsv` gives the id and the reason of each case that differs. A case that matches has to
 //! leave the list, and a case enters it only by hand.
@@ -9,8 +9,8 @@ use client::{ConnectOptions, Connection};
 use futures::future::join_all;
 use serde_json::Value as Json;
 
-use crate::support::Server;
 use crate::support::oracle::{check, items, sql_cases, text};
+use crate::support::{Server, query};
 
 const DIFFERENCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/differences.tsv");
 /// All cases use the database `g`, so parallel setups need a server each. Setups mostly wait for fsync.
@@ -20,11 +20,35 @@ const SERVERS: usize = 4;
 async fn answers_match_the_captured_ones() {
     let cases = sql_cases();
     let groups = groups(&cases);
-    let shards = (0..SERVERS).map(|shard| replay(groups.iter().skip(shard).step_by(SERVERS).collect()));
-    let differences: BTreeMap<&str, String> = join_all(shards).await.into_iter().flatten().collect();
+    let shards = (0..SERVERS).map(async |shard| {
+        let server = Server::start();
+        replay(&[server.address()], groups.iter().skip(shard).step_by(SERVERS).collect()).await
+    });
+    let differences = join_all(shards).await.into_iter().flatten().collect();
+    assert_differences_are_listed(&Vec::from_iter(&cases), &differences);
+}
 
+/// Every setup creates a database, which is slow in a cluster. Unless `ORACLE_ALL` is set, this replays the setups
+/// that serve several cases and a sample of the others.
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn answers_match_the_captured_ones_on_three_nodes() {
+    let cases = sql_cases();
+    let groups = groups(&cases);
+    let step = if std::env::var_os("ORACLE_ALL").is_some() { 1 } else { 20 };
+    let chosen = groups.iter().enumerate().filter(|(at, group)| group.len() > 5 || at % step == 0);
+    let chosen = Vec::from_iter(chosen.map(|(_, group)| group));
+    let replayed = Vec::from_iter(chosen.iter().copied().flatten().copied());
+
+    let cluster = crate::support::Cluster::start().await;
+    let differences = replay(&[1, 2, 3].map(|id| cluster.node(id).address()), chosen).await;
+    assert_differences_are_listed(&replayed, &differences.into_iter().collect());
+}
+
+/// Prints the share of `cases` that match, and fails unless exactly the listed ones differ.
+fn assert_differences_are_listed(cases: &[&Json], differences: &BTreeMap<&str, String>) {
     let mut areas: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    for case in &cases {
+    for case in cases {
         let (matching, all) = areas.entry(text(case, "area")).or_default();
         *matching += usize::from(!differences.contains_key(text(case, "id")));
         *all += 1;
@@ -42,7 +66,9 @@ async fn answers_match_the_captured_ones() {
         .filter(|(id, _)| !listed.contains_key(**id))
         .map(|(id, difference)| format!("{id}\t{difference}"))
         .collect();
-    let fixed: Vec<&&str> = listed.keys().filter(|id| !differences.contains_key(**id)).collect();
+    let replayed = cases.iter().map(|case| text(case, "id"));
+    let fixed: Vec<&str> =
+        replayed.filter(|id| listed.contains_key(id) && !differences.contains_key(id)).collect();
     assert!(
         unlisted.is_empty() && fixed.is_empty(),
         "these differ and are not listed:\n{}\nthese match and have to leave the list: {fixed:?}",
@@ -61,21 +87,23 @@ fn groups(cases: &[Json]) -> Vec<Vec<&Json>> {
     groups.into_values().collect()
 }
 
-/// Runs the groups on a new server, and returns the id and the difference of each case that differs.
-async fn replay<'a>(groups: Vec<&Vec<&'a Json>>) -> Vec<(&'a str, String)> {
-    let server = Server::start();
-    let mut connections: BTreeMap<&str, Connection> = BTreeMap::new();
+/// Runs the groups, and returns the id and the difference of each case that differs. The nodes take turns, so in a
+/// cluster most cases read rows that another node has written, from a vgroup that another node leads.
+async fn replay<'a>(nodes: &[&str], groups: Vec<&Vec<&'a Json>>) -> Vec<(&'a str, String)> {
+    let mut connections: BTreeMap<&str, Vec<Connection>> = BTreeMap::new();
     let mut differences = Vec::new();
-    for group in groups {
+    for (turn, group) in groups.into_iter().enumerate() {
         let zone = group[0]["zone"].as_str().unwrap_or("UTC");
         if !connections.contains_key(zone) {
-            let (host, name) = (server.address().to_owned(), zone.to_owned());
-            let options = ConnectOptions { host, zone: name, ..ConnectOptions::default() };
-            connections.insert(zone, Connection::connect(options).await.expect("the server answers"));
+            connections.insert(zone, join_all(nodes.iter().map(|node| connect(node, zone))).await);
         }
-        let connection = &connections[zone];
-        let setup = set_up(connection, group[0]).await;
-        for &case in group {
+        let sessions = &connections[zone];
+        let writer = &sessions[turn % nodes.len()];
+        let setup = set_up(writer, group[0]).await;
+        for session in sessions.iter().filter(|session| session.database() != writer.database()) {
+            query(session, &format!("USE {}", writer.database())).await;
+        }
+        for (&case, connection) in group.iter().zip(sessions.iter().cycle().skip(turn + 1)) {
             let outcome = if setup.is_ok() { check(connection, case).await } else { setup.clone() };
             if let Err(difference) = outcome {
                 differences.push((text(case, "id"), format!("{}: {difference}", text(case, "sql"))));
@@ -83,6 +111,12 @@ async fn replay<'a>(groups: Vec<&Vec<&'a Json>>) -> Vec<(&'a str, String)> {
         }
     }
     differences
+}
+
+async fn connect(host: &str, zone: &str) -> Connection {
+    let options =
+        ConnectOptions { host: host.to_owned(), zone: zone.to_owned(), ..ConnectOptions::default() };
+    Connection::connect(options).await.expect("the server answers")
 }
 
 async fn set_up(connection: &Connection, case: &Json) -> Result<(), String> {
