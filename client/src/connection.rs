@@ -299,7 +299,9 @@ impl Connection {
 fn only_reads(sql: &str) -> bool {
     let start = sql.trim_start_matches(|c: char| c.is_whitespace() || c == '(');
     let word: String = start.chars().take_while(char::is_ascii_alphabetic).collect();
-    ["select", "with", "values", "show", "describe", "desc", "explain"].iter().any(|w| w.eq_ignore_ascii_case(&word))
+    ["select", "with", "values", "show", "describe", "desc", "explain"]
+        .iter()
+        .any(|w| w.eq_ignore_ascii_case(&word))
 }
 
 #[cfg(test)]

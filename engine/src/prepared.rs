@@ -95,7 +95,9 @@ impl Engine {
         } else if count == 0 {
             Body::Other(sql.to_owned())
         } else if !has_values {
-            return Err(Error::not_supported("parameters in INSERT .. SELECT").hint("write the values as literals"));
+            return Err(
+                Error::not_supported("parameters in INSERT .. SELECT").hint("write the values as literals")
+            );
         } else {
             let prepare = |context: &InsertContext<'_>, catalog: &mut dyn InsertCatalog| {
                 let template = InsertTemplate::parse(&text, context)?.with_current_columns(catalog)?;
@@ -106,7 +108,13 @@ impl Engine {
             parameters = described;
             Body::Template(Box::new(template))
         };
-        Ok(PreparedStatement { body, parameters, database: cx.database.clone(), zone: cx.zone, dialect: cx.dialect })
+        Ok(PreparedStatement {
+            body,
+            parameters,
+            database: cx.database.clone(),
+            zone: cx.zone,
+            dialect: cx.dialect,
+        })
     }
 
     fn parse_unbound(&self, cx: &StatementContext, sql: &str, parameters: usize) -> Result<Statement> {

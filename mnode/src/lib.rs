@@ -43,7 +43,7 @@ pub use state::{
     Farewell, GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
     MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset,
-    RootChain, RuleChange, Settled, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec,
-    settings,
+    RootChain, RuleChange, Settled, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource,
+    ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

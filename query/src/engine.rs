@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{Field, Schema, SchemaRef};
-use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::datasource::source_as_provider;
 use datafusion::execution::TaskContext;
 use datafusion::execution::context::SessionState;
@@ -201,7 +201,12 @@ impl Engine {
         let (columns, has_standard) = (plan.columns.clone(), plan.has_standard);
         if rows >= state.config().batch_size() {
             let physical = state.query_planner().create_physical_plan(&optimized, state).await?;
-            return Ok(Prepared { physical, columns, has_standard, config: Arc::new(state.config().clone()) });
+            return Ok(Prepared {
+                physical,
+                columns,
+                has_standard,
+                config: Arc::new(state.config().clone()),
+            });
         }
         let mut own = state.clone();
         *own.config_mut() = state.config().clone().with_batch_size(rows);
@@ -328,7 +333,11 @@ fn error_converter(has_standard: bool) -> fn(DataFusionError) -> Error {
 }
 
 /// Gives the batches the names of the result's columns, and converts errors.
-fn named(stream: SendableRecordBatchStream, columns: &[OutputColumn], convert: fn(DataFusionError) -> Error) -> SendableRecordBatchStream {
+fn named(
+    stream: SendableRecordBatchStream,
+    columns: &[OutputColumn],
+    convert: fn(DataFusionError) -> Error,
+) -> SendableRecordBatchStream {
     let fields: Vec<Field> = stream
         .schema()
         .fields()
@@ -395,7 +404,10 @@ mod tests {
         }
         let plan = plan(&query, &relations, &Session::default()).unwrap();
         let engine = Engine::new(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }).unwrap();
-        (futures::executor::block_on(engine.prepare(&plan)).unwrap().physical, Arc::new(engine.dialect.narrow.clone()))
+        (
+            futures::executor::block_on(engine.prepare(&plan)).unwrap().physical,
+            Arc::new(engine.dialect.narrow.clone()),
+        )
     }
 
     /// A pool that remembers who held something.

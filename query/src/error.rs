@@ -41,7 +41,9 @@ pub fn from_datafusion(error: DataFusionError) -> Error {
             None => Error::internal(&error),
         },
         DataFusionError::ArrowError(inner, _) => data_error(inner).unwrap_or_else(|| Error::internal(&error)),
-        DataFusionError::Execution(text) => Error::with(Code::ParameterValue, plain_text(text)).hint(CHECK_VALUES),
+        DataFusionError::Execution(text) => {
+            Error::with(Code::ParameterValue, plain_text(text)).hint(CHECK_VALUES)
+        }
         DataFusionError::NotImplemented(text) => Error::not_supported(plain_text(text)),
         DataFusionError::ResourcesExhausted(text) => {
             Error::with(Code::OutOfMemory, format_args!("running queries exceed query_memory_bytes: {text}"))
@@ -55,8 +57,10 @@ fn data_error(error: &ArrowError) -> Option<Error> {
     Some(match error {
         ArrowError::DivideByZero => Error::of(Code::DivisionByZero),
         ArrowError::ArithmeticOverflow(text) => Error::with(Code::ValueOutOfRange, plain_text(text)),
-        ArrowError::CastError(text) | ArrowError::ParseError(text) => Error::with(Code::WrongValueType, plain_text(text))
-            .hint("use a type that holds the value, or TRY_CAST to get NULL instead"),
+        ArrowError::CastError(text) | ArrowError::ParseError(text) => {
+            Error::with(Code::WrongValueType, plain_text(text))
+                .hint("use a type that holds the value, or TRY_CAST to get NULL instead")
+        }
         // Arrow has no kind of its own for a decimal that exceeds its precision.
         ArrowError::InvalidArgumentError(text) if text.contains("to store in a Decimal") => {
             Error::with(Code::DecimalOverflow, plain_text(text))
@@ -65,12 +69,15 @@ fn data_error(error: &ArrowError) -> Option<Error> {
             Error::with(Code::WrongValueType, "bytes that are not UTF-8 cannot be used as text")
                 .hint("compare them as bytes, or use TRY_CAST(value AS text) to get NULL instead")
         }
-        ArrowError::ComputeError(text) => Error::with(Code::ParameterValue, plain_text(text)).hint(CHECK_VALUES),
-        ArrowError::NotYetImplemented(text) => Error::not_supported(plain_text(text)),
-        ArrowError::OffsetOverflowError(_) => {
-            Error::with(Code::OutOfMemory, "a step of the query holds more than 2 GiB of one text or binary column")
-                .hint("read fewer rows, or a part of each value")
+        ArrowError::ComputeError(text) => {
+            Error::with(Code::ParameterValue, plain_text(text)).hint(CHECK_VALUES)
         }
+        ArrowError::NotYetImplemented(text) => Error::not_supported(plain_text(text)),
+        ArrowError::OffsetOverflowError(_) => Error::with(
+            Code::OutOfMemory,
+            "a step of the query holds more than 2 GiB of one text or binary column",
+        )
+        .hint("read fewer rows, or a part of each value"),
         _ => return None,
     })
 }
@@ -80,7 +87,9 @@ pub(crate) fn plain_text(message: &str) -> String {
     static PATTERNS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         REPLACEMENTS.iter().filter_map(|(pattern, with)| Some((Regex::new(pattern).ok()?, *with))).collect()
     });
-    PATTERNS.iter().fold(message.to_owned(), |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
+    PATTERNS
+        .iter()
+        .fold(message.to_owned(), |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
 }
 
 /// Wraps an error so that it passes through DataFusion.

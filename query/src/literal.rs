@@ -128,8 +128,9 @@ impl Misfit {
         match self {
             Self::TooLong(data_type, length) => {
                 let unit = if matches!(data_type, DataType::NChar(_)) { "characters" } else { "bytes" };
-                Error::with(Code::ValueTooLong, column)
-                    .hint(format!("{length} {unit} do not fit {data_type}: shorten the value or widen the column"))
+                Error::with(Code::ValueTooLong, column).hint(format!(
+                    "{length} {unit} do not fit {data_type}: shorten the value or widen the column"
+                ))
             }
             Self::DecimalOverflow(data_type) => {
                 Decimal::overflow(column, data_type, near.split([',', ')', ' ']).next().unwrap_or(near))

@@ -95,7 +95,9 @@ impl Relation {
     /// The vnodes of the table with these [uids](Self::uids), if it is that table or a view that reads it.
     fn vnodes_of(&self, uids: (TableUid, Option<TableUid>)) -> Option<&[Arc<dyn VnodeSource>]> {
         match &self.kind {
-            RelationKind::View(view) => view.relations.known.iter().find_map(|(_, inner)| inner.vnodes_of(uids)),
+            RelationKind::View(view) => {
+                view.relations.known.iter().find_map(|(_, inner)| inner.vnodes_of(uids))
+            }
             _ => (self.uids() == Some(uids)).then_some(self.vnodes.as_slice()),
         }
     }

@@ -153,7 +153,8 @@ async fn more_bytes_than_the_memory_budget_are_written_and_read() {
     // Equal values compress to almost nothing, and the small rows hide them in any average.
     let large = bytes(1, 1_000_000);
     let small = (0..3_000).map(|number| ("t", number, bytes(2, 1)));
-    let rows: Vec<_> = small.chain((0..LARGE_ROWS).map(|number| ("t", 5_000 + number, large.clone()))).collect();
+    let rows: Vec<_> =
+        small.chain((0..LARGE_ROWS).map(|number| ("t", 5_000 + number, large.clone()))).collect();
     write(&connection, &rows).await;
     server.sql("FLUSH DATABASE d; COMPACT DATABASE d");
     wait_for_compaction(&connection).await;

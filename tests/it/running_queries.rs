@@ -77,7 +77,8 @@ async fn a_query_can_be_killed_before_its_first_row() {
     let server = Server::start();
     let connection = connect(&server).await;
     create_table(&connection).await;
-    let insert = format!("INSERT INTO d.t SELECT 1600000000000, n FROM ({})", SLOW.replacen(" FROM", " n FROM", 1));
+    let insert =
+        format!("INSERT INTO d.t SELECT 1600000000000, n FROM ({})", SLOW.replacen(" FROM", " n FROM", 1));
     for sql in [SLOW.to_owned(), format!("EXPLAIN ANALYZE {SLOW}"), insert] {
         let killer = async {
             wait_for("the query runs", || async { running(&connection).await.len() == 1 }).await;

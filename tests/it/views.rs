@@ -49,7 +49,8 @@ async fn views_are_created_listed_replaced_and_dropped() {
     fails(&c, "CREATE VIEW w AS SELECT 1", Code::ViewExists).await;
     fails(&c, "CREATE OR REPLACE VIEW w AS SELECT nothing FROM s", Code::InvalidColumn).await;
     fails(&c, "CREATE VIEW x AS SELECT v, g AS v FROM s", Code::DuplicateColumn).await;
-    run(&c, &["CREATE OR REPLACE VIEW w AS SELECT ts, v FROM a;", "CREATE VIEW top_w AS SELECT * FROM w"]).await;
+    run(&c, &["CREATE OR REPLACE VIEW w AS SELECT ts, v FROM a;", "CREATE VIEW top_w AS SELECT * FROM w"])
+        .await;
     assert_eq!(number(&c, "SELECT SUM(v) FROM top_w").await, 3);
 
     assert_eq!(names(&c, "SHOW VIEWS", "view_name").await, "top_w w");
@@ -192,7 +193,9 @@ fn views_keep_their_mode_across_restarts() {
     let mut server = Server::start();
     server.sql(&SETUP.join(";"));
     let halves = "SELECT ts, v / 2 AS half FROM w";
-    server.sql(&format!("CREATE VIEW d.exact AS {halves}; SET sql_dialect = 'standard'; CREATE VIEW d.whole AS {halves}"));
+    server.sql(&format!(
+        "CREATE VIEW d.exact AS {halves}; SET sql_dialect = 'standard'; CREATE VIEW d.whole AS {halves}"
+    ));
     let create = server.sql("SHOW CREATE VIEW d.whole");
     assert!(create.contains(r#"CREATE VIEW ""d"".""whole"" AS"#), "{create}");
     // The first start replays the log, and the second reads the snapshot.
@@ -214,7 +217,11 @@ async fn every_node_of_a_cluster_has_the_views() {
     for id in cluster.up() {
         let c = cluster.connect_to(id).await;
         assert_eq!(number(&c, "SELECT SUM(v) FROM d.w").await, 15 * i64::from(id), "node {id}");
-        query(&c, &format!("CREATE OR REPLACE VIEW d.w AS SELECT ts, CAST(v * {} AS INT) AS v FROM s", id + 1)).await;
+        query(
+            &c,
+            &format!("CREATE OR REPLACE VIEW d.w AS SELECT ts, CAST(v * {} AS INT) AS v FROM s", id + 1),
+        )
+        .await;
     }
     let id = cluster.add_node();
     cluster.await_healthy().await;

@@ -36,7 +36,10 @@ impl QueryText {
     /// Standard SQL has several kinds of strings, but each has a `'` or a `$` before its content.
     fn up_to_first_string(&self) -> String {
         let is_secret_function = |word: &str| {
-            SECRET_FUNCTIONS.iter().chain(STANDARD_SECRET_FUNCTIONS).any(|name| name.eq_ignore_ascii_case(word))
+            SECRET_FUNCTIONS
+                .iter()
+                .chain(STANDARD_SECRET_FUNCTIONS)
+                .any(|name| name.eq_ignore_ascii_case(word))
         };
         let mut words = self.sql.split(|c: char| !c.is_alphanumeric() && c != '_');
         match self.sql.split_once(['\'', '$']) {

@@ -46,7 +46,9 @@ impl Engine {
         let text = |f: fn(&ColumnDef) -> &str| -> ArrayRef {
             Arc::new(StringArray::from_iter_values(rows.iter().map(|(column, _)| f(column))))
         };
-        let lengths = Int32Array::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_length().cast_signed()));
+        let lengths = Int32Array::from_iter_values(
+            rows.iter().map(|(c, _)| c.data_type.described_length().cast_signed()),
+        );
         let types = StringArray::from_iter_values(rows.iter().map(|(c, _)| c.data_type.described_name()));
         let word = DataType::Varchar(64);
         Outcome::rows([
@@ -170,7 +172,9 @@ impl Engine {
 fn describe_columns(columns: &[OutputColumn], note: &str) -> Result<Outcome> {
     let names = StringArray::from_iter_values(columns.iter().map(|column| &column.name));
     let types = StringArray::from_iter_values(columns.iter().map(|column| column.data_type.described_name()));
-    let lengths = Int32Array::from_iter_values(columns.iter().map(|column| column.data_type.described_length().cast_signed()));
+    let lengths = Int32Array::from_iter_values(
+        columns.iter().map(|column| column.data_type.described_length().cast_signed()),
+    );
     let word = DataType::Varchar(64);
     Outcome::rows([
         ("field", word, Arc::new(names)),

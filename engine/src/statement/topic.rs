@@ -130,9 +130,12 @@ struct QueryTopic {
 /// does not matter, but `db.t` differs from `t`, and a query differs from one in the other SQL mode.
 fn is_defined_by(sql: &str, definition: &str, topic: &CreateTopic) -> bool {
     // A database topic has no compiled definition. Its statement has only names, which standard mode reads in any quotes.
-    let dialect = serde_json::from_str(definition).map_or(SqlDialect::Standard, |of: TopicDefinition| of.dialect);
+    let dialect =
+        serde_json::from_str(definition).map_or(SqlDialect::Standard, |of: TopicDefinition| of.dialect);
     match parse_with(sql, &ParseOptions { sql_bytes_max: SQL_BYTES_MAX_LIMIT, dialect }) {
-        Ok(Statement::CreateTopic(known)) => known.meta == topic.meta && is_same_source(&known.source, &topic.source),
+        Ok(Statement::CreateTopic(known)) => {
+            known.meta == topic.meta && is_same_source(&known.source, &topic.source)
+        }
         Ok(Statement::ReloadTopic(known)) => is_same_source(&TopicSource::Query(known.query), &topic.source),
         _ => false,
     }

@@ -91,8 +91,12 @@ impl Engine {
             SqlDialect::Tdengine => backticked(name),
             SqlDialect::Standard => format!("\"{}\"", name.replace('"', "\"\"")),
         };
-        let sql =
-            format!("CREATE VIEW {}.{} AS {}", quote(&database.info.name), quote(&name.name), view.definition.sql);
+        let sql = format!(
+            "CREATE VIEW {}.{} AS {}",
+            quote(&database.info.name),
+            quote(&name.name),
+            view.definition.sql
+        );
         Outcome::text([("View", vec![name.name.clone()]), ("Create View", vec![sql])])
     }
 

@@ -81,11 +81,15 @@ impl Engine {
                 return Err(in_view(hidden_source()));
             }
             let definition = &view.definition;
-            expansion.enter(&full_name, &definition.sql, references).map_err(|error| error.or_at(name.at.0))?;
+            expansion
+                .enter(&full_name, &definition.sql, references)
+                .map_err(|error| error.or_at(name.at.0))?;
             let query = parse_query_in(&definition.sql, definition.dialect).map_err(in_view)?;
             let inner = StatementContext { database: Some(database.info.name.clone()), ..cx.clone() };
-            let relations =
-                self.expand_relations(session, &inner, &query, Purpose::Read, expansion).await.map_err(in_view)?;
+            let relations = self
+                .expand_relations(session, &inner, &query, Purpose::Read, expansion)
+                .await
+                .map_err(in_view)?;
             expansion.path.pop();
             let kind = RelationKind::View(Arc::new(ResolvedView { name: full_name, query, relations }));
             Ok(Some(Relation { database: Arc::clone(&database.info), kind, vnodes: Vec::new() }))

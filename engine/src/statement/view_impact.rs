@@ -27,8 +27,10 @@ impl Engine {
             Statement::DropDatabase { name, .. } => (Vec::new(), Some(name)),
             _ => return Vec::new(),
         };
-        let dropped: BTreeSet<(&str, &str)> =
-            names.into_iter().filter_map(|name| Some((cx.database_of(name).ok()?, name.name.as_str()))).collect();
+        let dropped: BTreeSet<(&str, &str)> = names
+            .into_iter()
+            .filter_map(|name| Some((cx.database_of(name).ok()?, name.name.as_str())))
+            .collect();
         let is_dropped = |source: &ViewSource| {
             Some(&source.database) == dropped_database
                 || dropped.contains(&(source.database.as_str(), source.name.as_str()))
@@ -37,7 +39,9 @@ impl Engine {
         let privileges = metadata.privileges(&session.user);
         let mut dependents = Vec::new();
         for database in self.visible_databases(session, |access| access.read) {
-            for (name, view) in database.views.iter().filter(|_| Some(&database.info.name) != dropped_database) {
+            for (name, view) in
+                database.views.iter().filter(|_| Some(&database.info.name) != dropped_database)
+            {
                 if view.definition.sources.iter().any(is_dropped) && sees_sources(privileges, view) {
                     dependents.push(format!("{}.{name}", database.info.name));
                 }
@@ -54,7 +58,10 @@ pub(super) fn with_view_note(outcome: Outcome, views: &[String]) -> Outcome {
     }
     let (named, others) = views.split_at(views.len().min(NAMES_MAX));
     let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-    let note = format!("these views read what was dropped, and fail while it is missing: {}{more}", named.join(", "));
+    let note = format!(
+        "these views read what was dropped, and fail while it is missing: {}{more}",
+        named.join(", ")
+    );
     match outcome {
         Outcome::Done => Outcome::Noted(note),
         Outcome::Noted(topics) => Outcome::Noted(format!("{topics}\n{note}")),

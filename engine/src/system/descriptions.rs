@@ -96,7 +96,9 @@ impl Engine {
         let no_columns = Arc::new(TableSchema::new(Vec::new(), Vec::new()));
         for database in &databases {
             let views = database.views.keys().filter(|name| filter(name));
-            tables.extend(views.map(|name| TableDescription::new(database, name, TableType::View, &no_columns)));
+            tables.extend(
+                views.map(|name| TableDescription::new(database, name, TableType::View, &no_columns)),
+            );
         }
         // The sort is stable, so a table hides a view of the same name.
         tables.sort_by(|a, b| a.name.cmp(&b.name));

@@ -50,7 +50,10 @@ impl Engine {
     ) -> Result<()> {
         match InsertSelect::of(sql, cx.dialect) {
             Some(statement) => Box::pin(self.bind_insert_select(session, cx, &statement)).await.map(drop),
-            None => self.bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), parse_insert).await.map(drop),
+            None => self
+                .bind_insert(session, cx, &with_dialect_quotes(sql, cx.dialect), parse_insert)
+                .await
+                .map(drop),
         }
     }
 

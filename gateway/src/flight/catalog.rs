@@ -33,7 +33,8 @@ pub(super) async fn rows(call: &Call, command: Command) -> Result<Messages> {
     match command {
         Command::CommandGetTables(command) => {
             let tables = tables(call, &command).await?;
-            let views = if command.include_schema { view_schemas(call, &tables).await? } else { HashMap::new() };
+            let views =
+                if command.include_schema { view_schemas(call, &tables).await? } else { HashMap::new() };
             Ok(table_messages(tables, views, command.include_schema))
         }
         other => single_batch(call, other)

@@ -126,7 +126,13 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x0388; 0x0303; 0x04A1 unknown.
-    pub async fn drop_view(&self, by: &str, database: &str, name: &str, if_exists: bool) -> Result<DdlOutcome> {
+    pub async fn drop_view(
+        &self,
+        by: &str,
+        database: &str,
+        name: &str,
+        if_exists: bool,
+    ) -> Result<DdlOutcome> {
         let command =
             Command::DropView { by: by.into(), database: database.into(), name: name.into(), if_exists };
         self.inner.command(command).await

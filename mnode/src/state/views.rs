@@ -70,7 +70,9 @@ impl MnodeState {
         let bytes = spec.definition.sql.len();
         if bytes > SQL_BYTES_MAX {
             let detail = format!("the query has {bytes} bytes, at most {SQL_BYTES_MAX} are allowed");
-            return Err(Error::with(Code::ViewLimit, detail).hint("shorten it, or split it into several views"));
+            return Err(
+                Error::with(Code::ViewLimit, detail).hint("shorten it, or split it into several views")
+            );
         }
         if !exists && database.views.len() >= VIEWS_MAX {
             let detail = format!("a database has at most {VIEWS_MAX} views");
@@ -82,14 +84,21 @@ impl MnodeState {
     pub(super) fn apply_create_view(&mut self, by: &str, spec: &ViewSpec, time_ns: i64) -> Vec<Event> {
         let Ok(database) = self.catalog.database(&spec.database) else { return Vec::new() };
         let id = database.info.id;
-        let view = View { definition: spec.definition.clone(), creator: by.to_owned(), create_time_ns: time_ns };
+        let view =
+            View { definition: spec.definition.clone(), creator: by.to_owned(), create_time_ns: time_ns };
         self.catalog_mut().edit_database(id, |database| {
             database.views.insert(spec.name.clone(), Arc::new(view));
         });
         vec![Event::Catalog]
     }
 
-    pub(super) fn check_drop_view(&self, by: &str, database: &str, name: &str, if_exists: bool) -> Result<()> {
+    pub(super) fn check_drop_view(
+        &self,
+        by: &str,
+        database: &str,
+        name: &str,
+        if_exists: bool,
+    ) -> Result<()> {
         let database = self.writable_database(by, database)?;
         if if_exists { Ok(()) } else { database.view(name).map(drop) }
     }

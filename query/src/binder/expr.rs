@@ -173,7 +173,8 @@ impl<'a> Binder<'a, '_> {
             (_, Operator::Plus | Operator::Minus, Expr::Duration(duration)) => {
                 let l = self.value(left)?;
                 if l.ty.is_timestamp() {
-                    let count = if op == Operator::Plus { duration.count } else { duration.count.saturating_neg() };
+                    let count =
+                        if op == Operator::Plus { duration.count } else { duration.count.saturating_neg() };
                     return time::shift(l, DurationLiteral { count, ..*duration }, zone)?.folded();
                 }
                 (l, self.value(right)?)

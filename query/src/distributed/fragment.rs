@@ -138,7 +138,8 @@ fn is_per_partition(node: &Arc<dyn ExecutionPlan>, input: &Arc<dyn ExecutionPlan
 fn needs_coordinator(node: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
     let aggregate = StrategyKind::of(node).map(|(_, aggregate)| aggregate).or_else(|| node.downcast_ref());
     // The encoding omits that the optimizer has reversed the order of a call.
-    let mut found = aggregate.is_some_and(|aggregate| aggregate.aggr_expr().iter().any(|call| call.is_reversed()));
+    let mut found =
+        aggregate.is_some_and(|aggregate| aggregate.aggr_expr().iter().any(|call| call.is_reversed()));
     node.apply_expressions(&mut |expr| {
         found |= expr.exists(|part| Ok(is_local(part)))?;
         Ok(TreeNodeRecursion::Continue)

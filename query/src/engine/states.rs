@@ -10,7 +10,6 @@ use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::session_state::SessionStateBuilder;
 use datafusion::functions_aggregate::first_last::first_value_udaf;
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::optimizer::{Optimizer, OptimizerRule};
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
 use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
 use datafusion::optimizer::eliminate_filter::EliminateFilter;
@@ -23,6 +22,7 @@ use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::push_down_limit::PushDownLimit;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
+use datafusion::optimizer::{Optimizer, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
 use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
@@ -53,7 +53,12 @@ pub(super) struct States {
 
 impl States {
     /// `disabled` names optimizer rules to leave out.
-    pub(super) fn new(dialect: SqlDialect, parallelism: usize, runtime: &Arc<RuntimeEnv>, disabled: &[&str]) -> Self {
+    pub(super) fn new(
+        dialect: SqlDialect,
+        parallelism: usize,
+        runtime: &Arc<RuntimeEnv>,
+        disabled: &[&str],
+    ) -> Self {
         let mut logical = match dialect {
             SqlDialect::Tdengine => dialect_rules(),
             SqlDialect::Standard => standard_rules(),

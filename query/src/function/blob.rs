@@ -45,7 +45,8 @@ pub(super) fn cast(value: Typed, to: Ty) -> Result<Typed> {
             let [start, count] = [1, i64::from(length)].map(datafusion::logical_expr::lit);
             SUBSTR.call((), Ty::plain(DataType::Varbinary(length)), vec![value.expr, start, count]).folded()
         }
-        _ => Err(Error::of(Code::ParameterType).hint("a BLOB can be cast to and from VARCHAR, NCHAR and VARBINARY")),
+        _ => Err(Error::of(Code::ParameterType)
+            .hint("a BLOB can be cast to and from VARCHAR, NCHAR and VARBINARY")),
     }
 }
 

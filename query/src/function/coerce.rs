@@ -59,7 +59,8 @@ pub(crate) fn to_double(value: Typed) -> Result<Typed> {
 }
 
 fn not_a_number() -> Error {
-    Error::of(Code::InvalidOperation).hint("use a numeric operand instead of VARBINARY, BLOB, GEOMETRY or JSON")
+    Error::of(Code::InvalidOperation)
+        .hint("use a numeric operand instead of VARBINARY, BLOB, GEOMETRY or JSON")
 }
 
 /// As BIGINT: the type of `&` and `|`.

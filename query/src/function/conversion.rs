@@ -154,7 +154,8 @@ impl Conversion {
             }
             (Target::Instant(_), _) if !is_instant => None,
             (Target::Instant(precision) | Target::Loaded(precision) | Target::Stored(precision), _) => {
-                let (ticks, tick_ns) = (crate::expr::scalar_ticks(value)?, i128::from(precision.ns_per_tick()));
+                let (ticks, tick_ns) =
+                    (crate::expr::scalar_ticks(value)?, i128::from(precision.ns_per_tick()));
                 Some(i128::from(ticks) * tick_ns..(i128::from(ticks) + 1) * tick_ns)
             }
             _ => None,
@@ -226,9 +227,9 @@ impl ScalarUDFImpl for ConversionUdf {
         }
         let first_tick_from = |nanos: i128| {
             let ticks = crate::calendar::within_time(-(-nanos).div_euclid(time::unit_ns(*unit)));
-            ScalarValue::Int64(Some(ticks)).to_array().and_then(|ticks| {
-                ScalarValue::try_from_array(&time::relabel(&ticks, &input)?, 0)
-            })
+            ScalarValue::Int64(Some(ticks))
+                .to_array()
+                .and_then(|ticks| ScalarValue::try_from_array(&time::relabel(&ticks, &input)?, 0))
         };
         let interval = Interval::try_new(first_tick_from(range.start)?, first_tick_from(range.end)?)?;
         Ok(PreimageResult::Range { expr: arg.clone(), interval: Box::new(interval) })

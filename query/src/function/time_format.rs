@@ -252,7 +252,9 @@ pub(super) fn read_strictly(text: &str, pieces: &[Piece], precision: Precision, 
         let next = pieces.get(index + 1);
         rest = match piece {
             // The sign belongs to the offset.
-            Piece::Text(_) if matches!(next, Some(Piece::Code("tzh", _))) && rest.starts_with(['+', '-']) => rest,
+            Piece::Text(_) if matches!(next, Some(Piece::Code("tzh", _))) && rest.starts_with(['+', '-']) => {
+                rest
+            }
             Piece::Text(literal) => literal.chars().filter(|c| !c.is_whitespace()).fold(rest, skip),
             Piece::Code(code, _) => {
                 read_code(code, rest, !matches!(next, Some(Piece::Code(..))), &mut fields).ok()??

@@ -32,14 +32,20 @@ const PROBE_ROWS_MAX: usize = 256;
 pub(crate) struct GuardInputs;
 
 impl PhysicalOptimizerRule for GuardInputs {
-    fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _config: &ConfigOptions) -> DfResult<Arc<dyn ExecutionPlan>> {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        _config: &ConfigOptions,
+    ) -> DfResult<Arc<dyn ExecutionPlan>> {
         plan.transform_up(|node| {
             let inputs = match node.children().as_slice() {
                 [input] if node.is::<WindowAggExec>() => vec![GuardExec::over(input, Guard::Reserve)],
                 [build, probe] if node.is::<NestedLoopJoinExec>() => {
                     vec![Arc::clone(build), GuardExec::over(probe, Guard::Slice)]
                 }
-                [first, step] if node.is::<RecursiveQueryExec>() => vec![Arc::clone(first), replay_scans(step)?],
+                [first, step] if node.is::<RecursiveQueryExec>() => {
+                    vec![Arc::clone(first), replay_scans(step)?]
+                }
                 _ => return Ok(Transformed::no(node)),
             };
             node.replace_children(inputs, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep))
@@ -65,7 +71,11 @@ fn replay_scans(step: &Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan
         if node.exists(|node| Ok(node.is::<WorkTableExec>()))? || !node.exists(is_scan)? {
             return Ok(Transformed::no(node));
         }
-        Ok(Transformed::new(GuardExec::over(&node, Guard::Replay(Arc::default())), true, TreeNodeRecursion::Jump))
+        Ok(Transformed::new(
+            GuardExec::over(&node, Guard::Replay(Arc::default())),
+            true,
+            TreeNodeRecursion::Jump,
+        ))
     });
     replayed.data()
 }
@@ -123,7 +133,9 @@ fn reserved(batch: RecordBatch, held: &Reservation, copies: usize) -> DfResult<R
 
 fn slices(batch: RecordBatch) -> impl Iterator<Item = DfResult<RecordBatch>> {
     let rows = batch.num_rows();
-    (0..rows).step_by(PROBE_ROWS_MAX).map(move |first| Ok(batch.slice(first, PROBE_ROWS_MAX.min(rows - first))))
+    (0..rows)
+        .step_by(PROBE_ROWS_MAX)
+        .map(move |first| Ok(batch.slice(first, PROBE_ROWS_MAX.min(rows - first))))
 }
 
 impl DisplayAs for GuardExec {
@@ -156,7 +168,10 @@ impl ExecutionPlan for GuardExec {
         Ok(TreeNodeRecursion::Continue)
     }
 
-    fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn ExecutionPlan>>) -> DfResult<Arc<dyn ExecutionPlan>> {
+    fn with_new_children(
+        self: Arc<Self>,
+        children: Vec<Arc<dyn ExecutionPlan>>,
+    ) -> DfResult<Arc<dyn ExecutionPlan>> {
         let [input] = children.as_slice() else { return internal_err!("GuardExec needs one input") };
         Ok(Self::over(input, self.guard.clone()))
     }
@@ -167,15 +182,21 @@ impl ExecutionPlan for GuardExec {
                 let held = QueryMemory::of(&context).reservation("rows of a window function");
                 self.input.execute(partition, context)?.map(move |batch| reserved(batch?, &held, 2)).boxed()
             }
-            Guard::Slice => {
-                self.input.execute(partition, context)?.map_ok(|batch| stream::iter(slices(batch))).try_flatten().boxed()
-            }
+            Guard::Slice => self
+                .input
+                .execute(partition, context)?
+                .map_ok(|batch| stream::iter(slices(batch)))
+                .try_flatten()
+                .boxed(),
             Guard::Replay(recorder) => {
                 let start = || record(Arc::clone(&self.input), context).map(|rows| rows.map_err(Arc::new));
-                let replayed = recorder.get_or_init(|| start().boxed().shared()).clone().map(move |recording| {
-                    let batches = recording.map_err(DataFusionError::Shared)?.0.get(partition).cloned();
-                    Ok::<_, DataFusionError>(stream::iter(batches.into_iter().flatten().map(Ok::<_, DataFusionError>)))
-                });
+                let replayed =
+                    recorder.get_or_init(|| start().boxed().shared()).clone().map(move |recording| {
+                        let batches = recording.map_err(DataFusionError::Shared)?.0.get(partition).cloned();
+                        Ok::<_, DataFusionError>(stream::iter(
+                            batches.into_iter().flatten().map(Ok::<_, DataFusionError>),
+                        ))
+                    });
                 stream::once(replayed).try_flatten().boxed()
             }
         };

@@ -182,7 +182,8 @@ impl VnodeTable {
 
 /// Whether `filter` gives the same result for equal rows wherever it is evaluated.
 fn is_self_contained(filter: &Expr) -> bool {
-    let needs_plan = filter.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_))));
+    let needs_plan = filter
+        .exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_))));
     !filter.is_volatile() && !filter.contains_outer() && matches!(needs_plan, Ok(false))
 }
 
@@ -451,9 +452,16 @@ impl VnodeScan {
         let request = &self.request;
         // The tags of summed blocks keep their stored types.
         let schema = self.schema();
-        let has_zoned_tag =
-            request.columns.iter().zip(schema.fields()).any(|(column, field)| matches!(column, ScanColumn::Tag(_)) && has_zone(field));
-        self.gives_rows() && !has_zoned_tag && request.row_filters.is_empty() && request.limit.is_none() && self.fetch.is_none()
+        let has_zoned_tag = request
+            .columns
+            .iter()
+            .zip(schema.fields())
+            .any(|(column, field)| matches!(column, ScanColumn::Tag(_)) && has_zone(field));
+        self.gives_rows()
+            && !has_zoned_tag
+            && request.row_filters.is_empty()
+            && request.limit.is_none()
+            && self.fetch.is_none()
     }
 
     /// As [`ExecutionPlan::execute`], with what `summary` allows in place of rows. `None` where there is no vnode.

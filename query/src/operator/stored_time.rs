@@ -36,7 +36,9 @@ pub(super) fn stored_condition(condition: Expr, schema: &Schema) -> DfResult<Exp
     let rewritten = condition.transform_up(|part| {
         let column = part.try_as_col().and_then(|column| schema.fields().find(&column.name));
         Ok(match column.filter(|(_, field)| has_zone(field)) {
-            Some((_, field)) => Transformed::yes(cast(cast(part, DataType::Int64), field.data_type().clone())),
+            Some((_, field)) => {
+                Transformed::yes(cast(cast(part, DataType::Int64), field.data_type().clone()))
+            }
             None => Transformed::no(part),
         })
     });

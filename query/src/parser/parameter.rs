@@ -41,7 +41,10 @@ pub fn count_parameters_in(sql: &str, sql_bytes_max: usize, dialect: SqlDialect)
         standard::count_parameters(sql)?
     } else {
         let kinds = std::iter::repeat_with(|| lexer.next_token().kind);
-        kinds.take_while(|kind| *kind != TokenKind::End).filter(|kind| *kind == TokenKind::Placeholder).count()
+        kinds
+            .take_while(|kind| *kind != TokenKind::End)
+            .filter(|kind| *kind == TokenKind::Placeholder)
+            .count()
     };
     if count > PARAMETERS_MAX {
         return Err(Error::with(

@@ -67,7 +67,9 @@ fn computed_costs(plan: &LogicalPlan, below: Costs) -> DfResult<Costs> {
         LogicalPlan::Projection(_) => costs.len(),
         LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.len(),
         LogicalPlan::Limit(_) => 0,
-        LogicalPlan::Filter(_) | LogicalPlan::Join(_) if costs.iter().any(|cost| cost.inlined > INLINED_MAX) => {
+        LogicalPlan::Filter(_) | LogicalPlan::Join(_)
+            if costs.iter().any(|cost| cost.inlined > INLINED_MAX) =>
+        {
             return Err(too_complex("a condition repeats the expressions of its subqueries too often"));
         }
         _ => return Ok(below),

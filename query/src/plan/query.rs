@@ -117,9 +117,10 @@ fn plan_named(cx: &Context<'_>, name: &ObjectName) -> Result<From> {
 fn plan_table_ref(cx: &Context<'_>, table: &TableRef, reading: Reading) -> Result<From> {
     match table {
         TableRef::Table { name, alias } => match view_named(cx, name) {
-            Some(view) => {
-                Ok(from::plan_subquery(plan_view(cx, name, view)?, Some(alias.as_ref().unwrap_or(&name.name))))
-            }
+            Some(view) => Ok(from::plan_subquery(
+                plan_view(cx, name, view)?,
+                Some(alias.as_ref().unwrap_or(&name.name)),
+            )),
             None => from::plan_table(cx, name, alias.as_deref(), reading),
         },
         TableRef::Subquery { query, alias } => {

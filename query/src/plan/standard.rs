@@ -55,7 +55,11 @@ use source::Source;
 use types::TimeTypes;
 
 /// Plans a query in standard SQL. `plan_named` plans its views and system tables.
-pub(super) fn plan_standard(cx: &Context<'_>, query: &StandardQuery, plan_named: source::PlanNamed) -> Result<Planned> {
+pub(super) fn plan_standard(
+    cx: &Context<'_>,
+    query: &StandardQuery,
+    plan_named: source::PlanNamed,
+) -> Result<Planned> {
     cx.has_standard.set(true);
     let session = cx.bind.session;
     let sources = source::resolve(cx, query, plan_named)?;

@@ -63,7 +63,10 @@ fn check_size(plan: &LogicalPlan) -> Result<()> {
     })
     .map_err(from_datafusion)?;
     if operators > OPERATORS_MAX {
-        return Err(Error::with(Code::ViewLimit, format_args!("the plan has more than {OPERATORS_MAX} operators")));
+        return Err(Error::with(
+            Code::ViewLimit,
+            format_args!("the plan has more than {OPERATORS_MAX} operators"),
+        ));
     }
     Ok(())
 }

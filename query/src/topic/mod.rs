@@ -15,7 +15,9 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field};
 use datafusion::common::Column;
-use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, SqlDialect, TableKind, TableUid, Zone};
+use model::{
+    Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, SqlDialect, TableKind, TableUid, Zone,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::ast::{CreateTopic, Expr, Query, ReloadTopic, Statement, TopicSource};
@@ -135,7 +137,13 @@ impl TopicDefinition {
                 .hint("update the system's time zone database and restart the server")
         })?;
         let user = self.user.clone().unwrap_or_else(|| Session::default().user);
-        Ok(Session { zone, now_ns: self.now_ns, precision: self.precision, user, database: self.database.clone() })
+        Ok(Session {
+            zone,
+            now_ns: self.now_ns,
+            precision: self.precision,
+            user,
+            database: self.database.clone(),
+        })
     }
 
     /// The statement's names, with the name of the table and each column's place in a scan.

@@ -124,8 +124,11 @@ impl CompiledTopic {
         let physical = |e: &_| physical_expr(e, &df_schema).map_err(from_datafusion);
         let filter = filter.as_ref().map(physical).transpose()?;
         let projection = values.iter().map(physical).collect::<Result<Vec<_>>>()?;
-        let fields: Vec<Field> =
-            output.iter().zip(types).map(|(column, data_type)| Field::new(&column.name, data_type, true)).collect();
+        let fields: Vec<Field> = output
+            .iter()
+            .zip(types)
+            .map(|(column, data_type)| Field::new(&column.name, data_type, true))
+            .collect();
         let schema = Arc::new(Schema::new(fields));
         Ok(Self { definition, columns, input, output, schema, filter, projection })
     }

@@ -36,11 +36,14 @@ pub(super) fn plan(
 
     let source = |part: Expr| {
         let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
-        let Some((scan, field)) = sources.get(input.index_of(&column.name)?) else { return Ok(Transformed::no(part)) };
+        let Some((scan, field)) = sources.get(input.index_of(&column.name)?) else {
+            return Ok(Transformed::no(part));
+        };
         let source = Expr::Column(Column::new_unqualified(field.name()));
         Ok(Transformed::yes(if *scan == ScanColumn::Tbname { cast(source, Arrow::Utf8) } else { source }))
     };
-    let over_sources = |expr: Expr| expr.transform_up(source).map(|renamed| renamed.data).map_err(from_datafusion);
+    let over_sources =
+        |expr: Expr| expr.transform_up(source).map(|renamed| renamed.data).map_err(from_datafusion);
     let items = items.into_iter().map(|(mut output, value)| {
         // Arrow's types lack the width of text, and cannot tell VARCHAR from NCHAR or JSON.
         if let Expr::Column(column) = &value {

@@ -87,7 +87,8 @@ fn other_uses_are_refused() {
 
 #[test]
 fn a_table_has_one_blob_of_limited_size() {
-    let mut store = Store::with("UTC", &["CREATE TABLE t (ts TIMESTAMP, wide VARCHAR(65517), v INT, b BLOB)"]);
+    let mut store =
+        Store::with("UTC", &["CREATE TABLE t (ts TIMESTAMP, wide VARCHAR(65517), v INT, b BLOB)"]);
     let insert = |bytes: u32| format!("INSERT INTO t (ts, b) VALUES (1, '{}')", "x".repeat(bytes as usize));
     store.run(&insert(BLOB_BYTES_MAX)).unwrap();
     for (sql, code) in [

@@ -35,7 +35,8 @@ fn run_examples(mut store: Store) {
         if name == "insert-from.md" {
             continue;
         }
-        store.dialect = if name.starts_with("standard") { SqlDialect::Standard } else { SqlDialect::Tdengine };
+        store.dialect =
+            if name.starts_with("standard") { SqlDialect::Standard } else { SqlDialect::Tdengine };
         for sql in examples(&std::fs::read_to_string(&path).unwrap(), store.dialect) {
             count += 1;
             let outcome = match store.parse(sql) {

@@ -71,14 +71,22 @@ fn check(zone: &str, layout: Layout, file: &str) {
     let mut failures = Vec::new();
     for case in cases.split("\n\n") {
         let (sql, expected) = case.split_once("\n----").unwrap_or_else(|| panic!("no answer: {case}"));
-        let query::ast::Statement::Query(query) = store.parse(sql).unwrap_or_else(|error| panic!("{sql}: {error}")) else {
+        let query::ast::Statement::Query(query) =
+            store.parse(sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
+        else {
             panic!("not a query: {sql}")
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let answer = runtime.block_on(async {
             let (relations, session) = (store.relations(&query)?, store.session.clone());
-            let stream = store.engine.answer(query::engine::QueryRequest { query: *query, relations, session }).await?;
-            Ok::<_, model::Error>(Answer { columns: stream.columns.clone(), batches: stream.collect().await? })
+            let stream = store
+                .engine
+                .answer(query::engine::QueryRequest { query: *query, relations, session })
+                .await?;
+            Ok::<_, model::Error>(Answer {
+                columns: stream.columns.clone(),
+                batches: stream.collect().await?,
+            })
         });
         let actual = match answer {
             Ok(answer) => lines(&answer, store.session.zone),
@@ -87,13 +95,15 @@ fn check(zone: &str, layout: Layout, file: &str) {
                 format!("error {:?}{place}: {}; {}", error.code(), error.message(), error.help())
             }
         };
-        let is_expected = match expected.trim().split_once(": ").filter(|_| expected.trim().starts_with("error ")) {
-            Some((code, part)) => {
-                let has_jargon = ["DataFusion", "Utf8", "Int64", "Arrow"].iter().any(|word| actual.contains(word));
-                actual.starts_with(code) && actual.contains(part) && !has_jargon
-            }
-            None => actual == expected.trim(),
-        };
+        let is_expected =
+            match expected.trim().split_once(": ").filter(|_| expected.trim().starts_with("error ")) {
+                Some((code, part)) => {
+                    let has_jargon =
+                        ["DataFusion", "Utf8", "Int64", "Arrow"].iter().any(|word| actual.contains(word));
+                    actual.starts_with(code) && actual.contains(part) && !has_jargon
+                }
+                None => actual == expected.trim(),
+            };
         if !is_expected {
             failures.push(format!("{sql}\nexpected: {}\nactual: {actual}", expected.trim()));
         }

@@ -43,7 +43,8 @@ fn text(store: &Store, sql: &str) -> Result<String> {
 
 fn lines(batch: &arrow::record_batch::RecordBatch) -> Vec<String> {
     let options = FormatOptions::new().with_null("NULL");
-    let columns: Vec<_> = batch.columns().iter().map(|c| ArrayFormatter::try_new(c, &options).unwrap()).collect();
+    let columns: Vec<_> =
+        batch.columns().iter().map(|c| ArrayFormatter::try_new(c, &options).unwrap()).collect();
     let line = |row| columns.iter().map(|column| column.value(row).to_string()).collect::<Vec<_>>().join(",");
     (0..batch.num_rows()).map(line).collect()
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use model::{
-    Code, DataType, DatabaseId, DatabaseInfo, DatabaseOptions, Error, Result, SqlDialect, StableInfo, TableInfo,
-    TableKind, TableSchema, TableUid, Value, Version, VgroupId, Zone,
+    Code, DataType, DatabaseId, DatabaseInfo, DatabaseOptions, Error, Result, SqlDialect, StableInfo,
+    TableInfo, TableKind, TableSchema, TableUid, Value, Version, VgroupId, Zone,
 };
 use query::ast::{
     AlterTable, CreateChild, CreateTopic, ObjectName, Query, Statement, TagLiteral, first_schema,
@@ -63,7 +63,14 @@ impl Store {
     pub(crate) fn new(zone: Zone) -> Self {
         let session = Session { zone, now_ns: NOW_NS, ..Session::default() };
         let engine = Engine::new(&EngineSettings { parallelism: 2, memory_bytes: 1 << 28 }).unwrap();
-        Self { session, dialect: SqlDialect::Tdengine, databases: BTreeMap::new(), next_uid: 1, engine, cluster: None }
+        Self {
+            session,
+            dialect: SqlDialect::Tdengine,
+            databases: BTreeMap::new(),
+            next_uid: 1,
+            engine,
+            cluster: None,
+        }
     }
 
     /// Sends the scans of later queries to another node.
@@ -254,7 +261,8 @@ impl Store {
         };
         // Two vnodes whatever VGROUPS says, so that super tables are merged from several.
         let vnodes = vec![MemoryVnode::default(), MemoryVnode::default()];
-        let database = Database { info: Arc::new(info), stables: BTreeMap::new(), views: BTreeMap::new(), vnodes };
+        let database =
+            Database { info: Arc::new(info), stables: BTreeMap::new(), views: BTreeMap::new(), vnodes };
         self.databases.insert(name.to_owned(), database);
     }
 

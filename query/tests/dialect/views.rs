@@ -55,7 +55,11 @@ fn a_view_answers_as_its_query_in_parentheses() {
             let mut answered = 0;
             for sql in queries {
                 let of_view = outcome(sql.replace('@', "w"));
-                assert_eq!(of_view, outcome(sql.replace('@', &format!("({definition})"))), "{definition}: {sql}");
+                assert_eq!(
+                    of_view,
+                    outcome(sql.replace('@', &format!("({definition})"))),
+                    "{definition}: {sql}"
+                );
                 answered += usize::from(of_view.is_ok());
             }
             assert!(answered >= 3, "{definition}");
@@ -67,7 +71,11 @@ fn a_view_answers_as_its_query_in_parentheses() {
 fn windows_use_the_timeline_of_a_view() {
     let s = store(&["CREATE VIEW timeless AS SELECT v FROM a"]);
     answer(&s, "SELECT COUNT(*) FROM readings INTERVAL(5s)", json!([[4], [1]]));
-    answer(&s, "SELECT tbname, COUNT(*) FROM readings PARTITION BY tbname ORDER BY 1", json!([["a", 3], ["b", 2]]));
+    answer(
+        &s,
+        "SELECT tbname, COUNT(*) FROM readings PARTITION BY tbname ORDER BY 1",
+        json!([["a", 3], ["b", 2]]),
+    );
     refused(&s, "SELECT COUNT(*) FROM timeless INTERVAL(5s)", Code::WindowSubquery);
     refused(&s, "SELECT * FROM a LEFT ASOF JOIN one ON a.ts >= one.ts", Code::JoinInput);
 }
@@ -89,7 +97,11 @@ fn time_and_tag_conditions_reach_the_scan() {
 #[test]
 fn a_view_can_be_used_twice_and_names_all_its_columns() {
     let s = store(&["CREATE VIEW total AS SELECT SUM(v) FROM a"]);
-    answer(&s, "SELECT one.v + y.v FROM one JOIN one y ON one.ts = y.ts ORDER BY 1", json!([[2.0], [4.0], [14.0]]));
+    answer(
+        &s,
+        "SELECT one.v + y.v FROM one JOIN one y ON one.ts = y.ts ORDER BY 1",
+        json!([[2.0], [4.0], [14.0]]),
+    );
     answer(&s, "SELECT `sum(v)` FROM total UNION ALL SELECT * FROM db.total", json!([[10], [10]]));
 }
 
@@ -125,7 +137,10 @@ fn cached_plans_follow_definitions_tables_and_conditions() {
 
 #[test]
 fn errors_name_the_view_and_its_place_in_the_statement() {
-    let s = store(&["CREATE VIEW broken AS SELECT ts,\n\n gone FROM a", "CREATE VIEW twice AS SELECT *, v FROM a"]);
+    let s = store(&[
+        "CREATE VIEW broken AS SELECT ts,\n\n gone FROM a",
+        "CREATE VIEW twice AS SELECT *, v FROM a",
+    ]);
     let error = s.query("SELECT * FROM broken").unwrap_err();
     assert_eq!((error.code(), error.place()), (Code::InvalidColumn, Some(Place { line: 1, column: 15 })));
     assert!(error.message().ends_with("gone (in view db.broken)"), "{error}");
@@ -135,8 +150,10 @@ fn errors_name_the_view_and_its_place_in_the_statement() {
 #[test]
 fn nesting_is_limited_across_views() {
     let test = || {
-        let nested = |table: &str| format!("{}SELECT v FROM {table}{}", "SELECT v FROM (".repeat(39), ")".repeat(39));
-        let views = [("w1", "one"), ("w2", "w1")].map(|(name, table)| format!("CREATE VIEW {name} AS {}", nested(table)));
+        let nested =
+            |table: &str| format!("{}SELECT v FROM {table}{}", "SELECT v FROM (".repeat(39), ")".repeat(39));
+        let views = [("w1", "one"), ("w2", "w1")]
+            .map(|(name, table)| format!("CREATE VIEW {name} AS {}", nested(table)));
         let s = store(&[&views[0], &views[1]]);
         answer(&s, "SELECT SUM(v) FROM w1", json!([[10]]));
         refused(&s, "SELECT SUM(v) FROM w2", Code::ViewLimit);

@@ -67,7 +67,9 @@ fn double_quoted(sql: &str) -> BTreeSet<String> {
     let tokens = Lexer::new(sql).tokens();
     let pairs = tokens.iter().zip(tokens.iter().skip(1));
     pairs
-        .filter(|(before, token)| token.kind == TokenKind::Text && !text(sql, **before).eq_ignore_ascii_case("as"))
+        .filter(|(before, token)| {
+            token.kind == TokenKind::Text && !text(sql, **before).eq_ignore_ascii_case("as")
+        })
         .map(|(_, token)| text(sql, *token))
         .filter(|string| string.starts_with('"'))
         .map(|string| unquote_text(string).into_owned())

@@ -50,7 +50,8 @@ impl Runner {
             return self.insert_file(&insert, printer).await;
         }
         let done = self.send(statement, printer).await;
-        let is_abandoned = matches!(&done, Err(error) if matches!(error.code(), Code::Terminated | Code::Unreachable));
+        let is_abandoned =
+            matches!(&done, Err(error) if matches!(error.code(), Code::Terminated | Code::Unreachable));
         if statement.dialect == SqlDialect::Tdengine && !is_abandoned {
             let lookup = async { Ok(quoted_names::warnings(&self.connection, &statement.text).await) };
             for warning in unless_cancelled(&mut self.signals, lookup).await? {

@@ -23,7 +23,11 @@ impl Script {
     }
 
     /// A regular file is checked first: none of it runs if it has invalid bytes or an overlong statement.
-    pub(super) fn of_file(path: &str, encoding: Option<&'static Encoding>, dialect: SqlDialect) -> Result<Self> {
+    pub(super) fn of_file(
+        path: &str,
+        encoding: Option<&'static Encoding>,
+        dialect: SqlDialect,
+    ) -> Result<Self> {
         let unreadable = |e: io::Error| {
             Error::text(Code::Io, format!("cannot read the script: path={path} cause={e}")).caused_by(e)
         };

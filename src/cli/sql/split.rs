@@ -168,10 +168,14 @@ impl Splitter {
             (State::BlockComment { leading, depth, last: Some('*') }, '/') => {
                 State::BlockComment { leading, depth: depth - 1, last: None }
             }
-            (State::BlockComment { leading, depth, last: Some('/') }, '*') if self.nests_comments(leading) => {
+            (State::BlockComment { leading, depth, last: Some('/') }, '*')
+                if self.nests_comments(leading) =>
+            {
                 State::BlockComment { leading, depth: depth + 1, last: None }
             }
-            (State::BlockComment { leading, depth, .. }, _) => State::BlockComment { leading, depth, last: Some(c) },
+            (State::BlockComment { leading, depth, .. }, _) => {
+                State::BlockComment { leading, depth, last: Some(c) }
+            }
             (State::After('-'), '-') if self.pending == "-" => {
                 self.pending.clear();
                 return State::LineComment { kept: false };
@@ -186,7 +190,9 @@ impl Splitter {
                 found.extend(self.take(true));
                 return State::Code;
             }
-            (State::Code | State::After(_) | State::Closed(_) | State::DollarTag(_), _) => return self.code(c, found),
+            (State::Code | State::After(_) | State::Closed(_) | State::DollarTag(_), _) => {
+                return self.code(c, found);
+            }
         };
         self.pending.push(c);
         next
@@ -212,9 +218,13 @@ impl Splitter {
             }
             // Not in the middle of a line of SQL, where a stray `#` would silently cut off a condition.
             // In a standard query it is an operator.
-            '#' if between || !(self.mid_line || is_standard_query) => return State::LineComment { kept: false },
+            '#' if between || !(self.mid_line || is_standard_query) => {
+                return State::LineComment { kept: false };
+            }
             _ if between && (is_blank(c) || c == CTRL_Z) => return State::Code,
-            '\'' | '"' | '`' => State::Quoted(Quote { mark: c, has_escapes: self.quoting.has_escapes(c, word) }),
+            '\'' | '"' | '`' => {
+                State::Quoted(Quote { mark: c, has_escapes: self.quoting.has_escapes(c, word) })
+            }
             '$' if is_standard_query && !is_in_word => State::DollarTag(self.pending.len()),
             '-' | '/' | '\\' => State::After(c),
             _ => State::Code,

@@ -18,7 +18,11 @@ impl SessionService {
         let (peer, request) = (request.remote_addr(), request.into_inner());
         let origin = if request.replicates { Origin::Replication } else { Origin::Client };
         let token = self.0.log_in(&request.user, &request.password, origin, peer).await?;
-        Ok(v1::LoginResponse { token, server_version: env!("CARGO_PKG_VERSION").to_owned(), has_standard_sql: true })
+        Ok(v1::LoginResponse {
+            token,
+            server_version: env!("CARGO_PKG_VERSION").to_owned(),
+            has_standard_sql: true,
+        })
     }
 }
 

@@ -185,7 +185,9 @@ async fn run(
         }
     }
     let elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-    answers.finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note, dialect })).await
+    answers
+        .finish(Part::End(v1::ResultEnd { rows, affected_rows, elapsed_us, database, note, dialect }))
+        .await
 }
 
 /// Sends the header and the batches, and returns the number of rows.

@@ -14,7 +14,10 @@ fn run(server: &Server, args: &[&str]) -> (Option<i32>, String, String) {
 fn the_flag_selects_the_mode() {
     let server = Server::start();
     let sql = format!("{HALF} AS n");
-    assert_eq!(run(&server, &["--dialect", "standard", "-s", &sql]), (Some(0), "n\n3\n".into(), String::new()));
+    assert_eq!(
+        run(&server, &["--dialect", "standard", "-s", &sql]),
+        (Some(0), "n\n3\n".into(), String::new())
+    );
     assert_eq!(run(&server, &["-s", &sql]).1, "n\n3.5\n");
     let (status, _, stderr) = run(&server, &["--dialect", "mysql", "-s", &sql]);
     assert_eq!(status, Some(2));
@@ -48,7 +51,8 @@ fn a_script_is_split_by_the_rules_of_its_current_mode() {
 fn a_double_quoted_column_name_gets_a_warning_in_the_dialect() {
     let server = Server::start();
     server.sql(&SETUP.join(";"));
-    let (status, stdout, stderr) = run(&server, &["-d", "d", "-s", r#"SELECT "v" AS n FROM c WHERE "v" <> "w""#]);
+    let (status, stdout, stderr) =
+        run(&server, &["-d", "d", "-s", r#"SELECT "v" AS n FROM c WHERE "v" <> "w""#]);
     assert_eq!((status, stdout.as_str(), stderr.lines().count()), (Some(0), "n\nv\n", 1), "{stderr}");
     assert!(stderr.starts_with(r#"warning: "v" is a string"#), "{stderr}");
     assert!(stderr.contains("`v`") && stderr.contains("sql_dialect"), "{stderr}");

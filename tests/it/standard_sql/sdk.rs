@@ -52,7 +52,8 @@ async fn a_client_that_sends_no_mode_cannot_set_one() {
         let message = v1::ExecuteRequest { sql: sql.into(), dialect: dialect.into(), ..Default::default() };
         let mut request = tonic::Request::new(message);
         request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
-        let first = async { SqlClient::new(channel.clone()).execute(request).await?.into_inner().message().await };
+        let first =
+            async { SqlClient::new(channel.clone()).execute(request).await?.into_inner().message().await };
         first.await.map(drop).map_err(|status| proto::status::from_status(&status))
     };
     let refused = run("", "SET sql_dialect = 'standard'").await.unwrap_err();

@@ -90,7 +90,9 @@ async fn endless_queries_are_listed_and_can_be_killed() {
     query(&connection, &format!("INSERT INTO d.copy VALUES {rows}")).await;
     let running = async || {
         let rows = query(&connection, "SHOW QUERIES").await;
-        Vec::from_iter(rows.iter().map(|row| ["kill_id", "sql"].map(|name| row.by_name::<String>(name).unwrap())))
+        Vec::from_iter(
+            rows.iter().map(|row| ["kill_id", "sql"].map(|name| row.by_name::<String>(name).unwrap())),
+        )
     };
     for sql in [
         r#"SELECT max(a."N" + b."N" + c."N" + e."N") FROM d.copy a, d.copy b, d.copy c, d.copy e"#,

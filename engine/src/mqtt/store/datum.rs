@@ -106,7 +106,9 @@ impl<'a> Datum<'a> {
     ) -> Option<Value> {
         let parse = |raw| parse_value(data_type, raw, &LiteralContext::new(precision, Zone::UTC, 0)).ok();
         match (data_type, self) {
-            (DataType::Varbinary(_) | DataType::Blob, Self::Bytes(bytes)) => Some(Value::Bytes(bytes.to_vec())),
+            (DataType::Varbinary(_) | DataType::Blob, Self::Bytes(bytes)) => {
+                Some(Value::Bytes(bytes.to_vec()))
+            }
             (DataType::Varbinary(_) | DataType::Blob, _) => Some(Value::Bytes(self.text()?.into())),
             (DataType::Varchar(_) | DataType::NChar(_), _) => Some(Value::Text(self.text()?.to_owned())),
             (DataType::Geometry(_) | DataType::Json, _) => parse(Raw::Quoted(self.text()?)),

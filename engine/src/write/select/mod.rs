@@ -67,11 +67,14 @@ impl Engine {
             let template = InsertTemplate::parse(&sql, context)?.with_current_columns(catalog)?;
             let composite_key = match catalog.target(&table, None)?.kind {
                 TargetKind::Normal(schema) => schema.key().map(|key| key.id),
-                TargetKind::Child(stable) | TargetKind::Stable(stable) => stable.schema.key().map(|key| key.id),
+                TargetKind::Child(stable) | TargetKind::Stable(stable) => {
+                    stable.schema.key().map(|key| key.id)
+                }
             };
             Ok((template.describe(None, catalog)?, template, composite_key))
         };
-        let (parameters, template, composite_key) = self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
+        let (parameters, template, composite_key) =
+            self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
         let casts = columns.iter().zip(&parameters).map(|(from, to)| column_cast(from, to, cx.zone));
         let casts = casts.collect::<Result<_>>()?;
         Ok(BoundSelect { query, columns, target: Target { template, casts, composite_key } })
@@ -247,7 +250,8 @@ impl Load<'_> {
         for part in chunks(template, &binding) {
             let (rows, bytes) = (part.rows(), template.planning_bytes(&part));
             let _memory = engine.reserve_request(bytes).await?;
-            let mut plan = engine.plan_bound(session, cx, template, &[part], self.progress.rows, bytes).await?;
+            let mut plan =
+                engine.plan_bound(session, cx, template, &[part], self.progress.rows, bytes).await?;
             run_planning(bytes, || self.keys.merge(&mut plan))?;
             let is_server_timed = || mentions_clock(template.sql());
             self.progress.affected += engine.write_plan(session, plan, cx.now_ns, is_server_timed).await?;

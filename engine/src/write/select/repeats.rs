@@ -59,10 +59,8 @@ impl WrittenKeys {
         let times = cast(times, &DataType::Int64).map_err(Error::internal)?;
         let composite = block.columns.iter().find(|(id, _)| Some(*id) == self.composite_key);
         let composite = composite.and_then(|(_, values)| RowKeys::of(values)).unwrap_or_default();
-        let mut keys = times.as_primitive::<Int64Type>().values().iter().enumerate().map(|(row, &ticks)| Key {
-            ticks,
-            number: composite.number(row),
-            text: composite.text(row).to_owned(),
+        let mut keys = times.as_primitive::<Int64Type>().values().iter().enumerate().map(|(row, &ticks)| {
+            Key { ticks, number: composite.number(row), text: composite.text(row).to_owned() }
         });
         let mut is_repeat = Vec::with_capacity(block.rows());
         for run in &block.runs {

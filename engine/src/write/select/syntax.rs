@@ -70,6 +70,10 @@ impl<'a> InsertSelect<'a> {
 
     /// An INSERT into the same columns, with one parameter for each column of the query.
     pub(super) fn template_text(&self, columns: usize) -> String {
-        format!("{} VALUES ({})", with_dialect_quotes(self.target, self.dialect), vec!["?"; columns].join(","))
+        format!(
+            "{} VALUES ({})",
+            with_dialect_quotes(self.target, self.dialect),
+            vec!["?"; columns].join(",")
+        )
     }
 }

@@ -24,9 +24,11 @@ pub(super) fn intervals(array: &ArrayRef) -> DfResult<IntervalMonthDayNanoArray>
     if !matches!(array.data_type(), Arrow::Duration(_)) {
         return Ok(cast(array, &INTERVAL)?.as_primitive::<IntervalMonthDayNanoType>().clone());
     }
-    time::to_nanos(array)?.try_unary(|nanos| match (i32::try_from(nanos / DAY_NS), i64::try_from(nanos % DAY_NS)) {
-        (Ok(days), Ok(rest)) => Ok(IntervalMonthDayNano::new(0, days, rest)),
-        _ => Err(out_of_range()),
+    time::to_nanos(array)?.try_unary(|nanos| {
+        match (i32::try_from(nanos / DAY_NS), i64::try_from(nanos % DAY_NS)) {
+            (Ok(days), Ok(rest)) => Ok(IntervalMonthDayNano::new(0, days, rest)),
+            _ => Err(out_of_range()),
+        }
     })
 }
 
@@ -50,9 +52,10 @@ pub(super) fn shift(times: &ArrayRef, steps: &ArrayRef, sign: i8, zone: Zone) ->
         Ok(moved + i128::from(step.nanoseconds) * i128::from(sign))
     };
     let (starts, steps) = (time::to_nanos(times)?, intervals(steps)?);
-    let ends = starts.iter().zip(&steps).map(|(start, step)| {
-        start.zip(step).map(|(start, step)| shifted(start, step)).transpose()
-    });
+    let ends = starts
+        .iter()
+        .zip(&steps)
+        .map(|(start, step)| start.zip(step).map(|(start, step)| shifted(start, step)).transpose());
     time::from_nanos(&ends.collect::<DfResult<_>>()?, times.data_type())
 }
 
@@ -63,5 +66,6 @@ fn add_months(wall: i128, months: i64) -> DfResult<i128> {
     let start = time::date_time(wall)?;
     let count = Months::new(u32::try_from(months.unsigned_abs()).map_err(|_| out_of_range())?);
     let end = if months < 0 { start.checked_sub_months(count) } else { start.checked_add_months(count) };
-    Ok(i128::from(end.ok_or_else(out_of_range)?.and_utc().timestamp()) * SECOND_NS + wall.rem_euclid(SECOND_NS))
+    Ok(i128::from(end.ok_or_else(out_of_range)?.and_utc().timestamp()) * SECOND_NS
+        + wall.rem_euclid(SECOND_NS))
 }

@@ -20,9 +20,14 @@ pub(super) fn print(array: &ArrayRef, zone: Zone) -> DfResult<ArrayRef> {
         Arrow::Timestamp(_, label) => {
             let zone = label.as_ref().map(|_| zone);
             let times = time::to_nanos(array)?;
-            times.iter().map(|nanos| nanos.map(|nanos| timestamp(nanos, zone)).transpose()).collect::<DfResult<_>>()?
+            times
+                .iter()
+                .map(|nanos| nanos.map(|nanos| timestamp(nanos, zone)).transpose())
+                .collect::<DfResult<_>>()?
         }
-        data_type if is_interval(data_type) => intervals(array)?.iter().map(|value| value.map(interval)).collect(),
+        data_type if is_interval(data_type) => {
+            intervals(array)?.iter().map(|value| value.map(interval)).collect()
+        }
         Arrow::List(_) => {
             let lists = array.as_list::<i32>().iter();
             lists.map(|items| items.map(|items| list(&items, zone)).transpose()).collect::<DfResult<_>>()?
@@ -42,7 +47,9 @@ pub(super) fn within_limit(texts: ArrayRef) -> DfResult<ArrayRef> {
     let mut lengths = texts.as_string::<i32>().iter().flatten().map(str::len);
     if let Some(bytes) = lengths.find(|bytes| *bytes > usize::from(VARCHAR_BYTES_MAX)) {
         let error = Error::with(Code::ValueTooLong, format_args!("bytes={bytes} limit={VARCHAR_BYTES_MAX}"));
-        return Err(to_datafusion(error.hint("shorten the text of the result, for example with left(text, n)")));
+        return Err(to_datafusion(
+            error.hint("shorten the text of the result, for example with left(text, n)"),
+        ));
     }
     Ok(texts)
 }

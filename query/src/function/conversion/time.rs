@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, AsArray as _, Date32Array, Decimal128Array, Int64Array, make_array};
+use arrow::array::{
+    Array as _, ArrayRef, AsArray as _, Date32Array, Decimal128Array, Int64Array, make_array,
+};
 use arrow::compute::cast;
 use arrow::datatypes::Int64Type;
 use arrow_schema::{DataType as Arrow, TimeUnit};
@@ -27,7 +29,9 @@ pub(crate) const fn unit_ns(unit: TimeUnit) -> i128 {
 
 pub(super) fn out_of_range() -> DataFusionError {
     let hint = "nanosecond timestamps cover the years 1678 to 2262";
-    to_datafusion(Error::with(Code::ValueOutOfRange, "the result is not a valid timestamp or interval").hint(hint))
+    to_datafusion(
+        Error::with(Code::ValueOutOfRange, "the result is not a valid timestamp or interval").hint(hint),
+    )
 }
 
 fn seconds(nanos: i128) -> i64 {
@@ -63,7 +67,8 @@ pub(crate) fn parse_instant(text: &str, zone: Zone) -> DfResult<i128> {
         Some(i128::from(parse_timestamp(time, precision, zone)?) * i128::from(precision.ns_per_tick()))
     });
     nanos.ok_or_else(|| {
-        let hint = "write a time as 'YYYY-MM-DD HH:MM:SS', optionally with a fraction and an offset such as +02:00";
+        let hint =
+            "write a time as 'YYYY-MM-DD HH:MM:SS', optionally with a fraction and an offset such as +02:00";
         to_datafusion(Error::with(Code::InvalidTimestamp, format_args!("'{text}'")).hint(hint))
     })
 }
@@ -93,13 +98,12 @@ pub(super) fn to_nanos(array: &ArrayRef) -> DfResult<Decimal128Array> {
 /// Nanoseconds as timestamps, dates or times of day, rounded down.
 pub(super) fn from_nanos(nanos: &Decimal128Array, to: &Arrow) -> DfResult<ArrayRef> {
     let ticks: Int64Array = match to {
-        Arrow::Timestamp(unit, _) => {
-            nanos.try_unary(|nanos| i64::try_from(nanos.div_euclid(unit_ns(*unit))).map_err(|_| out_of_range()))?
-        }
+        Arrow::Timestamp(unit, _) => nanos
+            .try_unary(|nanos| i64::try_from(nanos.div_euclid(unit_ns(*unit))).map_err(|_| out_of_range()))?,
         Arrow::Time64(_) => nanos.unary(|nanos| within_time(nanos.rem_euclid(DAY_NS))),
         _ => {
-            let days: Date32Array =
-                nanos.try_unary(|nanos| i32::try_from(nanos.div_euclid(DAY_NS)).map_err(|_| out_of_range()))?;
+            let days: Date32Array = nanos
+                .try_unary(|nanos| i32::try_from(nanos.div_euclid(DAY_NS)).map_err(|_| out_of_range()))?;
             return Ok(Arc::new(days));
         }
     };
@@ -141,5 +145,7 @@ pub(super) fn wall_clocks(array: &ArrayRef, zone: Zone) -> DfResult<Decimal128Ar
 /// A wall-clock time in the calendar.
 pub(super) fn date_time(wall: i128) -> DfResult<chrono::NaiveDateTime> {
     let nanos = u32::try_from(wall.rem_euclid(SECOND_NS)).map_err(|_| out_of_range())?;
-    chrono::DateTime::from_timestamp(seconds(wall), nanos).map(|time| time.naive_utc()).ok_or_else(out_of_range)
+    chrono::DateTime::from_timestamp(seconds(wall), nanos)
+        .map(|time| time.naive_utc())
+        .ok_or_else(out_of_range)
 }

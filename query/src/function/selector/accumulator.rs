@@ -250,7 +250,9 @@ impl Accumulator for SelectorAccumulator {
     }
 
     fn size(&self) -> usize {
-        size_of_val(self) + self.zeros.capacity() * size_of::<usize>() + self.groups.size().max(self.peak_bytes)
+        size_of_val(self)
+            + self.zeros.capacity() * size_of::<usize>()
+            + self.groups.size().max(self.peak_bytes)
     }
 }
 

@@ -108,7 +108,8 @@ impl Arguments<'_> {
     /// A difference of timestamps is divided into days and the rest, as in PostgreSQL.
     pub(super) fn intervals(&self, index: usize) -> Result<Column<PrimitiveArray<IntervalMonthDayNanoType>>> {
         let Arrow::Duration(unit) = self.array(index)?.data_type() else { return self.primitive(index) };
-        let tick_ns = if *unit == TimeUnit::Second { 1_000_000_000 } else { precision_of(*unit).ns_per_tick() };
+        let tick_ns =
+            if *unit == TimeUnit::Second { 1_000_000_000 } else { precision_of(*unit).ns_per_tick() };
         let per_day = NS_PER_DAY / tick_ns;
         let Column { array, is_constant } = self.integers(index)?;
         let array = array.try_unary(|ticks| {
@@ -137,15 +138,21 @@ impl Arguments<'_> {
     }
 
     /// Computes text or bytes for each row. `compute` calls [`Self::check_length`] before a large allocation.
-    pub(super) fn map_bytes<V: AsRef<[u8]>>(&self, mut compute: impl FnMut(usize) -> Cell<V>) -> Result<ArrayRef> {
+    pub(super) fn map_bytes<V: AsRef<[u8]>>(
+        &self,
+        mut compute: impl FnMut(usize) -> Cell<V>,
+    ) -> Result<ArrayRef> {
         let mut values = BinaryBuilder::with_capacity(self.rows, 0);
         for row in 0..self.rows {
             let value = compute(row).transpose()?;
             self.check_length(value.as_ref().map_or(0, |value| value.as_ref().len()))?;
             values.append_option(value);
             if values.values_slice().len() > BATCH_BYTES_MAX {
-                let text = format!("results of {} exceed {BATCH_BYTES_MAX} bytes in one batch of rows", self.name);
-                return Err(Error::text(Code::ValueTooLong, text).hint("compute shorter values or fewer rows"));
+                let text =
+                    format!("results of {} exceed {BATCH_BYTES_MAX} bytes in one batch of rows", self.name);
+                return Err(
+                    Error::text(Code::ValueTooLong, text).hint("compute shorter values or fewer rows")
+                );
             }
         }
         cast(&values.finish(), self.result).map_err(Error::internal)

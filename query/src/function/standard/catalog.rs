@@ -24,7 +24,8 @@ const AGGREGATES: &str = "any_value approx_distinct approx_median approx_percent
     regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope regr_sxx regr_sxy regr_syy stddev stddev_pop \
     string_agg sum var var_pop";
 
-const WINDOWS: &str = "cume_dist dense_rank first_value lag last_value lead nth_value ntile percent_rank rank row_number";
+const WINDOWS: &str =
+    "cume_dist dense_rank first_value lag last_value lead nth_value ntile percent_rank rank row_number";
 
 /// Other names of functions.
 const ALIASES: &[(&str, &str)] = &[
@@ -67,7 +68,8 @@ fn canonical(name: &str) -> &str {
 
 fn with_aliases(names: impl Iterator<Item = &'static str>) -> Vec<String> {
     let mut names: Vec<&str> = names.collect();
-    let aliases: Vec<&str> = ALIASES.iter().filter(|(_, of)| names.contains(of)).map(|(alias, _)| *alias).collect();
+    let aliases: Vec<&str> =
+        ALIASES.iter().filter(|(_, of)| names.contains(of)).map(|(alias, _)| *alias).collect();
     names.extend(aliases);
     names.sort_unstable();
     names.dedup();

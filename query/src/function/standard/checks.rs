@@ -61,7 +61,8 @@ fn check(expr: Expr, schema: &DFSchema) -> DfResult<Transformed<Expr>> {
 fn needs_check(BinaryExpr { left, op, right }: &BinaryExpr, schema: &DFSchema) -> DfResult<bool> {
     let data_type = right.get_type(schema)?;
     let divides = matches!(op, Operator::Divide | Operator::Modulo);
-    Ok((data_type.is_integer() || (data_type.is_floating() && divides)) && left.get_type(schema)? == data_type)
+    Ok((data_type.is_integer() || (data_type.is_floating() && divides))
+        && left.get_type(schema)? == data_type)
 }
 
 fn divisor(expr: &mut Expr) -> Option<&mut Expr> {
@@ -78,7 +79,9 @@ fn divisor(expr: &mut Expr) -> Option<&mut Expr> {
 fn is_division(expr: &Expr) -> bool {
     let operators = [Operator::Divide, Operator::Modulo];
     match expr {
-        Expr::ScalarFunction(call) => operators.iter().any(|operator| checked(*operator) == Some(call.name())),
+        Expr::ScalarFunction(call) => {
+            operators.iter().any(|operator| checked(*operator) == Some(call.name()))
+        }
         Expr::BinaryExpr(binary) => operators.contains(&binary.op),
         _ => false,
     }
@@ -92,9 +95,9 @@ fn guard_divisors(predicate: Expr) -> DfResult<Expr> {
     }
     let is_operand = |part: &Expr| matches!(part, Expr::Column(_) | Expr::Literal(..) | Expr::Cast(_));
     let is_simple = |condition: &&Expr| match condition {
-        Expr::BinaryExpr(BinaryExpr { left, right, .. }) => {
-            [left, right].iter().all(|side| side.exists(|part| Ok(!is_operand(part))).is_ok_and(|found| !found))
-        }
+        Expr::BinaryExpr(BinaryExpr { left, right, .. }) => [left, right]
+            .iter()
+            .all(|side| side.exists(|part| Ok(!is_operand(part))).is_ok_and(|found| !found)),
         _ => false,
     };
     let simple: Vec<Expr> = split_conjunction(&predicate).into_iter().filter(is_simple).cloned().collect();

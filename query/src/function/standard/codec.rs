@@ -22,7 +22,10 @@ pub(in crate::function) fn encode_udf(udf: &ScalarUDF) -> Option<Vec<u8>> {
 }
 
 /// `parameters` is what follows the prefix. `None` for an unknown name.
-pub(in crate::function) fn decode_udf(name: &str, parameters: &[u8]) -> Option<serde_json::Result<Arc<ScalarUDF>>> {
+pub(in crate::function) fn decode_udf(
+    name: &str,
+    parameters: &[u8],
+) -> Option<serde_json::Result<Arc<ScalarUDF>>> {
     if parameters.is_empty() {
         return SCALAR_TABLE.get(name).cloned().map(Ok);
     }

@@ -57,7 +57,11 @@ fn of_times(args: &Arguments<'_>) -> Result<ArrayRef> {
     args.map::<Float64Type>(|row| {
         let ticks = times.get(row)?;
         let field = last.get(names.get(row)?, |name| field(args, name));
-        Some(field.and_then(|field| of_time(*field, ticks, calendar).ok_or_else(|| args.out_of_range("timestamp"))))
+        Some(
+            field.and_then(|field| {
+                of_time(*field, ticks, calendar).ok_or_else(|| args.out_of_range("timestamp"))
+            }),
+        )
     })
 }
 
@@ -77,7 +81,9 @@ fn of_time(field: Field, ticks: i64, Calendar { precision, zone }: Calendar) -> 
         Field::Unit(unit) => {
             let time = time()?;
             match unit {
-                Unit::Fraction(ns) => (f64::from(time.second()) * 1e9 + f64::from(time.nanosecond())) / ns as f64,
+                Unit::Fraction(ns) => {
+                    (f64::from(time.second()) * 1e9 + f64::from(time.nanosecond())) / ns as f64
+                }
                 Unit::Minute => time.minute().into(),
                 Unit::Hour => time.hour().into(),
                 Unit::Day => time.day().into(),

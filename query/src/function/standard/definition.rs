@@ -61,7 +61,12 @@ pub(super) enum Returns {
 }
 
 impl Definition {
-    pub(super) const fn new(name: &'static str, params: &'static [Param], returns: Returns, eval: Eval) -> Self {
+    pub(super) const fn new(
+        name: &'static str,
+        params: &'static [Param],
+        returns: Returns,
+        eval: Eval,
+    ) -> Self {
         Self { name, params, required: params.len(), is_variadic: false, returns, eval }
     }
 

@@ -33,8 +33,11 @@ impl OrderedSet {
 
     /// Ties go to the value that comes first.
     fn pick<'a>(&self, state: &'a Counts) -> Option<&'a [u8]> {
-        let mut values: Box<dyn Iterator<Item = _>> =
-            if self.is_descending { Box::new(state.by_value.iter().rev()) } else { Box::new(state.by_value.iter()) };
+        let mut values: Box<dyn Iterator<Item = _>> = if self.is_descending {
+            Box::new(state.by_value.iter().rev())
+        } else {
+            Box::new(state.by_value.iter())
+        };
         let picked = if self.is_percentile {
             let position = state.fraction? * state.by_value.values().sum::<u64>() as f64;
             let mut seen = 0;
@@ -81,8 +84,10 @@ impl Reduction for OrderedSet {
         let [values, rest @ ..] = arguments else { return internal_err!("a value expected") };
         let fractions = rest.first().map(|fractions| cast(fractions, &Arrow::Float64)).transpose()?;
         let fractions = fractions.as_ref().map(|fractions| fractions.as_primitive::<Float64Type>());
-        if fractions.is_some_and(|all| all.iter().flatten().any(|fraction| !(0.0..=1.0).contains(&fraction))) {
-            let error = Error::with(Code::ParameterValue, "percentile_disc").hint("use a fraction from 0 to 1");
+        if fractions.is_some_and(|all| all.iter().flatten().any(|fraction| !(0.0..=1.0).contains(&fraction)))
+        {
+            let error =
+                Error::with(Code::ParameterValue, "percentile_disc").hint("use a fraction from 0 to 1");
             return Err(to_datafusion(error));
         }
         let (nulls, rows) = (values.logical_nulls(), encode(std::slice::from_ref(values))?);
@@ -103,7 +108,8 @@ impl Reduction for OrderedSet {
     }
 
     fn finish(&self, states: &[Counts], arguments: &[Arrow]) -> DfResult<ArrayRef> {
-        let mut columns = decode(arguments.get(..1).unwrap_or_default(), states.iter().map(|state| self.pick(state)))?;
+        let mut columns =
+            decode(arguments.get(..1).unwrap_or_default(), states.iter().map(|state| self.pick(state)))?;
         columns.pop().ok_or_else(|| internal_datafusion_err!("a value expected"))
     }
 

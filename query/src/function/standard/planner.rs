@@ -7,7 +7,9 @@ use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarVa
 use datafusion::functions::unicode::strpos;
 use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction, WindowFunctionParams};
-use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawAggregateExpr, RawBinaryExpr, RawWindowExpr};
+use datafusion::logical_expr::planner::{
+    ExprPlanner, PlannerResult, RawAggregateExpr, RawBinaryExpr, RawWindowExpr,
+};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, WindowFunctionDefinition, cast, lit};
 use model::{Code, Error};
 use sqlparser::ast::BinaryOperator;
@@ -26,7 +28,8 @@ const CENTROIDS_MAX: i64 = 10_000;
 const DELIMITER_BYTES_MAX: usize = 256;
 
 /// DataFusion returns these as unsigned integers, whose differences could not be negative.
-const UNSIGNED_RESULTS: &[&str] = &["row_number", "rank", "dense_rank", "ntile", "approx_distinct", "regr_count"];
+const UNSIGNED_RESULTS: &[&str] =
+    &["row_number", "rank", "dense_rank", "ntile", "approx_distinct", "regr_count"];
 
 #[derive(Debug)]
 pub(super) struct Planner {
@@ -77,7 +80,9 @@ impl ExprPlanner for Planner {
         }
         Ok(match raw.func.name() {
             // Applies the limit on the length of text.
-            "string_agg" => PlannerResult::Planned(call(text::CONCATENATE, vec![aggregate_call(raw), lit("")])),
+            "string_agg" => {
+                PlannerResult::Planned(call(text::CONCATENATE, vec![aggregate_call(raw), lit("")]))
+            }
             name if UNSIGNED_RESULTS.contains(&name) => {
                 PlannerResult::Planned(cast(aggregate_call(raw), Arrow::Int64))
             }
@@ -102,10 +107,25 @@ impl ExprPlanner for Planner {
         if !UNSIGNED_RESULTS.contains(&raw.func_def.name()) {
             return Ok(PlannerResult::Original(raw));
         }
-        let RawWindowExpr { func_def, args, partition_by, order_by, window_frame, filter, null_treatment, distinct } =
-            raw;
-        let params =
-            WindowFunctionParams { args, partition_by, order_by, window_frame, filter, null_treatment, distinct };
+        let RawWindowExpr {
+            func_def,
+            args,
+            partition_by,
+            order_by,
+            window_frame,
+            filter,
+            null_treatment,
+            distinct,
+        } = raw;
+        let params = WindowFunctionParams {
+            args,
+            partition_by,
+            order_by,
+            window_frame,
+            filter,
+            null_treatment,
+            distinct,
+        };
         Ok(PlannerResult::Planned(cast(Expr::from(WindowFunction { fun: func_def, params }), Arrow::Int64)))
     }
 }
@@ -116,7 +136,8 @@ fn arithmetic(raw: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> Plan
         return PlannerResult::Original(raw);
     };
     let is_interval = |data_type: &Arrow| matches!(data_type, Arrow::Interval(_) | Arrow::Duration(_));
-    let convert = |operand: Expr, from: &Arrow, to: Arrow| if *from == to { operand } else { cast(operand, to) };
+    let convert =
+        |operand: Expr, from: &Arrow, to: Arrow| if *from == to { operand } else { cast(operand, to) };
     let types = [&left_type, &right_type];
     let RawBinaryExpr { op, left, right } = raw;
     PlannerResult::Planned(match (operator, checked(operator)) {
@@ -127,8 +148,15 @@ fn arithmetic(raw: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> Plan
             call(function, vec![widen(left, &left_type), widen(right, &right_type)])
         }
         // DataFusion would round the other operand to the 24 bits of a FLOAT.
-        _ if types.contains(&&Arrow::Float32) && left_type != right_type && types.iter().all(|t| t.is_numeric()) => {
-            binary(convert(left, &left_type, Arrow::Float64), operator, convert(right, &right_type, Arrow::Float64))
+        _ if types.contains(&&Arrow::Float32)
+            && left_type != right_type
+            && types.iter().all(|t| t.is_numeric()) =>
+        {
+            binary(
+                convert(left, &left_type, Arrow::Float64),
+                operator,
+                convert(right, &right_type, Arrow::Float64),
+            )
         }
         (Operator::Multiply, _) if is_interval(&left_type) => call(INTERVAL_MULTIPLY, vec![left, right]),
         (Operator::Multiply, _) if is_interval(&right_type) => call(INTERVAL_MULTIPLY, vec![right, left]),
@@ -139,7 +167,14 @@ fn arithmetic(raw: RawBinaryExpr, operator: Operator, schema: &DFSchema) -> Plan
 
 fn aggregate_call(raw: RawAggregateExpr) -> Expr {
     let RawAggregateExpr { func, args, distinct, filter, order_by, null_treatment } = raw;
-    Expr::AggregateFunction(AggregateFunction::new_udf(func, args, distinct, filter, order_by, null_treatment))
+    Expr::AggregateFunction(AggregateFunction::new_udf(
+        func,
+        args,
+        distinct,
+        filter,
+        order_by,
+        null_treatment,
+    ))
 }
 
 fn refused(code: Code, function: &str, hint: impl Into<String>) -> DataFusionError {
@@ -151,7 +186,11 @@ fn check_ordered_set(set: OrderedSet, raw: &RawAggregateExpr) -> DfResult<()> {
     match raw.args.as_slice() {
         [_] if !set.is_percentile && !raw.distinct => Ok(()),
         [_, fraction] if set.is_percentile && !raw.distinct && !fraction.any_column_refs() => Ok(()),
-        _ => Err(refused(Code::ParameterValue, name, format!("use {name}({parameter}) WITHIN GROUP (ORDER BY value)"))),
+        _ => Err(refused(
+            Code::ParameterValue,
+            name,
+            format!("use {name}({parameter}) WITHIN GROUP (ORDER BY value)"),
+        )),
     }
 }
 
@@ -178,7 +217,9 @@ fn check_constants(function: &str, args: &[Expr]) -> DfResult<()> {
 
 fn is_short_text(value: &Expr) -> bool {
     match value {
-        Expr::Literal(value, _) => value.try_as_str().flatten().is_none_or(|text| text.len() <= DELIMITER_BYTES_MAX),
+        Expr::Literal(value, _) => {
+            value.try_as_str().flatten().is_none_or(|text| text.len() <= DELIMITER_BYTES_MAX)
+        }
         Expr::Cast(cast) => is_short_text(&cast.expr),
         _ => false,
     }

@@ -41,7 +41,11 @@ fn compile(args: &Arguments<'_>, pattern: &str, flags: &str) -> Result<Regex> {
             'i' | 'c' => builder.case_insensitive(flag == 'i'),
             'n' | 'm' | 's' => builder.multi_line(flag != 's').dot_matches_new_line(flag == 's'),
             'x' => builder.ignore_whitespace(true),
-            _ => return Err(args.invalid(format_args!("unknown flag {flag}")).hint("use g, i, c, n, m, s or x")),
+            _ => {
+                return Err(args
+                    .invalid(format_args!("unknown flag {flag}"))
+                    .hint("use g, i, c, n, m, s or x"));
+            }
         };
     }
     builder.build().map_err(|error| Error::with(Code::RegexSyntax, error))

@@ -34,7 +34,8 @@ fn widen_node(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
     if !matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)) {
         return Ok(Transformed::no(node));
     }
-    let (input, output, names) = (merge_schema(&node.inputs()), node.schema().clone(), NamePreserver::new(&node));
+    let (input, output, names) =
+        (merge_schema(&node.inputs()), node.schema().clone(), NamePreserver::new(&node));
     let widened = node.map_expressions(|expr| {
         let name = names.save(&expr);
         let expr = expr.transform_down(|part| widen_call(part, &input))?;
@@ -68,7 +69,9 @@ fn widen_call(mut expr: Expr, schema: &DFSchema) -> DfResult<Transformed<Expr>> 
         (Arrow::Int64 | Arrow::UInt64, Expr::Cast(cast)) if is_narrow(cast.expr.get_type(schema)?) => None,
         // With the most digits, the type stays the same when the optimizer sums partial sums.
         (Arrow::Int64 | Arrow::UInt64, _) => Some(Arrow::Decimal128(38, 0)),
-        (Arrow::Decimal128(digits, scale), _) if digits > SAFE_DIGITS_MAX => Some(Arrow::Decimal256(76, scale)),
+        (Arrow::Decimal128(digits, scale), _) if digits > SAFE_DIGITS_MAX => {
+            Some(Arrow::Decimal256(76, scale))
+        }
         _ => None,
     };
     let Some(wide) = wide else { return Ok(Transformed::no(expr)) };

@@ -16,7 +16,8 @@ const BUCKET_ORIGIN_S: i64 = 946_857_600;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition::new("date_trunc", &[Text, Time, Text], Returns::Argument(1), date_trunc).optional(1),
-    Definition::new("date_bin", &[Interval, Time, Time], Returns::Argument(1), |args| bin(args, 0)).optional(1),
+    Definition::new("date_bin", &[Interval, Time, Time], Returns::Argument(1), |args| bin(args, 0))
+        .optional(1),
     Definition::new("time_bucket", &[Interval, Time, Time], Returns::Argument(1), |args| {
         bin(args, BUCKET_ORIGIN_S)
     })
@@ -68,7 +69,9 @@ impl Unit {
         let year = date.year();
         let (year, month0) = match self {
             Self::Fraction(_) | Self::Minute | Self::Hour | Self::Day => return Some(date),
-            Self::Week => return date.checked_sub_days(Days::new(date.weekday().num_days_from_monday().into())),
+            Self::Week => {
+                return date.checked_sub_days(Days::new(date.weekday().num_days_from_monday().into()));
+            }
             Self::Month => (year, date.month0()),
             Self::Quarter => (year, date.month0() / 3 * 3),
             Self::Year => (year, 0),
@@ -100,7 +103,8 @@ fn date_trunc(args: &Arguments<'_>) -> Result<ArrayRef> {
     let (mut last_unit, mut last_zone) = (Memo(None), Memo(None));
     let unit = |name: &str| {
         Unit::parse(&name.to_ascii_lowercase()).ok_or_else(|| {
-            let hint = "use second, minute, hour, day, week, month, quarter or year, or date_bin for other lengths";
+            let hint =
+                "use second, minute, hour, day, week, month, quarter or year, or date_bin for other lengths";
             args.invalid(format_args!("unknown unit {name:?}")).hint(hint)
         })
     };
@@ -146,15 +150,16 @@ enum Stride {
 
 fn stride(args: &Arguments<'_>, interval: IntervalMonthDayNano, tick_ns: i64) -> Result<Stride> {
     let ns = i128::from(interval.days) * i128::from(NS_PER_DAY) + i128::from(interval.nanoseconds);
-    let refused = |reason| -> Error { args.invalid(reason).hint("use a stride such as INTERVAL '15 minutes'") };
+    let refused =
+        |reason| -> Error { args.invalid(reason).hint("use a stride such as INTERVAL '15 minutes'") };
     match (interval.months, ns) {
         (1.., 0) => Ok(Stride::Months(interval.months.into())),
         (0, 1..) if ns % i128::from(tick_ns) != 0 => {
             Err(refused("the stride must be a multiple of the timestamp's precision"))
         }
-        (0, 1..) => {
-            i64::try_from(ns / i128::from(tick_ns)).map(Stride::Ticks).map_err(|_| args.out_of_range("stride"))
-        }
+        (0, 1..) => i64::try_from(ns / i128::from(tick_ns))
+            .map(Stride::Ticks)
+            .map_err(|_| args.out_of_range("stride")),
         (1.., _) => Err(refused("a stride cannot mix months with days or time")),
         _ => Err(refused("the stride must be positive")),
     }
@@ -191,7 +196,9 @@ fn bin(args: &Arguments<'_>, origin_s: i64) -> Result<ArrayRef> {
         let start = match *last.1.as_ref()? {
             Stride::Ticks(length) => origin(origin_s * precision.ticks_per_second())
                 .and_then(|origin| ticks.checked_sub(ticks.checked_sub(origin)?.rem_euclid(length))),
-            Stride::Months(months) => origin(year_2000).and_then(|origin| month_bin(ticks, origin, months, calendar)),
+            Stride::Months(months) => {
+                origin(year_2000).and_then(|origin| month_bin(ticks, origin, months, calendar))
+            }
         };
         Some(start.ok_or_else(|| args.out_of_range("timestamp")))
     })
@@ -202,7 +209,8 @@ fn has_zone(data_type: &arrow_schema::DataType) -> bool {
 }
 
 fn month_bin(ticks: i64, origin: i64, months: i64, Calendar { precision, zone }: Calendar) -> Option<i64> {
-    let month = |ticks| local(ticks, precision, zone).map(|t| i64::from(t.year()) * 12 + i64::from(t.month0()));
+    let month =
+        |ticks| local(ticks, precision, zone).map(|t| i64::from(t.year()) * 12 + i64::from(t.month0()));
     let elapsed = (month(ticks)? - month(origin)?).div_euclid(months) * months;
     let start = checked_add_months(origin, elapsed, precision, zone)?;
     if start <= ticks { Some(start) } else { checked_add_months(origin, elapsed - months, precision, zone) }

@@ -23,12 +23,14 @@ const PATTERN_BYTES_MAX: usize = 1024;
 
 /// Codes that the dialect lacks and that can only be written.
 const OUTPUT_CODES: &[&str] = &[
-    "sssss", "ssss", "iyyy", "tzm", "tz", "of", "iw", "id", "ww", "ff1", "ff2", "ff3", "ff4", "ff5", "ff6", "w", "q",
+    "sssss", "ssss", "iyyy", "tzm", "tz", "of", "iw", "id", "ww", "ff1", "ff2", "ff3", "ff4", "ff5", "ff6",
+    "w", "q",
 ];
 
 /// PostgreSQL's other codes, and those of `strftime`. They are refused, because printing them as text would mislead.
-const REFUSED_CODES: &[&str] =
-    &["y,yyy", "iddd", "iyy", "iy", "b.c.", "a.d.", "bc", "ad", "cc", "rm", "j", "%y", "%m", "%d", "%h", "%s"];
+const REFUSED_CODES: &[&str] = &[
+    "y,yyy", "iddd", "iyy", "iy", "b.c.", "a.d.", "bc", "ad", "cc", "rm", "j", "%y", "%m", "%d", "%h", "%s",
+];
 
 /// A piece of a pattern, and whether FM removes its padding.
 type Item = (Piece, bool);
@@ -39,11 +41,13 @@ fn parse(args: &Arguments<'_>, pattern: &str) -> Result<Vec<Item>> {
     }
     let (mut items, mut rest, mut is_trimmed) = (Vec::<Item>::new(), pattern, false);
     while let Some(character) = rest.chars().next() {
-        let starts = |code: &str| rest.get(..code.len()).is_some_and(|start| start.eq_ignore_ascii_case(code));
+        let starts =
+            |code: &str| rest.get(..code.len()).is_some_and(|start| start.eq_ignore_ascii_case(code));
         let codes = CODES.iter().chain(OUTPUT_CODES).chain(REFUSED_CODES).chain(&["fm"]);
         let code = codes.copied().filter(|code| starts(code)).max_by_key(|code| code.len());
         let is_ordinal = starts("th") && matches!(items.last(), Some((Piece::Code(..), _)));
-        let (word, after) = rest.split_at(if is_ordinal { 2 } else { code.map_or(character.len_utf8(), str::len) });
+        let (word, after) =
+            rest.split_at(if is_ordinal { 2 } else { code.map_or(character.len_utf8(), str::len) });
         if is_ordinal || code.is_some_and(|code| REFUSED_CODES.contains(&code)) {
             let hint = "use patterns such as 'YYYY-MM-DD HH24:MI:SS', and put other text in double quotes";
             return Err(args.invalid(format_args!("unsupported pattern {word:?}")).hint(hint));
@@ -132,7 +136,8 @@ fn reading(
     build(&mut |row| {
         let (text, pattern) = (texts.get(row)?, patterns.get(row)?);
         Some(last.get(pattern, |pattern| input_pieces(args, pattern)).and_then(|pieces| {
-            let mismatch = || args.invalid(format_args!("{text:?} is not a valid time of the pattern {pattern:?}"));
+            let mismatch =
+                || args.invalid(format_args!("{text:?} is not a valid time of the pattern {pattern:?}"));
             read_strictly(text, pieces, precision, zone).ok_or_else(mismatch)
         }))
     })

@@ -7,8 +7,8 @@ use std::ops::ControlFlow;
 
 use model::{Code, Error, Place, Result};
 use sqlparser::ast::{
-    self as sql, BinaryOperator, Expr, Ident, Query, Select, SetExpr, TableFactor, TableWithJoins, Visit as _,
-    Visitor, visit_expressions,
+    self as sql, BinaryOperator, Expr, Ident, Query, Select, SetExpr, TableFactor, TableWithJoins,
+    Visit as _, Visitor, visit_expressions,
 };
 
 use super::refusals;

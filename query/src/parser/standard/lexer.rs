@@ -239,7 +239,9 @@ impl<'a> Lexer<'a> {
             self.skip_digits();
         }
         if self.skip_word() {
-            return Kind::Illegal("a number cannot end in letters; write a duration as INTERVAL '10 minutes'");
+            return Kind::Illegal(
+                "a number cannot end in letters; write a duration as INTERVAL '10 minutes'",
+            );
         }
         Kind::Number
     }

@@ -86,9 +86,11 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<usize> {
         }
         highest = highest.max(group.height() + outer.len());
         if highest > OPERATORS_MAX {
-            return Err(Error::not_supported(format_args!("more than {OPERATORS_MAX} operators in an expression"))
-                .or_at(place)
-                .hint("write a list of values with IN"));
+            return Err(Error::not_supported(format_args!(
+                "more than {OPERATORS_MAX} operators in an expression"
+            ))
+            .or_at(place)
+            .hint("write a list of values with IN"));
         }
         reads += group.reads;
         if reads > reads_max(tokens.len()) {
@@ -118,11 +120,24 @@ fn is_operator(token: &Token) -> bool {
     match token {
         Token::Word(word) => matches!(
             word.keyword,
-            AND | AT | BETWEEN | CASE | COLLATE | ILIKE | IN | IS | LIKE | NOT | NOTNULL | OR | OVERLAPS | SIMILAR
+            AND | AT
+                | BETWEEN
+                | CASE
+                | COLLATE
+                | ILIKE
+                | IN
+                | IS
+                | LIKE
+                | NOT
+                | NOTNULL
+                | OR
+                | OVERLAPS
+                | SIMILAR
         ),
-        Token::Number(..) | Token::SingleQuotedString(_) | Token::HexStringLiteral(_) | Token::Placeholder(_) => {
-            false
-        }
+        Token::Number(..)
+        | Token::SingleQuotedString(_)
+        | Token::HexStringLiteral(_)
+        | Token::Placeholder(_) => false,
         _ => true,
     }
 }

@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use model::{Code, Error, Result};
 use sqlparser::ast::{
-    Distinct, Expr, GroupByExpr, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, OrderByKind, Query,
-    Select, SetExpr, Spanned as _, TableAlias, TableFactor, TableWithJoins, Value, ValueWithSpan,
+    Distinct, Expr, GroupByExpr, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, OrderByKind,
+    Query, Select, SetExpr, Spanned as _, TableAlias, TableFactor, TableWithJoins, Value, ValueWithSpan,
     visit_expressions,
 };
 use sqlparser::tokenizer::Span;
@@ -118,10 +118,17 @@ pub(super) fn is_subquery(expr: &Expr) -> bool {
 fn check_joins(table: &TableWithJoins) -> Result<()> {
     use JoinOperator as J;
     let unconditional = table.joins.iter().find(|join| match &join.join_operator {
-        J::Join(on) | J::Inner(on) | J::Left(on) | J::LeftOuter(on) | J::Right(on) | J::RightOuter(on)
-        | J::FullOuter(on) | J::LeftSemi(on) | J::RightSemi(on) | J::LeftAnti(on) | J::RightAnti(on) => {
-            *on == JoinConstraint::None
-        }
+        J::Join(on)
+        | J::Inner(on)
+        | J::Left(on)
+        | J::LeftOuter(on)
+        | J::Right(on)
+        | J::RightOuter(on)
+        | J::FullOuter(on)
+        | J::LeftSemi(on)
+        | J::RightSemi(on)
+        | J::LeftAnti(on)
+        | J::RightAnti(on) => *on == JoinConstraint::None,
         _ => false,
     });
     match unconditional {
@@ -165,7 +172,11 @@ fn check_table_function(name: &ObjectName) -> Result<()> {
     if name.to_string().eq_ignore_ascii_case("generate_series") {
         return Ok(());
     }
-    refuse(format_args!("table function {name}"), name.span(), "FROM takes tables, views, subqueries and VALUES")
+    refuse(
+        format_args!("table function {name}"),
+        name.span(),
+        "FROM takes tables, views, subqueries and VALUES",
+    )
 }
 
 fn check_alias(alias: &TableAlias) -> Result<()> {
@@ -203,9 +214,11 @@ pub(super) fn check_grouping_parameters(select: &Select) -> Result<()> {
 /// A bound integer would be read as the position of a column.
 fn check_key(key: &Expr) -> Result<()> {
     match key {
-        Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span }) => {
-            refuse("a parameter as a sort or group key", *span, "a parameter is a value and cannot name a column")
-        }
+        Expr::Value(ValueWithSpan { value: Value::Placeholder(_), span }) => refuse(
+            "a parameter as a sort or group key",
+            *span,
+            "a parameter is a value and cannot name a column",
+        ),
         _ => Ok(()),
     }
 }

@@ -32,7 +32,8 @@ pub(super) enum Values<'a> {
 }
 
 pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<()> {
-    let is_used = if let Values::Bound(constants) = values { vec![false; constants.len()] } else { Vec::new() };
+    let is_used =
+        if let Values::Bound(constants) = values { vec![false; constants.len()] } else { Vec::new() };
     let mut rewriter = Rewriter { values, is_used, repeated_bytes: 0, depth: 0, last_span: Span::empty() };
     query.visit(&mut rewriter).break_value().map_or(Ok(()), Err)
 }
@@ -80,7 +81,8 @@ impl VisitorMut for Rewriter<'_> {
                 balance(expr, &op);
             }
             Expr::BinaryOp { left, op: BinaryOperator::Custom(name), right } => {
-                let build = if name == DISTINCT_FROM { Expr::IsDistinctFrom } else { Expr::IsNotDistinctFrom };
+                let build =
+                    if name == DISTINCT_FROM { Expr::IsDistinctFrom } else { Expr::IsNotDistinctFrom };
                 *expr = build(Box::new(take(left)), Box::new(take(right)));
             }
             _ => {}
@@ -206,7 +208,9 @@ fn balance(expr: &mut Expr, op: &BinaryOperator) {
         let mut unpaired = std::mem::take(&mut operands).into_iter();
         while let Some(left) = unpaired.next() {
             operands.push(match unpaired.next() {
-                Some(right) => Expr::BinaryOp { left: Box::new(left), op: op.clone(), right: Box::new(right) },
+                Some(right) => {
+                    Expr::BinaryOp { left: Box::new(left), op: op.clone(), right: Box::new(right) }
+                }
                 None => left,
             });
         }

@@ -21,9 +21,41 @@ const NOT_DISTINCT_FROM: &str = "IS NOT DISTINCT FROM";
 const NOT_KEYWORDS: &[Keyword] = {
     use Keyword::*;
     &[
-        CLUSTER, CONNECT, CONVERT, DELETE, DISTRIBUTE, DIV, FORMAT, GLOBAL, INSERT, JSON_TABLE, MATCH,
-        MATCH_RECOGNIZE, MEMBER, MERGE, MINUS, OPEN, OPENJSON, OPERATOR, OUTPUT, PIVOT, PREWHERE, REGEXP, RLIKE,
-        SAMPLE, SETTINGS, SORT, START, STRAIGHT_JOIN, TOP, UNPIVOT, UPDATE, VALUE, VIEW, XMLTABLE, XOR,
+        CLUSTER,
+        CONNECT,
+        CONVERT,
+        DELETE,
+        DISTRIBUTE,
+        DIV,
+        FORMAT,
+        GLOBAL,
+        INSERT,
+        JSON_TABLE,
+        MATCH,
+        MATCH_RECOGNIZE,
+        MEMBER,
+        MERGE,
+        MINUS,
+        OPEN,
+        OPENJSON,
+        OPERATOR,
+        OUTPUT,
+        PIVOT,
+        PREWHERE,
+        REGEXP,
+        RLIKE,
+        SAMPLE,
+        SETTINGS,
+        SORT,
+        START,
+        STRAIGHT_JOIN,
+        TOP,
+        UNPIVOT,
+        UPDATE,
+        VALUE,
+        VIEW,
+        XMLTABLE,
+        XOR,
     ]
 };
 
@@ -198,7 +230,8 @@ impl Numbering {
         if *self.uses_question_marks.get_or_insert(digits.is_none()) != digits.is_none() {
             return Err("write all parameters as ?, or all as $1, $2 and so on");
         }
-        let number = digits.map_or(self.highest.saturating_add(1), |digits| digits.parse().unwrap_or(usize::MAX));
+        let number =
+            digits.map_or(self.highest.saturating_add(1), |digits| digits.parse().unwrap_or(usize::MAX));
         if number == 0 {
             return Err("the first parameter is $1");
         }

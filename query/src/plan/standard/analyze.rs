@@ -67,7 +67,8 @@ fn count_duplicates(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
         }
         other => return Ok(Transformed::no(other)),
     };
-    let columns = |plan: &LogicalPlan| plan.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
+    let columns =
+        |plan: &LogicalPlan| plan.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
     let numbered = |plan: &LogicalPlan, name: &str| -> DfResult<Arc<LogicalPlan>> {
         let number = row_number().partition_by(columns(plan)).build()?.alias(name);
         Ok(Arc::new(LogicalPlanBuilder::from(plan.clone()).window([number])?.build()?))

@@ -31,7 +31,8 @@ pub(super) fn has_collision(plan: &LogicalPlan) -> bool {
 /// Puts [`NAMED`] around every cast that is not one of a literal.
 pub(super) fn mark(query: &mut Query) {
     let _ = visit_expressions_mut(query, |expr| {
-        if matches!(expr, ast::Expr::Cast { expr: operand, .. } if !matches!(**operand, ast::Expr::Value(_))) {
+        if matches!(expr, ast::Expr::Cast { expr: operand, .. } if !matches!(**operand, ast::Expr::Value(_)))
+        {
             let cast = std::mem::replace(expr, ast::Expr::value(Value::Null));
             *expr = operator(cast, NAMED, ast::Expr::value(Value::Null));
         }

@@ -21,7 +21,9 @@ pub(super) fn before_coercion(expr: Expr, schema: &DFSchema, times: TimeTypes) -
             Expr::ScalarFunction(call)
         }
         // An integer counts ticks of the database, as in the dialect.
-        Expr::Cast(to) if matches!(to.field.data_type(), Arrow::Timestamp(..)) && type_of(&to.expr).is_integer() => {
+        Expr::Cast(to)
+            if matches!(to.field.data_type(), Arrow::Timestamp(..)) && type_of(&to.expr).is_integer() =>
+        {
             let instant = cast(cast(*to.expr, Arrow::Int64), instant_type(times.precision, times.zone));
             match to.field.data_type() {
                 // DataFusion adds this step to a cast to nanoseconds.
@@ -49,7 +51,9 @@ pub(super) fn after_coercion(expr: Expr, schema: &DFSchema, times: TimeTypes) ->
             let shift = times.conversion(if op == Operator::Plus { Target::Later } else { Target::Earlier });
             Ok(match (left.get_type(schema)?, right.get_type(schema)?) {
                 (Arrow::Timestamp(..), Arrow::Interval(_)) => shift.call(vec![*left, *right]),
-                (Arrow::Interval(_), Arrow::Timestamp(..)) if op == Operator::Plus => shift.call(vec![*right, *left]),
+                (Arrow::Interval(_), Arrow::Timestamp(..)) if op == Operator::Plus => {
+                    shift.call(vec![*right, *left])
+                }
                 _ => Expr::BinaryExpr(BinaryExpr { left, op, right }),
             })
         }

@@ -24,7 +24,10 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema, times: TimeTypes) -> DfR
     use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
     let operands: Vec<&mut Expr> = match expr {
         Expr::BinaryExpr(binary)
-            if matches!(binary.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom) =>
+            if matches!(
+                binary.op,
+                Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom
+            ) =>
         {
             vec![&mut binary.left, &mut binary.right]
         }
@@ -62,7 +65,8 @@ pub(super) fn align(expr: &mut Expr, schema: &DFSchema, times: TimeTypes) -> DfR
 
 /// `operand` in the timestamp type `to`, if it has that type or is a literal that the type holds exactly.
 fn in_type(operand: &Expr, own: &Arrow, to: &Arrow, times: TimeTypes) -> DfResult<Option<Expr>> {
-    if let (Some(text), Arrow::Timestamp(unit, zone)) = (literal_text(uncast(operand).unwrap_or(operand)), to) {
+    if let (Some(text), Arrow::Timestamp(unit, zone)) = (literal_text(uncast(operand).unwrap_or(operand)), to)
+    {
         let (nanos, tick_ns) = (parse_instant(text, times.zone)?, unit_ns(*unit));
         let is_exact = nanos % tick_ns == 0 && i64::try_from(nanos / tick_ns).is_ok();
         let precision = precision_of(*unit);

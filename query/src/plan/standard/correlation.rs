@@ -16,7 +16,9 @@ const VALUES: &str = "outer#values";
 pub(super) fn correlate_by_equality(subquery: &LogicalPlan, outer: &[LogicalPlan]) -> DfResult<LogicalPlan> {
     let [outer] = outer else { return Ok(subquery.clone()) };
     let rewritten = subquery.clone().transform_up(|node| match &node {
-        LogicalPlan::Filter(filter) => Ok(joined(filter, outer)?.map_or(Transformed::no(node), Transformed::yes)),
+        LogicalPlan::Filter(filter) => {
+            Ok(joined(filter, outer)?.map_or(Transformed::no(node), Transformed::yes))
+        }
         _ => Ok(Transformed::no(node)),
     });
     Ok(rewritten?.data)
@@ -37,13 +39,20 @@ fn joined(filter: &Filter, outer: &LogicalPlan) -> DfResult<Option<LogicalPlan>>
         }
         Ok(Transformed::yes(value(index)))
     })?;
-    if !references.iter().all(|(_, column)| outer.schema().has_column(column)) || !outer.all_out_ref_exprs().is_empty() {
+    if !references.iter().all(|(_, column)| outer.schema().has_column(column))
+        || !outer.all_out_ref_exprs().is_empty()
+    {
         return Ok(None);
     }
     check_size(outer)?;
-    let columns = references.iter().enumerate().map(|(index, (_, column))| Expr::Column(column.clone()).alias(name(index)));
-    let values = LogicalPlanBuilder::from(outer.clone()).project(columns)?.distinct()?.alias(VALUES)?.build()?;
-    let equalities = references.into_iter().enumerate().map(|(index, (reference, _))| value(index).eq(reference));
+    let columns = references
+        .iter()
+        .enumerate()
+        .map(|(index, (_, column))| Expr::Column(column.clone()).alias(name(index)));
+    let values =
+        LogicalPlanBuilder::from(outer.clone()).project(columns)?.distinct()?.alias(VALUES)?.build()?;
+    let equalities =
+        references.into_iter().enumerate().map(|(index, (reference, _))| value(index).eq(reference));
     let plan = LogicalPlanBuilder::from(filter.input.as_ref().clone())
         .cross_join(values)?
         .filter(equalities.fold(condition.data, Expr::and))?;
@@ -75,9 +84,14 @@ fn rejects_null(condition: &Expr) -> bool {
             Expr::OuterReferenceColumn(..) | Expr::Cast(_) | Expr::Negative(_) => true,
             Expr::Between(between) => !between.negated && std::ptr::eq(part, condition),
             Expr::BinaryExpr(binary) => {
-                matches!(binary.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | Plus | Minus | Multiply | Divide | Modulo)
+                matches!(
+                    binary.op,
+                    Eq | NotEq | Lt | LtEq | Gt | GtEq | Plus | Minus | Multiply | Divide | Modulo
+                )
             }
-            Expr::ScalarFunction(call) => ["checked_", "date_"].iter().any(|prefix| call.name().starts_with(prefix)),
+            Expr::ScalarFunction(call) => {
+                ["checked_", "date_"].iter().any(|prefix| call.name().starts_with(prefix))
+            }
             _ => false,
         };
         Ok(TreeNodeRecursion::Continue)

@@ -16,18 +16,34 @@ use crate::ast::StandardQuery;
 use crate::error::{from_datafusion, plain_text};
 use crate::function;
 
-pub(super) const DIALECT: &str = "this belongs to the TDengine dialect: run SET sql_dialect = 'tdengine' first";
-pub(super) const REPHRASE: &str = "write the query in another way; docs/sql/standard.md lists what is supported";
+pub(super) const DIALECT: &str =
+    "this belongs to the TDengine dialect: run SET sql_dialect = 'tdengine' first";
+pub(super) const REPHRASE: &str =
+    "write the query in another way; docs/sql/standard.md lists what is supported";
 const CAST: &str = "convert a value with CAST(value AS type)";
 
-const PSEUDO_COLUMNS: [&str; 10] =
-    ["_wstart", "_wend", "_wduration", "_qstart", "_qend", "_qduration", "_rowts", "_c0", "_irowts", "_isfilled"];
+const PSEUDO_COLUMNS: [&str; 10] = [
+    "_wstart",
+    "_wend",
+    "_wduration",
+    "_qstart",
+    "_qend",
+    "_qduration",
+    "_rowts",
+    "_c0",
+    "_irowts",
+    "_isfilled",
+];
 /// The most column names in a hint.
 const LISTED_COLUMNS_MAX: usize = 12;
 
 /// A part of DataFusion's message in lower case, with the code and the hint that it gets. The first match counts.
 const KINDS: &[(&str, Code, &str)] = &[
-    ("must appear in the group by", Code::NotGroupBy, "add the column to GROUP BY, or put it into an aggregate"),
+    (
+        "must appear in the group by",
+        Code::NotGroupBy,
+        "add the column to GROUP BY, or put it into an aggregate",
+    ),
     ("not allowed in the where", Code::NoAggregation, "use HAVING, or filter the result of a subquery"),
     ("cannot be nested", Code::NestedAggregates, "compute the inner one in a subquery"),
     ("order by column out of bounds", Code::OrderByPosition, "use a number from 1 to the number of columns"),
@@ -119,11 +135,16 @@ fn not_implemented(text: &str) -> Error {
     }
     if lower.contains("aggregatefunction") || lower.contains("windowfunction") {
         let hint = "compute it in a subquery, and use its result in the outer query";
-        return Error::text(Code::NoAggregation, "an aggregate or window function is not allowed here").hint(hint);
+        return Error::text(Code::NoAggregation, "an aggregate or window function is not allowed here")
+            .hint(hint);
     }
     let detail = match text.strip_prefix("Unsupported ast node in sqltorel: ") {
-        Some(dump) => format!("an expression of the kind {}", dump.split([' ', '(']).next().unwrap_or_default()),
-        None if lower.contains("datafusion") || lower.contains("exprplanner") => "arrays, rows and maps".to_owned(),
+        Some(dump) => {
+            format!("an expression of the kind {}", dump.split([' ', '(']).next().unwrap_or_default())
+        }
+        None if lower.contains("datafusion") || lower.contains("exprplanner") => {
+            "arrays, rows and maps".to_owned()
+        }
         None => plain_text(text),
     };
     Error::not_supported(detail).hint(REPHRASE)
@@ -133,7 +154,9 @@ fn unknown_function(text: &str) -> Option<Error> {
     let (name, rest) = text.strip_prefix("Invalid function '")?.split_once('\'')?;
     let hint = match rest.split('\'').nth(1) {
         _ if function::category(name).is_some() => DIALECT.to_owned(),
-        Some(similar) => format!("did you mean {similar}? docs/sql/standard-functions.md lists the functions"),
+        Some(similar) => {
+            format!("did you mean {similar}? docs/sql/standard-functions.md lists the functions")
+        }
         None => "docs/sql/standard-functions.md lists the functions".to_owned(),
     };
     Some(Error::with(Code::FunctionNotExist, name).hint(hint))
@@ -144,7 +167,9 @@ fn schema_error(error: &SchemaError) -> Error {
         SchemaError::FieldNotFound { field, valid_fields } => {
             Error::with(Code::InvalidColumn, field.flat_name()).hint(column_hint(field, valid_fields))
         }
-        SchemaError::AmbiguousReference { field } => Error::with(Code::AmbiguousColumn, shown_name(&field.name)),
+        SchemaError::AmbiguousReference { field } => {
+            Error::with(Code::AmbiguousColumn, shown_name(&field.name))
+        }
         SchemaError::DuplicateQualifiedField { qualifier, name } => {
             Error::with(Code::AmbiguousColumn, format_args!("{qualifier}.{}", shown_name(name)))
                 .hint("give each table and column its own alias")
@@ -170,13 +195,18 @@ fn column_hint(missing: &Column, known: &[Column]) -> String {
         }
     }
     let distance = |name: &str| {
-        datafusion::common::utils::datafusion_strsim::levenshtein(&name.to_lowercase(), &missing.name.to_lowercase())
+        datafusion::common::utils::datafusion_strsim::levenshtein(
+            &name.to_lowercase(),
+            &missing.name.to_lowercase(),
+        )
     };
     let closest = names.iter().map(|name| (distance(name), *name)).min();
     match (closest, &missing.relation) {
         (None, Some(table)) => format!("FROM has no table named {table}"),
         (None, None) => "the query has no FROM; a string needs single quotes".to_owned(),
-        (Some((0, name)), _) => format!("did you mean \"{name}\"? Names keep their case only in double quotes"),
+        (Some((0, name)), _) => {
+            format!("did you mean \"{name}\"? Names keep their case only in double quotes")
+        }
         (Some((edits, name)), _) if edits * 3 <= name.len() => format!("did you mean {name}?"),
         (Some(_), _) => {
             let more = if names.len() > LISTED_COLUMNS_MAX { ", .." } else { "" };

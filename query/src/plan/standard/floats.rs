@@ -11,13 +11,17 @@ use super::operands::common_type_groups;
 
 /// The widest float among `types`.
 fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
-    types.filter(|data_type| data_type.is_floating()).max_by_key(|data_type| data_type.primitive_width()).cloned()
+    types
+        .filter(|data_type| data_type.is_floating())
+        .max_by_key(|data_type| data_type.primitive_width())
+        .cloned()
 }
 
 /// Converts the operands of `expr` that need a common type. Runs before type coercion.
 pub(super) fn align(expr: &mut Expr, schema: &DFSchema) {
     for operands in common_type_groups(expr) {
-        let types: Vec<Arrow> = operands.iter().map(|operand| operand.get_type(schema).unwrap_or(Arrow::Null)).collect();
+        let types: Vec<Arrow> =
+            operands.iter().map(|operand| operand.get_type(schema).unwrap_or(Arrow::Null)).collect();
         let Some(float) = widest_float(types.iter()) else { continue };
         for (operand, _) in operands.into_iter().zip(&types).filter(|(_, data_type)| data_type.is_decimal()) {
             *operand = cast(std::mem::take(operand), float.clone());
@@ -34,7 +38,12 @@ pub(super) fn align_union(node: LogicalPlan) -> DfResult<LogicalPlan> {
             widest_float(fields.map(|field| field.data_type()))
         })
         .collect();
-    let is_stale = union.schema.fields().iter().zip(&floats).any(|(field, float)| float.is_some() && field.data_type().is_decimal());
+    let is_stale = union
+        .schema
+        .fields()
+        .iter()
+        .zip(&floats)
+        .any(|(field, float)| float.is_some() && field.data_type().is_decimal());
     let aligned = node.map_children(|input| {
         let columns = input.schema().iter().zip(&floats).map(|((qualifier, field), float)| {
             let column = Expr::Column(Column::from((qualifier, field)));
@@ -50,7 +59,9 @@ pub(super) fn align_union(node: LogicalPlan) -> DfResult<LogicalPlan> {
         Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(input))?)))
     })?;
     match aligned.data {
-        LogicalPlan::Union(union) if is_stale => Union::try_new_with_loose_types(union.inputs).map(LogicalPlan::Union),
+        LogicalPlan::Union(union) if is_stale => {
+            Union::try_new_with_loose_types(union.inputs).map(LogicalPlan::Union)
+        }
         other => Ok(other),
     }
 }

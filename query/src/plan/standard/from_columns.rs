@@ -61,7 +61,9 @@ impl<'a> FromColumns<'a> {
         let visible = |names: &[String]| names.iter().map(|name| (name.clone(), true)).collect::<Vec<_>>();
         let (mut qualifier, mut columns, alias) = match factor {
             TableFactor::NestedJoin { table_with_joins, alias: None } => return self.add(table_with_joins),
-            TableFactor::Table { name, alias, args: Some(_), with_ordinality: false, sample: None, .. }
+            TableFactor::Table {
+                name, alias, args: Some(_), with_ordinality: false, sample: None, ..
+            }
             | TableFactor::Function { name, alias, .. } => {
                 // The only column of a function has the name of the table.
                 let function = folded_parts(name).pop().unwrap_or_default();
@@ -110,12 +112,18 @@ impl<'a> FromColumns<'a> {
             let parts = qualifier.iter().chain([&name]).map(|part| quoted(part));
             Named { expr: Expr::CompoundIdentifier(parts.collect()), name }
         };
-        let columns: Vec<Named> = columns.into_iter().filter(|(_, is_visible)| *is_visible).map(named).collect();
+        let columns: Vec<Named> =
+            columns.into_iter().filter(|(_, is_visible)| *is_visible).map(named).collect();
         self.tables.push((qualifier.pop().unwrap_or_default(), columns.clone()));
         Ok(columns)
     }
 
-    fn join(&mut self, mut left: Vec<Named>, mut right: Vec<Named>, kind: &mut JoinOperator) -> Result<Vec<Named>> {
+    fn join(
+        &mut self,
+        mut left: Vec<Named>,
+        mut right: Vec<Named>,
+        kind: &mut JoinOperator,
+    ) -> Result<Vec<Named>> {
         use JoinOperator as Op;
         let merge: fn(Expr, Expr) -> Expr = match kind {
             Op::Right(_) | Op::RightOuter(_) => |_, right| right,
@@ -127,7 +135,11 @@ impl<'a> FromColumns<'a> {
             Op::Right(on) | Op::RightOuter(on) | Op::FullOuter(on) => on,
             Op::Semi(_) | Op::LeftSemi(_) | Op::Anti(_) | Op::LeftAnti(_) => return Ok(left),
             Op::RightSemi(_) | Op::RightAnti(_) => return Ok(right),
-            _ => return Err(Error::not_supported("this kind of join in standard SQL").hint(super::errors::DIALECT)),
+            _ => {
+                return Err(
+                    Error::not_supported("this kind of join in standard SQL").hint(super::errors::DIALECT)
+                );
+            }
         };
         let keys: Vec<Ident> = match constraint {
             JoinConstraint::Using(names) => {
@@ -161,7 +173,9 @@ fn take(columns: &mut Vec<Named>, key: &Ident) -> Result<Expr> {
         (Some(_), Some(_)) => Error::with(Code::AmbiguousColumn, &name),
         (None, _) => Error::with(Code::InvalidColumn, &name),
     };
-    Err(error.hint("USING needs the column once in `*` of each side; otherwise use ON").or_at(span_place(key.span)))
+    Err(error
+        .hint("USING needs the column once in `*` of each side; otherwise use ON")
+        .or_at(span_place(key.span)))
 }
 
 fn alias_named(name: &str) -> TableAlias {
@@ -184,9 +198,9 @@ pub(super) fn output_names(body: &SetExpr) -> Vec<String> {
         SetExpr::Select(select) => selected_names(&select.projection),
         SetExpr::Query(query) => output_names(&query.body),
         SetExpr::SetOperation { left, .. } => output_names(left),
-        SetExpr::Values(values) => {
-            (1..=values.rows.first().map_or(0, |row| row.len())).map(|number| format!("column{number}")).collect()
-        }
+        SetExpr::Values(values) => (1..=values.rows.first().map_or(0, |row| row.len()))
+            .map(|number| format!("column{number}"))
+            .collect(),
         _ => Vec::new(),
     }
 }

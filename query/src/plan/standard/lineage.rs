@@ -6,14 +6,20 @@ use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 use super::source::{Source, SourceColumn};
 
 /// The table column whose values column `index` of `plan` has unchanged.
-pub(super) fn origin<'s>(plan: &LogicalPlan, index: usize, sources: &'s [Source]) -> Option<&'s SourceColumn> {
+pub(super) fn origin<'s>(
+    plan: &LogicalPlan,
+    index: usize,
+    sources: &'s [Source],
+) -> Option<&'s SourceColumn> {
     let of_expr = |expr: &Expr, input: &LogicalPlan| {
         origin(input, input.schema().maybe_index_of_column(column_of(expr)?)?, sources)
     };
     match plan {
         LogicalPlan::TableScan(scan) => Source::scanned(sources, scan)?.columns.get(index),
         LogicalPlan::Projection(projection) => of_expr(projection.expr.get(index)?, &projection.input),
-        LogicalPlan::Distinct(Distinct::On(distinct)) => of_expr(distinct.select_expr.get(index)?, &distinct.input),
+        LogicalPlan::Distinct(Distinct::On(distinct)) => {
+            of_expr(distinct.select_expr.get(index)?, &distinct.input)
+        }
         LogicalPlan::SubqueryAlias(alias) => origin(&alias.input, index, sources),
         LogicalPlan::Subquery(lateral) => origin(&lateral.subquery, index, sources),
         LogicalPlan::Union(union) => {

@@ -52,11 +52,16 @@ fn is_test(expr: &Expr) -> bool {
 }
 
 /// Lets DataFusion plan a filter that contains `test`, and takes the join and the mark out of the result.
-fn mark(test: Expr, input: &mut Arc<LogicalPlan>, config: &dyn OptimizerConfig) -> DfResult<Transformed<Expr>> {
+fn mark(
+    test: Expr,
+    input: &mut Arc<LogicalPlan>,
+    config: &dyn OptimizerConfig,
+) -> DfResult<Transformed<Expr>> {
     let filter = Filter::try_new(test.clone().is_true(), Arc::clone(input))?;
     if let LogicalPlan::Projection(projection) =
         DecorrelatePredicateSubquery::new().rewrite(LogicalPlan::Filter(filter), config)?.data
-        && let LogicalPlan::Filter(Filter { predicate: Expr::IsTrue(mark), input: joined, .. }) = &*projection.input
+        && let LogicalPlan::Filter(Filter { predicate: Expr::IsTrue(mark), input: joined, .. }) =
+            &*projection.input
     {
         *input = Arc::clone(joined);
         return Ok(Transformed::yes(mark.as_ref().clone()));

@@ -51,7 +51,9 @@ pub(super) fn default_name(expr: &Expr) -> String {
         Expr::TypedString(literal) => return type_name(&literal.data_type),
         Expr::Subquery(query) => match &*query.body {
             SetExpr::Select(select) => match select.projection.first() {
-                Some(SelectItem::ExprWithAlias { alias, .. }) => return shown_name(&folded(alias)).to_owned(),
+                Some(SelectItem::ExprWithAlias { alias, .. }) => {
+                    return shown_name(&folded(alias)).to_owned();
+                }
                 _ => UNNAMED,
             },
             _ => UNNAMED,

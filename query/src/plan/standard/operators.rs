@@ -26,12 +26,18 @@ pub(super) const TYPED_AS: &str = "TYPED AS";
 pub(super) struct Operators(pub(super) TimeTypes);
 
 impl ExprPlanner for Operators {
-    fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
+    fn plan_binary_op(
+        &self,
+        raw: RawBinaryExpr,
+        schema: &DFSchema,
+    ) -> DfResult<PlannerResult<RawBinaryExpr>> {
         match &raw.op {
             Op::Custom(name) if name == AT_TIME_ZONE => {
                 return self.at_time_zone(raw.left, &raw.right, schema).map(PlannerResult::Planned);
             }
-            Op::Custom(name) if name == NEGATE => return Ok(PlannerResult::Planned(negate(raw.right, schema))),
+            Op::Custom(name) if name == NEGATE => {
+                return Ok(PlannerResult::Planned(negate(raw.right, schema)));
+            }
             Op::Custom(name) if name == cast_names::NAMED => {
                 return Ok(PlannerResult::Planned(cast_names::named(raw.left)));
             }
@@ -69,13 +75,17 @@ impl Operators {
         let is_interval_text = |text: &str| *op == Op::Plus || parse_instant(text, self.0.zone).is_err();
         let to = match (own, other) {
             // Arrow would keep only four more digits than the dividend has.
-            _ if *op == Op::Divide && own.is_numeric() && (own.is_decimal() || other.is_decimal()) => Arrow::Float64,
+            _ if *op == Op::Divide && own.is_numeric() && (own.is_decimal() || other.is_decimal()) => {
+                Arrow::Float64
+            }
             (Arrow::Utf8, _) if is_interval(other) => INTERVAL,
             _ if !matches!(op, Op::Plus | Op::Minus) => return value,
             (Arrow::Date32, _) if is_interval(other) => self.0.wall_clock(),
             (Arrow::Date32 | Arrow::Timestamp(_, None), Arrow::Timestamp(_, Some(_))) => self.0.instant(),
             (Arrow::Date32, Arrow::Timestamp(..)) => self.0.wall_clock(),
-            (Arrow::Utf8, Arrow::Timestamp(..)) if literal_text(&value).is_some_and(is_interval_text) => INTERVAL,
+            (Arrow::Utf8, Arrow::Timestamp(..)) if literal_text(&value).is_some_and(is_interval_text) => {
+                INTERVAL
+            }
             (Arrow::Utf8, Arrow::Timestamp(..)) => other.clone(),
             _ => return value,
         };

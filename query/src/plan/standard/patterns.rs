@@ -9,9 +9,11 @@ use super::syntax::{binary, text};
 pub(super) fn rewrite(expr: &mut Expr) -> Result<()> {
     match expr {
         Expr::SimilarTo { negated, expr: value, pattern, escape_char } => {
-            let escape = escape_char.take().map_or(Ok(Some('\\')), |escape| escape_of(escape.into_string()))?;
+            let escape =
+                escape_char.take().map_or(Ok(Some('\\')), |escape| escape_of(escape.into_string()))?;
             let pattern = constant(pattern).ok_or_else(|| {
-                Error::not_supported("SIMILAR TO with a pattern that is not a string literal").hint("use ~ or LIKE")
+                Error::not_supported("SIMILAR TO with a pattern that is not a string literal")
+                    .hint("use ~ or LIKE")
             })?;
             let regex = text(&similar_regex(&pattern, escape)?);
             let op = if *negated { BinaryOperator::PGRegexNotMatch } else { BinaryOperator::PGRegexMatch };
@@ -25,9 +27,9 @@ pub(super) fn rewrite(expr: &mut Expr) -> Result<()> {
             }
         }
         // DataFusion simplifies a match of `.*` to IS NOT NULL, which is false instead of NULL.
-        Expr::BinaryOp { op: BinaryOperator::PGRegexMatch | BinaryOperator::PGRegexIMatch, right, .. }
-            if constant(right).as_deref() == Some(".*") =>
-        {
+        Expr::BinaryOp {
+            op: BinaryOperator::PGRegexMatch | BinaryOperator::PGRegexIMatch, right, ..
+        } if constant(right).as_deref() == Some(".*") => {
             **right = text("(?s)^(?:.*)$");
         }
         _ => {}
@@ -45,11 +47,13 @@ fn constant(expr: &Expr) -> Option<String> {
 /// The character of an ESCAPE clause. An empty string turns escaping off.
 fn escape_of(written: Option<String>) -> Result<Option<char>> {
     let escape = written.filter(|escape| escape.chars().count() <= 1).map(|escape| escape.chars().next());
-    escape.ok_or_else(|| Error::with(Code::ParameterValue, "ESCAPE").hint("give one character, or '' for none"))
+    escape
+        .ok_or_else(|| Error::with(Code::ParameterValue, "ESCAPE").hint("give one character, or '' for none"))
 }
 
 fn unfinished_escape() -> Error {
-    Error::with(Code::ParameterValue, "the pattern ends with its escape character").hint("write that character twice")
+    Error::with(Code::ParameterValue, "the pattern ends with its escape character")
+        .hint("write that character twice")
 }
 
 /// The same LIKE pattern with a backslash as its escape character.
@@ -80,7 +84,8 @@ fn similar_regex(pattern: &str, escape: Option<char>) -> Result<String> {
             '\\' => regex.push_str(r"\\"),
             '[' if open_brackets > 0 && !characters.as_str().starts_with(':') => regex.push_str(r"\["),
             '[' | ']' => {
-                open_brackets = if character == '[' { open_brackets + 1 } else { open_brackets.saturating_sub(1) };
+                open_brackets =
+                    if character == '[' { open_brackets + 1 } else { open_brackets.saturating_sub(1) };
                 regex.push(character);
             }
             _ if open_brackets > 0 => regex.push(character),

@@ -46,7 +46,8 @@ impl ContextProvider for Provider<'_> {
         if name.eq_ignore_ascii_case(series::NAME) {
             return series::table(args, self.times);
         }
-        let error = Error::with(Code::FunctionNotExist, name).hint("the only function in FROM is generate_series");
+        let error =
+            Error::with(Code::FunctionNotExist, name).hint("the only function in FROM is generate_series");
         Err(to_datafusion(error))
     }
 

@@ -74,7 +74,9 @@ fn data_type_of(planned: &Arrow, times: TimeTypes) -> DataType {
         Arrow::Float16 => DataType::Float,
         Arrow::Binary | Arrow::LargeBinary | Arrow::BinaryView | Arrow::FixedSizeBinary(_) => DataType::Blob,
         Arrow::Null => DataType::Varchar(1),
-        other => FIXED_TYPES.into_iter().find(|ours| ours.arrow(times.precision) == *other).unwrap_or(LONGEST_TEXT),
+        other => {
+            FIXED_TYPES.into_iter().find(|ours| ours.arrow(times.precision) == *other).unwrap_or(LONGEST_TEXT)
+        }
     }
 }
 

@@ -30,7 +30,11 @@ pub(crate) struct RowQuery {
 ///
 /// # Errors
 /// [`Code::InvalidTopicQuery`] for anything but a filter and a projection.
-pub(crate) fn plan_row_query(query: &StandardQuery, input: &SchemaRef, session: &Session) -> Result<RowQuery> {
+pub(crate) fn plan_row_query(
+    query: &StandardQuery,
+    input: &SchemaRef,
+    session: &Session,
+) -> Result<RowQuery> {
     let invalid = || Error::of(Code::InvalidTopicQuery);
     let [name] = query.tables.as_slice() else { return Err(invalid()) };
     let fields = input.fields();
@@ -67,7 +71,8 @@ pub(crate) fn plan_row_query(query: &StandardQuery, input: &SchemaRef, session: 
     }
 
     let stored = Arc::new(DFSchema::try_from(Arc::clone(input)).map_err(standard_error)?);
-    let load = |expr: &Expr| over_storage(expr.clone().unalias_nested().data, input, times).map_err(standard_error);
+    let load =
+        |expr: &Expr| over_storage(expr.clone().unalias_nested().data, input, times).map_err(standard_error);
     let finish = |expr: Expr| simplify(expr, &stored, times).map_err(standard_error);
     let mut items = Vec::new();
     for (column, expr) in result::columns(&plan, &sources, times)?.into_iter().zip(&projection.expr) {
@@ -79,7 +84,10 @@ pub(crate) fn plan_row_query(query: &StandardQuery, input: &SchemaRef, session: 
 
 fn has_subquery(expr: &Expr) -> bool {
     let is_subquery = |part: &Expr| {
-        Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) | Expr::SetComparison(_)))
+        Ok(matches!(
+            part,
+            Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) | Expr::SetComparison(_)
+        ))
     };
     expr.exists(is_subquery).unwrap_or(true)
 }
@@ -89,7 +97,9 @@ fn over_storage(expr: Expr, input: &Schema, times: TimeTypes) -> DfResult<Expr> 
         let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
         let value = column_named(&column.name);
         Ok(Transformed::yes(match input.field_with_name(&column.name)?.data_type() {
-            Arrow::Timestamp(unit, _) => times.conversion(Target::Loaded(precision_of(*unit))).call(vec![value]),
+            Arrow::Timestamp(unit, _) => {
+                times.conversion(Target::Loaded(precision_of(*unit))).call(vec![value])
+            }
             _ => value,
         }))
     });

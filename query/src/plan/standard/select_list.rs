@@ -95,9 +95,10 @@ impl VisitorMut for Expander<'_> {
 
 impl Expander<'_> {
     fn select(&mut self, select: &mut Select) -> Result<()> {
-        let ctes = self.frames.iter().flat_map(|frame| {
-            frame.ctes.iter().take(frame.finished + usize::from(frame.is_recursive))
-        });
+        let ctes = self
+            .frames
+            .iter()
+            .flat_map(|frame| frame.ctes.iter().take(frame.finished + usize::from(frame.is_recursive)));
         let mut from = FromColumns::new(self.sources, ctes.collect());
         let mut all = Vec::new();
         for item in &mut select.from {
@@ -107,7 +108,9 @@ impl Expander<'_> {
         for item in std::mem::take(&mut select.projection) {
             items.extend(expand_item(item, &all, &from)?);
             if items.len() > COLUMNS_MAX {
-                return Err(Error::of(Code::TooManyColumns).hint(format!("select at most {COLUMNS_MAX} columns")));
+                return Err(
+                    Error::of(Code::TooManyColumns).hint(format!("select at most {COLUMNS_MAX} columns"))
+                );
             }
         }
         let is_outermost = matches!(self.frames.as_slice(), [frame] if frame.is_select);
@@ -155,11 +158,17 @@ fn expand_item(item: SelectItem, all: &[Named], from: &FromColumns<'_>) -> Resul
             let mut found = from.tables.iter().filter(|(name, _)| *name == table);
             match (found.next(), found.next()) {
                 (Some((_, columns)), None) => return Ok(columns.clone()),
-                (Some(_), Some(_)) => Error::with(Code::AmbiguousColumn, &item).hint("give each table an alias"),
-                (None, _) => Error::with(Code::InvalidColumn, &item).hint(format!("FROM has no table named {table}")),
+                (Some(_), Some(_)) => {
+                    Error::with(Code::AmbiguousColumn, &item).hint("give each table an alias")
+                }
+                (None, _) => {
+                    Error::with(Code::InvalidColumn, &item).hint(format!("FROM has no table named {table}"))
+                }
             }
         }
-        SelectItem::UnnamedExpr(expr) => return Ok(vec![Named { name: default_name(expr), expr: expr.clone() }]),
+        SelectItem::UnnamedExpr(expr) => {
+            return Ok(vec![Named { name: default_name(expr), expr: expr.clone() }]);
+        }
         SelectItem::ExprWithAlias { expr, alias } => {
             return Ok(vec![Named { name: folded(alias), expr: expr.clone() }]);
         }
@@ -181,10 +190,14 @@ fn resolve_distinct_on(select: &mut Select) {
     let names = selected_names(&select.projection);
     for key in keys {
         let index = match &*key {
-            Expr::Value(value) => value.to_string().parse::<usize>().ok().and_then(|number| number.checked_sub(1)),
+            Expr::Value(value) => {
+                value.to_string().parse::<usize>().ok().and_then(|number| number.checked_sub(1))
+            }
             other => selected_position(other, &names),
         };
-        if let Some(SelectItem::ExprWithAlias { expr, .. }) = index.and_then(|index| select.projection.get(index)) {
+        if let Some(SelectItem::ExprWithAlias { expr, .. }) =
+            index.and_then(|index| select.projection.get(index))
+        {
             *key = expr.clone();
         }
     }

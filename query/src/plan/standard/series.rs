@@ -6,7 +6,9 @@ use arrow_schema::{DataType as Arrow, Field, Schema, TimeUnit};
 use datafusion::common::{DFSchema, DataFusionError, Result as DfResult, ScalarValue};
 use datafusion::datasource::provider_as_source;
 use datafusion::functions_table::generate_series::{GenSeriesArgs, GenerateSeriesTable};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, TableSource, cast};
+use datafusion::logical_expr::{
+    Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, TableSource, cast,
+};
 use model::{Code, Error, Precision};
 
 use super::analyze::{analyze, simplify};
@@ -21,7 +23,9 @@ pub(super) const NAME: &str = "generate_series";
 pub(super) fn table(args: Vec<Expr>, times: TimeTypes) -> DfResult<Arc<dyn TableSource>> {
     let types = args.iter().map(|arg| arg.get_type(&DFSchema::empty())).collect::<DfResult<Vec<_>>>()?;
     let (data_type, step_type) = match types.as_slice() {
-        [_, _] | [_, _, _] if types.iter().all(|ty| ty.is_integer() || ty.is_null()) => (Arrow::Int64, Arrow::Int64),
+        [_, _] | [_, _, _] if types.iter().all(|ty| ty.is_integer() || ty.is_null()) => {
+            (Arrow::Int64, Arrow::Int64)
+        }
         [_, _, _] if !types.iter().any(Arrow::is_numeric) => match &types[..] {
             [Arrow::Timestamp(_, None), ..] => (Arrow::Timestamp(TimeUnit::Nanosecond, None), INTERVAL),
             _ => (instant_type(Precision::Ns, times.zone), INTERVAL),
@@ -29,7 +33,8 @@ pub(super) fn table(args: Vec<Expr>, times: TimeTypes) -> DfResult<Arc<dyn Table
         _ => return Err(invalid("wrong arguments")),
     };
     let values = args.into_iter().zip([&data_type, &data_type, &step_type]);
-    let values = values.map(|(arg, to)| constant(cast(arg, to.clone()), times)).collect::<DfResult<Vec<_>>>()?;
+    let values =
+        values.map(|(arg, to)| constant(cast(arg, to.clone()), times)).collect::<DfResult<Vec<_>>>()?;
     let series = series_of(&values)?;
     let schema = Arc::new(Schema::new(vec![Field::new(NAME, data_type, false)]));
     Ok(provider_as_source(Arc::new(GenerateSeriesTable::new(schema, series))))
@@ -40,16 +45,30 @@ fn series_of(values: &[ScalarValue]) -> DfResult<GenSeriesArgs> {
     let (name, include_end) = (NAME, true);
     Ok(match values {
         _ if values.iter().any(ScalarValue::is_null) => GenSeriesArgs::ContainsNull { name },
-        &[Int64(Some(start)), Int64(Some(end))] => GenSeriesArgs::Int64Args { start, end, step: 1, include_end, name },
+        &[Int64(Some(start)), Int64(Some(end))] => {
+            GenSeriesArgs::Int64Args { start, end, step: 1, include_end, name }
+        }
         &[Int64(Some(start)), Int64(Some(end)), Int64(Some(step))] if step != 0 => {
             GenSeriesArgs::Int64Args { start, end, step, include_end, name }
         }
-        [TimestampNanosecond(Some(start), tz), TimestampNanosecond(Some(end), _), IntervalMonthDayNano(Some(step))] => {
-            let signs = [i64::from(step.months).signum(), i64::from(step.days).signum(), step.nanoseconds.signum()];
+        [
+            TimestampNanosecond(Some(start), tz),
+            TimestampNanosecond(Some(end), _),
+            IntervalMonthDayNano(Some(step)),
+        ] => {
+            let signs =
+                [i64::from(step.months).signum(), i64::from(step.days).signum(), step.nanoseconds.signum()];
             if signs.contains(&1) == signs.contains(&-1) {
                 return Err(invalid("the step must be either positive or negative"));
             }
-            GenSeriesArgs::TimestampArgs { start: *start, end: *end, step: *step, tz: tz.clone(), include_end, name }
+            GenSeriesArgs::TimestampArgs {
+                start: *start,
+                end: *end,
+                step: *step,
+                tz: tz.clone(),
+                include_end,
+                name,
+            }
         }
         _ => return Err(invalid("the step must not be zero")),
     })
@@ -61,13 +80,18 @@ fn constant(expr: Expr, times: TimeTypes) -> DfResult<ScalarValue> {
         return Err(invalid("the arguments must be constants"));
     }
     let plan: LogicalPlan = analyze(LogicalPlanBuilder::empty(true).project([expr])?.build()?, times)?;
-    let expr = simplify(plan.expressions().pop().unwrap_or_default().unalias(), &Arc::new(DFSchema::empty()), times)?;
+    let expr = simplify(
+        plan.expressions().pop().unwrap_or_default().unalias(),
+        &Arc::new(DFSchema::empty()),
+        times,
+    )?;
     // The simplifier leaves an expression that fails as it is. Evaluating it gives the error.
     let folded = Typed::bigint(expr).folded().map_err(to_datafusion)?;
     folded.constant().cloned().ok_or_else(|| invalid("the arguments must be constants"))
 }
 
 fn invalid(reason: &str) -> DataFusionError {
-    let hint = "write generate_series(first, last [, step]) with integers, or with timestamps and an interval";
+    let hint =
+        "write generate_series(first, last [, step]) with integers, or with timestamps and an interval";
     to_datafusion(Error::with(Code::ParameterValue, format_args!("'{NAME}': {reason}")).hint(hint))
 }

@@ -53,7 +53,9 @@ impl Source {
     /// The source with this name, which is the last two of `parts`.
     pub(super) fn named<'s>(sources: &'s [Self], parts: &[String]) -> Option<&'s Self> {
         let (name, rest) = parts.split_last()?;
-        sources.iter().find(|source| source.name.name == *name && source.name.database.as_ref() == rest.last())
+        sources
+            .iter()
+            .find(|source| source.name.name == *name && source.name.database.as_ref() == rest.last())
     }
 
     /// The source that `scan` reads. `None` for a series or the work table of a recursive query.
@@ -68,7 +70,11 @@ pub(super) fn resolve(cx: &Context<'_>, query: &StandardQuery, plan_named: PlanN
     for name in &query.tables {
         if sources.iter().all(|source| source.name != *name) {
             let is_stored = cx.relations.get(name)?.schema().is_some();
-            sources.push(if is_stored { stored_table(cx, name)? } else { planned_table(cx, name, plan_named(cx, name)?)? });
+            sources.push(if is_stored {
+                stored_table(cx, name)?
+            } else {
+                planned_table(cx, name, plan_named(cx, name)?)?
+            });
         }
     }
     Ok(sources)
@@ -104,14 +110,16 @@ fn planned_table(cx: &Context<'_>, name: &ObjectName, planned: from::From) -> Re
         let value = match stored.ty {
             ty if ty.json_member => json::printed(value).expr,
             ty if ty.is_timestamp() => {
-                Conversion { target: Target::Loaded(ty.precision), zone: cx.bind.session.zone }.call(vec![value.expr])
+                Conversion { target: Target::Loaded(ty.precision), zone: cx.bind.session.zone }
+                    .call(vec![value.expr])
             }
             _ => value.expr,
         };
         value.alias(&column.name)
     });
     let plan = build::project(plan, values.collect())?;
-    let precisions = scope.columns().filter(|column| column.ty.is_timestamp()).map(|column| column.ty.precision);
+    let precisions =
+        scope.columns().filter(|column| column.ty.is_timestamp()).map(|column| column.ty.precision);
     Ok(Source {
         name: name.clone(),
         table: Arc::new(LogicalTableSource::new(Arc::clone(plan.schema().inner()))),
@@ -127,7 +135,8 @@ fn columns_of(table: &ScopeTable) -> Vec<SourceColumn> {
     let columns = table.columns.iter().enumerate().map(|(index, column)| SourceColumn {
         name: unique_name(&column.name, index, &mut taken),
         declared: Some(column.ty.declared()),
-        is_hidden: column.role == Role::Tbname || (column.role == Role::Tag && table.kind == SourceKind::Child),
+        is_hidden: column.role == Role::Tbname
+            || (column.role == Role::Tag && table.kind == SourceKind::Child),
         is_timeline: table.timeline == Some(index),
     });
     columns.collect()

@@ -9,8 +9,8 @@ use datafusion::logical_expr::expr::InSubquery;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{merge_schema, split_conjunction};
 use datafusion::logical_expr::{
-    Expr, ExprSchemable as _, FetchType, LogicalPlan, LogicalPlanBuilder, SkipType, Subquery, exists, lit, scalar_subquery,
-    when,
+    Expr, ExprSchemable as _, FetchType, LogicalPlan, LogicalPlanBuilder, SkipType, Subquery, exists, lit,
+    scalar_subquery, when,
 };
 use model::Error;
 
@@ -48,22 +48,28 @@ pub(super) fn rewrite(node: LogicalPlan, times: TimeTypes) -> DfResult<Transform
             let replacement = match &part {
                 Expr::Exists(test) if is_correlated_total(&test.subquery)? => Some(lit(!test.negated)),
                 Expr::InSubquery(test) if is_correlated_total(&test.subquery)? => {
-                    let (value, total) = (test.expr.as_ref().clone(), Expr::ScalarSubquery(test.subquery.clone()));
+                    let (value, total) =
+                        (test.expr.as_ref().clone(), Expr::ScalarSubquery(test.subquery.clone()));
                     Some(if test.negated { value.not_eq(total) } else { value.eq(total) })
                 }
-                Expr::SetComparison(test) if is_correlated_total(&test.subquery)? => {
-                    Some(binary(test.expr.as_ref().clone(), test.op, Expr::ScalarSubquery(test.subquery.clone())))
-                }
+                Expr::SetComparison(test) if is_correlated_total(&test.subquery)? => Some(binary(
+                    test.expr.as_ref().clone(),
+                    test.op,
+                    Expr::ScalarSubquery(test.subquery.clone()),
+                )),
                 Expr::InSubquery(_) if joins.contains(&part) => None,
                 Expr::InSubquery(test) => Some(three_valued(test, &schema)?),
-                Expr::SetComparison(comparison) => check_size(&comparison.subquery.subquery).map(|()| None)?,
+                Expr::SetComparison(comparison) => {
+                    check_size(&comparison.subquery.subquery).map(|()| None)?
+                }
                 Expr::ScalarSubquery(scalar) if !scalar.outer_ref_columns.is_empty() => {
                     let plan = correlate_by_equality(&scalar.subquery, &inputs)?;
                     Some(aggregated(plan, times)?)
                 }
                 _ => None,
             };
-            Ok(replacement.map_or(Transformed::no(part), |new| Transformed::new(new, true, TreeNodeRecursion::Jump)))
+            Ok(replacement
+                .map_or(Transformed::no(part), |new| Transformed::new(new, true, TreeNodeRecursion::Jump)))
         })?;
         Ok(rewritten.update_data(|expr| match name.restore(expr) {
             // DataFusion's rule for ANY and ALL does not keep the names of aggregates.
@@ -88,7 +94,8 @@ fn is_correlated_total(subquery: &Subquery) -> DfResult<bool> {
                 &*having.input
             }
             LogicalPlan::Aggregate(total) if total.group_expr.is_empty() && has_condition => {
-                let error = Error::not_supported("HAVING without GROUP BY in a correlated EXISTS, IN, ANY or ALL");
+                let error =
+                    Error::not_supported("HAVING without GROUP BY in a correlated EXISTS, IN, ANY or ALL");
                 return Err(to_datafusion(error.hint("compare with a scalar subquery")));
             }
             LogicalPlan::Aggregate(total) => return Ok(total.group_expr.is_empty()),
@@ -148,7 +155,8 @@ fn three_valued(test: &InSubquery, schema: &DFSchema) -> DfResult<Expr> {
 fn aggregated(plan: LogicalPlan, times: TimeTypes) -> DfResult<Expr> {
     let value = first_column(&plan);
     let over = |input: &LogicalPlan, call: Expr| {
-        let plan = LogicalPlanBuilder::from(input.clone()).aggregate(Vec::<Expr>::new(), [call.alias("value#")])?;
+        let plan =
+            LogicalPlanBuilder::from(input.clone()).aggregate(Vec::<Expr>::new(), [call.alias("value#")])?;
         DfResult::<Expr>::Ok(scalar_subquery(Arc::new(plan.build()?)))
     };
     match &plan {
@@ -161,7 +169,9 @@ fn aggregated(plan: LogicalPlan, times: TimeTypes) -> DfResult<Expr> {
         {
             // A projection above a sort only drops the sort keys.
             let sorted = match &*limit.input {
-                LogicalPlan::Projection(projection) if projection.expr == [value.clone()] => &*projection.input,
+                LogicalPlan::Projection(projection) if projection.expr == [value.clone()] => {
+                    &*projection.input
+                }
                 other => other,
             };
             match sorted {

@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use model::{Error, Precision, Result, Zone, format_timestamp};
 use sqlparser::ast::{
     BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, TimezoneInfo, UnaryOperator, Value,
-    VisitMut as _, VisitorMut,
+    FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, TimezoneInfo,
+    UnaryOperator, Value, VisitMut as _, VisitorMut,
 };
 
 use super::names::folded_parts;
@@ -41,7 +41,9 @@ impl VisitorMut for Rewriter<'_> {
             }
             None => None,
             Some(LimitClause::LimitOffset { limit: None, offset, .. }) => offset,
-            Some(_) => return ControlFlow::Break(Error::not_supported("LIMIT with FETCH").hint("use one of them")),
+            Some(_) => {
+                return ControlFlow::Break(Error::not_supported("LIMIT with FETCH").hint("use one of them"));
+            }
         };
         let limit = Some(fetch.quantity.unwrap_or_else(|| number(1)));
         query.limit_clause = Some(LimitClause::LimitOffset { limit, offset, limit_by: Vec::new() });
@@ -71,17 +73,25 @@ impl Rewriter<'_> {
                 None => expr,
             },
             Expr::Value(ref literal) => match &literal.value {
-                Value::Number(digits, _) if is_double(digits) => cast(text(digits), DataType::DoublePrecision),
+                Value::Number(digits, _) if is_double(digits) => {
+                    cast(text(digits), DataType::DoublePrecision)
+                }
                 _ => expr,
             },
-            Expr::Function(function) => self.session_function(&function).unwrap_or_else(|| type_strings(function)),
+            Expr::Function(function) => {
+                self.session_function(&function).unwrap_or_else(|| type_strings(function))
+            }
             Expr::UnaryOp { op: UnaryOperator::Minus, expr } if !matches!(*expr, Expr::Value(_)) => {
                 operator(Expr::value(Value::Null), NEGATE, *expr)
             }
-            Expr::AnyOp { left, compare_op: BinaryOperator::Eq, right, .. } if !elements(&right).is_empty() => {
+            Expr::AnyOp { left, compare_op: BinaryOperator::Eq, right, .. }
+                if !elements(&right).is_empty() =>
+            {
                 Expr::InList { expr: left, list: elements(&right).to_vec(), negated: false }
             }
-            Expr::AllOp { left, compare_op: BinaryOperator::NotEq, right } if !elements(&right).is_empty() => {
+            Expr::AllOp { left, compare_op: BinaryOperator::NotEq, right }
+                if !elements(&right).is_empty() =>
+            {
                 Expr::InList { expr: left, list: elements(&right).to_vec(), negated: true }
             }
             other => other,
@@ -148,12 +158,14 @@ fn plain_argument(arg: &FunctionArg) -> Option<&Expr> {
 fn text_length(data_type: &DataType) -> Option<u64> {
     use DataType::{Char, CharVarying, Character, CharacterVarying, Varchar};
     match data_type {
-        Varchar(length) | Char(length) | Character(length) | CharacterVarying(length) | CharVarying(length) => {
-            match length.as_ref()? {
-                CharacterLength::IntegerLength { length, .. } => Some(*length),
-                CharacterLength::Max => None,
-            }
-        }
+        Varchar(length)
+        | Char(length)
+        | Character(length)
+        | CharacterVarying(length)
+        | CharVarying(length) => match length.as_ref()? {
+            CharacterLength::IntegerLength { length, .. } => Some(*length),
+            CharacterLength::Max => None,
+        },
         _ => None,
     }
 }
@@ -205,7 +217,11 @@ pub(super) fn call(name: &str, args: Vec<Expr>) -> Expr {
         name: ObjectName::from(vec![Ident::new(name)]),
         uses_odbc_syntax: false,
         parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
+        args: FunctionArguments::List(FunctionArgumentList {
+            duplicate_treatment: None,
+            args,
+            clauses: Vec::new(),
+        }),
         filter: None,
         null_treatment: None,
         over: None,

@@ -55,7 +55,10 @@ impl TimeTypes {
 
 /// The precision that holds values of `unit`.
 pub(super) fn precision_of(unit: arrow_schema::TimeUnit) -> Precision {
-    [Precision::Ns, Precision::Us].into_iter().find(|precision| arrow_unit(*precision) == unit).unwrap_or(Precision::Ms)
+    [Precision::Ns, Precision::Us]
+        .into_iter()
+        .find(|precision| arrow_unit(*precision) == unit)
+        .unwrap_or(Precision::Ms)
 }
 
 /// Whether values of the type are text.
@@ -93,7 +96,9 @@ impl TypePlanner for TimeTypes {
             }
             Sql::Float(ExactNumberInfo::Precision(..=24)) => Arrow::Float32,
             Sql::Float(_) => Arrow::Float64,
-            Sql::Character(_) | Sql::CharacterVarying(_) | Sql::CharVarying(_) | Sql::Nvarchar(_) => Arrow::Utf8,
+            Sql::Character(_) | Sql::CharacterVarying(_) | Sql::CharVarying(_) | Sql::Nvarchar(_) => {
+                Arrow::Utf8
+            }
             Sql::Varbinary(_) | Sql::Blob(_) => Arrow::Binary,
             _ => return Ok(None),
         };

@@ -73,7 +73,8 @@ pub(super) fn documented(dialect: SqlDialect) -> BTreeSet<String> {
         if entry.file_name().to_str().unwrap().starts_with("standard") == (dialect == SqlDialect::Standard) {
             let page = std::fs::read_to_string(entry.path()).unwrap();
             let blocks = page.split("```sql\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
-            statements.extend(blocks.flat_map(|block| split_statements_in(block, dialect)).map(str::to_owned));
+            statements
+                .extend(blocks.flat_map(|block| split_statements_in(block, dialect)).map(str::to_owned));
         }
     }
     statements

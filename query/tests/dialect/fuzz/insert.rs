@@ -7,7 +7,8 @@ use arrow::array::Array as _;
 use model::{Code, ColumnId, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableUid, VgroupId};
 use query::ast::{ObjectName, Statement, first_schema};
 use query::insert::{
-    InsertCatalog, InsertContext, InsertPlan, InsertTarget, InsertTemplate, TargetKind, parse_insert, table_names,
+    InsertCatalog, InsertContext, InsertPlan, InsertTarget, InsertTemplate, TargetKind, parse_insert,
+    table_names,
 };
 use query::parser::{is_insert, parse};
 
@@ -59,7 +60,8 @@ impl Catalog {
                 }
                 Statement::CreateStable { name: ObjectName { name, .. }, columns, tags, .. } => {
                     let schema = Arc::new(first_schema(columns, tags));
-                    let stable = StableInfo { uid: TableUid(uid), name, schema, create_time_ns: 0, comment: None };
+                    let stable =
+                        StableInfo { uid: TableUid(uid), name, schema, create_time_ns: 0, comment: None };
                     tables.insert(stable.name.clone(), TargetKind::Stable(Arc::new(stable)));
                 }
                 Statement::CreateChildren(children) => {
@@ -153,7 +155,8 @@ fn insert_parser() {
         let mut catalog = &*seeds[seed].1;
         assert!(table_names(sql, &context).iter().all(|name| name.database.is_some()));
         if sql.contains('?') {
-            let described = InsertTemplate::parse(sql, &context).and_then(|it| it.describe(None, &mut catalog));
+            let described =
+                InsertTemplate::parse(sql, &context).and_then(|it| it.describe(None, &mut catalog));
             described.err().iter().for_each(|error| check_error(sql, error));
         }
         let plan = parse_insert(sql, &context, &mut catalog);

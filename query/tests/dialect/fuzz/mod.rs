@@ -22,7 +22,9 @@ fn run<T>(
     let run_case = |seed| {
         let (sql, context) = generate(&mut SmallRng::seed_from_u64(seed));
         let is_accepted = catch_unwind(AssertUnwindSafe(|| check(&sql, context)));
-        u64::from(is_accepted.unwrap_or_else(|_| panic!("replay with FUZZ_SEED={seed} FUZZ_CASES=1: {sql:?}")))
+        u64::from(
+            is_accepted.unwrap_or_else(|_| panic!("replay with FUZZ_SEED={seed} FUZZ_CASES=1: {sql:?}")),
+        )
     };
     let accepted: u64 = std::thread::scope(|scope| {
         // As large as those of the server's workers.

@@ -58,7 +58,9 @@ fn check_statement(statement: &Statement, sql: &str, dialect: SqlDialect) {
     if let Statement::CreateView { text, .. } = statement {
         let stored = parse_query_in(text, dialect).unwrap();
         match stored.standard().zip(query.standard()) {
-            Some((stored, query)) => assert_eq!((&stored.query, &stored.tables), (&query.query, &query.tables)),
+            Some((stored, query)) => {
+                assert_eq!((&stored.query, &stored.tables), (&query.query, &query.tables))
+            }
             None => assert_eq!(stored, **query),
         }
     }
@@ -104,14 +106,17 @@ fn dialect_parser() {
 fn standard_parser() {
     let documented = corpus::documented(SqlDialect::Standard);
     let written = corpus::STANDARD.repeat(10);
-    let statements = documented.iter().map(String::as_str).chain(written).chain(corpus::DIALECT.iter().copied());
+    let statements =
+        documented.iter().map(String::as_str).chain(written).chain(corpus::DIALECT.iter().copied());
     let mutator = Mutator::new(statements);
     run(3_000, |rng| (mutator.mutant(rng).0, ()), |sql, ()| check(sql, SqlDialect::Standard));
 }
 
 #[test]
 fn written_statements_are_valid() {
-    for (statements, dialect) in [(corpus::DIALECT, SqlDialect::Tdengine), (corpus::STANDARD, SqlDialect::Standard)] {
+    for (statements, dialect) in
+        [(corpus::DIALECT, SqlDialect::Tdengine), (corpus::STANDARD, SqlDialect::Standard)]
+    {
         for sql in statements {
             if let Err(error) = parse(sql, dialect) {
                 assert!(!matches!(error.code(), Code::Syntax | Code::IncompleteSql), "{sql}: {error}");

@@ -32,7 +32,8 @@ fn time_conditions_become_the_range_of_the_scan() {
 
 #[test]
 fn conditions_on_tags_and_names_select_tables() {
-    let plan = plan("SELECT ts FROM meters m WHERE tbname IN ('d1', 'd3') AND m.location = 'Hamburg' LIMIT 2");
+    let plan =
+        plan("SELECT ts FROM meters m WHERE tbname IN ('d1', 'd3') AND m.location = 'Hamburg' LIMIT 2");
     assert!(plan.contains(r#"tables=["d1", "d3"]"#) && plan.contains("location@0 = Hamburg"), "{plan}");
     assert!(plan.contains("limit=2") && !plan.contains("FilterExec"), "{plan}");
 }
@@ -45,7 +46,8 @@ fn random_conditions_are_evaluated_for_each_row() {
 
 #[test]
 fn simple_aggregates_use_block_sums() {
-    let plan = plan("SELECT location, count(*), min(voltage), max(current), avg(voltage) FROM meters GROUP BY 1");
+    let plan =
+        plan("SELECT location, count(*), min(voltage), max(current), avg(voltage) FROM meters GROUP BY 1");
     assert!(plan.contains("SummedBlocks"), "{plan}");
 }
 

@@ -12,7 +12,8 @@ fn columns_are_named_as_in_postgresql() {
                  FROM meters m GROUP BY location, group_id"#;
     let answer = store("UTC", Layout::Local).query(sql).unwrap();
     let names: Vec<_> = answer.columns.iter().map(|column| column.name.as_str()).collect();
-    let expected = ["location", "count", "avg", "avg", "?column?", "group_id", "int4", "case", "now", "Last", "first"];
+    let expected =
+        ["location", "count", "avg", "avg", "?column?", "group_id", "int4", "case", "now", "Last", "first"];
     assert_eq!(names, expected);
 }
 
@@ -30,8 +31,13 @@ fn unchanged_columns_keep_their_declared_types() {
 #[test]
 fn timestamps_have_the_finest_precision_of_the_tables() {
     let store = store("UTC", Layout::Local);
-    for (from, precision) in [("d1", Precision::Ms), ("micro.t", Precision::Us), ("d1, nano.t", Precision::Ns)] {
-        assert_eq!(store.query(&format!("SELECT now() FROM {from}")).unwrap().columns[0].precision, precision);
+    for (from, precision) in
+        [("d1", Precision::Ms), ("micro.t", Precision::Us), ("d1, nano.t", Precision::Ns)]
+    {
+        assert_eq!(
+            store.query(&format!("SELECT now() FROM {from}")).unwrap().columns[0].precision,
+            precision
+        );
     }
 }
 

@@ -13,15 +13,27 @@ fn integers_widen_and_division_truncates() {
         assert_answers(
             &store("UTC", layout),
             &[
-                ("7 / 2, -7 / 2, -7 % 2, mod(-7, 2), div(7, 2), 1 + NULL, NULL / 0", "3,-3,-1,-1,3,NULL,NULL"),
-                ("t + t, t * t, t - i FROM m ORDER BY ts", "254,16129,120;-256,16384,-128;2,1,-1;NULL,NULL,NULL"),
-                ("u / 2, u % 2, u - 1 FROM d1 ORDER BY ts", "9223372036854775807,1,18446744073709551614;3,1,6"),
+                (
+                    "7 / 2, -7 / 2, -7 % 2, mod(-7, 2), div(7, 2), 1 + NULL, NULL / 0",
+                    "3,-3,-1,-1,3,NULL,NULL",
+                ),
+                (
+                    "t + t, t * t, t - i FROM m ORDER BY ts",
+                    "254,16129,120;-256,16384,-128;2,1,-1;NULL,NULL,NULL",
+                ),
+                (
+                    "u / 2, u % 2, u - 1 FROM d1 ORDER BY ts",
+                    "9223372036854775807,1,18446744073709551614;3,1,6",
+                ),
                 ("u + -7 FROM d1 WHERE i = 0", "0"),
                 ("b % -1 FROM d2 WHERE i = 2", "0"),
                 ("f * 16777217 FROM d1 WHERE i = 7", "8388608.5"),
                 ("i / 2 AS h, count(*) FROM m GROUP BY i / 2 HAVING i / 2 > 0 ORDER BY i / 2", "1,1;3,1"),
                 ("-i, count(*) FROM d1 GROUP BY ROLLUP (-i) ORDER BY 1", "-7,1;0,1;NULL,2"),
-                ("row_number() OVER (ORDER BY ts) - rank() OVER (ORDER BY ts DESC) FROM d1 ORDER BY ts", "-1;1"),
+                (
+                    "row_number() OVER (ORDER BY ts) - rank() OVER (ORDER BY ts DESC) FROM d1 ORDER BY ts",
+                    "-1;1",
+                ),
             ],
         );
     }
@@ -55,9 +67,14 @@ fn overflow_and_division_by_zero_are_errors() {
                 "sum('99999999999999999999999999999999999999'::decimal(38,0)) FROM m",
             ],
         );
-        assert_refused(&store, Code::WrongValueType, &["s::int FROM m", "count(*) FROM m WHERE tbname::int = 1"]);
+        assert_refused(
+            &store,
+            Code::WrongValueType,
+            &["s::int FROM m", "count(*) FROM m WHERE tbname::int = 1"],
+        );
         assert_refused(&store, Code::ParameterValue, &["abs(b) FROM m"]);
-        let divisions = ["1 / 0", "1 / i FROM m", "1 % i FROM m", "f / d FROM m", "d % d FROM m", "n / i FROM m"];
+        let divisions =
+            ["1 / 0", "1 / i FROM m", "1 % i FROM m", "f / d FROM m", "d % d FROM m", "n / i FROM m"];
         assert_refused(&store, Code::DivisionByZero, &divisions);
         assert_refused(&store, Code::DivisionByZero, &["mod(1, i) FROM m", "INTERVAL '1 day' / i FROM m"]);
     }
@@ -83,19 +100,34 @@ fn aggregates() {
         assert_answers(
             &store("UTC", layout),
             &[
-                ("sum(b), sum(t), sum(i) / count(i), avg(i), sum(n), sum(b) FILTER (WHERE i = 0) FROM m", "0,0,3,3.0,0.00,1"),
+                (
+                    "sum(b), sum(t), sum(i) / count(i), avg(i), sum(n), sum(b) FILTER (WHERE i = 0) FROM m",
+                    "0,0,3,3.0,0.00,1",
+                ),
                 ("sum(b), count(DISTINCT i) FROM m", "0,3"),
                 ("sum(b), avg(i), mode() WITHIN GROUP (ORDER BY i), count(*) FROM e", "NULL,NULL,NULL,0"),
                 ("avg(n::decimal(38,2)), sum(n::decimal(38,2)) FROM d1", "1.875000,3.75"),
                 ("sum(i + 1) OVER (ORDER BY ts ROWS 1 PRECEDING) FROM m ORDER BY ts", "8;9;4;3"),
-                ("every(ok) OVER w, bool_or(ok) OVER w FROM m WINDOW w AS (ORDER BY ts ROWS 1 PRECEDING) ORDER BY ts", "true,true;false,true;false,true;true,true"),
+                (
+                    "every(ok) OVER w, bool_or(ok) OVER w FROM m WINDOW w AS (ORDER BY ts ROWS 1 PRECEDING) ORDER BY ts",
+                    "true,true;false,true;false,true;true,true",
+                ),
                 ("variance(i), var_samp(i), every(ok) FROM m", "13.0,13.0,false"),
-                ("mode() WITHIN GROUP (ORDER BY ok), mode() WITHIN GROUP (ORDER BY tbname DESC) FROM m", "true,d2"),
-                ("percentile_disc(0.75) WITHIN GROUP (ORDER BY i), percentile_disc(0.75) WITHIN GROUP (ORDER BY i DESC) FROM m", "7,0"),
+                (
+                    "mode() WITHIN GROUP (ORDER BY ok), mode() WITHIN GROUP (ORDER BY tbname DESC) FROM m",
+                    "true,d2",
+                ),
+                (
+                    "percentile_disc(0.75) WITHIN GROUP (ORDER BY i), percentile_disc(0.75) WITHIN GROUP (ORDER BY i DESC) FROM m",
+                    "7,0",
+                ),
                 ("percentile_cont(0.75) WITHIN GROUP (ORDER BY i), median(i) FROM m", "4.5,2.0"),
                 ("string_agg(s, '|' ORDER BY ts DESC) FROM m", "|12|añb"),
                 ("string_agg(s, '|' ORDER BY ts DESC), last_value(i ORDER BY ts) FROM d1", "12|añb,0"),
-                ("g, first_value(i ORDER BY ts DESC), first_value(i ORDER BY ts) FROM m GROUP BY g ORDER BY g", "1,0,7;2,NULL,2"),
+                (
+                    "g, first_value(i ORDER BY ts DESC), first_value(i ORDER BY ts) FROM m GROUP BY g ORDER BY g",
+                    "1,0,7;2,NULL,2",
+                ),
             ],
         );
     }
@@ -114,7 +146,11 @@ fn mathematics() {
     );
     let undefined = ["sqrt(-1)", "ln(0)", "log(1, 2)", "log(0, 2)", "power(0, -1)", "exp(1000)", "asin(2)"];
     assert_refused(&store, Code::ParameterValue, &undefined);
-    assert_refused(&store, Code::ParameterType, &["sqrt(s) FROM m", "repeat('a', 1.5)", "date_trunc('day', 1)"]);
+    assert_refused(
+        &store,
+        Code::ParameterType,
+        &["sqrt(s) FROM m", "repeat('a', 1.5)", "date_trunc('day', 1)"],
+    );
     assert_refused(&store, Code::ParameterCount, &["sqrt()", "lpad('a')", "concat()"]);
 }
 
@@ -124,20 +160,48 @@ fn text() {
     assert_answers(
         &store,
         &[
-            ("'a' || NULL, 'a' || 1, concat('a', NULL, 1), concat_ws('-', 'a', NULL, 'b'), concat_ws(NULL, 'a')", "NULL,a1,a1,a-b,NULL"),
-            ("tbname || ':' || s, length(s), octet_length(s), length(bin || bin) FROM m WHERE i = 7", "d1:añb,3,4,4"),
-            ("substring('añbc' FROM 2 FOR 2), substr('abc', 0, 2), substr('abc', -5), substr('abc', 9)", "ñb,a,abc,"),
-            ("substring('ab12' FROM '[0-9]+'), substring('k=v' FROM '=(.)'), regexp_substr('k=v', '=(.)')", "12,v,=v"),
-            ("lpad('añb', 5, 'xyz'), rpad('añb', 2), lpad('a', 3, ''), lpad('a', -1), repeat('ab', 2)", "xyañb,añ,a,,abab"),
-            ("replace('aXbX', 'X', '--'), replace('a', '', 'b'), overlay('abcd' PLACING 'XY' FROM 2 FOR 1)", "a--b--,a,aXYcd"),
-            (r"regexp_replace('a1b2', '([0-9])', '<\1$1\&>'), regexp_replace('aA', 'a', '-', 'gi')", "a<1$11>b2,--"),
-            ("md5('a'), encode('ab', 'hex'), encode('a', 'base64')", "0cc175b9c0f1b6a831c399e269772661,6162,YQ=="),
+            (
+                "'a' || NULL, 'a' || 1, concat('a', NULL, 1), concat_ws('-', 'a', NULL, 'b'), concat_ws(NULL, 'a')",
+                "NULL,a1,a1,a-b,NULL",
+            ),
+            (
+                "tbname || ':' || s, length(s), octet_length(s), length(bin || bin) FROM m WHERE i = 7",
+                "d1:añb,3,4,4",
+            ),
+            (
+                "substring('añbc' FROM 2 FOR 2), substr('abc', 0, 2), substr('abc', -5), substr('abc', 9)",
+                "ñb,a,abc,",
+            ),
+            (
+                "substring('ab12' FROM '[0-9]+'), substring('k=v' FROM '=(.)'), regexp_substr('k=v', '=(.)')",
+                "12,v,=v",
+            ),
+            (
+                "lpad('añb', 5, 'xyz'), rpad('añb', 2), lpad('a', 3, ''), lpad('a', -1), repeat('ab', 2)",
+                "xyañb,añ,a,,abab",
+            ),
+            (
+                "replace('aXbX', 'X', '--'), replace('a', '', 'b'), overlay('abcd' PLACING 'XY' FROM 2 FOR 1)",
+                "a--b--,a,aXYcd",
+            ),
+            (
+                r"regexp_replace('a1b2', '([0-9])', '<\1$1\&>'), regexp_replace('aA', 'a', '-', 'gi')",
+                "a<1$11>b2,--",
+            ),
+            (
+                "md5('a'), encode('ab', 'hex'), encode('a', 'base64')",
+                "0cc175b9c0f1b6a831c399e269772661,6162,YQ==",
+            ),
             ("trim(' a '), position('b' IN 'añb'), version() LIKE 'Tidemark %'", "a,3,true"),
             ("j->'site', j->>'site', (j->>'rack')::int FROM docs ORDER BY v", r#""a",a,4;"b",b,NULL"#),
             ("v FROM docs WHERE j->>'site' = 'b'", "2"),
         ],
     );
-    assert_refused(&store, Code::ParameterValue, &["substr('a', 1, -1)", "regexp_replace('a', 'a', 'b', 'z')"]);
+    assert_refused(
+        &store,
+        Code::ParameterValue,
+        &["substr('a', 1, -1)", "regexp_replace('a', 'a', 'b', 'z')"],
+    );
     assert_refused(&store, Code::RegexSyntax, &["regexp_replace(s, '(', '') FROM m"]);
 }
 
@@ -145,7 +209,9 @@ fn text() {
 fn results_are_limited_in_size() {
     let store = store("UTC", Layout::Local);
     assert_answers(&store, &[("length(repeat('a', 65517)), repeat('', 9223372036854775807)", "65517,")]);
-    let doubled = (0..3).fold("SELECT repeat(s, 4000) AS s FROM m".to_owned(), |inner, _| format!("SELECT s || s AS s FROM ({inner}) AS q"));
+    let doubled = (0..3).fold("SELECT repeat(s, 4000) AS s FROM m".to_owned(), |inner, _| {
+        format!("SELECT s || s AS s FROM ({inner}) AS q")
+    });
     assert_refused(
         &store,
         Code::ValueTooLong,
@@ -189,21 +255,60 @@ fn times_use_the_session_zone() {
         assert_answers(
             &store("Europe/Berlin", layout),
             &[
-                ("date_trunc('day', ts), date_trunc('HOUR', ts) FROM d1 WHERE i = 0", "2024-03-30T23:00:00,2024-03-31T01:00:00"),
-                ("date_trunc('week', ts), date_trunc('quarter', ts) FROM d2 WHERE i = 2", "2024-03-31T22:00:00,2024-03-31T22:00:00"),
+                (
+                    "date_trunc('day', ts), date_trunc('HOUR', ts) FROM d1 WHERE i = 0",
+                    "2024-03-30T23:00:00,2024-03-31T01:00:00",
+                ),
+                (
+                    "date_trunc('week', ts), date_trunc('quarter', ts) FROM d2 WHERE i = 2",
+                    "2024-03-31T22:00:00,2024-03-31T22:00:00",
+                ),
                 ("date_trunc('day', ts, 'Asia/Kolkata') FROM d1 WHERE i = 0", "2024-03-30T18:30:00"),
-                ("date_bin('20 minutes', ts), date_bin(INTERVAL '1 day', ts, '2024-01-01') FROM d1 WHERE i = 7", "2024-03-31T00:20:00,2024-03-30T23:00:00"),
-                ("date_bin('1 hour', ts, TIMESTAMP '2030-01-01 00:10:00') FROM d1 WHERE i = 7", "2024-03-31T00:10:00"),
-                ("time_bucket('1 week', ts), date_bin('2 months', ts) FROM d1 WHERE i = 7", "2024-03-25T00:00:00,2024-02-29T23:00:00"),
-                ("EXTRACT(hour FROM ts), EXTRACT(second FROM ts), EXTRACT(timezone FROM ts) FROM d1 ORDER BY ts", "1.0,15.25,3600.0;3.0,0.0,7200.0"),
-                ("EXTRACT(epoch FROM ts), EXTRACT(dow FROM ts), date_part('isodow', ts), EXTRACT(doy FROM ts) FROM d1 WHERE i = 7", "1711845015.25,0.0,7.0,91.0"),
-                ("EXTRACT(epoch FROM max(ts) - min(ts)), EXTRACT(day FROM max(ts) - min(ts)) FROM m", "206984.75,2.0"),
-                ("EXTRACT(epoch FROM INTERVAL '1 month' * 1.5), EXTRACT(hour FROM INTERVAL '1 day' / 3)", "3888000.0,8.0"),
+                (
+                    "date_bin('20 minutes', ts), date_bin(INTERVAL '1 day', ts, '2024-01-01') FROM d1 WHERE i = 7",
+                    "2024-03-31T00:20:00,2024-03-30T23:00:00",
+                ),
+                (
+                    "date_bin('1 hour', ts, TIMESTAMP '2030-01-01 00:10:00') FROM d1 WHERE i = 7",
+                    "2024-03-31T00:10:00",
+                ),
+                (
+                    "time_bucket('1 week', ts), date_bin('2 months', ts) FROM d1 WHERE i = 7",
+                    "2024-03-25T00:00:00,2024-02-29T23:00:00",
+                ),
+                (
+                    "EXTRACT(hour FROM ts), EXTRACT(second FROM ts), EXTRACT(timezone FROM ts) FROM d1 ORDER BY ts",
+                    "1.0,15.25,3600.0;3.0,0.0,7200.0",
+                ),
+                (
+                    "EXTRACT(epoch FROM ts), EXTRACT(dow FROM ts), date_part('isodow', ts), EXTRACT(doy FROM ts) FROM d1 WHERE i = 7",
+                    "1711845015.25,0.0,7.0,91.0",
+                ),
+                (
+                    "EXTRACT(epoch FROM max(ts) - min(ts)), EXTRACT(day FROM max(ts) - min(ts)) FROM m",
+                    "206984.75,2.0",
+                ),
+                (
+                    "EXTRACT(epoch FROM INTERVAL '1 month' * 1.5), EXTRACT(hour FROM INTERVAL '1 day' / 3)",
+                    "3888000.0,8.0",
+                ),
                 ("ts + i * INTERVAL '1 minute' FROM d2 WHERE i = 2", "2024-04-01T10:02:00"),
-                ("to_char(ts, 'YYYY-MM-DD HH24:MI:SS.MS OF') FROM d1 WHERE i = 7", "2024-03-31 01:30:15.250 +01"),
-                (r#"to_char(ts, 'FMDay FMDD Mon "Q"Q IYYY-IW') FROM d2 WHERE i = 2"#, "Monday 1 Apr Q2 2024-14"),
-                ("to_timestamp(1.5), to_timestamp('01.07.2024 12', 'DD.MM.YYYY HH24')", "1970-01-01T00:00:01.500,2024-07-01T10:00:00"),
-                ("to_date('5 Jan 2024', 'DD Mon YYYY') = make_date(2024, 1, 5), EXTRACT(day FROM DATE '2024-01-05')", "true,5.0"),
+                (
+                    "to_char(ts, 'YYYY-MM-DD HH24:MI:SS.MS OF') FROM d1 WHERE i = 7",
+                    "2024-03-31 01:30:15.250 +01",
+                ),
+                (
+                    r#"to_char(ts, 'FMDay FMDD Mon "Q"Q IYYY-IW') FROM d2 WHERE i = 2"#,
+                    "Monday 1 Apr Q2 2024-14",
+                ),
+                (
+                    "to_timestamp(1.5), to_timestamp('01.07.2024 12', 'DD.MM.YYYY HH24')",
+                    "1970-01-01T00:00:01.500,2024-07-01T10:00:00",
+                ),
+                (
+                    "to_date('5 Jan 2024', 'DD Mon YYYY') = make_date(2024, 1, 5), EXTRACT(day FROM DATE '2024-01-05')",
+                    "true,5.0",
+                ),
                 ("count(*) FROM m WHERE EXTRACT(hour FROM ts) = 12 AND ts < now()", "2"),
             ],
         );

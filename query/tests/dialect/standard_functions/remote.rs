@@ -21,8 +21,13 @@ fn every_function_runs_on_another_node() {
     for calls in ALL {
         for (names, arguments, suffix) in calls {
             let names = names.split(' ').filter(|name| *name != "random");
-            let items: Vec<String> = names.map(|name| format!("{name}({}){suffix} AS \"{name}\"", arguments.join(", "))).collect();
-            let rest = if calls == AGGREGATES || calls == REGRESSIONS { "GROUP BY g ORDER BY g" } else { "ORDER BY ts" };
+            let items: Vec<String> =
+                names.map(|name| format!("{name}({}){suffix} AS \"{name}\"", arguments.join(", "))).collect();
+            let rest = if calls == AGGREGATES || calls == REGRESSIONS {
+                "GROUP BY g ORDER BY g"
+            } else {
+                "ORDER BY ts"
+            };
             queries.push(format!("SELECT {} FROM m {rest}", items.join(", ")));
         }
     }

@@ -12,7 +12,11 @@ use crate::store::Layout;
 pub(super) type Calls = &'static [(&'static str, &'static [&'static str], &'static str)];
 
 pub(super) const NUMBERS: Calls = &[
-    ("abs asinh atan cbrt ceil ceiling cos cosh cot degrees exp floor isnan radians sign sin sinh tan tanh", &["f"], ""),
+    (
+        "abs asinh atan cbrt ceil ceiling cos cosh cot degrees exp floor isnan radians sign sin sinh tan tanh",
+        &["f"],
+        "",
+    ),
     ("sqrt ln log log10 log2", &["f"], ""),
     ("asin acos atanh", &["f / 4"], ""),
     ("acosh factorial", &["i + 1"], ""),
@@ -25,7 +29,11 @@ pub(super) const TEXTS: Calls = &[
     ("ascii bit_length btrim trim ltrim rtrim initcap lower upper reverse md5", &["s"], ""),
     ("length char_length character_length octet_length", &["s"], ""),
     ("chr to_hex", &["i + 65"], ""),
-    ("concat concat_ws textcat starts_with ends_with strpos regexp_like regexp_count regexp_substr", &["s", "'b'"], ""),
+    (
+        "concat concat_ws textcat starts_with ends_with strpos regexp_like regexp_count regexp_substr",
+        &["s", "'b'"],
+        "",
+    ),
     ("json_extract_path json_extract_path_text", &["s", "'b'"], ""),
     ("left right repeat lpad rpad", &["s", "2"], ""),
     ("substr substring", &["s", "1", "2"], ""),
@@ -72,8 +80,21 @@ pub(super) const WINDOWS: Calls = &[
 pub(super) const ALL: [Calls; 6] = [NUMBERS, TEXTS, TIMES, AGGREGATES, REGRESSIONS, WINDOWS];
 
 const VALUES: &[&str] = &[
-    "NULL", "t", "b", "u", "f", "n", "s", "ok", "bin", "ts", "tbname", "INTERVAL '1 day'", "'NaN'::float8",
-    "9223372036854775807", "-9223372036854775808",
+    "NULL",
+    "t",
+    "b",
+    "u",
+    "f",
+    "n",
+    "s",
+    "ok",
+    "bin",
+    "ts",
+    "tbname",
+    "INTERVAL '1 day'",
+    "'NaN'::float8",
+    "9223372036854775807",
+    "-9223372036854775808",
 ];
 
 fn sweep(calls: Calls) {
@@ -81,15 +102,21 @@ fn sweep(calls: Calls) {
     let mut failures = Vec::new();
     for (names, arguments, suffix) in calls {
         for name in names.split(' ') {
-            let select = |arguments: &[&str], table| format!("SELECT {name}({}){suffix} FROM {table}", arguments.join(", "));
+            let select = |arguments: &[&str], table| {
+                format!("SELECT {name}({}){suffix} FROM {table}", arguments.join(", "))
+            };
             let empty = select(arguments, "e");
             failures.extend(store.query_anew(&empty).err().map(|error| format!("{empty}: {error}")));
-            for (index, value) in (0..arguments.len()).flat_map(|index| VALUES.iter().map(move |value| (index, value))) {
+            for (index, value) in
+                (0..arguments.len()).flat_map(|index| VALUES.iter().map(move |value| (index, value)))
+            {
                 let mut arguments = arguments.to_vec();
                 arguments[index] = value;
                 let sql = select(&arguments, "m");
                 match std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| store.query_anew(&sql))) {
-                    Ok(Err(error)) if error.code() == Code::Internal => failures.push(format!("{sql}: {error}")),
+                    Ok(Err(error)) if error.code() == Code::Internal => {
+                        failures.push(format!("{sql}: {error}"))
+                    }
                     Ok(_) => {}
                     Err(_) => failures.push(format!("{sql}: panic")),
                 }
@@ -137,7 +164,8 @@ fn every_function_is_swept_and_documented() {
     let registered = BTreeSet::from_iter(standard_function_names());
     assert_eq!(swept, registered);
     let page = include_str!("../../../../docs/sql/standard-functions.md");
-    let is_missing = |name: &&String| !page.contains(&format!("`{name}`")) && !page.contains(&format!("`{name}("));
+    let is_missing =
+        |name: &&String| !page.contains(&format!("`{name}`")) && !page.contains(&format!("`{name}("));
     assert_eq!(registered.iter().filter(is_missing).collect::<Vec<_>>(), Vec::<&String>::new());
 
     let sql = "SELECT grouping(g), overlay(max(s) PLACING NULL FROM 1) FROM m GROUP BY ROLLUP (g) ORDER BY 1";

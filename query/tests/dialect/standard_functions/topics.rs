@@ -39,7 +39,9 @@ fn deliver(topic: &CompiledTopic) -> String {
             return Arc::new(DictionaryArray::<Int32Type>::from_iter(["1", "1", "x", "2", "2"]));
         };
         match topic.definition().columns.iter().find(|known| known.id == *id).unwrap().name.as_str() {
-            "ts" => Arc::new(TimestampMillisecondArray::from_iter_values((0..5).map(|hour| hour * 3_600_000))),
+            "ts" => {
+                Arc::new(TimestampMillisecondArray::from_iter_values((0..5).map(|hour| hour * 3_600_000)))
+            }
             "s" => Arc::new(StringArray::from(vec!["1", "x", "3", "4", ""])),
             _ => Arc::new(Int32Array::from(vec![Some(1), Some(2), Some(0), None, Some(5)])),
         }
@@ -58,7 +60,11 @@ fn assert_delivers(cases: &[(&str, &str)]) {
     store.session.user = "ada@host".to_owned();
     for (select, expected) in cases {
         let topic = create(&store, &format!("CREATE TOPIC x AS SELECT {select}"));
-        assert_eq!(deliver(&topic.unwrap_or_else(|error| panic!("{select}: {error}"))), *expected, "{select}");
+        assert_eq!(
+            deliver(&topic.unwrap_or_else(|error| panic!("{select}: {error}"))),
+            *expected,
+            "{select}"
+        );
     }
 }
 
@@ -66,8 +72,14 @@ fn assert_delivers(cases: &[(&str, &str)]) {
 fn topics_follow_standard_rules_and_keep_their_session() {
     assert_delivers(&[
         (r#""i" / 2, q.tbname FROM m AS q WHERE NOT i = 1"#, "1,1;0,x;2,2"),
-        ("ts, to_char(ts, 'HH24:MI') FROM db.m WHERE ts < '1970-01-01 06:00:00'", "1970-01-01T00:00:00,05:30"),
-        ("now(), current_database(), current_user LIKE 'ada%' FROM d1 WHERE g = 5", "2024-06-01T00:00:00,db,true"),
+        (
+            "ts, to_char(ts, 'HH24:MI') FROM db.m WHERE ts < '1970-01-01 06:00:00'",
+            "1970-01-01T00:00:00,05:30",
+        ),
+        (
+            "now(), current_database(), current_user LIKE 'ada%' FROM d1 WHERE g = 5",
+            "2024-06-01T00:00:00,db,true",
+        ),
         ("coalesce(i, -1) FROM m WHERE tbname = '2'", "-1;5"),
         ("1 FROM m", "1;1;1;1;1"),
         ("i FROM m WHERE NULL", ""),
@@ -123,7 +135,8 @@ fn a_stable_topic_keeps_its_quoted_identifiers() {
     let Ok(Statement::CreateTopic(topic)) = store.parse(sql) else { panic!("no topic") };
     let TopicSource::Stable { name, filter } = &topic.source else { panic!("no super table") };
     let relation = store.relation(name).unwrap();
-    let filter = ChildFilter::create_in(store.dialect, filter.as_ref(), sql, &relation, &store.session).unwrap();
+    let filter =
+        ChildFilter::create_in(store.dialect, filter.as_ref(), sql, &relation, &store.session).unwrap();
     let filter = ChildFilter::compile(stored(filter.definition())).unwrap();
     let tags = RecordBatch::try_new(filter.schema(), vec![Arc::new(Int32Array::from(vec![1, 2]))]).unwrap();
     assert_eq!(filter.matches(&tags).unwrap(), vec![false, true].into());

@@ -38,7 +38,9 @@ fn syntax_errors_have_a_place_and_a_remedy() {
         assert_eq!((error.code(), error.place()), (Code::Syntax, Some(place)), "{sql}: {error}");
         assert!(!error.help().is_empty() && error.help().contains(hint), "{sql}: {error}");
     }
-    for sql in ["SELECT", "SELECT 1 +", "SELECT * FROM (SELECT 1", "WITH a AS (SELECT 1)", "SELECT * FROM t WHERE"] {
+    for sql in
+        ["SELECT", "SELECT 1 +", "SELECT * FROM (SELECT 1", "WITH a AS (SELECT 1)", "SELECT * FROM t WHERE"]
+    {
         let error = error(&format!("{sql} ;"));
         let place = Place::of(sql, sql.len());
         assert_eq!((error.code(), error.place()), (Code::IncompleteSql, Some(place)), "{sql}: {error}");
@@ -126,7 +128,9 @@ fn standard_queries_are_refused_with_a_hint_in_the_dialect() {
 
     let long = format!("SELECT v::int FROM t WHERE v IN ({}0)", "1, ".repeat(30_000));
     assert!(parse_in(&long, SqlDialect::Standard).is_ok());
-    for sql in ["SELECT * FORM t", "SELECT a, FROM t", "DROP TABLE \"t\"", "INSERT INTO t SELECT 1::int", &long] {
+    for sql in
+        ["SELECT * FORM t", "SELECT a, FROM t", "DROP TABLE \"t\"", "INSERT INTO t SELECT 1::int", &long]
+    {
         assert!(!error(sql).help().contains("sql_dialect"), "{}", error(sql));
     }
 }

@@ -104,7 +104,8 @@ fn exponential_plans_are_refused() {
 #[test]
 fn plans_that_the_optimizer_would_multiply_are_refused() {
     on_server_stack(|| {
-        let mut store = Store::with("UTC", &["CREATE TABLE t (ts TIMESTAMP, v INT)", "INSERT INTO t VALUES (1, 1)"]);
+        let mut store =
+            Store::with("UTC", &["CREATE TABLE t (ts TIMESTAMP, v INT)", "INSERT INTO t VALUES (1, 1)"]);
         let doubling = |levels| nest("SELECT v + v AS v FROM (", "SELECT v FROM t", ") a", levels);
         for dialect in [SqlDialect::Tdengine, SqlDialect::Standard] {
             store.dialect = dialect;

@@ -21,7 +21,9 @@ fn count(sql: &str) -> Result<usize> {
 
 fn bind(sql: &str, values: Vec<ArrayRef>) -> Result<Query> {
     let constants = Binding::new(values)?.constants(0)?;
-    let Statement::Query(query) = parse_prepared_in(sql, Some(constants), SqlDialect::Standard)? else { panic!() };
+    let Statement::Query(query) = parse_prepared_in(sql, Some(constants), SqlDialect::Standard)? else {
+        panic!()
+    };
     Ok(*query)
 }
 
@@ -61,9 +63,13 @@ fn values_keep_their_types() {
         Arc::new(Decimal128Array::from(vec![125]).with_precision_and_scale(5, 2).unwrap()),
         Arc::new(BinaryArray::from(vec![&[0_u8, 255][..]])),
     ];
-    let sql = "SELECT ?, ?, ? / 2, NOT ?, ? IS NULL, ? = TIMESTAMP '1970-01-01 08:00:01.5', ? * 4 = 5, ? = X'00FF'";
+    let sql =
+        "SELECT ?, ?, ? / 2, NOT ?, ? IS NULL, ? = TIMESTAMP '1970-01-01 08:00:01.5', ? * 4 = 5, ? = X'00FF'";
     let answer = store.answer(bind(sql, values).unwrap()).unwrap();
-    assert_eq!(json!(rows(&answer)), json!([[i64::MIN, "'); DROP TABLE t; -- ?", 0.5, false, true, true, true, true]]));
+    assert_eq!(
+        json!(rows(&answer)),
+        json!([[i64::MIN, "'); DROP TABLE t; -- ?", 0.5, false, true, true, true, true]])
+    );
 }
 
 #[test]

@@ -11,7 +11,9 @@ const MODES: [SqlDialect; 2] = [SqlDialect::Tdengine, SqlDialect::Standard];
 
 fn item(sql: &str) -> Expr {
     let query = query(&format!("SELECT {sql}")).query;
-    let SelectItem::UnnamedExpr(expr) = &query.body.as_select().unwrap().projection[0] else { panic!("{sql}") };
+    let SelectItem::UnnamedExpr(expr) = &query.body.as_select().unwrap().projection[0] else {
+        panic!("{sql}")
+    };
     expr.clone()
 }
 
@@ -36,7 +38,8 @@ fn set_changes_the_mode_in_both_modes() {
 fn view_statements_parse_in_both_modes() {
     let view = ObjectName::new(Some("d"), "v");
     for mode in MODES {
-        let created = parse_in("CREATE OR REPLACE VIEW d.V AS /* a */ SELECT v\nFROM t /* b */;", mode).unwrap();
+        let created =
+            parse_in("CREATE OR REPLACE VIEW d.V AS /* a */ SELECT v\nFROM t /* b */;", mode).unwrap();
         let Statement::CreateView { or_replace: true, name, query, text } = created else { panic!() };
         assert_eq!((&name, text.as_str()), (&view, "SELECT v\nFROM t"));
         assert_eq!(query.standard().is_some(), mode == SqlDialect::Standard);
@@ -92,7 +95,10 @@ fn double_quotes_are_names_in_other_statements() {
         r#"CREATE MQTT DEVICE d TOKEN "Secret-1" INTO m"#,
     ] {
         let error = error(sql);
-        assert!(!error.to_string().contains("Secret") && error.message().contains("double quotes"), "{error}");
+        assert!(
+            !error.to_string().contains("Secret") && error.message().contains("double quotes"),
+            "{error}"
+        );
     }
 }
 
@@ -122,7 +128,9 @@ fn literals_and_operators_are_read_as_in_postgresql() {
 
 #[test]
 fn keywords_of_other_databases_are_names() {
-    for name in ["top", "sample", "start", "open", "cluster", "value", "format", "path", "interval", "time", "update"] {
+    for name in
+        ["top", "sample", "start", "open", "cluster", "value", "format", "path", "interval", "time", "update"]
+    {
         let sql = format!("SELECT {name}, max({name}) FROM t AS {name} WHERE {name} > 0 GROUP BY {name}");
         assert!(query(&sql).query.to_string().eq_ignore_ascii_case(&sql), "{sql}");
     }

@@ -37,8 +37,7 @@ fn a_statement_knows_where_it_begins() {
     assert_eq!(places, [("a", 2, 9), ("b", 4, 3), ("c /* never ends", 4, 8)]);
     // Character by character is the same.
     let mut splitter = Splitter::default();
-    let mut lines: Vec<_> =
-        script.split_inclusive(|_| true).flat_map(|line| splitter.add(line)).collect();
+    let mut lines: Vec<_> = script.split_inclusive(|_| true).flat_map(|line| splitter.add(line)).collect();
     assert_eq!(lines.len(), 2, "the last may go on");
     lines.extend(splitter.rest());
     assert_eq!(lines, found);

@@ -36,7 +36,10 @@ pub(crate) fn sort_by_time(
 }
 
 /// [`sort_by_time`] for rows with a BLOB. It measures each row, and never puts all of them into one array.
-pub(crate) fn sort_blobs_by_time(batches: &[RecordBatch], ticks: &[ScalarBuffer<i64>]) -> Result<Vec<RecordBatch>> {
+pub(crate) fn sort_blobs_by_time(
+    batches: &[RecordBatch],
+    ticks: &[ScalarBuffer<i64>],
+) -> Result<Vec<RecordBatch>> {
     let mut order: Vec<(i64, usize, usize)> = Vec::new();
     for (batch, ticks) in ticks.iter().enumerate() {
         order.extend(ticks.iter().enumerate().map(|(row, tick)| (*tick, batch, row)));
