@@ -45,11 +45,11 @@ def test_a_prepared_statement_keeps_its_mode(http, new_database, sql):
     connection = taosws.connect(f"ws://root:taosdata@{http}/{db}")
     connection.execute("SET sql_dialect = 'standard'")
     insert, select = connection.stmt2_statement(), connection.stmt2_statement()
-    insert.prepare(r"INSERT INTO t VALUES (now, ?, 'a\'?')")
+    insert.prepare(r"INSERT INTO t VALUES (now, ?, 'a\''?')")
     select.prepare(r"""SELECT "v" / 2, s || '\' FROM t WHERE v = ?""")
     connection.execute("SET sql_dialect = 'tdengine'")
     for statement in (insert, select):
         statement.bind([taosws.stmt2_bind_param_view(None, None, [taosws.ints_to_column([7])])])
         statement.execute()
-    assert list(select.result_set()) == [(3, "a'?\\")]
+    assert list(select.result_set()) == [(3, "a\\'?\\")]
     connection.close()
