@@ -28,7 +28,11 @@ pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPl
     let mut analyzer = Analyzer::new();
     analyzer.rules.extend(standard::analyzer_rules());
     let plan = analyzer.execute_and_check(plan, &times.options(), |_, _| {})?;
-    rewrite_expressions(plan, |expr, schema| casts::after_coercion(expr, schema, times))
+    rewrite_expressions(plan, |mut expr, schema| {
+        // Coercion adds casts for the columns of a UNION and for IN with a subquery.
+        bytes::decode_literals(&mut expr, schema)?;
+        casts::after_coercion(expr, schema, times)
+    })
 }
 
 /// Applies `rewrite` to every expression bottom-up, and keeps the names of columns.

@@ -9,7 +9,7 @@ use super::comparisons::literal_text;
 use super::operands::common_type_groups;
 use crate::literal::{Raw, parse_binary};
 
-/// Decodes the operands of `expr` that are cast to bytes or combined with bytes. Runs before type coercion.
+/// Decodes the operands of `expr` that are cast to bytes or combined with bytes.
 pub(super) fn decode_literals(expr: &mut Expr, schema: &DFSchema) -> DfResult<()> {
     if let Expr::Cast(to) = expr
         && is_bytes(to.field.data_type())
@@ -43,7 +43,10 @@ fn is_bytes(data_type: &Arrow) -> bool {
 
 /// The text after the backslash of a literal that starts with `\x`.
 fn hex_literal(expr: &Expr) -> Option<&str> {
-    literal_text(expr)?.strip_prefix('\\').filter(|text| text.starts_with('x'))
+    match expr {
+        Expr::Alias(alias) => hex_literal(&alias.expr),
+        _ => literal_text(expr)?.strip_prefix('\\').filter(|text| text.starts_with('x')),
+    }
 }
 
 fn decode(operand: &mut Expr) -> DfResult<()> {

@@ -79,6 +79,19 @@ SELECT coalesce(raw, '\x00'), '\xFF00'::bytea, TRY_CAST('\xF' AS bytea), '\x41' 
 ----
 00|ff00|NULL|\x41b|4
 
+SELECT '\x01'::bytea AS b UNION ALL SELECT '\xFF' ORDER BY b
+----
+01
+ff
+
+SELECT count(*) FROM (SELECT '\xFF'::bytea AS b) t WHERE b IN (SELECT '\xFF')
+----
+1
+
+SELECT 1 WHERE '\xFF' IN (SELECT '\xFF'::bytea)
+----
+1
+
 SELECT u FROM kinds WHERE raw = '\xF'
 ----
 error InvalidVarbinary: even number of hexadecimal digits
