@@ -1,7 +1,6 @@
 //! The owner of a database that the server needs. SQL cannot give a user CREATEDB, but the mnode honours it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use mnode::Database;
 use model::Code;
@@ -17,7 +16,7 @@ async fn a_system_database_must_belong_to_a_super_user() {
     let own = metadata.catalog().database("_executor").unwrap();
     check_database(&metadata, own).unwrap();
 
-    let foreign = Database { info: Arc::clone(&own.info), creator: "u".into(), stables: BTreeMap::new() };
+    let foreign = Database { creator: "u".into(), stables: BTreeMap::new(), ..Database::clone(own) };
     let error = check_database(&metadata, &foreign).unwrap_err();
     assert_eq!(error.code(), Code::DatabaseExists);
     assert!(

@@ -2,7 +2,8 @@
 
 use model::DurationLiteral;
 
-use super::{Expr, Fill, InterpRange, ObjectName, Surround, Window};
+use super::{Expr, Fill, InterpRange, ObjectName, StandardQuery, Surround, Window};
+use crate::opaque::Opaque;
 
 /// A SELECT, or several under UNION, with what stands behind them.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,6 +34,8 @@ pub enum SetExpr {
     },
     /// ( query )
     Nested(Box<Query>),
+    /// A query of standard mode. It is always the whole body of an outermost [`Query`] without ORDER BY or limits.
+    Standard(Opaque<StandardQuery>),
 }
 
 /// LIMIT n [OFFSET m].

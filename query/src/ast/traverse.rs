@@ -54,14 +54,15 @@ impl Select {
 }
 
 impl Query {
-    /// Whether it has, at any depth, a subquery in an expression or in EXTERNAL_WINDOW.
+    /// Whether it has, at any depth, a subquery in an expression or in EXTERNAL_WINDOW. False for standard SQL.
     #[must_use]
     pub fn has_subquery_outside_from(&self) -> bool {
         Sources::of(self).has_subquery_outside_from
     }
 
     /// The tables of the query and of all its subqueries, with repetitions. Those of FROM come first.
-    pub(crate) fn tables(&self) -> Vec<&ObjectName> {
+    #[must_use]
+    pub fn tables(&self) -> Vec<&ObjectName> {
         Sources::of(self).tables
     }
 }
@@ -93,6 +94,7 @@ impl<'q> Sources<'q> {
                 self.set(right);
             }
             SetExpr::Nested(query) => self.query(query),
+            SetExpr::Standard(query) => self.tables.extend(&query.tables),
         }
     }
 

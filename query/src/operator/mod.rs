@@ -5,12 +5,16 @@ pub(crate) mod aggregate;
 pub(crate) mod barrier;
 pub(crate) mod cooperative;
 pub(crate) mod fill;
+pub(crate) mod input_guard;
 pub(crate) mod join;
 pub(crate) mod node;
 pub(crate) mod partition;
 pub(crate) mod pushdown;
+mod run_sort;
 pub(crate) mod scan;
 pub(crate) mod sequence;
+mod stored_time;
+mod stream_input;
 mod values;
 pub(crate) mod window;
 

@@ -4,7 +4,7 @@ use model::{Code, Error, Result};
 
 use super::{NameKind, Parser};
 use crate::ast::{Expr, SelectItem};
-use crate::lexer::{TokenKind, unquote_text};
+use crate::lexer::{TokenKind, dialect_string, unquote_text};
 
 /// Words that continue an expression.
 const OPERATORS: &[&str] =
@@ -45,7 +45,7 @@ impl Parser<'_> {
         let named = self.take_word("AS");
         let token = self.peek();
         let alias = match token.kind {
-            TokenKind::Text => unquote_text(self.text_of(token)).into_owned(),
+            TokenKind::Text => unquote_text(&dialect_string(self.text_of(token), self.dialect)).into_owned(),
             TokenKind::WideWord => self.text_of(token).to_owned(),
             _ if self.at_alias() || (named && self.at_any_name()) => self.name_of(token),
             _ if named => return Err(self.unexpected_name()),
@@ -96,10 +96,7 @@ impl Parser<'_> {
         self.expect(TokenKind::RightParen)?;
         if let Some(outer) = self.item_alias()? {
             let [(_, _, alias @ None)] = outputs.as_mut_slice() else {
-                let hint = "put each alias inside, as in COLS(MAX(v), ts AS peak_time)";
-                return Err(Error::text(Code::Syntax, "Invalid using alias for cols function")
-                    .or_at(at.0)
-                    .hint(hint));
+                return Err(Error::of(Code::ColsAlias).or_at(at.0));
             };
             *alias = Some(outer);
         }

@@ -2,12 +2,11 @@
 
 use model::{Code, Error, Result};
 
-use super::{NameKind, Parser, words};
+use super::{NameKind, Parser, mode_hint, words};
 use crate::ast::{
     CreateTopic, Expr, Query, ReloadTopic, SelectItem, SetExpr, Statement, TableRef, TopicMeta, TopicSource,
     Window, walk,
 };
-use crate::lexer::TokenKind;
 
 impl Parser<'_> {
     pub(super) fn create_topic(&mut self) -> Result<Statement> {
@@ -65,14 +64,18 @@ impl Parser<'_> {
     }
 
     fn topic_query(&mut self) -> Result<Query> {
-        if !(self.at_word("SELECT") || self.at(TokenKind::LeftParen)) {
+        if !self.at_query() {
             return Err(self.unexpected());
         }
         self.in_topic = true;
-        let query = self.query();
+        let query = self.outermost_query();
         self.in_topic = false;
         let query = query?;
-        check_query(&query)?;
+        // Unknown syntax ends the query early, so that it seems to lack its FROM.
+        check_query(&query).map_err(|error| match self.end() {
+            Ok(()) => error,
+            Err(_) => mode_hint::add_to_any(error, self.sql, self.dialect, false),
+        })?;
         Ok(query)
     }
 
@@ -93,6 +96,8 @@ fn check_query(query: &Query) -> Result<()> {
         SetExpr::Select(select) => select,
         SetExpr::Union { .. } => return refuse("UNION"),
         SetExpr::Nested(_) => return refuse("a query in parentheses"),
+        // The planner checks it.
+        SetExpr::Standard(_) => return Ok(()),
     };
     if select.filter.as_ref().and_then(aggregate_in).is_some() {
         return Err(Error::of(Code::NoAggregation));
