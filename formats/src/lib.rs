@@ -11,6 +11,7 @@ mod integration;
 mod macros;
 mod mqtt;
 mod rules;
+mod stream;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod v1;

@@ -59,6 +59,10 @@ id! {
     TopicId(u64)
 }
 id! {
+    /// A stream. Never reused.
+    StreamId(u64)
+}
+id! {
     /// A consumer, chosen at random by the client.
     ConsumerId(u64)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::stream::{StreamId, StreamProgress};
 use model::{ConsumerId, DatabaseChange, DnodeId, Epoch, Origin, TopicId, VgroupId};
 
 use super::cluster::ClusterCommand;
@@ -9,6 +10,7 @@ use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
 use super::mqtt::MqttChange;
 use super::rules::RuleChange;
+use super::streams::StreamChange;
 use super::tokens::{TokenOptions, TokenSpec};
 use super::views::ViewSpec;
 use crate::rebalance::Assignment;
@@ -103,6 +105,12 @@ pub enum Command {
     CreateView { by: String, spec: ViewSpec },
     /// DROP VIEW
     DropView { by: String, database: String, name: String, if_exists: bool },
+    /// CREATE, DROP, PAUSE or RESUME STREAM
+    Stream { by: String, change: StreamChange },
+    /// Raises a stream's epoch by one, if it is still `from_epoch`.
+    ClaimStream { id: StreamId, from_epoch: u64 },
+    /// Stores a stream's progress, if its epoch is still `epoch`.
+    CheckpointStream { id: StreamId, epoch: u64, progress: StreamProgress },
 }
 
 /// The next assignment of a group, computed by the proposer: a log written by one release is replayed by a later one,

@@ -129,6 +129,7 @@ impl MnodeState {
         };
         self.privileges(by).require_owner(&database.creator)?;
         self.refuse_for_topics(by, self.catalog.topics_of(database.info.id), Error::of(Code::TopicMustDrop))?;
+        self.check_database_has_no_stream(by, name)?;
         // A CREATE that is going well is waited for. Anything else may hang on a damaged shard for ever, and dropping
         // the database is the way out of that.
         let going_well = |i: &Intent| i.database == database.info.id && i.can_undo() && !i.undo;
@@ -145,6 +146,7 @@ impl MnodeState {
             self.cancel_intents(&info, time_ns, |kind| !matches!(kind, IntentKind::DropVgroups { .. }));
         self.forget_rights(None, Some(info.id));
         self.drop_mqtt_writers_of(&info.name);
+        self.drop_streams_of(&info.name);
         // Last, because the proposer waits for the last intent.
         events.extend(self.log_intent(info.id, IntentKind::DropDatabase { database: info }, time_ns));
         events.push(Event::Catalog);

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use model::integration::{Integration, IntegrationId};
 use model::mqtt::Filter;
 use model::rules::{Queue, RuleCatalog};
-use model::{DnodeId, Version, VgroupId};
+use model::stream::{Stream, StreamId};
+use model::{DnodeId, Result, Version, VgroupId};
 
 use super::privileges::Privileges;
 use super::rules::Rules;
+use super::streams::Streams;
 use super::{Catalog, Dnode, MnodeState, MqttCatalog, Placement, Token, User, settings};
 
 /// An immutable snapshot of the catalog, the integrations, the MQTT catalog, the queues and rule chains, the users, their
@@ -28,6 +30,7 @@ pub struct Metadata {
     integrations: Vec<Arc<Integration>>,
     mqtt: Arc<MqttCatalog>,
     rules: Arc<Rules>,
+    streams: Streams,
 }
 
 impl Metadata {
@@ -51,6 +54,7 @@ impl Metadata {
             integrations: state.integrations.clone(),
             mqtt: Arc::clone(&state.mqtt),
             rules: Arc::clone(state.rule_state()),
+            streams: state.streams.clone(),
         }
     }
 
@@ -115,6 +119,32 @@ impl Metadata {
     #[must_use]
     pub fn integration_by_id(&self, id: IntegrationId) -> Option<&Arc<Integration>> {
         self.integrations().find(|integration| integration.id == id)
+    }
+
+    /// All streams in name order. Checkpoints do not change the metadata, so `progress` may be out of date:
+    /// [`Mnode::streams`](crate::Mnode::streams) and [`Mnode::claim_stream`](crate::Mnode::claim_stream) give the latest.
+    pub fn streams(&self) -> impl Iterator<Item = &Arc<Stream>> {
+        self.streams.iter()
+    }
+
+    /// The stream called `name`. Its `progress` may be out of date.
+    #[must_use]
+    pub fn stream(&self, name: &str) -> Option<&Arc<Stream>> {
+        self.streams.by_name.get(name)
+    }
+
+    /// The stream with this id. Its `progress` may be out of date.
+    #[must_use]
+    pub fn stream_by_id(&self, id: StreamId) -> Option<&Arc<Stream>> {
+        self.streams.get(id)
+    }
+
+    /// Checks that one more stream may be created.
+    ///
+    /// # Errors
+    /// 0x03F6
+    pub fn check_room_for_stream(&self) -> Result<()> {
+        self.streams.check_room()
     }
 
     /// The queues and rule chains. The `Arc` changes only when they do.

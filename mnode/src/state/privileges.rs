@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use model::mqtt::Filter;
+use model::stream::Stream;
 use model::{Code, Error, Result, TopicId, VgroupId};
 
 use super::{Catalog, Database, MqttCatalog, Token, User};
@@ -83,6 +84,15 @@ impl<'a> Privileges<'a> {
     pub fn sees_topic(self, topic: &TopicInfo) -> bool {
         self.may_subscribe(topic)
             || self.catalog.database(&topic.database_name).is_ok_and(|database| self.owns(&database.creator))
+    }
+
+    /// A stream is visible to its owner, and to the owners of its databases because it blocks DROP DATABASE.
+    #[must_use]
+    pub fn sees_stream(self, stream: &Stream) -> bool {
+        let owns_database = |name| self.catalog.database(name).is_ok_and(|database| self.owns(&database.creator));
+        self.owns(&stream.owner)
+            || owns_database(stream.source_database.as_str())
+            || owns_database(stream.target_database.as_str())
     }
 
     /// A token is visible to its user and to super users, who may also alter and drop it.

@@ -68,7 +68,9 @@ impl MnodeState {
         change: &StableChange,
     ) -> Result<()> {
         let database = self.writable_database(by, database)?;
-        altered(&database.stable(name)?.schema, change)?;
+        let stable = database.stable(name)?;
+        altered(&stable.schema, change)?;
+        self.check_streams_allow(by, stable.uid, change)?;
         self.check_free(database.info.id)
     }
 
@@ -107,6 +109,7 @@ impl MnodeState {
         // Query topics on it go on and yield nothing; only a stable topic is bound to it.
         let bound = self.catalog.topics_of(database.info.id).filter(|t| t.stable == Some(stable.uid));
         self.refuse_for_topics(by, bound, Error::of(Code::TopicMustDrop))?;
+        self.check_stable_has_no_stream(by, stable.uid)?;
         self.check_free(database.info.id)
     }
 

@@ -112,6 +112,7 @@ impl MnodeState {
                 };
                 self.refuse_for_integrations(|integration| integration.owner == *name, refusal)?;
                 self.check_user_has_no_chain(name)?;
+                self.check_user_has_no_stream(by, name)?;
                 if *if_exists { Ok(()) } else { self.user(name).map(|_| ()) }
             }
             Command::Grant { by, user, grant } | Command::Revoke { by, user, grant } => {

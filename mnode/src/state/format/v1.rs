@@ -39,6 +39,7 @@ frozen!(struct MnodeState => state::MnodeState {
     dropped_integrations: Vec::new(),
     mqtt: std::sync::Arc::default(),
     rules: None,
+    streams: state::streams::Streams::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

@@ -23,7 +23,8 @@ message!(
         integrations,
         dropped_integrations,
         mqtt,
-        rules
+        rules,
+        streams
     }
 );
 message!(state::Database = pb::Database { info, creator, stables, views });
@@ -67,6 +68,16 @@ oneof!(state::Command = pb::Command in command {
     Rules { by, change },
     CreateView { by, spec },
     DropView { by, database, name, if_exists },
+    Stream { by, change },
+    ClaimStream { id, from_epoch },
+    CheckpointStream { id, epoch, progress },
+});
+message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
+oneof!(state::StreamChange = pb::StreamChange in stream_change {
+    Create { stream, if_not_exists },
+    Drop { id },
+    Pause { id },
+    Resume { id, skip_to },
 });
 oneof!(state::IntegrationChange = pb::IntegrationChange in integration_change {
     Create { integration, if_not_exists, limit },

@@ -1,0 +1,69 @@
+//! Maps streams to `proto/mnode.proto`.
+
+use model::Result;
+use model::stream::{Backfill, Stream, StreamId, StreamProgress};
+
+use crate::pb::mnode as pb;
+use crate::{FromStored, ToStored, message, required};
+
+message!(
+    Stream = pb::Stream {
+        id,
+        name,
+        owner,
+        sql,
+        database,
+        zone,
+        source_database,
+        source_table,
+        source_uid,
+        source_parent,
+        source_columns,
+        target_database,
+        target_table,
+        target_uid,
+        created_ns,
+        paused,
+        epoch,
+        progress,
+    }
+);
+message!(StreamProgress = pb::StreamProgress { offsets, max_time, min_time, closed_until, backfill, last_error });
+message!(Backfill = pb::Backfill { since, next_time, next_table });
+required!(Box<Stream> = pb::Stream);
+
+impl ToStored<pb::Stream> for Box<Stream> {
+    fn to_stored(&self) -> pb::Stream {
+        Stream::to_stored(self)
+    }
+}
+
+impl FromStored<pb::Stream> for Box<Stream> {
+    fn from_stored(stored: pb::Stream) -> Result<Self> {
+        Stream::from_stored(stored).map(Self::new)
+    }
+}
+
+impl ToStored<u64> for StreamId {
+    fn to_stored(&self) -> u64 {
+        self.0
+    }
+}
+
+impl FromStored<u64> for StreamId {
+    fn from_stored(stored: u64) -> Result<Self> {
+        Ok(Self(stored))
+    }
+}
+
+impl ToStored<pb::StreamError> for (i64, String) {
+    fn to_stored(&self) -> pb::StreamError {
+        pb::StreamError { time_ns: self.0, text: self.1.clone() }
+    }
+}
+
+impl FromStored<pb::StreamError> for (i64, String) {
+    fn from_stored(stored: pb::StreamError) -> Result<Self> {
+        Ok((stored.time_ns, stored.text))
+    }
+}

@@ -1,0 +1,144 @@
+use model::{DataType, DatabaseOptions};
+
+use super::*;
+use crate::spec::{ColumnSpec, DatabaseSpec, StableSpec};
+use crate::state::{Command, ROOT, Snapshot};
+
+/// A state with the database `d` and its super tables `t0`, `t1` and so on.
+fn with_tables(count: usize) -> MnodeState {
+    let mut state = MnodeState::default();
+    run(&mut state, Command::Bootstrap { root_hash: "h".into() }).unwrap();
+    let spec = DatabaseSpec { name: "d".into(), if_not_exists: false, options: DatabaseOptions::default() };
+    run(&mut state, Command::CreateDatabase { by: ROOT.into(), spec, replicas: Vec::new() }).unwrap();
+    for number in 0..count {
+        let spec = StableSpec {
+            database: "d".into(),
+            name: format!("t{number}"),
+            if_not_exists: false,
+            columns: vec![ColumnSpec::new("ts", DataType::Timestamp), ColumnSpec::new("v", DataType::Int)],
+            tags: vec![ColumnSpec::new("g", DataType::Int)],
+            comment: None,
+        };
+        run(&mut state, Command::CreateStable { by: ROOT.into(), spec }).unwrap();
+    }
+    state
+}
+
+/// Applies a command and finishes its intents.
+fn run(state: &mut MnodeState, command: Command) -> Result<(), Code> {
+    for event in state.apply(state.applied().next(), &command, 5) {
+        match event {
+            Event::Refused(error) => return Err(error.code()),
+            Event::Intent(id) => run(state, Command::FinishIntent { id })?,
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn change(state: &mut MnodeState, change: StreamChange) -> Result<(), Code> {
+    run(state, Command::Stream { by: ROOT.into(), change })
+}
+
+/// The stream `sSOURCE_TARGET`.
+fn definition(state: &MnodeState, source: usize, target: usize) -> StreamChange {
+    let uid = |number| state.catalog().stable("d", &format!("t{number}")).unwrap().uid;
+    let stream = Stream {
+        id: StreamId(0),
+        name: format!("s{source}_{target}"),
+        owner: String::new(),
+        sql: "sql".into(),
+        database: Some("d".into()),
+        zone: "UTC".into(),
+        source_database: "d".into(),
+        source_table: format!("t{source}"),
+        source_uid: uid(source),
+        source_parent: None,
+        source_columns: vec!["v".into()],
+        target_database: "d".into(),
+        target_table: format!("t{target}"),
+        target_uid: uid(target),
+        created_ns: 0,
+        paused: false,
+        epoch: 0,
+        progress: StreamProgress::default(),
+    };
+    StreamChange::Create { stream: Box::new(stream), if_not_exists: false }
+}
+
+fn create(state: &mut MnodeState, source: usize, target: usize) -> Result<(), Code> {
+    let definition = definition(state, source, target);
+    change(state, definition)
+}
+
+fn checkpoint(id: StreamId, epoch: u64, next: u64) -> Command {
+    let progress = StreamProgress { offsets: [(VgroupId(2), Version(next))].into(), ..StreamProgress::default() };
+    Command::CheckpointStream { id, epoch, progress }
+}
+
+#[test]
+fn cycles_and_second_writers_are_refused() {
+    let state = &mut with_tables(4);
+    assert_eq!(create(state, 0, 0), Err(Code::StreamCycle));
+    assert_eq!([(0, 1), (2, 3), (1, 2)].map(|(source, target)| create(state, source, target)), [Ok(()); 3]);
+    assert_eq!(create(state, 3, 0), Err(Code::StreamCycle));
+    assert_eq!(create(state, 0, 2), Err(Code::StreamTargetInvalid));
+    assert_eq!(create(state, 0, 1), Err(Code::StreamExists));
+    change(state, StreamChange::Drop { id: StreamId(3) }).unwrap();
+    assert_eq!(create(state, 3, 0), Ok(()));
+    assert_eq!(state.streams.by_name["s3_0"].id, StreamId(4));
+}
+
+#[test]
+fn a_table_that_was_dropped_during_create_is_noticed() {
+    for (name, code) in [("t0", Code::TableNotExist), ("t1", Code::StableNotExist)] {
+        let state = &mut with_tables(2);
+        let checked = definition(state, 0, 1);
+        run(state, Command::DropStable { by: ROOT.into(), database: "d".into(), name: name.into(), if_exists: false })
+            .unwrap();
+        assert_eq!(change(state, checked), Err(code));
+    }
+}
+
+#[test]
+fn the_number_of_streams_is_limited() {
+    let state = &mut with_tables(STREAMS_MAX + 2);
+    (1..=STREAMS_MAX).for_each(|target| create(state, 0, target).unwrap());
+    assert_eq!(create(state, 0, STREAMS_MAX + 1), Err(Code::TooManyStreams));
+}
+
+#[test]
+fn only_the_current_epoch_stores_checkpoints() {
+    let (state, id) = (&mut with_tables(2), StreamId(1));
+    create(state, 0, 1).unwrap();
+    let claim = |from_epoch| Command::ClaimStream { id, from_epoch };
+    let offset = |state: &MnodeState| state.streams.get(id).unwrap().progress.offsets[&VgroupId(2)].0;
+    assert_eq!((run(state, claim(0)), run(state, claim(0))), (Ok(()), Err(Code::StreamFenced)));
+    let metadata_version = state.metadata_version();
+    assert_eq!(run(state, checkpoint(id, 1, 7)), Ok(()));
+    assert_eq!(run(state, checkpoint(id, 0, 3)), Err(Code::StreamFenced));
+    assert_eq!((offset(state), state.metadata_version()), (7, metadata_version));
+
+    let resume = StreamChange::Resume { id, skip_to: [(VgroupId(2), Version(20))].into() };
+    change(state, resume.clone()).unwrap();
+    assert_eq!(offset(state), 7, "a stream that is not paused skips nothing");
+    change(state, StreamChange::Pause { id }).unwrap();
+    for command in [checkpoint(id, 1, 8), checkpoint(id, 2, 8), claim(2)] {
+        assert_eq!(run(state, command), Err(Code::StreamFenced));
+    }
+    change(state, resume).unwrap();
+    assert_eq!(run(state, checkpoint(id, 1, 8)), Err(Code::StreamFenced));
+    assert_eq!((offset(state), run(state, claim(3))), (20, Ok(())));
+}
+
+#[test]
+fn restored_streams_recompute_under_new_ids() {
+    let mut state = with_tables(3);
+    create(&mut state, 0, 1).unwrap();
+    state.recompute_streams();
+    create(&mut state, 1, 2).unwrap();
+    let streams = Vec::from_iter(state.streams().map(|stream| (stream.id.0, stream.progress.backfill.is_some())));
+    assert_eq!(streams, [(RESTORE_ID_GAP + 2, true), (RESTORE_ID_GAP + 3, false)]);
+    let snapshot = Snapshot { checkpoint: raft::Checkpoint::default(), state };
+    assert_eq!(Snapshot::decode(&snapshot.encode()).unwrap().state, snapshot.state);
+}

@@ -1,0 +1,130 @@
+//! Streams as the catalog stores them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Code, Error, Result};
+pub use crate::ids::StreamId;
+use crate::ids::{TableUid, Version, VgroupId};
+use crate::time::Zone;
+
+/// A continuous query that keeps a super table up to date.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stream {
+    /// Assigned by the mnode.
+    pub id: StreamId,
+    /// Unique in the cluster.
+    pub name: String,
+    /// The user who created it. The stream runs with this user's privileges.
+    pub owner: String,
+    /// The CREATE STREAM statement, in the TDengine dialect.
+    pub sql: String,
+    /// The current database at creation, for unqualified names in `sql`.
+    pub database: Option<String>,
+    /// The name or offset of the session's time zone at creation. [`Self::time_zone`] looks it up.
+    pub zone: String,
+    /// The database that it reads.
+    pub source_database: String,
+    /// The super, child or normal table that it reads.
+    pub source_table: String,
+    /// The uid of `source_table` at creation.
+    pub source_uid: TableUid,
+    /// The super table of `source_table`, if that is a child table.
+    pub source_parent: Option<TableUid>,
+    /// The names of the source's columns and tags that the statement uses.
+    pub source_columns: Vec<String>,
+    /// The database that it writes.
+    pub target_database: String,
+    /// The super table that it writes.
+    pub target_table: String,
+    /// The uid of `target_table`.
+    pub target_uid: TableUid,
+    /// Nanoseconds since the Unix epoch.
+    pub created_ns: i64,
+    /// Set by PAUSE STREAM.
+    pub paused: bool,
+    /// The fencing token. It rises when the stream is claimed, paused or resumed.
+    pub epoch: u64,
+    /// The last checkpoint.
+    pub progress: StreamProgress,
+}
+
+impl Stream {
+    /// The super or normal table whose changes it reads.
+    #[must_use]
+    pub fn source_relation(&self) -> TableUid {
+        self.source_parent.unwrap_or(self.source_uid)
+    }
+
+    /// The source, if that is a single child table.
+    #[must_use]
+    pub fn source_child(&self) -> Option<TableUid> {
+        self.source_parent.map(|_| self.source_uid)
+    }
+
+    /// The time zone of its query.
+    ///
+    /// # Errors
+    /// [`Code::InvalidParameters`] if this node does not know the zone.
+    pub fn time_zone(&self) -> Result<Zone> {
+        Zone::parse(&self.zone).ok_or_else(|| {
+            Error::with(Code::InvalidParameters, format_args!("unknown time zone {}", self.zone))
+                .hint("update the time zone database of this node")
+        })
+    }
+}
+
+/// When a stream writes the result of a window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trigger {
+    /// After every change.
+    AtOnce,
+    /// When the watermark has passed the window's end.
+    WindowClose,
+    /// When the window closes, and at most this long after a change.
+    MaxDelay {
+        /// Greater than 0.
+        ns: i64,
+    },
+}
+
+impl fmt::Display for Trigger {
+    /// As `ins_streams` shows it.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::AtOnce => "at once",
+            Self::WindowClose => "window close",
+            Self::MaxDelay { .. } => "max delay",
+        })
+    }
+}
+
+/// A stream's checkpoint. Times are in the source database's precision unless their name has a unit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StreamProgress {
+    /// The next version to read in each source vgroup. A new stream starts at the ends of the logs.
+    pub offsets: BTreeMap<VgroupId, Version>,
+    /// The newest source timestamp seen.
+    pub max_time: Option<i64>,
+    /// The oldest source timestamp processed. Without FILL_HISTORY, deletes and tag changes reach no further back.
+    pub min_time: Option<i64>,
+    /// Every window that still waits for its trigger lies after this time. `None` if none waits.
+    pub closed_until: Option<i64>,
+    /// Set while FILL_HISTORY or a recomputation is unfinished.
+    pub backfill: Option<Backfill>,
+    /// The latest error, and its time in nanoseconds since the Unix epoch.
+    pub last_error: Option<(i64, String)>,
+}
+
+/// The position of a pass over the stored source rows. The default is its start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backfill {
+    /// The pass leaves out older source times. `None` for all.
+    pub since: Option<i64>,
+    /// The source time at which the pass continues.
+    pub next_time: Option<i64>,
+    /// The source table at which the pass continues, if it proceeds by table.
+    pub next_table: Option<String>,
+}
