@@ -51,7 +51,9 @@ pub enum Show {
     /// A form that lists this system table whole, such as SHOW DNODES.
     SystemTable(&'static str),
     Functions,
-    Streams,
+    Streams {
+        database: Option<String>,
+    },
     Indexes(ObjectName),
     Views {
         database: Option<String>,

@@ -4,7 +4,8 @@ use model::{DatabaseChange, DatabaseOptions, SqlDialect};
 
 use super::{
     AlterTable, ClusterStatement, ColumnSpec, CreateChild, CreateTopic, DropTable, Expr,
-    IntegrationStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement, Show, TableOptions,
+    IntegrationStatement, MqttStatement, ObjectName, Query, ReloadTopic, RuleStatement, Show,
+    StreamStatement, TableOptions,
 };
 
 /// One statement.
@@ -225,6 +226,8 @@ pub enum Statement {
     Mqtt(Box<MqttStatement>),
     /// A statement that changes a queue, a rule chain or an alarm.
     Rules(RuleStatement),
+    /// A statement that changes a stream.
+    Stream(Box<StreamStatement>),
     /// RESET QUERY CACHE: succeeds and does nothing.
     ResetQueryCache,
     /// ALTER ALL DNODES 'name' 'value'; the value is empty where none was given.

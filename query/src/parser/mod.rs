@@ -27,6 +27,7 @@ mod show;
 mod standard;
 mod statement;
 mod storage;
+mod stream;
 mod subquery;
 mod table;
 mod topic;
@@ -44,6 +45,7 @@ use crate::lexer::{Lexer, Token, TokenKind, dialect_string, fold, unquote_name, 
 use parameter::Parameters;
 pub use parameter::{count_parameters, count_parameters_in, parse_prepared, parse_prepared_in};
 pub use script::{split_statements, split_statements_in};
+pub use stream::parse_create_stream;
 pub use table::create_table;
 pub use user::check_password;
 

@@ -30,7 +30,7 @@ const FIXED: &[(&[&str], Show)] = &[
     (&["TOKENS"], Show::Tokens),
     (&["COMPACTS"], Show::Compacts),
     (&["FUNCTIONS"], Show::Functions),
-    (&["STREAMS"], Show::Streams),
+    (&["STREAMS"], Show::Streams { database: None }),
     (&["CLUSTER"], Show::SystemTable("ins_cluster")),
     (&["DNODES"], Show::SystemTable("ins_dnodes")),
     (&["MNODES"], Show::SystemTable("ins_mnodes")),
@@ -152,7 +152,7 @@ impl Parser<'_> {
         let show = match self.text_of(self.peek()).to_ascii_uppercase().as_str() {
             "VGROUPS" => Show::Vgroups { database },
             "TSMAS" => Show::Tsmas { database },
-            "STREAMS" => Show::Streams,
+            "STREAMS" => Show::Streams { database },
             "ALIVE" => Show::Alive { database },
             "DISK_INFO" => Show::DiskInfo { database },
             _ => {

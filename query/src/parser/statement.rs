@@ -13,7 +13,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["CREATE", "OR", "REPLACE", "AGGREGATE"], "CREATE FUNCTION"),
     (&["CREATE", "FUNCTION"], "CREATE FUNCTION"),
     (&["CREATE", "AGGREGATE"], "CREATE FUNCTION"),
-    (&["CREATE", "STREAM"], "CREATE STREAM"),
     (&["CREATE", "TSMA"], "CREATE TSMA"),
     (&["CREATE", "RECURSIVE", "TSMA"], "CREATE TSMA"),
     (&["CREATE", "RSMA"], "CREATE RSMA"),
@@ -31,7 +30,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["CREATE", "TOTP_SECRET"], "CREATE TOTP_SECRET"),
     (&["CREATE", "ENCRYPT_KEY"], "CREATE ENCRYPT_KEY"),
     (&["DROP", "FUNCTION"], "DROP FUNCTION"),
-    (&["DROP", "STREAM"], "DROP STREAM"),
     (&["DROP", "TSMA"], "DROP TSMA"),
     (&["DROP", "RSMA"], "DROP RSMA"),
     (&["DROP", "INDEX"], "DROP INDEX"),
@@ -59,10 +57,6 @@ const UNSUPPORTED: &[(&[&str], &str)] = &[
     (&["MERGE", "VGROUP"], "MERGE VGROUP"),
     (&["ASSIGN", "LEADER"], "ASSIGN LEADER"),
     (&["RESTORE"], "RESTORE"),
-    (&["PAUSE", "STREAM"], "PAUSE STREAM"),
-    (&["RESUME", "STREAM"], "RESUME STREAM"),
-    (&["START", "STREAM"], "START STREAM"),
-    (&["STOP", "STREAM"], "STOP STREAM"),
     (&["RECALCULATE"], "RECALCULATE STREAM"),
     (&["LOCK", "ROLE"], "LOCK ROLE"),
     (&["UNLOCK", "ROLE"], "UNLOCK ROLE"),
@@ -83,6 +77,9 @@ impl Parser<'_> {
         }
         if first.kind != TokenKind::Word {
             return Err(self.unexpected());
+        }
+        if let Some(statement) = self.stream_statement()? {
+            return Ok(Statement::Stream(Box::new(statement)));
         }
         if let Some(statement) = self.cluster_statement()? {
             return Ok(Statement::Cluster(statement));

@@ -9,6 +9,7 @@ mod mqtt;
 mod oracle;
 mod queries;
 mod rules;
+mod stream;
 
 use model::{Code, Error};
 
