@@ -1,0 +1,10 @@
+//! Everything that fixes the names and bytes in a repository. `docs/internals/backup-format.md` describes them.
+
+mod document;
+mod manifest;
+mod object;
+
+pub(crate) use document::{DOCUMENT_BYTES_MAX, Fault, decode, encode};
+pub use manifest::BackupId;
+pub(crate) use manifest::{HEADER, Header, MANIFESTS, Manifest};
+pub(crate) use object::{OBJECT_BYTES_MAX, OBJECTS, Object};

@@ -1,0 +1,62 @@
+//! Removes old backups, and the objects that no remaining backup uses.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+
+use model::{Code, Result};
+
+use crate::format::{MANIFESTS, OBJECTS, Object};
+use crate::repository::Repository;
+use crate::store::{Lock, LockMode};
+
+/// The most that S3 deletes in one request. The lock is checked before each batch.
+const DELETE_BATCH: usize = 1_000;
+
+/// What [`Repository::prune`] removed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Pruned {
+    /// The number of backups.
+    pub backups: usize,
+    /// The size of the objects.
+    pub bytes: u64,
+}
+
+impl Repository {
+    /// Keeps the newest `keep` backups. Returns `None`, and removes nothing, while another process writes a backup.
+    /// Files that Tidemark did not write stay.
+    ///
+    /// # Errors
+    /// [`Code::BackupDamaged`] if a manifest to keep cannot be read, because its objects are then unknown.
+    pub async fn prune(&self, keep: NonZeroUsize) -> Result<Option<Pruned>> {
+        let Some(lock) = self.store.try_lock(LockMode::Exclusive).await? else { return Ok(None) };
+        let pruned = self.prune_locked(keep, &*lock).await;
+        lock.release().await;
+        pruned.map(Some)
+    }
+
+    async fn prune_locked(&self, keep: NonZeroUsize, lock: &dyn Lock) -> Result<Pruned> {
+        let mut old = self.ids().await?;
+        let mut used = BTreeSet::new();
+        for id in old.split_off(old.len().saturating_sub(keep.get())) {
+            let backup = self.load(id).await.map_err(|error| match error.code() {
+                Code::BackupDamaged => error.hint("no backup was removed; delete this manifest to give up its backup"),
+                _ => error,
+            })?;
+            used.extend(backup.0.objects.into_iter().flatten());
+        }
+
+        // No manifest may outlive its objects, even after a power loss.
+        self.store.delete(old.iter().map(|id| id.path()).collect()).await?;
+        self.store.sync(MANIFESTS).await?;
+
+        let entries = self.store.list(OBJECTS).await?.into_iter();
+        let unused: Vec<_> = entries
+            .filter_map(|entry| Object::parse(&entry.name).filter(|object| !used.contains(object)).zip(entry.len))
+            .collect();
+        for batch in unused.chunks(DELETE_BATCH) {
+            lock.check().await?;
+            self.store.delete(batch.iter().map(|(object, _)| object.path()).collect()).await?;
+        }
+        Ok(Pruned { backups: old.len(), bytes: unused.iter().map(|(_, len)| len).sum() })
+    }
+}

@@ -1,0 +1,124 @@
+//! Builds the S3 client. Nothing else needs `object_store`'s `aws` feature.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Code, Error, Result};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::{ClientOptions, ObjectStore, RetryConfig};
+use url::Url;
+
+use crate::destination::S3Options;
+
+/// Several objects are in flight at once, so the library's 30 s would fail on a slow link.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRIES_MAX: usize = 7;
+
+/// Checks the options and returns a client for `bucket`. Makes no request.
+pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Arc<dyn ObjectStore>> {
+    let mut builder = AmazonS3Builder::new()
+        .with_client_options(ClientOptions::new().with_timeout(REQUEST_TIMEOUT))
+        .with_retry(RetryConfig { max_retries: RETRIES_MAX, ..RetryConfig::default() });
+    for (key, value) in settings(&options.variables)? {
+        builder = builder.with_config(key, value);
+    }
+    let configured = |key| builder.get_config_value(&key);
+    let has_key = configured(Key::AccessKeyId).is_some() && configured(Key::SecretAccessKey).is_some();
+    if !has_key && !options.instance_credentials {
+        // The library would ask the instance metadata service, which takes long to fail outside AWS.
+        return Err(invalid("no S3 credentials")
+            .hint("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --s3-instance-credentials on AWS"));
+    }
+    if configured(Key::Region).is_some_and(|region| !region.chars().all(is_name_character)) {
+        return Err(invalid("malformed S3 region").hint("set AWS_REGION to a name such as eu-central-1"));
+    }
+    let endpoint = options.endpoint.clone().or_else(|| configured(Key::S3Endpoint));
+    if let Some(endpoint) = endpoint.or_else(|| configured(Key::Endpoint)) {
+        let url = parse_endpoint(&endpoint)?;
+        builder = builder.with_allow_http(url.scheme() == "http");
+        builder = builder.with_config(Key::S3Endpoint, url.as_str().trim_end_matches('/'));
+    }
+    match builder.with_bucket_name(bucket).build() {
+        Ok(client) => Ok(Arc::new(client)),
+        Err(cause) => Err(invalid(&cause.to_string()).hint("check the AWS_* environment variables")),
+    }
+}
+
+/// The variables that the library knows. An empty one counts as unset.
+fn settings(variables: &BTreeMap<String, String>) -> Result<Vec<(Key, &str)>> {
+    let mut settings = Vec::new();
+    for (name, value) in variables.iter().filter(|(name, value)| name.starts_with("AWS_") && !value.is_empty()) {
+        let Ok(key) = name.to_ascii_lowercase().parse::<Key>() else { continue };
+        // The library panics on a value that cannot be part of a header.
+        let is_in_header = matches!(key, Key::AccessKeyId | Key::Token);
+        if is_in_header && !value.trim().chars().all(|c| c.is_ascii_graphic()) {
+            return Err(invalid(&format!("{name} contains a space, control or non-ASCII character"))
+                .hint("check the AWS_* environment variables"));
+        }
+        settings.push((key, value.trim()));
+    }
+    Ok(settings)
+}
+
+fn parse_endpoint(text: &str) -> Result<Url> {
+    let is_plain = |url: &Url| {
+        matches!(url.scheme(), "http" | "https")
+            && url.username().is_empty()
+            && url.password().is_none()
+            && url.query().is_none()
+            && url.fragment().is_none()
+            && url.as_str().chars().all(|c| is_name_character(c) || ":/[]~%".contains(c))
+    };
+    // The text is not repeated, because it may hold a password.
+    Url::parse(text).ok().filter(is_plain).ok_or_else(|| {
+        invalid("malformed S3 endpoint").hint("write it as https://HOST[:PORT] or http://HOST[:PORT]")
+    })
+}
+
+/// Whether `c` may be part of the name of a bucket, region or host.
+pub(crate) const fn is_name_character(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_')
+}
+
+fn invalid(problem: &str) -> Error {
+    Error::with(Code::BackupDestination, problem)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(variables: &[(&str, &str)]) -> S3Options {
+        let base = [
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+            ("AWS_ENDPOINT_URL", "http://127.0.0.1:1"),
+        ];
+        let variables = base.iter().chain(variables).map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        S3Options { variables: variables.collect(), ..S3Options::default() }
+    }
+
+    #[test]
+    fn bad_settings_are_refused_before_any_request() {
+        for (name, value, expected) in [
+            ("AWS_ACCESS_KEY_ID", "", "no S3 credentials"),
+            ("AWS_SECRET_ACCESS_KEY", "", "no S3 credentials"),
+            ("AWS_SESSION_TOKEN", "a\nb", "AWS_SESSION_TOKEN contains"),
+            ("AWS_REGION", "eu central", "malformed S3 region"),
+            ("AWS_ENDPOINT_URL", "127.0.0.1:1", "malformed S3 endpoint"),
+            ("AWS_ENDPOINT_URL_S3", "http://user:secret@127.0.0.1:1", "malformed S3 endpoint"),
+            ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "perhaps", "perhaps"),
+        ] {
+            let error = client("b", &options(&[(name, value)])).unwrap_err();
+            assert_eq!(error.code(), Code::BackupDestination);
+            assert!(error.message().contains(expected), "{name}: {error}");
+        }
+    }
+
+    #[test]
+    fn surrounding_whitespace_and_unknown_variables_are_ignored() {
+        let options = options(&[("AWS_ACCESS_KEY_ID", "test\r"), ("AWS_PAGER", "less -R"), ("AWS_REGION", "")]);
+        assert_eq!(client("b", &options).unwrap().to_string(), "AmazonS3(b)");
+    }
+}
