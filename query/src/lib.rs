@@ -6,7 +6,7 @@
 //! A module imports only from its own layer and the layers below. A test checks this against the following list, in
 //! which each module may use only those named after it.
 //!
-//! 1. Execution: [`engine`], [`topic`], [`distributed`]
+//! 1. Execution: [`engine`], [`topic`], [`stream`], [`distributed`]
 //! 2. Planning: [`plan`], `binder`
 //! 3. Physical operators: [`operator`]
 //! 4. Functions: [`function`]
@@ -33,8 +33,10 @@ pub mod plan;
 pub mod schemaless;
 mod session;
 pub mod source;
+pub mod stream;
 #[cfg(test)]
 mod tests;
 pub mod topic;
 
+pub use calendar::zone_text;
 pub use error::from_datafusion;

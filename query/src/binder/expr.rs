@@ -9,6 +9,7 @@ use crate::binder::calls::{misplaced, misplaced_over};
 use crate::binder::groups::Groups;
 use crate::binder::items::star_qualifier;
 use crate::binder::scope::Scope;
+use crate::binder::visit::WINDOW_ROWS;
 use crate::expr::{Ty, Typed, binary};
 use crate::function::coerce::{self, to_double};
 use crate::function::compare::{compare, null_as_false, to_condition, unify};
@@ -409,6 +410,10 @@ impl<'a> Binder<'a, '_> {
             "_wstart" | "_wend" | "_wduration" => {
                 let window = self.groups.as_ref().and_then(|g| g.window.as_ref());
                 window.ok_or_else(|| Error::of(Code::WindowPseudoColumn))?.column(name)
+            }
+            WINDOW_ROWS => {
+                let groups = self.groups.as_deref_mut();
+                Typed::bigint(groups.ok_or_else(|| Error::of(Code::WindowPseudoColumn))?.row_count())
             }
             "_qstart" | "_qend" | "_qduration" => {
                 if matches!(self.clause, Clause::Where | Clause::On) {

@@ -4,6 +4,10 @@ use crate::ast::Expr;
 pub(crate) use crate::ast::{any, walk};
 use crate::function;
 
+/// A pseudo column for the number of rows in a window. Unlike `COUNT(*)`, selecting it does not change the meaning of
+/// the other items. It cannot be written in SQL.
+pub(crate) const WINDOW_ROWS: &str = "_window rows";
+
 /// Whether `expr` calls an aggregate function.
 pub(crate) fn has_aggregate(expr: &Expr) -> bool {
     any(expr, |e| matches!(e, Expr::Function { name, .. } if function::is_aggregate(name)))
@@ -11,7 +15,7 @@ pub(crate) fn has_aggregate(expr: &Expr) -> bool {
 
 /// Whether `expr` has a window pseudo column.
 pub(crate) fn has_window_column(expr: &Expr) -> bool {
-    const NAMES: [&str; 3] = ["_wstart", "_wend", "_wduration"];
+    const NAMES: [&str; 4] = ["_wstart", "_wend", "_wduration", WINDOW_ROWS];
     any(expr, |e| matches!(e, Expr::Column { name, quoted: false, .. } if NAMES.contains(&name.as_str())))
 }
 

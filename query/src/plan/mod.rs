@@ -39,7 +39,9 @@ use datafusion::logical_expr::LogicalPlan;
 use model::{DataType, Precision, Result};
 
 use crate::ast::{ObjectName, Query};
+use crate::binder::scope::Scope;
 use crate::opaque::Opaque;
+use crate::operator::scan::Reading;
 use context::Context;
 
 /// The tables that a query and all of its subqueries read, each once. Those of FROM come first.
@@ -79,6 +81,16 @@ impl Plan {
     pub fn columns(&self) -> &[OutputColumn] {
         &self.columns
     }
+}
+
+/// The names that a query with only this table in FROM can use.
+pub(crate) fn table_scope(
+    name: &ObjectName,
+    alias: Option<&str>,
+    relations: &Relations,
+    session: &Session,
+) -> Result<Scope> {
+    Ok(from::plan_table(&Context::new(relations, session), name, alias, Reading::Rows)?.scope)
 }
 
 /// Plans a query.

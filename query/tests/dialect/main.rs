@@ -29,6 +29,8 @@ mod standard;
 mod standard_functions;
 mod standard_syntax;
 mod store;
+mod stream_ranges;
+mod stream_targets;
 mod subqueries;
 mod sums;
 mod syntax;

@@ -1,0 +1,103 @@
+//! Turns CREATE STREAM into a [`StreamPlan`].
+
+use model::{Error, Precision, Result};
+
+use super::outputs::Outputs;
+use super::partition::Partitions;
+use super::refusals::{
+    check_aggregates_have_window, check_clauses, check_expression, check_row_order, not_repeatable, refused,
+};
+use super::selectors::keep_selector_rules;
+use super::source::Source;
+use super::syntax::{column, pseudo, query};
+use super::{StreamPlan, WindowKind};
+use crate::ast::{CreateStream, Select, Window, WindowDuration, any};
+use crate::binder::BindContext;
+use crate::binder::visit::WINDOW_ROWS;
+use crate::calendar::grid::Grid;
+use crate::plan::{plan, table_scope};
+use crate::session::Session;
+use crate::source::{RelationKind, Relations};
+
+/// Analyzes the query of a stream. `relations` has the tables that the query names.
+///
+/// # Errors
+/// Those of planning the query, and `InvalidStreamQuery` if a stream cannot maintain its result.
+pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) -> Result<StreamPlan> {
+    let (written, name, alias) = check_clauses(&create.query)?;
+    written.expressions().into_iter().try_for_each(|expr| check_expression(expr, written.window.as_ref()))?;
+    check_aggregates_have_window(written)?;
+    let relation = relations.get(name)?;
+    let Some(schema) = relation.schema() else {
+        let kind = if matches!(relation.kind, RelationKind::View(_)) { "view" } else { "system table" };
+        let hint = "read a super table, a child table or a normal table";
+        return Err(refused(format_args!("the {kind} {}", relation.name()), hint).or_at(name.at.0));
+    };
+    let whole = plan(&create.query, relations, session)?;
+    let source = Source {
+        cx: BindContext::new(session),
+        scope: table_scope(name, alias, relations, session)?,
+        schema,
+        is_super_table: matches!(relation.kind, RelationKind::Stable(_)),
+    };
+    let partitions = Partitions::new(create, written, &source)?;
+    check_row_order(written, &source, partitions.merges_tables)?;
+    if whole.single_use || source.cx.is_single_use() {
+        return Err(not_repeatable("NOW or TODAY"));
+    }
+    let time = schema.columns.first().ok_or_else(|| Error::internal("table without columns"))?;
+    let time = column(&time.name);
+    let mut outputs = Outputs::new(written, &source, whole.columns(), create.columns.len())?;
+    let mut select =
+        Select { items: Vec::new(), partition_by: partitions.keys.clone(), fill: None, ..written.clone() };
+    if matches!(select.window, Some(Window::Count { .. })) {
+        outputs.hidden.push(pseudo(WINDOW_ROWS));
+    }
+    keep_selector_rules(&mut select, &mut outputs, written.partition_by.len(), &source, &time);
+
+    let values = outputs.list.iter().map(|output| output.expr.clone());
+    let keys = partitions.keys.iter().map(|key| key.expr.clone());
+    let complete = values.chain(outputs.hidden.clone()).chain(keys).chain(partitions.subtable.clone());
+    let reads_tags = complete.clone().any(|expr| any(&expr, |part| source.is_tag(part)))
+        || select.expressions().into_iter().any(|expr| any(expr, |part| source.is_tag(part)));
+    // Reports now what would otherwise fail each time the stream runs.
+    plan(&query(select.clone(), complete), relations, session)?;
+
+    let precision = relation.database.options.precision;
+    let interval = select.window.as_ref().filter(|window| matches!(window, Window::Interval { .. }));
+    Ok(StreamPlan {
+        grid: interval.map(|window| Grid::new(window, precision, session.zone, i64::MIN)).transpose()?,
+        window: window_kind(select.window.as_ref(), precision),
+        select,
+        source: name.clone(),
+        time,
+        precision,
+        outputs,
+        partitions,
+        reads_tags,
+        target: create.target.clone(),
+        column_names: create.columns.clone(),
+        has_composite_key: create.has_composite_key,
+    })
+}
+
+/// The planner has checked the arguments of `window`.
+fn window_kind(window: Option<&Window>, precision: Precision) -> WindowKind {
+    match window {
+        None | Some(Window::External { .. }) => WindowKind::Rows,
+        Some(Window::Interval { .. }) => WindowKind::Interval,
+        Some(Window::Session { gap, .. }) => {
+            let gap_ticks = match gap {
+                WindowDuration::Ticks(ticks) => Some(*ticks),
+                WindowDuration::Literal(literal) => literal.ticks(precision),
+                WindowDuration::Auto => None,
+            };
+            WindowKind::Session { gap_ticks: gap_ticks.unwrap_or(i64::MAX) }
+        }
+        Some(Window::State { .. }) => WindowKind::State,
+        Some(Window::Event { .. }) => WindowKind::Event,
+        Some(Window::Count { size, slide, .. }) => {
+            WindowKind::Count { size: size.unsigned_abs(), slide: slide.unwrap_or(*size).unsigned_abs() }
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The child table of the target that holds a partition.
+//!
+//! Names and group ids are stored, so the way they are derived from the partition keys must never change.
+
+use std::ops::Range;
+
+use arrow::record_batch::RecordBatch;
+use model::{Code, Error, Result, Value};
+use sha2::{Digest as _, Sha256};
+
+use super::value::cell;
+use super::{FittedPlan, Partitioning, TagSource};
+
+const NAME_BYTES_MAX: usize = 192;
+/// How much of the target's name goes into the suffix after a SUBTABLE value.
+const TARGET_BYTES_MAX: usize = 96;
+/// The hexadecimal digits of a default name that come from the partition keys. A checksum follows them.
+const HASH_DIGITS: usize = 24;
+
+/// A child table of the target.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Child {
+    /// Its name.
+    pub name: String,
+    /// One value for each tag of the target.
+    pub tags: Vec<Value>,
+}
+
+/// The hash of a partition's keys.
+struct PartitionHash {
+    group_id: u64,
+    extra: u32,
+}
+
+/// The methods that take a batch accept the results of [`Self::query`], [`Self::probe`] and [`Self::children_query`].
+/// They return an internal error for any other batch.
+impl FittedPlan {
+    /// The runs of adjacent rows that belong to one partition.
+    pub fn partitions(&self, batch: &RecordBatch) -> Result<Vec<Range<usize>>> {
+        let keys = batch.columns().iter().skip(self.identity_start(batch)?).take(self.partitions.keys.len());
+        let keys: Vec<_> = keys.cloned().collect();
+        if keys.is_empty() {
+            return Ok(Vec::from_iter((batch.num_rows() > 0).then(|| 0..batch.num_rows())));
+        }
+        Ok(arrow::compute::partition(&keys).map_err(Error::internal)?.ranges())
+    }
+
+    /// The child that `row` belongs to.
+    ///
+    /// # Errors
+    /// `ValueTooLong` if a value does not fit its tag.
+    pub fn child(&self, batch: &RecordBatch, row: usize) -> Result<Child> {
+        let (start, hash) = (self.identity_start(batch)?, self.hash(batch, row)?);
+        let mut tags = Vec::with_capacity(self.tags.len());
+        for (def, source) in &self.tags {
+            let value = match source {
+                TagSource::Null => Value::Null,
+                TagSource::GroupId => Value::UInt(hash.group_id),
+                TagSource::Identity(index) => cell(batch, start + index, row)?,
+            };
+            let fits = match &value {
+                Value::Text(text) => def.data_type.fits(text),
+                Value::Bytes(bytes) => def.data_type.fits_bytes(bytes),
+                _ => true,
+            };
+            if !fits {
+                return Err(Error::with(Code::ValueTooLong, &def.name)
+                    .hint("widen the target's tag with ALTER STABLE .. MODIFY TAG"));
+            }
+            tags.push(value);
+        }
+        Ok(Child { name: self.name(batch, row, &hash)?, tags })
+    }
+
+    /// The name of the child that `row` belongs to.
+    pub fn child_name(&self, batch: &RecordBatch, row: usize) -> Result<String> {
+        self.name(batch, row, &self.hash(batch, row)?)
+    }
+
+    /// The source table of `row`, if partitions are [per table](Partitioning::PerTable).
+    pub fn source_table(&self, batch: &RecordBatch, row: usize) -> Result<Option<String>> {
+        let key = self.partitions.table_key().filter(|_| self.partitioning() == Partitioning::PerTable);
+        let Some(key) = key else { return Ok(None) };
+        Ok(match cell(batch, self.identity_start(batch)? + key, row)? {
+            Value::Text(name) => Some(name),
+            _ => None,
+        })
+    }
+
+    /// Whether a stream gave this name to a child of the target. Other children hold the user's own rows.
+    #[must_use]
+    pub fn owns_child(&self, name: &str) -> bool {
+        let digits = name.strip_prefix("t_").and_then(|rest| rest.get(..HASH_DIGITS));
+        if digits.is_some_and(|digits| self.default_name(digits) == name) {
+            return true;
+        }
+        self.partitions.subtable.is_some()
+            && name
+                .rsplit_once('_')
+                .is_some_and(|(_, id)| id.parse().is_ok_and(|id| name.ends_with(&self.suffix(id))))
+    }
+
+    fn identity_start(&self, batch: &RecordBatch) -> Result<usize> {
+        let start = batch.num_columns().checked_sub(self.identity.len());
+        start.ok_or_else(|| Error::internal("result lacks the partition keys"))
+    }
+
+    fn hash(&self, batch: &RecordBatch, row: usize) -> Result<PartitionHash> {
+        let start = self.identity_start(batch)?;
+        let mut hasher = Sha256::new();
+        for column in start..start + self.partitions.keys.len() {
+            hash_value(&mut hasher, &cell(batch, column, row)?);
+        }
+        let digest = hasher.finalize();
+        let group_id = digest.iter().take(8).fold(0, |id, byte| (id << 8) | u64::from(*byte));
+        let extra = digest.iter().skip(8).take(4).fold(0, |id, byte| (id << 8) | u32::from(*byte));
+        Ok(PartitionHash { group_id, extra })
+    }
+
+    fn name(&self, batch: &RecordBatch, row: usize, hash: &PartitionHash) -> Result<String> {
+        if self.partitions.subtable.is_some()
+            && let Value::Text(prefix) = cell(batch, batch.num_columns().saturating_sub(1), row)?
+            && !prefix.is_empty()
+        {
+            let prefix = prefix.replace(|c: char| c == '.' || c == '`' || c.is_control(), "_");
+            let suffix = self.suffix(hash.group_id);
+            return Ok(format!("{}{suffix}", clip(&prefix, NAME_BYTES_MAX - suffix.len())));
+        }
+        Ok(self.default_name(&format!("{:016x}{:08x}", hash.group_id, hash.extra)))
+    }
+
+    /// The checksum keeps the children of different targets apart, and tells the name from that of a schemaless table.
+    fn default_name(&self, digits: &str) -> String {
+        let checksum = crc32fast::hash(format!("{digits}{}", self.plan.target.name).as_bytes());
+        format!("t_{digits}{checksum:08x}")
+    }
+
+    fn suffix(&self, group_id: u64) -> String {
+        format!("_{}_{group_id}", clip(&self.plan.target.name, TARGET_BYTES_MAX))
+    }
+}
+
+/// Hashes a kind and a length with each value, so that different lists of keys give different input.
+fn hash_value(hasher: &mut Sha256, value: &Value) {
+    let mut add = |kind: u8, bytes: &[u8]| {
+        hasher.update([kind]);
+        hasher.update((bytes.len() as u64).to_le_bytes());
+        hasher.update(bytes);
+    };
+    match value {
+        Value::Null => add(0, &[]),
+        Value::Bool(value) => add(1, &[u8::from(*value)]),
+        Value::Int(value) | Value::Timestamp(value) => add(2, &value.to_le_bytes()),
+        Value::UInt(value) => add(3, &value.to_le_bytes()),
+        Value::Float(value) => add(4, &value.to_le_bytes()),
+        Value::Double(value) => add(5, &value.to_le_bytes()),
+        Value::Text(text) => add(6, text.as_bytes()),
+        Value::Bytes(bytes) => add(7, bytes),
+    }
+}
+
+fn clip(text: &str, bytes_max: usize) -> &str {
+    let end = (0..=bytes_max.min(text.len())).rfind(|end| text.is_char_boundary(*end));
+    end.and_then(|end| text.get(..end)).unwrap_or_default()
+}

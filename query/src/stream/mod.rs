@@ -1,0 +1,162 @@
+//! The meaning of a stream's query, as pure functions.
+//!
+//! A stream keeps its target equal to the result of its query by running that query again for the tables and times
+//! that changed. [`analyze`] refuses queries for which this cannot work. [`StreamPlan`] says which windows a change
+//! affects. [`FittedPlan`] builds the restricted queries for one target schema and decodes their rows.
+//!
+//! This module does not run queries or write results.
+
+mod analyze;
+mod child;
+mod outputs;
+mod partition;
+mod queries;
+mod ranges;
+mod refusals;
+mod selectors;
+mod source;
+mod syntax;
+mod target;
+mod value;
+
+pub use analyze::analyze;
+pub use child::Child;
+pub use ranges::{Cover, Reach, Segment};
+pub use value::value_at;
+
+use std::ops::Deref;
+
+use model::{ColumnDef, Precision};
+
+use crate::ast::{Expr, ObjectName, Select};
+use crate::calendar::grid::Grid;
+use outputs::Outputs;
+use partition::Partitions;
+
+/// The analyzed query of a stream.
+#[derive(Clone, Debug)]
+pub struct StreamPlan {
+    /// FROM, WHERE, PARTITION BY, the window and HAVING. It has no select list.
+    select: Select,
+    source: ObjectName,
+    /// The source's primary timestamp.
+    time: Expr,
+    precision: Precision,
+    window: WindowKind,
+    /// Set for INTERVAL.
+    grid: Option<Grid>,
+    outputs: Outputs,
+    partitions: Partitions,
+    reads_tags: bool,
+    target: ObjectName,
+    /// The names in `INTO t (a, b)`.
+    column_names: Vec<String>,
+    has_composite_key: bool,
+}
+
+/// A [`StreamPlan`] whose results are mapped to the columns and tags of a target.
+#[derive(Clone, Debug)]
+pub struct FittedPlan {
+    plan: StreamPlan,
+    columns: Vec<ColumnDef>,
+    /// The expression for each of `columns`.
+    values: Vec<Expr>,
+    /// All tags of the target.
+    tags: Vec<(ColumnDef, TagSource)>,
+    /// The last columns of every source query: the partition keys, the values of tags, and SUBTABLE.
+    identity: Vec<Expr>,
+}
+
+/// Where the value of a target's tag comes from.
+#[derive(Clone, Copy, Debug)]
+enum TagSource {
+    Null,
+    /// The hash of the partition keys.
+    GroupId,
+    /// An index into [`FittedPlan::identity`].
+    Identity(usize),
+}
+
+/// The window clause of a stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WindowKind {
+    /// No window: each source row gives at most one result.
+    Rows,
+    /// INTERVAL
+    Interval,
+    /// SESSION
+    Session {
+        /// The largest gap between two rows of one window.
+        gap_ticks: i64,
+    },
+    /// STATE_WINDOW
+    State,
+    /// EVENT_WINDOW
+    Event,
+    /// COUNT_WINDOW
+    Count {
+        /// Rows per window.
+        size: u64,
+        /// Rows between the starts of two windows.
+        slide: u64,
+    },
+}
+
+/// How source tables relate to the target's child tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Partitioning {
+    /// All rows are in one partition.
+    Single,
+    /// The source is a super table, and each of its children is one partition.
+    PerTable,
+    /// A partition may have rows of several tables, or a table may have rows of several partitions.
+    Other,
+}
+
+impl StreamPlan {
+    /// The kind of window.
+    #[must_use]
+    pub const fn window(&self) -> WindowKind {
+        self.window
+    }
+
+    /// How source tables relate to the target's child tables.
+    #[must_use]
+    pub const fn partitioning(&self) -> Partitioning {
+        self.partitions.kind
+    }
+
+    /// The precision of the source, which is also that of the target.
+    #[must_use]
+    pub const fn precision(&self) -> Precision {
+        self.precision
+    }
+
+    /// The table in FROM, as it was written.
+    #[must_use]
+    pub const fn source(&self) -> &ObjectName {
+        &self.source
+    }
+
+    /// Whether changing a tag of a source table can change results.
+    #[must_use]
+    pub const fn reads_tags(&self) -> bool {
+        self.reads_tags
+    }
+}
+
+impl FittedPlan {
+    /// The target columns that the stream writes: the timestamp, the composite key if there is one, and the others.
+    #[must_use]
+    pub fn columns(&self) -> &[ColumnDef] {
+        &self.columns
+    }
+}
+
+impl Deref for FittedPlan {
+    type Target = StreamPlan;
+
+    fn deref(&self) -> &StreamPlan {
+        &self.plan
+    }
+}
