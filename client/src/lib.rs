@@ -23,6 +23,7 @@
 //! # }
 //! ```
 
+mod backup;
 mod channels;
 mod connection;
 mod consumer;
@@ -42,12 +43,14 @@ mod sql;
 mod tls;
 mod writer;
 
+#[doc(hidden)]
+pub use backup::BackupSession;
 pub use connection::Connection;
 #[doc(hidden)]
 pub use consumer::sim;
 pub use consumer::{
     AutoOffsetReset, Block, CommitCallback, ConfigError, Consumer, ConsumerConfig, ConsumerState, Membership,
-    Message, MessageKind, Messages, OfflineVgroup, Skipped, VgroupAssignment,
+    Message, MessageKind, Messages, OfflineVgroup, Skipped, TimeOffset, VgroupAssignment,
 };
 pub use decode::Column;
 #[doc(hidden)]

@@ -133,6 +133,9 @@ pub struct ConsumerConfig {
     /// `max.poll.interval.ms`: the group removes the consumer after this long without a poll. Default: 300000.
     pub max_poll_interval_ms: u32,
     /// `fetch.max.wait.ms`: how long the server may scan the WAL to fill one message. Default: 1000.
+    ///
+    /// The field also stores `experimental.snapshot.enable`, so assigning it directly switches snapshot mode off. See
+    /// [`Self::with_snapshot`].
     pub fetch_max_wait_ms: u32,
     /// `min.poll.rows`: target rows per message. The server never waits for new writes to reach it. Default: 4096.
     pub min_poll_rows: u32,
@@ -196,6 +199,12 @@ const GROUP_BYTES_MAX: usize = 192;
 const CLIENT_ID_BYTES_MAX: usize = 255;
 const INT_MAX: i64 = i32::MAX as i64;
 
+/// Programs build [`ConsumerConfig`] as a struct literal, so it cannot gain fields. Snapshot mode is this value in the top
+/// byte of `fetch_max_wait_ms`, which is outside the range of that setting.
+const SNAPSHOT_MARK: u32 = 0xA500_0000;
+/// The wait that fits below the mark: more than four hours.
+const MARKED_WAIT_MAX_MS: u32 = 0x00FF_FFFF;
+
 /// What a value is refused with inside [`ConsumerConfig::set`]: what the key takes.
 type Range = &'static str;
 
@@ -252,7 +261,8 @@ impl ConsumerConfig {
                 store(&mut self.max_poll_interval_ms, int(value, 1_000, INT_MAX, "1000 to 2147483647"))
             }
             "fetch.max.wait.ms" => {
-                store(&mut self.fetch_max_wait_ms, int(value, 1, INT_MAX, "1 to 2147483647"))
+                let wait_ms = int(value, 1, INT_MAX, "1 to 2147483647");
+                wait_ms.map(|wait_ms| self.set_fetch_wait(wait_ms, self.is_snapshot_enabled()))
             }
             "min.poll.rows" => store(&mut self.min_poll_rows, int(value, 1, INT_MAX, "1 to 2147483647")),
             "msg.with.table.name" => store(&mut self.with_table_name, boolean(value)),
@@ -261,10 +271,9 @@ impl ConsumerConfig {
             "msg.consume.excluded" => store(&mut self.exclude_replicated, Ok(non_zero(value))),
             "msg.consume.rawdata" if non_zero(value) => return not_supported("msg.consume.rawdata"),
             "msg.consume.rawdata" => Ok(()),
-            "experimental.snapshot.enable" => match boolean(value) {
-                Ok(true) => return not_supported("experimental.snapshot.enable"),
-                other => other.map(drop),
-            },
+            "experimental.snapshot.enable" => {
+                boolean(value).map(|is_enabled| self.set_fetch_wait(self.fetch_wait_ms(), is_enabled))
+            }
             "enable.wal.marker" => store(&mut self.wal_marker, boolean(value)),
             _ => return Err(ConfigError::UnknownKey { key: key.to_owned() }),
         };
@@ -278,6 +287,35 @@ impl ConsumerConfig {
     pub fn with(mut self, key: &str, value: &str) -> Result<Self, ConfigError> {
         self.set(key, value)?;
         Ok(self)
+    }
+
+    /// Switches snapshot mode on, like `experimental.snapshot.enable=true`. With [`AutoOffsetReset::Earliest`], a vgroup
+    /// that has no committed offset then delivers all stored rows before it follows the WAL.
+    ///
+    /// This edits `fetch_max_wait_ms`, so assign that field first, or set it by its key.
+    #[must_use]
+    pub fn with_snapshot(mut self) -> Self {
+        self.set_fetch_wait(self.fetch_wait_ms(), true);
+        self
+    }
+
+    /// Whether `experimental.snapshot.enable` is on.
+    #[must_use]
+    pub const fn is_snapshot_enabled(&self) -> bool {
+        self.fetch_max_wait_ms & !MARKED_WAIT_MAX_MS == SNAPSHOT_MARK
+    }
+
+    /// The value of `fetch.max.wait.ms`.
+    pub(crate) const fn fetch_wait_ms(&self) -> u32 {
+        match self.is_snapshot_enabled() {
+            true => self.fetch_max_wait_ms & MARKED_WAIT_MAX_MS,
+            false => self.fetch_max_wait_ms,
+        }
+    }
+
+    fn set_fetch_wait(&mut self, wait_ms: u32, is_snapshot_enabled: bool) {
+        self.fetch_max_wait_ms =
+            if is_snapshot_enabled { SNAPSHOT_MARK | wait_ms.min(MARKED_WAIT_MAX_MS) } else { wait_ms };
     }
 
     /// Sets the callback for the result of each automatic commit.
@@ -427,13 +465,27 @@ mod tests {
 
     #[test]
     fn what_is_not_built_says_so_and_may_be_switched_off() {
-        for (key, on, off) in
-            [("experimental.snapshot.enable", "true", "false"), ("msg.consume.rawdata", "1", "0")]
-        {
-            let refused = ConsumerConfig::default().set(key, on).unwrap_err();
-            assert!(matches!(refused, ConfigError::NotSupported { .. }), "{refused}");
-            assert_eq!((refused.number(), set(key, off)), (-1, 0));
+        let refused = ConsumerConfig::default().set("msg.consume.rawdata", "1").unwrap_err();
+        assert!(matches!(refused, ConfigError::NotSupported { .. }), "{refused}");
+        assert_eq!((refused.number(), set("msg.consume.rawdata", "0")), (-1, 0));
+    }
+
+    #[test]
+    fn snapshot_mode_and_the_fetch_wait_are_independent() {
+        let mut config = ConsumerConfig::new("g");
+        for (key, value, wanted) in [
+            ("experimental.snapshot.enable", "TRUE", (true, 1_000)),
+            ("fetch.max.wait.ms", "7", (true, 7)),
+            ("experimental.snapshot.enable", "false", (false, 7)),
+            ("fetch.max.wait.ms", "2147483647", (false, 2_147_483_647)),
+            ("experimental.snapshot.enable", "true", (true, MARKED_WAIT_MAX_MS)),
+        ] {
+            config.set(key, value).unwrap();
+            assert_eq!((config.is_snapshot_enabled(), config.fetch_wait_ms()), wanted, "{key}={value}");
         }
+        config.fetch_max_wait_ms = u32::MAX;
+        assert!(!config.is_snapshot_enabled());
+        assert!(config.with_snapshot().is_snapshot_enabled());
     }
 
     #[test]

@@ -115,7 +115,8 @@ async fn session(shared: &Arc<Shared>, known: bool, reached: &mut bool) -> End {
 
 /// What goes up the consume stream: the opening, then the state's requests as they come, until another session begins.
 fn requests(shared: Arc<Shared>, number: u64) -> impl Stream<Item = v1::ConsumeRequest> + Send + 'static {
-    let open = wire::open(shared.consumer, &shared.config, *shared.excluded_mark.lock());
+    let settings = shared.state.lock().settings.clone();
+    let open = wire::open(shared.consumer, &shared.config, &settings, *shared.excluded_mark.lock());
     futures::stream::unfold((Some(open), shared), move |(open, shared)| async move {
         if let Some(open) = open {
             return Some((open, (None, shared)));
@@ -132,6 +133,7 @@ async fn watch_assignment(shared: &Shared, mut watch: BoxStream<'static, Result<
                 let applied = shared.state.lock().assign(assignment);
                 match applied {
                     Ok(offline) => offline.iter().for_each(tell_offline),
+                    Err(error) if error.code() == Code::NotSupported => return End::Gone(error),
                     Err(error) => return End::Broken(error),
                 }
                 shared.changed.notify_waiters();

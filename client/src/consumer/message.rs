@@ -7,9 +7,13 @@ use std::sync::{Arc, OnceLock};
 use arrow_array::RecordBatch;
 use model::{Code, Error, Precision, Result};
 
+use super::snapshot::{Position, SnapshotSpan};
 use super::state::{Key, TopicInfo};
 use crate::decode::{Column, Layout};
 use crate::row::{Row, rows_of};
+
+/// [`Code::SnapshotMode`] as TDengine's negative 32-bit code.
+const SNAPSHOT_OFFSET: i64 = i32::MIN as i64 + Code::SnapshotMode.number() as i64;
 
 /// What a message holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +68,7 @@ pub struct Message {
     pub(crate) log_end: u64,
     pub(crate) written_ns: i64,
     pub(crate) records: Vec<RecordRun>,
+    pub(crate) snapshot: Option<SnapshotSpan>,
 }
 
 /// A log record's share of a message.
@@ -119,10 +124,30 @@ impl Message {
     }
 
     /// Returns the offset as TDengine defines it: [`Self::next`] for [`MessageKind::TableMeta`], otherwise
-    /// [`Self::begin`].
+    /// [`Self::begin`]. A message from a [snapshot](Self::is_snapshot) has none, and returns the error code `0x80004006`
+    /// as a negative number.
     #[must_use]
     pub fn offset(&self) -> i64 {
-        if self.kind == MessageKind::TableMeta { self.next() } else { self.begin() }
+        match self.kind {
+            _ if self.is_snapshot() => SNAPSHOT_OFFSET,
+            MessageKind::TableMeta => self.next(),
+            MessageKind::Data | MessageKind::Metadata => self.begin(),
+        }
+    }
+
+    /// Whether the message comes from stored data in snapshot mode, and not from the WAL.
+    ///
+    /// [`Self::begin`] and [`Self::next`] are then both the version at which the WAL follows the snapshot, and
+    /// [`Self::written_ns`] is 0. Commit the message itself: an offset cannot name a position within a snapshot.
+    #[must_use]
+    pub fn is_snapshot(&self) -> bool {
+        self.snapshot.is_some()
+    }
+
+    /// The position that a commit of this message stores.
+    pub(crate) fn position_after(&self) -> Position {
+        let cursor = self.snapshot.as_ref().map(|span| span.cursor.clone());
+        Position { offset: self.next(), cursor: cursor.unwrap_or_default() }
     }
 
     /// Returns whether the message holds rows, metadata events or both.
@@ -182,10 +207,11 @@ impl Message {
         self.truncated
     }
 
-    /// Returns the consumer lag: the number of WAL versions after this message when it was sent.
+    /// Returns the consumer lag: the number of WAL versions after this message when it was sent. It is at least 1 in
+    /// a snapshot.
     #[must_use]
     pub fn lag(&self) -> u64 {
-        self.log_end.saturating_sub(self.next)
+        self.log_end.saturating_sub(self.next).max(self.is_snapshot().into())
     }
 
     /// When the server received the last write in it, in nanoseconds since the epoch.

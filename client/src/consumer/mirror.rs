@@ -1,8 +1,12 @@
-//! What `tidemark replicate` needs to follow a topic across a split.
+//! What `tidemark replicate` needs to begin with a snapshot, and to follow a topic across a split.
+
+use std::collections::BTreeSet;
 
 use model::Result;
 use proto::v1;
 
+use super::offsets::Commit;
+use super::snapshot::Position;
 use super::state::{Key, Reading};
 use super::{Consumer, message};
 
@@ -13,7 +17,56 @@ impl Consumer {
     pub async fn group_offsets(&self, topic: &str, vgroups: &[u32]) -> Result<Vec<v1::Offsets>> {
         let topic = self.shared.state.lock().topic_id(topic)?;
         let keys: Vec<_> = vgroups.iter().map(|&vgroup| Key { topic, vgroup }).collect();
-        self.shared.fetch_offsets(&keys).await
+        self.shared.fetch_offsets(&keys, None).await
+    }
+
+    /// Whether the server supports snapshots. Known once the consumer has its assignment.
+    #[must_use]
+    pub fn has_history(&self) -> bool {
+        self.shared.state.lock().has_history
+    }
+
+    /// Sets whether vgroups are paused when they are assigned, so that a poll cannot start to read them.
+    pub fn pause_new_vgroups(&self, is_paused: bool) {
+        self.shared.state.lock().pauses_new = is_paused;
+    }
+
+    /// Discards the group's positions in `vgroups`, which must be paused, and begins a snapshot in each. In a retired
+    /// vgroup, this commits the end of the WAL instead.
+    pub async fn begin_snapshots(&self, topic: &str, vgroups: &BTreeSet<u32>) -> Result<()> {
+        let mut commits = Vec::with_capacity(vgroups.len());
+        for vgroup in vgroups {
+            let mut state = self.shared.state.lock();
+            let key = state.key(topic, *vgroup)?;
+            let epoch = state.part(key)?.epoch;
+            commits.push(Commit { begins_snapshot: true, ..state.commit(key, epoch, Position::in_wal(0), 0) });
+            if let Some(part) = state.parts.get_mut(&key) {
+                (part.committed, part.committing) = (None, None);
+            }
+        }
+        self.shared.store(&commits).await.into_iter().collect()
+    }
+
+    /// Switches snapshot mode while the consumer is subscribed and all vgroups are paused. This opens a new stream.
+    pub async fn set_snapshot_mode(&self, is_enabled: bool) {
+        let was_enabled = std::mem::replace(&mut self.shared.state.lock().settings.snapshot, is_enabled);
+        if was_enabled != is_enabled {
+            // The old driver must not report the end of its stream after the new one has connected.
+            if let Some(driver) = self.stop_driver() {
+                let _ = driver.await;
+            }
+            self.shared.state.lock().disconnected();
+            self.start_driver();
+        }
+    }
+
+    /// Resumes a paused vgroup at the group's position in its snapshot.
+    pub fn resume_snapshot(&self, topic: &str, vgroup: u32) -> Result<()> {
+        let mut state = self.shared.state.lock();
+        let key = state.key(topic, vgroup)?;
+        state.move_to(key, None);
+        state.resume(key);
+        Ok(())
     }
 
     /// The end of a vgroup's WAL, if the server has read up to it and `poll` has returned every message before it.

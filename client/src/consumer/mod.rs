@@ -7,6 +7,7 @@ mod grpc;
 mod hand_over;
 #[cfg(test)]
 mod hand_over_tests;
+mod history;
 mod membership;
 mod message;
 mod mirror;
@@ -15,6 +16,9 @@ mod pipelining;
 mod relay;
 #[doc(hidden)]
 pub mod sim;
+mod snapshot;
+#[cfg(test)]
+mod snapshot_tests;
 mod state;
 #[cfg(test)]
 mod state_tests;
@@ -38,6 +42,7 @@ use tokio::time::Instant;
 
 pub use config::{AutoOffsetReset, ConfigError, ConsumerConfig};
 pub use hand_over::OfflineVgroup;
+pub use history::TimeOffset;
 pub use membership::Membership;
 pub use message::{Block, Message, MessageKind, Skipped};
 pub use offsets::VgroupAssignment;
@@ -146,6 +151,8 @@ fn settings(config: &ConsumerConfig) -> Settings {
             .commits_automatically()
             .then(|| Duration::from_millis(config.auto_commit_interval_ms.into())),
         replay: config.enable_replay,
+        replay_speed: None,
+        snapshot: config.is_snapshot_enabled(),
         messages_ahead: config.messages_ahead.max(1),
     }
 }
@@ -232,6 +239,7 @@ impl Consumer {
     /// # Errors
     /// - [`Code::TopicNotExist`], [`Code::NoPrivilege`] or [`Code::GroupLimit`] from the server.
     /// - [`Code::ReplayKind`] or [`Code::ReplayVgroups`] if a topic cannot be replayed.
+    /// - [`Code::NotSupported`] if the server is too old for snapshot mode or a replay speed.
     /// - [`Code::ConsumerNotReady`] if no assignment arrives within two minutes.
     /// - [`Code::InvalidParameters`] for a name longer than 192 bytes.
     /// - [`Code::ConsumerClosed`] after `close`.
@@ -262,7 +270,12 @@ impl Consumer {
             Some(error) => Some(Err(error)),
             None => state.is_assigned().then_some(Ok(())),
         });
-        assigned.await.unwrap_or_else(|| Err(Error::of(Code::ConsumerNotReady)))
+        let assigned = assigned.await.unwrap_or_else(|| Err(Error::of(Code::ConsumerNotReady)));
+        if assigned.as_ref().is_err_and(|error| error.code() == Code::NotSupported) {
+            // If this fails, the group removes the consumer after its session timeout.
+            let _ = self.request_topics(Vec::new()).await;
+        }
+        assigned
     }
 
     /// Whoever changes the set has done with what was handed out, as whoever polls on has; of topics that are left out
@@ -487,8 +500,9 @@ impl Consumer {
     /// Commits `offset` as the next version for the group to read. -1 means the start of the WAL.
     ///
     /// # Errors
-    /// Checked in this order: [`Code::TopicNotAssigned`], [`Code::VgroupNotAssigned`], [`Code::NeedAssignment`] before
-    /// the first poll or [`Self::assignment`], [`Code::OffsetOutOfRange`].
+    /// Checked in this order: [`Code::TopicNotAssigned`], [`Code::VgroupNotAssigned`], [`Code::SnapshotMode`] while
+    /// the vgroup is in its snapshot, [`Code::NeedAssignment`] before the first poll or [`Self::assignment`],
+    /// [`Code::OffsetOutOfRange`].
     pub async fn commit_offset_sync(&self, topic: &str, vgroup: u32, offset: i64) -> Result<()> {
         let commit = self.shared.state.lock().commit_offset(topic, vgroup, offset)?;
         self.shared.commit(commit.into_iter().collect()).await
@@ -531,21 +545,22 @@ impl Consumer {
     /// Returns the group's committed offset for a vgroup. Asks the server only if the offset is not cached.
     ///
     /// # Errors
-    /// [`Code::NoCommitted`] if there is none, [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`].
+    /// [`Code::NoCommitted`] if there is none, [`Code::SnapshotMode`] until the end of a snapshot is committed,
+    /// [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`].
     pub async fn committed(&self, topic: &str, vgroup: u32) -> Result<i64> {
         let key = self.shared.state.lock().key(topic, vgroup)?;
         if let Some(known) = self.shared.state.lock().committed(key) {
             return Ok(known);
         }
-        self.shared.ask_offsets(vec![key]).await?;
-        self.shared.state.lock().committed(key).ok_or_else(|| Error::of(Code::NoCommitted))
+        let offsets = self.shared.ask_offsets(&[key], None).await?.pop().unwrap_or_default();
+        self.shared.state.lock().committed_with(key, &offsets)
     }
 
     /// Returns the next version that this consumer will read from a vgroup.
     ///
     /// # Errors
-    /// [`Code::NeedAssignment`] before the first poll or [`Self::assignment`], [`Code::TopicNotAssigned`] or
-    /// [`Code::VgroupNotAssigned`].
+    /// [`Code::NeedAssignment`] before the first poll or [`Self::assignment`], [`Code::SnapshotMode`] while the vgroup is
+    /// in its snapshot, [`Code::TopicNotAssigned`] or [`Code::VgroupNotAssigned`].
     pub fn position(&self, topic: &str, vgroup: u32) -> Result<i64> {
         self.shared.state.lock().position(topic, vgroup)
     }
@@ -553,7 +568,7 @@ impl Consumer {
     /// Returns the positions, by topic and vgroup, that the consumer had when it was last removed from its group.
     ///
     /// After subscribing again, [`Self::seek`] to them. Otherwise `latest` skips the rows written in between to vgroups
-    /// that have no committed offset.
+    /// that have no committed offset. Vgroups that were in their snapshot are left out.
     #[must_use]
     pub fn positions_at_removal(&self) -> BTreeMap<(String, u32), i64> {
         self.shared.state.lock().positions_at_removal.clone()
@@ -563,11 +578,12 @@ impl Consumer {
     /// whose vnode is offline is unassigned and appears in [`Self::offline`] instead.
     ///
     /// # Errors
-    /// [`Code::TopicNotAssigned`] if the consumer is not subscribed to `topic`.
+    /// [`Code::TopicNotAssigned`] if the consumer is not subscribed to `topic`. In snapshot mode, [`Code::SnapshotMode`]
+    /// until each vgroup that delivers a snapshot has also delivered a message from the WAL, or was sought.
     pub async fn assignment(&self, topic: &str) -> Result<Vec<VgroupAssignment>> {
         let keys = self.shared.state.lock().keys(topic)?;
         if !keys.is_empty() {
-            self.shared.ask_offsets(keys).await?;
+            self.shared.ask_offsets(&keys, None).await?;
         }
         self.shared.state.lock().assignment(topic)
     }
@@ -642,14 +658,14 @@ impl Drop for Waiting<'_> {
 }
 
 /// The request that asks the shards about `keys`.
-fn offsets_request(group: &str, keys: &[state::Key]) -> v1::OffsetsRequest {
+fn offsets_request(group: &str, keys: &[state::Key], since_ns: Option<i64>) -> v1::OffsetsRequest {
     let of = keys.iter().map(|key| v1::TopicVgroup { topic: key.topic, vgroup: key.vgroup }).collect();
-    v1::OffsetsRequest { group: group.to_owned(), of }
+    v1::OffsetsRequest { group: group.to_owned(), of, since_ns }
 }
 
 impl Shared {
-    async fn fetch_offsets(&self, keys: &[state::Key]) -> Result<Vec<v1::Offsets>> {
-        let request = offsets_request(&self.config.group, keys);
+    async fn fetch_offsets(&self, keys: &[state::Key], since_ns: Option<i64>) -> Result<Vec<v1::Offsets>> {
+        let request = offsets_request(&self.config.group, keys, since_ns);
         let offsets = self.retrying(|| self.service.offsets(request.clone())).await?.offsets;
         if offsets.len() != keys.len() {
             return Err(Error::with(Code::InvalidMessage, "the response has the wrong number of offsets"));
@@ -658,12 +674,12 @@ impl Shared {
     }
 
     /// Asks the shards about `keys` and takes their answers in.
-    async fn ask_offsets(&self, keys: Vec<state::Key>) -> Result<()> {
-        let offsets = self.fetch_offsets(&keys).await?;
+    async fn ask_offsets(&self, keys: &[state::Key], since_ns: Option<i64>) -> Result<Vec<v1::Offsets>> {
+        let offsets = self.fetch_offsets(keys, since_ns).await?;
         let mut state = self.state.lock();
-        for (key, offsets) in keys.into_iter().zip(&offsets) {
-            state.learn(key, offsets);
+        for (key, offsets) in keys.iter().zip(&offsets) {
+            state.learn(*key, offsets);
         }
-        Ok(())
+        Ok(offsets)
     }
 }

@@ -2,6 +2,7 @@
 
 use model::{Code, Error, Result};
 
+use super::snapshot::Position;
 use super::state::{Part, State};
 use super::{Consumer, Message};
 
@@ -38,7 +39,7 @@ impl Consumer {
         let commit = {
             let mut state = self.shared.state.lock();
             state.part_of(message).ok_or_else(|| Error::of(Code::VgroupNotAssigned))?;
-            state.commit(message.key, message.epoch, offset, version)
+            state.commit(message.key, message.epoch, Position::in_wal(offset), version)
         };
         self.shared.commit(vec![commit]).await
     }

@@ -92,7 +92,7 @@ impl SimConsumer {
     pub fn connected(&mut self) -> v1::ConsumeRequest {
         self.decoder = Decoder::default();
         self.session = self.state.connected();
-        wire::open(self.id, &self.config, 0)
+        wire::open(self.id, &self.config, &self.state.settings, 0)
     }
 
     /// The stream has ended.

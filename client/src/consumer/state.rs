@@ -1,7 +1,8 @@
 //! What a consumer decides, without clock, tasks or sockets: events and the time go in, requests, messages and errors
 //! come out. Behaviour and error codes follow TDengine's TMQ.
 //!
-//! `offsets` holds the calls about positions and commits, `hand_over` what is taken away, `driver` carries this out.
+//! `offsets` holds the calls about positions and commits, `snapshot` their rules in snapshot mode, and `hand_over` what is
+//! taken away. `driver` carries this out.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use super::hand_over::{Exceptions, OfflineVgroup};
 use super::membership::Membership;
 use super::message::{Block, Message, MessageKind, RecordRun, Skipped};
 use super::offsets::Commit;
+use super::snapshot::{Position, SnapshotProgress, SnapshotSpan};
 
 /// One vgroup of one topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +48,9 @@ pub(crate) struct Settings {
     /// `None`: off.
     pub(crate) auto_commit_interval: Option<Duration>,
     pub(crate) replay: bool,
+    /// `None`: the pace of the original writes.
+    pub(crate) replay_speed: Option<f64>,
+    pub(crate) snapshot: bool,
     pub(crate) messages_ahead: u32,
 }
 
@@ -69,6 +74,8 @@ pub(crate) struct Received {
     pub(crate) log: LogRange,
     pub(crate) written_ns: i64,
     pub(crate) records: Vec<RecordRun>,
+    /// The snapshot cursor after the message; empty for a message from the WAL.
+    pub(crate) cursor: Vec<u8>,
 }
 
 /// What arrives on the consume stream.
@@ -83,13 +90,15 @@ pub(crate) enum Event {
         /// The topic's table is in no shard.
         no_table: bool,
     },
+    /// The snapshot has found nothing to deliver yet, and goes on.
+    InSnapshot(LogRange),
     Fault(Error),
 }
 
 /// What is to be sent on the consume stream, in this order.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Request {
-    Start { key: Key, epoch: u64, generation: u64, position: Option<u64> },
+    Start { key: Key, epoch: u64, generation: u64, position: Option<u64>, cursor: Vec<u8> },
     Stop(Key),
     Credit(u32),
     Heartbeat(v1::HeartbeatRequest),
@@ -177,9 +186,10 @@ pub(super) struct Part {
     /// How far the log was read, invisible records included.
     pub(super) read_to: u64,
     pub(super) current: Option<i64>,
-    pub(super) committed: Option<i64>,
+    pub(super) snapshot: SnapshotProgress,
+    pub(super) committed: Option<Position>,
     /// Sent, not answered.
-    pub(super) committing: Option<i64>,
+    pub(super) committing: Option<Position>,
     /// Of the commit that `committed` is from: answers may overtake each other.
     pub(super) committed_sequence: u64,
     pub(super) log: Option<LogRange>,
@@ -209,6 +219,7 @@ impl Part {
             position: None,
             read_to: 0,
             current: None,
+            snapshot: SnapshotProgress::default(),
             committed: None,
             committing: None,
             committed_sequence: 0,
@@ -229,10 +240,16 @@ impl Part {
         !self.revoked && !self.paused
     }
 
-    /// Nothing visible up to `to`.
+    /// The latest commit that was sent or is known.
+    pub(super) fn last_commit(&self) -> Option<&Position> {
+        self.committing.as_ref().or(self.committed.as_ref())
+    }
+
+    /// Nothing visible up to `to`. This also ends a snapshot.
     fn caught_up(&mut self, to: u64) {
         let to = super::message::offset(to);
-        let settled = self.position.is_some() && (self.position == self.committing.or(self.committed));
+        let settled = self.position.is_some() && self.position == self.last_commit().map(|at| at.offset);
+        self.snapshot.cursor.clear();
         match self.position {
             Some(at) if to <= at || (settled && to - at < IDLE_VERSIONS_MAX) => {}
             _ => self.position = Some(to),
@@ -288,6 +305,10 @@ pub(crate) struct State {
     pub(super) positions_at_removal: BTreeMap<(String, u32), i64>,
     /// The host of the remote client, if the consumer relays its messages to one.
     pub(super) relay_host: Option<String>,
+    /// Whether the server supports snapshot mode, as of the latest assignment.
+    pub(super) has_history: bool,
+    /// Newly assigned vgroups start paused.
+    pub(super) pauses_new: bool,
 }
 
 impl State {
@@ -320,6 +341,8 @@ impl State {
             without_table: BTreeSet::new(),
             positions_at_removal: BTreeMap::new(),
             relay_host: None,
+            has_history: false,
+            pauses_new: false,
         }
     }
 
@@ -368,7 +391,8 @@ impl State {
         // A removal can be reported twice, and the second time no vgroups are left.
         if !self.parts.is_empty() {
             let position = |(key, part): (&Key, &Part)| {
-                Some(((self.topics.get(&key.topic)?.name.clone(), key.vgroup), part.position?))
+                let position = part.position.filter(|_| !part.is_in_snapshot())?;
+                Some(((self.topics.get(&key.topic)?.name.clone(), key.vgroup), position))
             };
             self.positions_at_removal = self.parts.iter().filter_map(position).collect();
         }
@@ -437,10 +461,12 @@ impl State {
     /// that came back with another was somebody else's meanwhile and starts at the committed offset. Returns what has gone
     /// off-line.
     pub(crate) fn assign(&mut self, assignment: v1::Assignment) -> Result<Vec<OfflineVgroup>> {
+        self.check_server(&assignment)?;
         self.left = assignment.ready && assignment.topics.is_empty();
         if !assignment.ready || self.requested.is_empty() {
             return Ok(Vec::new());
         }
+        self.has_history = assignment.has_history;
         let mut exceptions = Exceptions::default();
         let mut topics = BTreeMap::new();
         let mut owned = BTreeMap::new();
@@ -460,7 +486,7 @@ impl State {
             self.requests.push_back(Request::Stop(key));
         }
         for (key, epoch) in owned {
-            self.parts.entry(key).or_insert_with(|| Part::new(epoch));
+            self.parts.entry(key).or_insert_with(|| Part { paused: self.pauses_new, ..Part::new(epoch) });
         }
         let offline = self.except(exceptions);
         self.topics = topics;
@@ -544,13 +570,13 @@ impl State {
         if !self.connected || denied {
             return;
         }
-        let first = part.log.map_or(0, |log| log.first);
-        let position = part.position.map(|at| u64::try_from(at).unwrap_or(first));
+        let position = part.position.map(|at| part.wire_offset(at));
         self.requests.push_back(Request::Start {
             key,
             epoch: part.epoch,
             generation: part.generation,
             position,
+            cursor: part.snapshot.cursor.clone(),
         });
     }
 
@@ -609,7 +635,10 @@ impl State {
                 part.log = Some(message.log);
                 part.read_to = message.next;
                 // The reader says no more where it then waits for the log to grow.
-                part.at_end = message.next >= message.log.end;
+                part.at_end = message.cursor.is_empty() && message.next >= message.log.end;
+                if self.queue.iter().all(|queued| queued.key != key) {
+                    part.snapshot.is_first = Some(!message.cursor.is_empty());
+                }
                 self.without_table.remove(&key.topic);
                 self.queue.push_back(Queued { key, message, trailing: None });
             }
@@ -625,6 +654,11 @@ impl State {
                     Some(last) => last.trailing = Some(position),
                     None => part.caught_up(position),
                 }
+            }
+            Event::InSnapshot(log) => {
+                part.log = Some(log);
+                part.at_end = false;
+                part.snapshot.is_first = Some(true);
             }
             Event::Fault(error) => {
                 part.reading = Reading::Resting { until: now + REST };
@@ -747,8 +781,12 @@ impl State {
     fn hand_out(&mut self, queued: Queued) -> Option<Box<Message>> {
         let part = self.parts.get_mut(&queued.key)?;
         let topic = Arc::clone(self.topics.get(&queued.key.topic)?);
-        let Received { begin, next, kind, blocks, json, skipped, truncated, log, written_ns, records } =
+        let Received { begin, next, kind, blocks, json, skipped, truncated, log, written_ns, records, cursor } =
             *queued.message;
+        let snapshot =
+            (!cursor.is_empty()).then(|| SnapshotSpan { before: part.full_position(), cursor: cursor.clone() });
+        part.snapshot.cursor = cursor;
+        part.snapshot.latest.clone_from(&snapshot);
         let message = Message {
             topic,
             key: queued.key,
@@ -763,6 +801,7 @@ impl State {
             log_end: log.end,
             written_ns,
             records,
+            snapshot,
         };
         part.position = Some(message.next());
         part.current = Some(message.begin());
@@ -784,7 +823,8 @@ impl State {
         let waiting: BTreeSet<_> = self.queue.iter().map(|queued| queued.key).collect();
         let progress = self.parts.iter().map(|(key, part)| {
             let read = if waiting.contains(key) { 0 } else { part.read_to };
-            let position = part.position.map(|at| u64::try_from(at).unwrap_or(0).max(read));
+            let position = part.position.filter(|_| !part.is_in_snapshot());
+            let position = position.map(|at| u64::try_from(at).unwrap_or(0).max(read));
             // The range is that of the latest answer: a position sought since may lie at its end, never behind.
             let end = part.log.map_or(0, |log| log.end).max(position.unwrap_or(0));
             let (rows, epoch) = (part.rows, part.epoch);

@@ -29,6 +29,8 @@ pub(super) fn settings() -> Settings {
         reset: AutoOffsetReset::Earliest,
         auto_commit_interval: Some(ms(5_000)),
         replay: false,
+        replay_speed: None,
+        snapshot: false,
         messages_ahead: 4,
     }
 }
@@ -84,7 +86,7 @@ impl Rig {
             ..Default::default()
         };
         let topics = topics.iter().map(topic).collect();
-        self.state.assign(v1::Assignment { consumer_epoch: 1, ready, topics }).unwrap();
+        self.state.assign(v1::Assignment { consumer_epoch: 1, ready, topics, has_history: true }).unwrap();
         self.pump();
     }
 
@@ -104,7 +106,7 @@ impl Rig {
         })
     }
 
-    fn event(&mut self, vgroup: u32, event: Event) {
+    pub(super) fn event(&mut self, vgroup: u32, event: Event) {
         self.event_news(vgroup, event);
     }
 
@@ -120,7 +122,7 @@ impl Rig {
         self.event(vgroup, message(begin, next));
     }
 
-    fn caught_up(&mut self, vgroup: u32, position: u64) {
+    pub(super) fn caught_up(&mut self, vgroup: u32, position: u64) {
         let log = LogRange { first: 1, end: position };
         self.event(vgroup, Event::CaughtUp { position, log, reading_on: false, no_table: false });
     }
@@ -153,7 +155,7 @@ impl Rig {
     }
 }
 
-fn message(begin: u64, next: u64) -> Event {
+pub(super) fn message(begin: u64, next: u64) -> Event {
     Event::Message(Box::new(Received {
         begin,
         next,
@@ -165,6 +167,7 @@ fn message(begin: u64, next: u64) -> Event {
         log: LogRange { first: 1, end: next },
         written_ns: 0,
         records: Vec::new(),
+        cursor: Vec::new(),
     }))
 }
 
@@ -253,8 +256,8 @@ fn reading_starts_with_the_first_poll() {
     assert_eq!(
         rig.sent[1..],
         [
-            Request::Start { key: key(2), epoch: 1, generation: 1, position: None },
-            Request::Start { key: key(3), epoch: 1, generation: 2, position: None },
+            Request::Start { key: key(2), epoch: 1, generation: 1, position: None, cursor: Vec::new() },
+            Request::Start { key: key(3), epoch: 1, generation: 2, position: None, cursor: Vec::new() },
         ]
     );
     rig.poll();
@@ -440,7 +443,7 @@ fn checks_come_in_their_order() {
     assert_eq!(code(&mut rig, "t", 99, -7), Some(Code::VgroupNotAssigned));
     assert_eq!(code(&mut rig, "t", 2, -7), Some(Code::NeedAssignment));
     assert_eq!(rig.state.position("t", 2).unwrap_err().code(), Code::NeedAssignment);
-    rig.state.learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10 });
+    rig.state.learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
     for (offset, expected) in [
         (2, Some(Code::OffsetOutOfRange)),
         (11, Some(Code::OffsetOutOfRange)),
@@ -462,8 +465,8 @@ fn positions_before_any_message_are_those_of_commit_or_policy() {
         let mut rig = Rig::new(Settings { reset, ..settings() });
         rig.subscribe();
         rig.assign(&[(2, 1), (4, 1)]);
-        rig.state.learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10 });
-        rig.state.learn(key(4), &v1::Offsets { committed: Some(5), log_first: 3, log_end: 10 });
+        rig.state.learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
+        rig.state.learn(key(4), &v1::Offsets { committed: Some(5), log_first: 3, log_end: 10, ..Default::default() });
         let current: Vec<_> = rig.state.assignment("t").unwrap().iter().map(|a| a.current).collect();
         assert_eq!(current, [expected, 5]);
         assert_eq!((rig.position(2), rig.position(4)), (expected, 5));

@@ -10,7 +10,7 @@ use proto::v1::consume_response::Event as Wire;
 use super::config::{AutoOffsetReset, ConsumerConfig};
 use super::message::{Block, Blocks, MessageKind, RecordRun, Skipped, offset};
 use super::offsets::Commit;
-use super::state::{Event, Key, LogRange, Received, Request};
+use super::state::{Event, Key, LogRange, Received, Request, Settings};
 use crate::decode::Layout;
 
 /// What a response says.
@@ -55,6 +55,11 @@ impl Decoder {
                     .message(message)
                     .map_or_else(Event::Fault, |message| Event::Message(Box::new(message))),
             },
+            Wire::CaughtUp(at) if at.in_snapshot => Incoming {
+                key: Key { topic: at.topic, vgroup: at.vgroup },
+                generation: at.generation,
+                event: Event::InSnapshot(LogRange { first: at.log_first, end: at.log_end }),
+            },
             Wire::CaughtUp(at) => Incoming {
                 key: Key { topic: at.topic, vgroup: at.vgroup },
                 generation: at.generation,
@@ -97,6 +102,7 @@ impl Decoder {
             log: LogRange { first: message.log_first, end: message.log_end },
             written_ns: i64::try_from(message.written_ns).unwrap_or(i64::MAX),
             records,
+            cursor: message.snapshot.to_vec(),
         })
     }
 
@@ -159,29 +165,32 @@ pub(super) fn commits(consumer: u64, config: &ConsumerConfig, commits: &[Commit]
 }
 
 /// The stream's first request.
-pub(super) fn open(consumer: u64, config: &ConsumerConfig, excluded_mark: u32) -> v1::ConsumeRequest {
+pub(super) fn open(consumer: u64, config: &ConsumerConfig, settings: &Settings, excluded_mark: u32) -> v1::ConsumeRequest {
     request(Action::Open(v1::ConsumeOpen {
         consumer,
         group: config.group.clone(),
         min_poll_rows: config.min_poll_rows,
-        fetch_max_wait_ms: config.fetch_max_wait_ms,
+        fetch_max_wait_ms: config.fetch_wait_ms(),
         batch_meta: config.batch_meta,
         exclude_replicated: config.exclude_replicated,
         excluded_mark,
         replay: config.enable_replay,
+        snapshot: settings.snapshot,
+        replay_speed: settings.replay_speed.unwrap_or_default(),
     }))
 }
 
 /// A request of the state's.
 pub(super) fn to_wire(what: Request, reset: AutoOffsetReset) -> v1::ConsumeRequest {
     request(match what {
-        Request::Start { key, epoch, generation, position } => Action::Start(v1::ConsumeStart {
+        Request::Start { key, epoch, generation, position, cursor } => Action::Start(v1::ConsumeStart {
             topic: key.topic,
             vgroup: key.vgroup,
             epoch,
             generation,
             position,
             reset: reset.to_wire().into(),
+            snapshot: cursor.into(),
         }),
         Request::Stop(key) => Action::Stop(v1::ConsumeStop { topic: key.topic, vgroup: key.vgroup }),
         Request::Credit(messages) => Action::Credit(v1::ConsumeCredit { messages }),
