@@ -209,3 +209,24 @@ def test_node_does_not_loop_on_a_meta_message(http, sql, new_database):
     sql(f"INSERT INTO {db}.t VALUES (1, 1)")
     socket = subscribe(http, db)
     assert [socket.poll(message_id=0)["message_type"] for _ in range(3)] == [2, 2, 1]
+
+
+def test_commit_inside_a_snapshot_message_repeats_that_message(http, sql, db):
+    write(sql, db, TABLES)
+    socket = subscribe(http, db, snapshot_enable="true")
+    message = socket.poll()
+    assert len(socket.blocks(message)) == 1
+    assert message["offset"] == 0x80004006 - 2**32
+    vgroup = {"topic": db, "vgroup_id": message["vgroup_id"]}
+    for action in ("assignment", "position", "committed", "seek", "commit_offset"):
+        assert socket.call(action, **vgroup, offset=1, topic_vgroup_ids=[vgroup])["code"] == 0x4006, action
+    socket.ok("commit", message_id=message["message_id"])
+    socket.drop()
+
+    socket = subscribe(http, db, snapshot_enable="true")
+    assert read_tables(socket, 3) == TABLES
+    write(sql, db, ["later"])
+    message = socket.poll()
+    assert [block.table for block in socket.blocks(message)] == ["later"]
+    socket.ok("commit", message_id=message["message_id"])
+    assert offset(socket, "committed", message) >= message["offset"] > 0

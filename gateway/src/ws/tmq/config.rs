@@ -13,6 +13,8 @@ use crate::ws::request::given;
 /// Each message costs a connector two round trips, so a backlog is read in fewer and larger ones than with the SDK.
 const POLL_ROWS_DEFAULT: u32 = 32_768;
 const MESSAGES_AHEAD: u32 = 2;
+/// The SDK takes this setting by a call, not by key.
+const REPLAY_SPEED_KEY: &str = "replay.speed";
 /// Prefixes of the connectors' own settings, which they pass on with the others.
 const CONNECTOR_KEYS: [&str; 3] = ["td.connect.", "ws.", "enable.batch.meta"];
 /// Prefixes of the `connector` values of clients that decode the schema and table name of every block.
@@ -76,7 +78,7 @@ impl Subscribe {
             min_poll_rows: POLL_ROWS_DEFAULT,
             ..ConsumerConfig::default()
         };
-        for (key, value) in self.settings() {
+        for (key, value) in self.settings().filter(|(key, _)| !key.eq_ignore_ascii_case(REPLAY_SPEED_KEY)) {
             config.set(key, value).map_err(|error| match error {
                 ConfigError::NotSupported { .. } => error.into(),
                 _ => Error::with(Code::InvalidParameters, error)
@@ -88,6 +90,16 @@ impl Subscribe {
             config.messages_ahead = MESSAGES_AHEAD;
         }
         Ok(config)
+    }
+
+    pub fn replay_speed(&self) -> Result<Option<f64>> {
+        let Some((_, text)) = self.settings().find(|(key, _)| key.eq_ignore_ascii_case(REPLAY_SPEED_KEY)) else {
+            return Ok(None);
+        };
+        text.trim().parse().map(Some).map_err(|_| {
+            Error::with(Code::InvalidParameters, format_args!("{REPLAY_SPEED_KEY}={text}"))
+                .hint("use a factor such as 10 or 0.5")
+        })
     }
 
     /// Keys and values in the order in which they apply.

@@ -104,8 +104,9 @@ impl Delivery {
         let is_current = |message: &Message| {
             (message.topic(), message.vgroup()) == (topic, vgroup) && consumer.is_relaying(message)
         };
+        let position = consumer.position(topic, vgroup)?;
         let rest = self.rest.as_ref().filter(|rest| is_current(&rest.message));
-        rest.and_then(Splitter::resume_at).map_or_else(|| consumer.position(topic, vgroup), Ok)
+        Ok(rest.and_then(Splitter::resume_at).unwrap_or(position))
     }
 
     /// Frees a large part that the client has fetched and polled past, so that idle consumers hold little memory.
@@ -135,7 +136,7 @@ fn announcement(id: u64, part: &Part) -> Reply {
         "vgroup_id": part.message.vgroup(),
         "message_type": part.kind().number(),
         "message_id": id,
-        "offset": part.next,
+        "offset": if part.message.is_snapshot() { part.message.offset() } else { part.next },
     }))
 }
 

@@ -105,6 +105,9 @@ impl TmqSocket {
         let session = self.login.authenticate(engine, args.token(), args.password()).await?;
         let service = Arc::new(engine.subscriptions(session.clone(), Some(peer)));
         let consumer = Consumer::for_relay(service, args.consumer_config()?, peer.ip().to_string())?;
+        if let Some(speed) = args.replay_speed()? {
+            consumer.set_replay_speed(speed)?;
+        }
         let format = args.format(consumer.config());
         self.login.accept(session);
         Ok(Member::new(consumer, format))

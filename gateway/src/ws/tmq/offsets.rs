@@ -55,7 +55,11 @@ pub(super) async fn seek(consumer: &Consumer, request: &Request) -> Result<Reply
 /// The Rust connector seeks right after it subscribes and ignores a failure, so no poll may be required first.
 async fn load_wal_range(consumer: &Consumer, topic: &str, vgroup: u32) -> Result<()> {
     match consumer.position(topic, vgroup) {
-        Err(error) if error.code() == Code::NeedAssignment => consumer.assignment(topic).await.map(drop),
+        Err(error) if error.code() == Code::NeedAssignment => match consumer.assignment(topic).await {
+            // The ranges are loaded, and the vgroup in its snapshot may be another one.
+            Err(error) if error.code() == Code::SnapshotMode => Ok(()),
+            other => other.map(drop),
+        },
         other => other.map(drop),
     }
 }

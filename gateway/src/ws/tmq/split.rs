@@ -76,7 +76,8 @@ impl Splitter {
         if self.events.is_empty() {
             self.message.row_versions().nth(self.cursor.row)
         } else {
-            Some(self.message.begin())
+            // A snapshot message begins where it ends, and its last version is the one before.
+            Some(self.message.begin().min(self.message.last_version()))
         }
     }
 
