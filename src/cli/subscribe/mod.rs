@@ -3,6 +3,7 @@
 mod offline;
 mod print;
 mod rejoin;
+mod since;
 mod standing;
 pub(super) mod statement;
 
@@ -21,6 +22,7 @@ use super::common::{
 use super::connect::{self, ConnectArgs};
 use print::{Gap, RowFormat, RowPrinter};
 use rejoin::Printed;
+use since::{Since, SinceTime};
 use standing::Standing;
 
 /// Where a group without a committed offset starts.
@@ -59,12 +61,14 @@ pub enum Commit {
                   JSON output is {\"topic\":..,\"vgroup\":..,\"version\":..,\"row\":{..}}. A vgroup is a partition, and the\n\
                   version is the offset of the row's WAL record in it. Rows of one write to a vgroup share a version.\n\
                   Records no longer in the WAL are reported as {..,\"skipped\":{\"from\":6,\"to\":10}}, both ends inclusive.\n\
+                  Stored rows that --snapshot delivers have \"snapshot\":true and the last version that it covers.\n\
                   See docs/subscriptions.md.\n\n\
                   Examples:\n\
                   tidemark subscribe alarms -g mail --from earliest --limit 10\n\
                   tidemark subscribe alarms -g debug --commit never -o table\n\
                   tidemark subscribe alarms -g mail --seek 2:106\n\
-                  tidemark subscribe alarms -g review --replay --from earliest --timeout 5s"
+                  tidemark subscribe alarms -g export --snapshot --timeout 5s\n\
+                  tidemark subscribe alarms -g review --since 30m --replay --speed 10 --timeout 5s"
 )]
 pub struct SubscribeArgs {
     /// Topic name
@@ -73,15 +77,25 @@ pub struct SubscribeArgs {
     /// Consumer group: its members share the topic's vgroups and the committed offsets
     #[arg(short = 'g', long = "group", value_name = "GROUP")]
     pub group: String,
-    /// Where a group without a committed offset starts [default: latest]
+    /// Where a group without a committed offset starts [default: latest; with --since or --snapshot: earliest]
     #[arg(long, value_enum)]
     pub from: Option<From>,
     /// Start a vgroup at this version instead of its committed offset; repeatable
     #[arg(long = "seek", value_name = "VGROUP:VERSION", value_parser = parse_seek)]
     pub seeks: Vec<Seek>,
+    /// Start at the first write that the server received at or after this time, instead of the committed offsets:
+    /// '2026-01-31 12:00:00' (in --tz unless it has an offset), or a duration ago such as 15m
+    #[arg(long, value_name = "TIME", value_parser = SinceTime::parse, conflicts_with_all = ["seeks", "snapshot"])]
+    pub since: Option<SinceTime>,
+    /// Where the group has no committed offset, deliver all stored rows before following the WAL
+    #[arg(long, conflicts_with = "seeks")]
+    pub snapshot: bool,
     /// Deliver rows at the pace they were written (query topics only); never commits
     #[arg(long)]
     pub replay: bool,
+    /// Run a replay this many times faster, such as 10 or 0.5
+    #[arg(long, visible_alias = "replay-speed", value_name = "FACTOR", value_parser = parse_speed)]
+    pub speed: Option<f64>,
     /// Stop after this many rows
     #[arg(long, value_name = "ROWS", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
@@ -106,7 +120,7 @@ pub struct SubscribeArgs {
     /// Exit with an error if the connection is lost or the consumer is removed from its group
     #[arg(long)]
     pub no_reconnect: bool,
-    /// Time zone for output
+    /// Time zone for output and --since
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, default_value = "UTC")]
     pub zone: String,
     /// Server and user
@@ -128,6 +142,11 @@ fn parse_seek(text: &str) -> Result<Seek, String> {
     parts.ok_or_else(|| format!("`{text}` is not VGROUP:VERSION, such as 2:106"))
 }
 
+fn parse_speed(text: &str) -> Result<f64, String> {
+    let speed = text.parse().ok().filter(|speed| (0.001..=1_000_000.0).contains(speed));
+    speed.ok_or_else(|| format!("`{text}` is not a factor from 0.001 to 1000000"))
+}
+
 fn parse_parameter(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or_else(|| format!("`{text}` is not KEY=VALUE"))?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))
@@ -144,7 +163,13 @@ impl SubscribeArgs {
             }
         }
         config.set("group.id", &self.group)?;
-        config.auto_offset_reset = self.from.unwrap_or(From::Latest).policy();
+        // With --since, a new group must also be assigned the vgroups that were split since.
+        let reads_history = self.snapshot || self.since.is_some();
+        config.auto_offset_reset =
+            self.from.unwrap_or(if reads_history { From::Earliest } else { From::Latest }).policy();
+        if self.snapshot {
+            config = config.with_snapshot();
+        }
         config.enable_auto_commit = self.commit.unwrap_or(Commit::Auto) == Commit::Auto;
         config.enable_replay = self.replay;
         config.reconnect = !self.no_reconnect;
@@ -173,6 +198,8 @@ impl SubscribeArgs {
                 self.commit.is_some_and(|commit| (commit == Commit::Auto) != config.enable_auto_commit),
             ),
             ("--replay", "enable.replay", self.replay != config.enable_replay && self.replay),
+            ("--snapshot", SNAPSHOT_KEY, self.snapshot && !config.is_snapshot_enabled()),
+            ("--since", SNAPSHOT_KEY, self.since.is_some() && config.is_snapshot_enabled()),
         ];
         if let Some((option, key, _)) = conflicts.iter().find(|(_, _, conflict)| *conflict) {
             let text = format!("{option} conflicts with --set {key}");
@@ -182,6 +209,13 @@ impl SubscribeArgs {
         if config.enable_replay && self.commit.is_some_and(|commit| commit != Commit::Never) {
             let text = "--commit conflicts with replay, which never commits";
             return Err(Error::text(Code::InvalidParameters, text).hint("remove --commit"));
+        }
+        if self.speed.is_some() && !config.enable_replay {
+            return Err(Error::text(Code::InvalidParameters, "--speed applies only to a replay").hint("add --replay"));
+        }
+        if self.snapshot && config.auto_offset_reset != AutoOffsetReset::Earliest {
+            let text = "--snapshot starts from the earliest data";
+            return Err(Error::text(Code::InvalidParameters, text).hint("remove --from and --set auto.offset.reset"));
         }
         Ok(())
     }
@@ -199,6 +233,8 @@ impl From {
 
 /// A waiting poll comes back this often, so that automatic commits happen while nothing arrives.
 const POLL: Duration = Duration::from_secs(1);
+
+const SNAPSHOT_KEY: &str = "experimental.snapshot.enable";
 
 /// Exit status of wrong use.
 const WRONG_USE: u8 = 2;
@@ -227,14 +263,18 @@ async fn consume(
     signals: &mut Signals,
     standing: &mut Standing,
 ) -> Result<()> {
+    let mut since = args.since.as_ref().map(|time| Since::new(time, zone)).transpose()?;
     let consumer = connect::consumer(config).await?;
+    if let Some(speed) = args.speed {
+        consumer.set_replay_speed(speed)?;
+    }
     let mut printer = RowPrinter::new(out, args.output, zone).raw_text(args.raw_text);
     tokio::select! {
         subscribed = consumer.subscribe([args.topic.as_str()]) => subscribed?,
         () = signals.next() => return consumer.close().await,
     }
     let shown = tokio::select! {
-        shown = show(args, &consumer, &mut printer, standing) => shown,
+        shown = show(args, &consumer, since.as_mut(), &mut printer, standing) => shown,
         () = signals.next() => Ok(()),
         () = stdout_abandoned() => Ok(()),
     };
@@ -255,10 +295,9 @@ fn tell_gap(message: &Message) {
 
 /// Leaves a message to the group that was not printed as a whole: no commit passes it from now on.
 fn hand_back(consumer: &Consumer, message: &Message) {
-    let at = message.skipped().map_or_else(|| message.begin(), |gap| gap.to);
     // Refused where the vgroup is another member's by now, which no commit of ours reaches; or where the log has lost the
     // message meanwhile, so that nobody could get it again.
-    let _ = consumer.seek(message.topic(), message.vgroup(), at);
+    let _ = consumer.hand_back(message);
 }
 
 /// Says that events are left out. Of a topic that has nothing else that is an error, before it uses them up.
@@ -296,6 +335,7 @@ async fn seek(args: &SubscribeArgs, consumer: &Consumer) -> Result<()> {
 async fn show(
     args: &SubscribeArgs,
     consumer: &Consumer,
+    mut since: Option<&mut Since>,
     printer: &mut RowPrinter<impl io::Write>,
     standing: &mut Standing,
 ) -> Result<()> {
@@ -307,7 +347,18 @@ async fn show(
     loop {
         standing.tell(consumer);
         let wait = args.timeout.map_or(POLL, |timeout| POLL.min(timeout.saturating_sub(idle)));
-        let Some(message) = places.poll(&args.topic, consumer, wait).await? else {
+        if let Some(since) = &mut since {
+            since.seek_new(consumer, &args.topic).await?;
+        }
+        let polled = places.poll(&args.topic, consumer, wait).await?;
+        if let Some(since) = &mut since {
+            // A vgroup that was assigned during the poll has delivered from the wrong position.
+            if let Some(early) = polled.as_ref().filter(|message| !since.has_sought(message.vgroup())) {
+                hand_back(consumer, early);
+                continue;
+            }
+        }
+        let Some(message) = polled else {
             idle = if consumer.is_reading() { Duration::ZERO } else { idle + wait };
             if args.timeout.is_some_and(|timeout| idle >= timeout) {
                 return Ok(());
@@ -403,6 +454,10 @@ mod tests {
             "s t -g g --commit auto --set enable.auto.commit=false",
             "s t -g g --replay --set enable.replay=false",
             "s t -g g --replay --commit end",
+            "s t -g g --speed 2",
+            "s t -g g --snapshot --from latest",
+            "s t -g g --snapshot --set experimental.snapshot.enable=false",
+            "s t -g g --since 1h --set experimental.snapshot.enable=true",
             "s t -g g --set enable.replay=true --commit auto",
         ] {
             let error = args(line).config().err().unwrap_or_else(|| panic!("{line} was taken"));

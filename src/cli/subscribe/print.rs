@@ -158,7 +158,8 @@ impl<W: Write> RowPrinter<W> {
 }
 
 fn place(message: &Message) -> String {
-    format!("\"topic\":{},\"vgroup\":{}", json_string(message.topic()), message.vgroup())
+    let snapshot = if message.is_snapshot() { ",\"snapshot\":true" } else { "" };
+    format!("\"topic\":{},\"vgroup\":{}{snapshot}", json_string(message.topic()), message.vgroup())
 }
 
 /// The first rows of a block, with the table's name as their first column where it has one.

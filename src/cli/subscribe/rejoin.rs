@@ -17,7 +17,11 @@ pub(super) struct Printed(BTreeMap<u32, i64>);
 impl Printed {
     /// All of `message` was printed.
     pub(super) fn add(&mut self, message: &Message) {
-        self.0.insert(message.vgroup(), message.next());
+        // No offset names a position in a snapshot, so the group resumes that at its last commit.
+        match message.is_snapshot() {
+            true => self.0.remove(&message.vgroup()),
+            false => self.0.insert(message.vgroup(), message.next()),
+        };
     }
 
     /// The next message of `topic`, the consumer's only one. Joins the group again where it has put the consumer out; then
@@ -50,13 +54,17 @@ impl Printed {
             consumer.positions_at_removal().into_iter().map(|((_, vgroup), position)| (vgroup, position)),
         );
         consumer.subscribe([topic]).await?;
-        for part in consumer.assignment(topic).await? {
-            let committed = consumer.committed(topic, part.vgroup).await.ok();
-            let Some(printed) = self.0.get(&part.vgroup) else {
+        // This loads the WAL ranges that the seeks are checked against.
+        match consumer.assignment(topic).await {
+            Err(error) if error.code() != Code::SnapshotMode => return Err(error),
+            _ => {}
+        }
+        for (_, vgroup) in consumer.membership().vgroups {
+            let committed = consumer.committed(topic, vgroup).await.ok();
+            let Some(printed) = self.0.get(&vgroup) else {
                 if committed.is_none() && consumer.config().auto_offset_reset == AutoOffsetReset::Latest {
                     note(&format!(
-                        "vgroup {} has no known position: rows written before rejoining may be skipped",
-                        part.vgroup
+                        "vgroup {vgroup} has no known position: rows written before rejoining may be skipped"
                     ));
                 }
                 continue;
@@ -64,7 +72,7 @@ impl Printed {
             // A later commit comes from another member.
             if committed.is_none_or(|committed| committed < *printed) {
                 // Refused where the log has lost it meanwhile: then the server says where the group goes on.
-                let _ = consumer.seek(topic, part.vgroup, *printed);
+                let _ = consumer.seek(topic, vgroup, *printed);
             }
         }
         Ok(())
