@@ -13,6 +13,7 @@ use super::event::{Change, Child, Column, Definition, Delete, Event, On};
 use super::layout::Tables;
 use super::origin::Origin;
 use super::statement;
+use super::width::without_long_values;
 use crate::cli::common::text_literal;
 
 /// Writers that are kept at most: a database of many normal tables needs one for each.
@@ -60,6 +61,20 @@ impl Copy {
         };
         copy.learn("").await?;
         Ok(copy)
+    }
+
+    /// Whether the database has neither tables nor super tables.
+    pub(super) async fn is_empty(&self) -> Result<bool> {
+        for catalog in ["ins_stables", "ins_tables"] {
+            let sql = format!(
+                "SELECT db_name FROM information_schema.{catalog} WHERE db_name = {} LIMIT 1",
+                text_literal(&self.database)
+            );
+            if self.connection.sql(&sql).await?.rows().await?.iter().next().is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     async fn learn(&mut self, condition: &str) -> Result<()> {
@@ -150,7 +165,12 @@ impl Copy {
                 self.forget_schemas().await?;
             }
             let writer = self.writer(&owner).await?;
-            let (arrays, left_out) = within(block, &writer.target().times())?;
+            let (mut arrays, left_out) = within(block, &writer.target().times())?;
+            if message.is_snapshot() {
+                for (array, column) in arrays.iter_mut().zip(block.columns()) {
+                    *array = without_long_values(array, column.data_type)?;
+                }
+            }
             let mut current = match open.take() {
                 Some(open) => open,
                 None => {

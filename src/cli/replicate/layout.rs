@@ -89,12 +89,23 @@ impl Layout {
         vgroups.iter().copied().filter(is_oldest).collect()
     }
 
+    /// The vgroups that `vgroups` were split from, directly or not.
+    pub(super) fn ancestors(&self, vgroups: &BTreeSet<u32>) -> BTreeSet<u32> {
+        vgroups.iter().flat_map(|vgroup| self.lineage(*vgroup).skip(1)).collect()
+    }
+
+    /// `parents` are pairs of child and parent.
+    #[cfg(test)]
+    pub(super) fn of(slots: Vec<u32>, parents: &[(u32, u32)]) -> Self {
+        Self { slots, parents: parents.iter().copied().collect(), was_split: !parents.is_empty() }
+    }
+
     pub(super) fn tables(&self, vgroup: u32) -> Tables<'_> {
         Tables { layout: self, vgroup }
     }
 
     /// `vgroup`, then its ancestors.
-    fn lineage(&self, vgroup: u32) -> impl Iterator<Item = u32> {
+    pub(super) fn lineage(&self, vgroup: u32) -> impl Iterator<Item = u32> {
         std::iter::successors(Some(vgroup), |child| self.parent(*child))
     }
 }

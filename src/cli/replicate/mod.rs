@@ -2,15 +2,19 @@
 //!
 //! `event` reads what the topic tells of tables, `statement` writes it as SQL, `copy` applies it, `origin` knows tables that
 //! the topic no longer tells of, `barrier` lines the vgroups up at changes of super tables, `layout` knows which
-//! vgroup has which tables, and `run` goes through the topic.
+//! vgroup has which tables, and `run` goes through the topic. A new group first copies the stored data: `cut` checks that
+//! the vgroups' snapshots agree, `snapshot` applies them, and `width` fits their values to their schema.
 
 mod barrier;
 mod copy;
+mod cut;
 mod event;
 mod layout;
 mod origin;
 mod run;
+mod snapshot;
 mod statement;
+mod width;
 
 use clap::{Args, ValueEnum};
 use client::{AutoOffsetReset, ConnectOptions, Connection, ConsumerConfig};
@@ -25,7 +29,7 @@ use run::{Replication, Source};
 /// Where a group without a committed offset starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Start {
-    /// From the oldest retained record, to build the target from scratch
+    /// From all stored data, to build the target from scratch
     Earliest,
     /// From new writes only, for a target that already has the data
     Latest,
@@ -36,7 +40,8 @@ pub enum Start {
 #[command(
     after_help = "Requires a database topic with metadata events: CREATE TOPIC t WITH META AS DATABASE d.\n\
                   Creates the target database with the source's options if it is missing. Replicates rows, deletes,\n\
-                  super tables, tables, tags and schema changes, but not COMMENT or TTL.\n\n\
+                  super tables, tables, tags and schema changes, but not COMMENT or TTL. A new group first copies\n\
+                  the stored data, so the source's WAL need not reach back to the start.\n\n\
                   Progress is stored as the group's committed offsets on the source. Run one process per group.\n\
                   After a crash, run the command again: it resumes once the old session times out (6 s).\n\
                   Applying a record twice is harmless.\n\n\

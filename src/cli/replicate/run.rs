@@ -4,6 +4,8 @@
 //! event both happen at once: everything before it is written and committed, the event applied, and its own offset
 //! committed. So a crash repeats rows back to the last event, or that event alone, and never rows across an event.
 //!
+//! A new group first copies a snapshot of every vgroup (see `snapshot`), and reads the WALs from there.
+//!
 //! After SPLIT VGROUP, the group is assigned the retired parent and its children until it has committed all of the parent.
 //! The children stay paused until then, so the vgroups that are being read always hold each table once. When that set
 //! changes, the replication resumes from its committed offsets, as it does after a crash.
@@ -19,15 +21,17 @@ use tokio::time::Instant;
 
 use super::barrier::{Around, Arrival, Barrier, unfinished};
 use super::copy::Copy;
+use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
+use super::snapshot::InitialCopy;
 use crate::cli::common::{Signals, note};
 
 /// How long one look for a message lasts.
-const LOOK: Duration = Duration::from_millis(200);
+pub(super) const LOOK: Duration = Duration::from_millis(200);
 /// Rows, and time, after which what was written is committed.
 const ROWS_MAX: u64 = 50_000;
-const UNCOMMITTED_MAX: Duration = Duration::from_secs(1);
+pub(super) const UNCOMMITTED_MAX: Duration = Duration::from_secs(1);
 /// Longer than it takes a group to notice that a member has gone.
 const MEMBERS_MAX: Duration = Duration::from_secs(30);
 /// How long vgroups wait at a change of a super table while the others have nothing left to read.
@@ -50,6 +54,15 @@ pub(super) struct Source {
     pub(super) accept_loss: bool,
 }
 
+impl Source {
+    /// The group's offsets in all vgroups of `layout`.
+    pub(super) async fn offsets(&self, consumer: &Consumer, layout: &Layout) -> Result<Offsets> {
+        let vgroups = layout.all();
+        let offsets = consumer.group_offsets(&self.topic, &vgroups).await?;
+        Ok(vgroups.into_iter().zip(offsets).collect())
+    }
+}
+
 /// A replication under way.
 #[derive(Debug)]
 pub(super) struct Replication {
@@ -67,6 +80,9 @@ pub(super) struct Replication {
     /// Where the first message of each vgroup began. A vgroup without a committed offset resumes there.
     first_read: BTreeMap<u32, i64>,
     interruptions: u32,
+    /// Snapshots were requested and do not form a cut yet, so the group's offsets are no progress.
+    is_beginning: bool,
+    has_copied_snapshot: bool,
     barrier: Barrier,
     /// When a vgroup last had something to read, or none was waiting at the barrier.
     progressed: Instant,
@@ -89,6 +105,8 @@ impl Replication {
             commit_at_end: BTreeSet::new(),
             first_read: BTreeMap::new(),
             interruptions: 0,
+            is_beginning: false,
+            has_copied_snapshot: false,
             barrier: Barrier::new(0),
             progressed: Instant::now(),
             consumer,
@@ -210,9 +228,10 @@ impl Replication {
     }
 
     /// A crash during a change of a super table leaves some vgroups past it. If those are split and drained before the next
-    /// run, [`Self::recover`] cannot see that, and the others would wait for them forever.
+    /// run, [`Self::recover`] cannot see that, and the others would wait for them forever. So would they if a super table
+    /// was both created and dropped between the starts of two snapshots.
     fn check_barrier(&mut self) -> Result<()> {
-        let is_stuck = self.layout.was_split()
+        let is_stuck = (self.layout.was_split() || self.has_copied_snapshot)
             && self.barrier.is_waiting()
             && !self.consumer.is_reading()
             && self.consumer.membership().lost.is_none()
@@ -241,14 +260,18 @@ impl Replication {
 
     // ---------------------------------------------------------------------------------------------------- beginning
 
-    /// Waits until the consumer has every vgroup, and completes what a crash left half done.
+    /// Waits until the consumer has every vgroup, copies unfinished snapshots, and completes what a crash left half done.
     async fn prepare(&mut self) -> Result<()> {
         let is_first = self.assigned.is_empty();
+        // Reading the WAL of a vgroup would discard its unread snapshot.
+        self.consumer.pause_new_vgroups(true);
         self.await_vgroups().await?;
         self.reading = self.layout.oldest(&self.assigned);
         self.barrier = Barrier::new(self.reading.len());
+        Box::pin(self.copy_snapshots()).await?;
         self.check_retention(is_first).await?;
         self.recover().await?;
+        self.consumer.pause_new_vgroups(false);
         self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
     }
 
@@ -279,23 +302,94 @@ impl Replication {
                 note(&format!("waiting for the group's other member to leave: assigned {text}"));
                 is_told = true;
             }
-            // A message is neither applied nor committed here, so it comes again.
+            // No message can come. The poll waits, and reports a removal from the group.
             self.poll().await?;
         }
     }
 
+    /// Begins the snapshots of a new group, and copies those that are unfinished.
+    async fn copy_snapshots(&mut self) -> Result<()> {
+        let mut offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        if !self.is_beginning && self.needs_snapshots(&offsets).await? {
+            self.is_beginning = true;
+        }
+        let mut initial = InitialCopy {
+            consumer: &self.consumer,
+            source: &self.source,
+            layout: &self.layout,
+            copy: &mut self.copy,
+            events: &mut self.events,
+            progress: &self.progress,
+        };
+        self.is_beginning = self.is_beginning || initial.is_overtaken(&offsets)?;
+        if self.is_beginning {
+            offsets = initial.begin().await?;
+            self.is_beginning = false;
+        }
+        if !offsets.values().any(|at| at.in_snapshot) {
+            return Ok(());
+        }
+        let rows = initial.copy.rows;
+        let copied = initial.run(&offsets, &self.assigned).await;
+        if self.copy.rows > rows {
+            self.interruptions = 0;
+        }
+        self.has_copied_snapshot = true;
+        copied
+    }
+
+    /// Whether the group is new and has to begin snapshots.
+    async fn needs_snapshots(&self, offsets: &Offsets) -> Result<bool> {
+        if cut::has_progress(offsets) || !self.consumer.has_history() {
+            return Ok(false);
+        }
+        if offsets.values().any(|at| at.in_snapshot) {
+            return Ok(!cut::is_consistent(&self.layout, offsets));
+        }
+        if self.source.is_from_latest {
+            return Ok(false);
+        }
+        if self.copy.is_empty().await? {
+            return Ok(true);
+        }
+        // The tables may come from a replication in the other direction. Only the WAL tells which changes to skip then.
+        let is_wal_complete = self.gaps(offsets, true).is_empty();
+        if !is_wal_complete {
+            note("the target is not empty: stored rows are added to it, and its other rows, tables and tags stay");
+        }
+        Ok(!is_wal_complete)
+    }
+
     /// Reports records that retention has deleted before the group read them. Where nothing more comes, no message would.
     async fn check_retention(&mut self, is_first: bool) -> Result<()> {
-        let vgroups = self.layout.all();
-        let offsets = self.consumer.group_offsets(&self.source.topic, &vgroups).await?;
-        let offsets: BTreeMap<_, _> = vgroups.into_iter().zip(offsets).collect();
-        // Such a group must have passed the parent of each vgroup, even if it once started at the end.
-        let is_established = self.layout.was_split() && offsets.values().any(|at| at.committed.is_some());
+        let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        for (vgroup, lost) in self.gaps(&offsets, is_first) {
+            self.lost(vgroup, lost)?;
+        }
         self.commit_at_end.clear();
         for (&vgroup, at) in &offsets {
+            let needs_commit =
+                self.layout.is_retired(vgroup) || (self.layout.was_split() && at.committed.is_none());
+            if needs_commit && self.reading.contains(&vgroup) {
+                self.commit_at_end.insert(vgroup);
+            }
+        }
+        Ok(())
+    }
+
+    /// The records that the group has yet to read and that are no longer in the WAL.
+    fn gaps(&self, offsets: &Offsets, is_first: bool) -> Vec<(u32, client::Skipped)> {
+        // Such a group must have passed the parent of each vgroup, even if it once started at the end.
+        let is_established = self.layout.was_split() && offsets.values().any(|at| at.committed.is_some());
+        let committed = offsets.iter().filter(|(_, at)| at.committed.is_some()).map(|(vgroup, _)| *vgroup);
+        // A child is committed only after its ancestors were read, or replaced by its snapshot.
+        let passed = self.layout.ancestors(&committed.collect());
+        let mut gaps = Vec::new();
+        for (&vgroup, at) in offsets {
             let parent = self.layout.parent(vgroup).and_then(|parent| offsets.get(&parent));
             let expected = match (at.committed, parent) {
                 (Some(committed), _) => self.assigned.contains(&vgroup).then_some(committed.cast_signed()),
+                (None, _) if passed.contains(&vgroup) => None,
                 // The child's WAL began at the split, and the parent's has only grown since.
                 (None, Some(parent)) => Some(parent.log_end.cast_signed()),
                 (None, None) => {
@@ -304,15 +398,10 @@ impl Replication {
             };
             let to = at.log_first.cast_signed();
             if let Some(from) = expected.filter(|from| *from < to) {
-                self.lost(vgroup, client::Skipped { from, to })?;
-            }
-            let needs_commit =
-                self.layout.is_retired(vgroup) || (self.layout.was_split() && at.committed.is_none());
-            if needs_commit && self.reading.contains(&vgroup) {
-                self.commit_at_end.insert(vgroup);
+                gaps.push((vgroup, client::Skipped { from, to }));
             }
         }
-        Ok(())
+        gaps
     }
 
     fn not_all(&self, text: &str) -> Error {
