@@ -6,7 +6,7 @@ use std::os::fd::AsFd as _;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use model::{Code, DurationLiteral, Error, Result, Zone};
+use model::{Code, DurationLiteral, Error, Result, SqlDialect, Zone};
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -125,6 +125,38 @@ pub(super) fn parse_zone(text: &str) -> Result<String, String> {
     match Zone::parse(text) {
         Some(_) => Ok(text.to_owned()),
         None => Err(format!("`{text}` is not a time zone: use a value such as UTC, +08:00 or Europe/Berlin")),
+    }
+}
+
+/// Reads a SQL mode.
+pub(super) fn parse_dialect(name: &str) -> Result<SqlDialect, String> {
+    SqlDialect::parse(name).map_err(|error| error.help().to_owned())
+}
+
+/// `DB` or `DB.TABLE` on the command line.
+#[derive(Clone, Debug)]
+pub(super) struct SqlName {
+    pub database: String,
+    pub table: Option<String>,
+}
+
+impl SqlName {
+    /// As in SQL, a name is lower case unless it is in backticks.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let clean = |name: &str| {
+            let name = name.trim();
+            match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
+                Some(name) => name.to_owned(),
+                None => name.to_lowercase(),
+            }
+        };
+        let mut parts = text.split('.').map(clean);
+        match (parts.next(), parts.next(), parts.next()) {
+            (Some(database), table, None) if !database.is_empty() && table.as_deref() != Some("") => {
+                Ok(Self { database, table })
+            }
+            _ => Err(format!("`{text}` is not DB.TABLE")),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Data files are plain Parquet: the `parquet` crate, DuckDB and pyarrow read them.
+//! Data files are valid Parquet: the `parquet` crate, a current DuckDB and pyarrow can open them.
 
 use std::path::Path;
 use std::process::Command;

@@ -9,7 +9,7 @@ use model::{Precision, Zone};
 
 use super::parse::number::DecimalMark;
 use super::parse::time_format::TimeFormat;
-use crate::cli::common::parse_zone;
+use crate::cli::common::{SqlName, parse_zone};
 use crate::cli::connect::ConnectArgs;
 
 /// How to handle an invalid line.
@@ -51,13 +51,13 @@ tidemark import excel.csv --into plant.m --ts Date,Time --time-format '%d/%m/%Y 
 cat events.jsonl | tidemark import - --into plant.events";
 
 /// `tidemark import`.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct ImportArgs {
-    /// CSV, JSON Lines or Parquet, plain or gzip; `-` is stdin
+    /// CSV, JSON Lines or Parquet, plain or gzip; `-` is stdin; or the directory of an exported database
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Destination table, or super table with --tags
+    /// Destination table, or super table with --tags; for a directory, the database
     #[arg(long, value_name = "DB.TABLE", value_parser = parse_into)]
     pub into: Into,
     /// Column with the time, or DATE,TIME [default: detected]
@@ -111,6 +111,15 @@ pub struct ImportArgs {
 }
 
 impl ImportArgs {
+    /// A directory goes into a database, and a file into a table.
+    pub(in crate::cli) fn check(&self) -> Result<(), String> {
+        match (self.file.is_dir(), self.into.table.is_empty()) {
+            (false, true) => Err(format!("--into: `{}` is not DB.TABLE", self.into.database)),
+            (true, false) => Err(format!("{} is a directory: give --into only a database", self.file.display())),
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn zone(&self) -> Zone {
         self.zone.as_deref().and_then(Zone::parse).unwrap_or_default()
     }
@@ -121,7 +130,7 @@ impl ImportArgs {
 pub struct Into {
     /// Database.
     pub database: String,
-    /// Table or super table.
+    /// Table or super table; empty for the import of a directory.
     pub table: String,
 }
 
@@ -132,20 +141,7 @@ impl fmt::Display for Into {
 }
 
 fn parse_into(text: &str) -> Result<Into, String> {
-    // As SQL has it.
-    let clean = |name: &str| {
-        let name = name.trim();
-        match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
-            Some(name) => name.to_owned(),
-            None => name.to_lowercase(),
-        }
-    };
-    match text.split_once('.').map(|(database, table)| (clean(database), clean(table))) {
-        Some((database, table)) if !database.is_empty() && !table.is_empty() && !table.contains('.') => {
-            Ok(Into { database, table })
-        }
-        _ => Err(format!("`{text}` is not DB.TABLE")),
-    }
+    SqlName::parse(text).map(|name| Into { database: name.database, table: name.table.unwrap_or_default() })
 }
 
 fn parse_delimiter(text: &str) -> Result<u8, String> {
@@ -182,7 +178,7 @@ mod tests {
     fn into_names_a_database_and_a_table() {
         let into = parse_into("`Power`.Meters").unwrap();
         assert_eq!((into.database.as_str(), into.table.as_str()), ("Power", "meters"));
-        for bad in ["meters", ".t", "db.", "a.b.c", ""] {
+        for bad in [".t", "db.", "a.b.c", ""] {
             assert!(parse_into(bad).is_err(), "{bad}");
         }
     }

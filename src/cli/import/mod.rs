@@ -6,6 +6,7 @@
 
 mod args;
 mod detect;
+mod directory;
 mod load;
 mod message;
 mod parse;
@@ -29,8 +30,19 @@ use target::Target;
 
 /// Runs the command.
 pub(super) async fn run(args: ImportArgs) -> Result<()> {
-    let mut notes = Vec::new();
-    let input = detect::open(Source::open(&args.file)?, &args, &mut notes)?;
+    let imports = if args.file.is_dir() { directory::imports(&args)? } else { vec![args] };
+    for args in imports {
+        import_file(args).await?;
+    }
+    Ok(())
+}
+
+async fn import_file(mut args: ImportArgs) -> Result<()> {
+    let (source, mut notes) = (Source::open(&args.file)?, Vec::new());
+    let input = match detect::exported::open(&source, &mut args, &mut notes)? {
+        Some(input) => input,
+        None => detect::open(source, &args, &mut notes)?,
+    };
     let target = Target::connect(&args).await?;
     let existing = target.table().await?;
     let detected = detect::columns(input, &args, existing.as_ref(), &mut notes)?;

@@ -31,10 +31,10 @@ impl Table {
     /// Columns and tags in the syntax of CREATE TABLE, at most `columns_max` of each.
     pub fn definition(&self, columns_max: usize) -> String {
         let define = |columns: &[Column]| {
-            let shown = columns
-                .iter()
-                .take(columns_max)
-                .map(|column| format!("{} {}", quoted(&column.name), column.data_type));
+            let shown = columns.iter().take(columns_max).map(|column| {
+                let key = if self.key.as_ref() == Some(&column.name) { " COMPOSITE KEY" } else { "" };
+                format!("{} {}{key}", quoted(&column.name), column.data_type)
+            });
             let more =
                 (columns.len() > columns_max).then(|| format!("and {} more", columns.len() - columns_max));
             shown.chain(more).collect::<Vec<_>>().join(", ")

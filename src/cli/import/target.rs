@@ -8,6 +8,7 @@ use model::{Code, Error, ErrorKind, Precision, Result, Value};
 use super::args::{ImportArgs, Into};
 use super::table::{Database, Table};
 use crate::cli::common::{parse_duration, quoted, text_literal};
+use crate::cli::connect::shared;
 
 /// The table of `--into` on the server.
 pub(super) struct Target<'a> {
@@ -19,7 +20,7 @@ pub(super) struct Target<'a> {
 impl<'a> Target<'a> {
     pub async fn connect(args: &'a ImportArgs) -> Result<Self> {
         Ok(Self {
-            connection: args.connect.connect("", "").await?,
+            connection: shared(&args.connect.options()).await?,
             into: &args.into,
             precision_flag: args.precision,
         })

@@ -16,7 +16,7 @@ use clap::Args;
 use encoding_rs::Encoding;
 use model::{Error, Place, Result, SqlDialect, Zone};
 
-use super::common::{Signals, machine_zone, parse_zone, print_error, quoted};
+use super::common::{Signals, machine_zone, parse_dialect, parse_zone, print_error, quoted};
 use super::connect::ConnectArgs;
 use super::output::{Format, Printer};
 use super::subscribe::statement::Ended;
@@ -71,10 +71,6 @@ pub struct SqlArgs {
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
     Encoding::for_label_no_replacement(name.as_bytes())
         .ok_or_else(|| "write an encoding such as windows-1252, gbk or shift_jis".to_owned())
-}
-
-fn parse_dialect(name: &str) -> Result<SqlDialect, String> {
-    SqlDialect::parse(name).map_err(|error| error.help().to_owned())
 }
 
 /// Runs it.

@@ -14,10 +14,10 @@ pub fn open(source: Source, args: &ImportArgs, notes: &mut Vec<String>) -> Resul
     let head = source.head()?;
     let declared = encoding::of_head(&head, args.encoding);
     let mut encoding = declared.unwrap_or(encoding_rs::UTF_8);
-    // A CSV header can start with PAR1 too.
-    if matches!(head[..], [b'P', b'A', b'R', b'1', next, ..] if next.is_ascii_control() && next != b'\t') {
+    if is_parquet(&head) {
         let (names, types) = ParquetReader::open(&source)?.columns().into_iter().unzip();
-        return Ok(Input { source, format: Format::Parquet(types), encoding, names, time_parts: Vec::new() });
+        let format = Format::Parquet(types);
+        return Ok(Input { source, format, encoding, names, time_parts: Vec::new(), exported: None });
     }
     let start = first_characters(&encoding.decode(&head).0);
     if let Some((what, hint)) = unsupported(&head, &start) {
@@ -39,7 +39,12 @@ pub fn open(source: Source, args: &ImportArgs, notes: &mut Vec<String>) -> Resul
         encoding = legacy;
         (format, names) = describe(encoding)?;
     }
-    Ok(Input { source, format, encoding, names, time_parts: Vec::new() })
+    Ok(Input { source, format, encoding, names, time_parts: Vec::new(), exported: None })
+}
+
+/// A CSV header can start with PAR1 too.
+pub fn is_parquet(head: &[u8]) -> bool {
+    matches!(head, [b'P', b'A', b'R', b'1', next, ..] if next.is_ascii_control() && *next != b'\t')
 }
 
 /// The first two characters outside comments and white space.

@@ -2,6 +2,7 @@
 
 mod csv_layout;
 mod encoding;
+pub(super) mod exported;
 mod format;
 mod header;
 mod header_shape;

@@ -66,6 +66,8 @@ impl<'a> Cells<'a> {
             DataType::Geometry(_) | DataType::Json => sql_literal(text, field),
             DataType::Bool => boolean(text).ok_or_else(|| Misfit::wrong_type(field)),
             DataType::Timestamp => self.timestamp(text, field),
+            DataType::Float if field.exported.is_some() && text == "NaN" => Ok(Value::Float(f32::NAN)),
+            DataType::Double if field.exported.is_some() && text == "NaN" => Ok(Value::Double(f64::NAN)),
             _ => number(text, cell.kind, field),
         };
         match value {
@@ -98,6 +100,9 @@ impl<'a> Cells<'a> {
 
     /// A TIMESTAMP other than the primary one. The order of the lines says nothing about it.
     fn timestamp(&mut self, text: &str, field: &Field) -> Result<Value, Misfit> {
+        if let Some((unit, count)) = field.exported.zip(text.parse::<i64>().ok()) {
+            return ticks(i128::from(count) * i128::from(unit.ns_per_tick()), field).map(Value::Timestamp);
+        }
         let ns = match self.instant(text, field)? {
             Instant::Unique(ns) | Instant::Skipped(ns) => ns,
             Instant::Repeated { first, second } => pick(self.args.repeated_hour, first, second)?,

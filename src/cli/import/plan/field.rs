@@ -1,6 +1,7 @@
 //! One input column, its target column, and how its cells are read.
 
 use client::Column;
+use model::Precision;
 
 use crate::cli::import::detect::times::TimeReading;
 use crate::cli::import::parse::number::DecimalMark;
@@ -19,6 +20,8 @@ pub struct Field {
     pub offset: Option<i32>,
     /// For text and binary columns.
     pub text: TextRules,
+    /// For a file of `tidemark export`, the unit of a timestamp that is written as a number. NaN is a value there.
+    pub exported: Option<Precision>,
 }
 
 pub struct TextRules {

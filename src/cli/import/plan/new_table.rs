@@ -7,6 +7,7 @@ use model::limits::{check_columns, check_tags};
 use model::{Code, DataType, Error, Precision, Result, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX};
 
 use super::readings::Readings;
+use crate::cli::export_schema::Role;
 use crate::cli::import::args::ImportArgs;
 use crate::cli::import::detect::profile::ColumnProfile;
 use crate::cli::import::detect::{Detected, names};
@@ -29,6 +30,13 @@ pub fn database(detected: &Detected, args: &ImportArgs, now_s: i64) -> Result<Da
     }
     let is_old = now_s.saturating_sub(time.earliest_s) > Database::KEEP_S_DEFAULT - 30 * SECONDS_PER_DAY;
     let keep_s = if is_old { 36_500 * SECONDS_PER_DAY } else { Database::KEEP_S_DEFAULT };
+    let (precision, keep_s) = match &detected.input.exported {
+        Some(schema) => {
+            let keep_days = schema.keep_days.unwrap_or(0);
+            (schema.precision, keep_s.max(i64::from(keep_days) * SECONDS_PER_DAY))
+        }
+        None => (precision, keep_s),
+    };
     Ok(Database { precision: args.precision.unwrap_or(precision), keep_s })
 }
 
@@ -37,30 +45,47 @@ pub fn table(detected: &Detected, args: &ImportArgs, database: Database, now_s: 
     let readings = Readings::new(detected, args);
     let is_stored =
         |column: &&usize| detected.tags.is_empty() || detected.input.name(**column) != names::TBNAME;
-    let build = |width: fn(usize) -> usize| {
-        let define = |source: &usize| column(&readings, *source, database.precision, width);
+    let exported = detected.input.exported.as_ref();
+    let key = exported.filter(|schema| args.ts == schema.names(Role::Time)).and_then(|schema| schema.names(Role::Key).pop());
+    let build = |lengths: Lengths| {
+        let define = |source: &usize| column(&readings, *source, database.precision, lengths);
         let sources = [&detected.time].into_iter().chain(detected.values.iter().filter(is_stored));
         let columns = sources.map(define).collect::<Result<_>>()?;
         let tags = detected.tags.iter().map(define).collect::<Result<_>>()?;
-        let table = Table { columns, tags, key: None, times: database.times(now_s) };
+        let table = Table { columns, tags, key: key.clone(), times: database.times(now_s) };
         check(&table).map(|()| table)
     };
-    // Rounding up leaves room for the next file, if the row limit allows it.
-    build(|bytes| bytes.next_power_of_two().max(16)).or_else(|_| build(|bytes| bytes.max(1)))
+    build(Lengths::Roomy).or_else(|_| build(Lengths::Tight))
+}
+
+/// How the lengths of text and binary columns are chosen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lengths {
+    /// As exported, or rounded up to leave room for the next file.
+    Roomy,
+    /// The longest value, because the roomy lengths exceed the row limit.
+    Tight,
 }
 
 fn column(
     readings: &Readings<'_>,
     source: usize,
     precision: Precision,
-    width: fn(usize) -> usize,
+    lengths: Lengths,
 ) -> Result<Column> {
     let detected = readings.detected;
     let (stats, is_tag) = (detected.profile.column(source)?, detected.tags.contains(&source));
     let max = if is_tag { VARCHAR_TAG_BYTES_MAX } else { VARCHAR_BYTES_MAX };
+    let width = |bytes: usize| match lengths {
+        Lengths::Roomy => bytes.next_power_of_two().max(16),
+        Lengths::Tight => bytes.max(1),
+    };
     let length = |bytes| u16::try_from(width(bytes)).unwrap_or(max).min(max);
     let data_type = match detected.input.declared_type(source) {
         _ if source == detected.time => DataType::Timestamp,
+        Some(exact) if detected.input.exported.is_some() && lengths == Lengths::Roomy && exact.length() > 0 => exact,
+        Some(DataType::Varchar(_)) => DataType::Varchar(length(stats.bytes_max)),
+        Some(DataType::NChar(_)) => DataType::NChar(length(stats.bytes_max)),
         Some(DataType::Varbinary(_)) => DataType::Varbinary(length(stats.bytes_max.saturating_sub(2) / 2)),
         Some(declared) => declared,
         None if stats.bools > 0 && stats.bools == stats.values => DataType::Bool,

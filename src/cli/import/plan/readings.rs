@@ -11,7 +11,7 @@ use crate::cli::import::detect::profile::ColumnProfile;
 use crate::cli::import::detect::times::TimeReading;
 use crate::cli::import::detect::{Detected, names};
 use crate::cli::import::message::{Ambiguity, list};
-use crate::cli::import::parse::calendar::dotted_fields;
+use crate::cli::import::parse::calendar::{DateOrder, dotted_fields};
 use crate::cli::import::parse::number::DecimalMark;
 
 pub struct Readings<'a> {
@@ -50,10 +50,14 @@ impl<'a> Readings<'a> {
                 bare_word_is_null: profile.quotes_text && stats.bare == 0,
                 unescapes_formulas: input.csv().is_some() && !self.args.raw_text,
             },
+            exported: input.exported.as_ref().map(|schema| schema.precision),
         })
     }
 
     pub fn mark(&self, column: &ColumnProfile) -> Result<DecimalMark> {
+        if self.detected.input.exported.is_some() {
+            return Ok(DecimalMark::Point);
+        }
         let detected = || {
             column
                 .numbers
@@ -71,6 +75,10 @@ impl<'a> Readings<'a> {
     }
 
     pub fn times(&self, column: &ColumnProfile) -> Result<TimeReading> {
+        let input = &self.detected.input;
+        if input.exported.is_some() && input.declared_type(column.index) == Some(DataType::Timestamp) {
+            return Ok(TimeReading::Calendar(DateOrder::Ymd));
+        }
         // The format describes the time column. Other TIMESTAMP columns may be written differently.
         let applies = column.index == self.detected.time || column.times.formatted.count > 0;
         match &self.args.time_format {

@@ -11,6 +11,7 @@ pub(super) mod source;
 use encoding_rs::Encoding;
 use model::{DataType, Result};
 
+use crate::cli::export_schema::ExportSchema;
 use csv_table::{CsvLayout, CsvTable};
 use json::JsonReader;
 use lines::Lines;
@@ -35,6 +36,8 @@ pub(super) struct Input {
     pub names: Vec<String>,
     /// Columns that hold the time together. Their joined text replaces the cell of the first.
     pub time_parts: Vec<usize>,
+    /// The schema that `tidemark export` stored with the file.
+    pub exported: Option<ExportSchema>,
 }
 
 impl Input {
@@ -62,6 +65,9 @@ impl Input {
     }
 
     pub fn declared_type(&self, column: usize) -> Option<DataType> {
+        if let Some(schema) = &self.exported {
+            return Some(schema.columns.get(column)?.data_type);
+        }
         if let Format::Parquet(types) = &self.format { *types.get(column)? } else { None }
     }
 }

@@ -3,26 +3,35 @@
 use std::cell::Cell;
 use std::fmt::Display;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::Once;
+use std::sync::{Arc, Once};
 
-use arrow::array::{Array, RecordBatch, RecordBatchReader as _};
-use arrow::datatypes::DataType as Arrow;
+use arrow::array::{Array, ArrayRef, AsArray as _, RecordBatch, RecordBatchReader as _, StringArray};
+use arrow::datatypes::{DataType as Arrow, Int64Type};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use model::{Code, DataType, Error, Result};
+use model::{BLOB_BYTES_MAX, Code, DataType, Error, Precision, Result, Zone, format_timestamp};
 use parquet::arrow::arrow_reader::{
     ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 
 use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, Next, Record, Records, line_too_long, too_many_cells};
 use super::source::Source;
+use crate::cli::export_schema::{ExportSchema, PARQUET_KEY};
 use crate::cli::import::message::excerpt;
 
 /// Small, because a dictionary can expand a short file to rows of any size.
 const BATCH_ROWS: usize = 128;
+/// The limits for an exported table with a BLOB, which takes two characters for each byte.
+const BLOB_BATCH_ROWS: usize = 8;
+const BLOB_LINE_BYTES_MAX: usize = LINE_BYTES_MAX + 2 * BLOB_BYTES_MAX as usize;
+/// The years 1000 to 9999.
+const CALENDAR_SECONDS: std::ops::Range<i64> = -30_610_224_000..253_402_300_800;
 
 pub struct ParquetReader {
+    /// The schema that `tidemark export` stored, if the file still has those columns.
+    pub exported: Option<ExportSchema>,
     file: String,
+    line_bytes_max: usize,
     batches: ParquetRecordBatchReader,
     /// The rows of the current batch.
     rows: Vec<Record>,
@@ -39,8 +48,13 @@ impl ParquetReader {
         if builder.parquet_schema().num_columns() > CELLS_MAX {
             return Err(too_many_cells(name, 1));
         }
-        let batches = decode(name, || builder.with_batch_size(BATCH_ROWS).build())?;
-        Ok(Self { file: name.to_owned(), batches, rows: Vec::new(), next_row: 0, rows_decoded: 0 })
+        let exported = exported_schema(&builder);
+        let has_blob = exported.iter().flat_map(|schema| &schema.columns).any(|column| column.data_type.is_blob());
+        let (batch_rows, line_bytes_max) =
+            if has_blob { (BLOB_BATCH_ROWS, BLOB_LINE_BYTES_MAX) } else { (BATCH_ROWS, LINE_BYTES_MAX) };
+        let batches = decode(name, || builder.with_batch_size(batch_rows).build())?;
+        let file = name.to_owned();
+        Ok(Self { exported, file, line_bytes_max, batches, rows: Vec::new(), next_row: 0, rows_decoded: 0 })
     }
 
     /// Each column's name, and its type if the database has the same one.
@@ -59,7 +73,13 @@ impl ParquetReader {
             row.start(self.rows_decoded);
         }
         for array in batch.columns() {
-            if let Some(line) = decode(&self.file, || append_column(array, &mut self.rows))? {
+            let array = match &self.exported {
+                Some(schema) if matches!(array.data_type(), Arrow::Timestamp(..)) => {
+                    decode(&self.file, || exact_times(array, schema.precision))?
+                }
+                _ => Arc::clone(array),
+            };
+            if let Some(line) = decode(&self.file, || append_column(&array, &mut self.rows, self.line_bytes_max))? {
                 return Err(line_too_long(&self.file, line));
             }
         }
@@ -83,8 +103,28 @@ impl Records for ParquetReader {
     }
 }
 
+fn exported_schema(builder: &ParquetRecordBatchReaderBuilder<std::fs::File>) -> Option<ExportSchema> {
+    let entries = builder.metadata().file_metadata().key_value_metadata()?;
+    let text = entries.iter().find(|entry| entry.key == PARQUET_KEY)?.value.as_deref()?;
+    let schema: ExportSchema = serde_json::from_str(text).ok()?;
+    // Other programs keep the metadata when they change a file.
+    let described = schema.columns.iter().map(|column| (&column.name, column.data_type.arrow(schema.precision)));
+    let actual = builder.schema().fields().iter().map(|field| (field.name(), field.data_type().clone()));
+    described.eq(actual).then_some(schema)
+}
+
+/// Timestamps as text. Those that no calendar notation covers stay ticks.
+fn exact_times(array: &dyn Array, precision: Precision) -> Result<ArrayRef, ArrowError> {
+    let text = |ticks: i64| match CALENDAR_SECONDS.contains(&(ticks / precision.ticks_per_second())) {
+        true => format_timestamp(ticks, precision, Zone::UTC),
+        false => ticks.to_string(),
+    };
+    let ticks = arrow::compute::cast(array, &Arrow::Int64)?;
+    Ok(Arc::new(ticks.as_primitive::<Int64Type>().iter().map(|ticks| ticks.map(text)).collect::<StringArray>()))
+}
+
 /// Appends a cell to each row. Stops at a row that gets too long and returns its number.
-fn append_column(array: &dyn Array, rows: &mut [Record]) -> Result<Option<u64>, ArrowError> {
+fn append_column(array: &dyn Array, rows: &mut [Record], bytes_max: usize) -> Result<Option<u64>, ArrowError> {
     let formatter = ArrayFormatter::try_new(array, &FormatOptions::new())?;
     let nulls = array.logical_nulls();
     let (kind, prefix) = match array.data_type() {
@@ -102,7 +142,7 @@ fn append_column(array: &dyn Array, rows: &mut [Record]) -> Result<Option<u64>, 
         row.text.push_str(prefix);
         formatter.value(at).write(&mut row.text)?;
         row.spans.push((start..row.text.len(), kind));
-        if row.text.len() > LINE_BYTES_MAX {
+        if row.text.len() > bytes_max {
             return Ok(Some(row.line));
         }
     }
@@ -160,10 +200,6 @@ fn catch_silently<T>(step: impl FnOnce() -> T) -> std::thread::Result<T> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use arrow::array::{ArrayRef, StringArray};
-
     use super::*;
 
     #[test]

@@ -1,0 +1,89 @@
+//! Opens a file of `tidemark export`, whose stored schema replaces detection.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+
+use model::{Code, Error, Result};
+
+use super::format::is_parquet;
+use crate::cli::export_schema::{ExportSchema, Role, sidecar_path};
+use crate::cli::formula;
+use crate::cli::import::args::ImportArgs;
+use crate::cli::import::message::excerpt;
+use crate::cli::import::read::csv::{CsvReader, Dialect};
+use crate::cli::import::read::csv_table::CsvLayout;
+use crate::cli::import::read::lines::Lines;
+use crate::cli::import::read::parquet::ParquetReader;
+use crate::cli::import::read::record::{Next, Record, Records as _};
+use crate::cli::import::read::source::Source;
+use crate::cli::import::read::{Format, Input};
+
+/// Above the schema of the widest table.
+const SIDECAR_BYTES_MAX: u64 = 4 << 20;
+
+/// `None` if the file has no schema, or was changed so that the schema no longer fits. Otherwise the flags that the user
+/// left out are filled in.
+pub fn open(source: &Source, args: &mut ImportArgs, notes: &mut Vec<String>) -> Result<Option<Input>> {
+    let found = if is_parquet(&source.head()?) { of_parquet(source)? } else { of_csv(source, args, notes)? };
+    let Some((format, schema)) = found else { return Ok(None) };
+    if args.ts.is_empty() {
+        args.ts = schema.names(Role::Time);
+    }
+    if args.tags.is_empty() {
+        args.tags = schema.names(Role::Tag);
+    }
+    args.raw_text |= schema.raw_text;
+    args.zone = Some("UTC".to_owned());
+    Ok(Some(Input {
+        source: source.clone(),
+        format,
+        encoding: encoding_rs::UTF_8,
+        names: schema.columns.iter().map(|column| column.name.clone()).collect(),
+        time_parts: Vec::new(),
+        exported: Some(schema),
+    }))
+}
+
+fn of_parquet(source: &Source) -> Result<Option<(Format, ExportSchema)>> {
+    let reader = ParquetReader::open(source)?;
+    let types = reader.columns().into_iter().map(|(_, data_type)| data_type).collect();
+    Ok(reader.exported.map(|schema| (Format::Parquet(types), schema)))
+}
+
+fn of_csv(source: &Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result<Option<(Format, ExportSchema)>> {
+    let is_described = args.delimiter.is_some()
+        || args.header_line.is_some()
+        || args.encoding.is_some()
+        || args.decimal.is_some()
+        || args.time_format.is_some();
+    if is_described || args.file.as_os_str() == "-" {
+        return Ok(None);
+    }
+    let Some(schema) = read_sidecar(args)? else { return Ok(None) };
+    let dialect = Dialect { delimiter: b',', quote: b'"', is_padded: false };
+    let mut first = Record::default();
+    let next = CsvReader::new(Lines::open(source, encoding_rs::UTF_8), dialect).next(&mut first)?;
+    let header = first.cells().map(|cell| if schema.raw_text { cell.text } else { formula::unescape(cell.text) });
+    if !matches!(next, Next::Row) || !header.eq(schema.columns.iter().map(|column| column.name.as_str())) {
+        notes.push(format!("ignored {}: the file has other columns", sidecar_path(&args.file).display()));
+        return Ok(None);
+    }
+    let (width, time_column) = (first.len(), schema.columns.iter().position(|column| column.role == Role::Time));
+    let layout = CsvLayout { dialect, first, has_header: true, unit_lines: Vec::new(), width, time_column };
+    Ok(Some((Format::Csv(layout), schema)))
+}
+
+fn read_sidecar(args: &ImportArgs) -> Result<Option<ExportSchema>> {
+    let path = sidecar_path(&args.file);
+    if !path.is_file() {
+        return Ok(None);
+    }
+    let read = File::open(&path).and_then(|file| {
+        serde_json::from_reader(io::BufReader::new(file.take(SIDECAR_BYTES_MAX))).map_err(io::Error::other)
+    });
+    read.map(Some).map_err(|cause| {
+        let cause = excerpt(&cause.to_string());
+        Error::text(Code::Io, format!("cannot read the export's schema: path={} cause={cause}", path.display()))
+            .hint("export the table again, or delete that file to detect the types")
+    })
+}

@@ -1,0 +1,163 @@
+//! `tidemark export`: other programs read its files, and `tidemark import` gives the same data back.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::support::{Server, fetch};
+
+const COLUMNS: &str = "ts TIMESTAMP, k VARCHAR(8) COMPOSITE KEY, i INT, u BIGINT UNSIGNED, f FLOAT, `Wide name` DOUBLE, \
+    b BOOL, s NCHAR(20), digits VARCHAR(10), t TIMESTAMP, de DECIMAL(30,10), bin VARBINARY(8), geo GEOMETRY(64)";
+
+/// A database with every type, with updates and deletes that are not compacted, and with awkward names and text.
+fn loaded() -> Server {
+    let server = Server::start();
+    server.sql(&format!(
+        "CREATE DATABASE d PRECISION 'ns' VGROUPS 2; USE d; \
+         CREATE STABLE m ({COLUMNS}) TAGS (site VARCHAR(12), floor SMALLINT); \
+         INSERT INTO `#A b` USING m TAGS ('007', NULL) VALUES \
+           (1700000000000000001, 'x', 1, 18446744073709551615, 0.1, -0.0, true, '=1+1', '12', 5, \
+            '12345678901234567890.0123456789', '\\x00ff', 'POINT(1 2)') \
+           (1700000000000000001, 'y', NULL, 0, NULL, 1e300, false, '', '1,200', NULL, -1.5, '', NULL) \
+           (1700000000000000002, '', 3, 3, 3, 3, NULL, ' a,\"b\"\\nç ', 'NULL', 1700000000000000002, 0, NULL, NULL); \
+         INSERT INTO total USING m TAGS ('', -2) (ts, k, i) VALUES (1700000000000000000, 'x', 10) \
+           (1700000009000000000, 'x', 99); \
+         FLUSH DATABASE d; \
+         INSERT INTO total (ts, k, f) VALUES (1700000000000000000, 'x', 2.5); \
+         DELETE FROM total WHERE ts = 1700000009000000000; \
+         CREATE STABLE j (ts TIMESTAMP, v TINYINT) TAGS (doc JSON); \
+         INSERT INTO j1 USING j TAGS ('{{\"a\":\"x, y\"}}') VALUES (1700000000000000000, -128); \
+         CREATE TABLE `Plain/1` (`time` TIMESTAMP, timezone VARCHAR(20), data BLOB); \
+         INSERT INTO `Plain/1` VALUES (1700000000000000000, 'Asia/Tokyo', '\\x0102'); \
+         CREATE TABLE empty (ts TIMESTAMP, v INT)"
+    ));
+    server
+}
+
+/// Returns the exit status and stderr.
+fn run(server: &Server, command: &str, args: &[&str]) -> (i32, String) {
+    let output = server.run(command, args);
+    (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+}
+
+fn succeed(server: &Server, command: &str, args: &[&str]) -> String {
+    let (status, stderr) = run(server, command, args);
+    assert_eq!(status, 0, "{command} {args:?}: {stderr}");
+    stderr
+}
+
+fn path(server: &Server, name: &str) -> String {
+    server.scratch().join(name).display().to_string()
+}
+
+fn content(server: &Server, database: &str) -> String {
+    server.sql(&format!(
+        "USE {database}; DESCRIBE m; DESCRIBE j; DESCRIBE `Plain/1`; DESCRIBE empty; \
+         SELECT tbname, * FROM m ORDER BY tbname, ts, k; SELECT tbname, * FROM j; SELECT * FROM `Plain/1`; \
+         SELECT * FROM empty"
+    ))
+}
+
+#[test]
+fn a_database_comes_back_with_its_types_keys_and_tags() {
+    let server = loaded();
+    for format in ["parquet", "csv"] {
+        let dir = path(&server, format);
+        assert_eq!(succeed(&server, "export", &["d", "--to", &dir, "--format", format]), "rows=6 files=4\n");
+        let copy = format!("from_{format}");
+        succeed(&server, "import", &[&dir, "--into", &copy, "--tz", "Asia/Tokyo"]);
+        assert_eq!(content(&server, &copy), content(&server, "d"), "{format}");
+    }
+    std::fs::remove_file(path(&server, "csv/m.csv")).unwrap();
+    let (status, stderr) = run(&server, "import", &[&path(&server, "csv"), "--into", "partial"]);
+    assert!(status == 1 && stderr.contains("m.csv"), "{stderr}");
+    assert!(!server.sql("SHOW DATABASES").contains("partial"));
+}
+
+#[test]
+fn a_child_table_and_a_query_come_back() {
+    let server = loaded();
+    let (child, result) = (path(&server, "child.parquet"), path(&server, "result.csv"));
+    succeed(&server, "export", &["d.total", "--to", &child]);
+    succeed(&server, "import", &[&child, "--into", "copy.m"]);
+    let rows = |database| server.sql(&format!("SELECT tbname, * FROM {database}.m WHERE tbname = 'total'"));
+    assert_eq!(rows("copy"), rows("d"));
+
+    let sql = "SELECT ts, de, de, digits FROM m WHERE k = 'x' ORDER BY ts";
+    succeed(&server, "export", &["-d", "d", "--query", sql, "--to", &result]);
+    succeed(&server, "import", &[&result, "--into", "copy.q"]);
+    let expected = server.sql("SELECT ts, de, de AS de_2, digits FROM d.m WHERE k = 'x' ORDER BY ts");
+    assert_eq!(server.sql("SELECT * FROM copy.q"), expected);
+    let piped = server.run("export", &["-d", "d", "--query", sql, "--to", "-"]);
+    assert_eq!(String::from_utf8(piped.stdout).unwrap(), expected);
+
+    std::fs::write(&result, "ts,v\n2026-01-01 00:00:00,1\n").unwrap();
+    let stderr = succeed(&server, "import", &[&result, "--into", "copy.edited"]);
+    assert!(stderr.contains("the file has other columns") && stderr.contains("written=1"), "{stderr}");
+}
+
+#[test]
+fn a_refused_or_failed_export_changes_nothing() {
+    let server = loaded();
+    let dir = server.scratch().join("out");
+    std::fs::create_dir(&dir).unwrap();
+    let (kept, new) = (path(&server, "out/kept.parquet"), path(&server, "out/new.csv"));
+    std::fs::write(&kept, "earlier").unwrap();
+    let failing = "SELECT 1 / (i - i) FROM d.m";
+    for (args, expected) in [
+        (&["d.m", "--to", &kept][..], "--overwrite"),
+        (&["d", "--to", &path(&server, "out")], "is not empty"),
+        (&["d", "--to", &kept], "is not a directory"),
+        (&["d.m", "--to", &path(&server, "out/x.txt")], "--format"),
+        (&["d.m", "--to", &path(&server, "out/missing/x.csv")], "cannot write the export"),
+        (&["d.nothing", "--to", &new], "does not exist"),
+        (&["nothing", "--to", &path(&server, "out/dir")], "not exist"),
+        (&["--query", "DROP DATABASE d", "--to", &new], "not a query"),
+        (&["--query", failing, "--dialect", "standard", "--to", &kept, "--overwrite"], "zero"),
+    ] {
+        let (status, stderr) = run(&server, "export", args);
+        assert!(status == 1 && stderr.contains(expected), "{args:?}: {stderr}");
+    }
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 1);
+    assert_eq!(std::fs::read_to_string(&kept).unwrap(), "earlier");
+    assert_eq!(succeed(&server, "export", &["d.m", "--to", &kept, "--overwrite"]), "rows=4 files=1\n");
+}
+
+const DUCKDB: &str = r#"
+import sys, duckdb
+file = duckdb.read_parquet(sys.argv[1] + ".parquet")
+assert len(duckdb.sql("select columns(*)::varchar from file").fetchall()) == 4
+print(duckdb.sql("select tbname, site, floor, k, i, f, u, de::varchar, epoch_ns(ts) from file where k = 'x' order by ts").fetchall())
+text = duckdb.read_csv(sys.argv[1] + ".csv")
+print(duckdb.sql("select count(*), sum(i), count(distinct tbname) from text").fetchall())
+"#;
+
+const PYARROW: &str = r#"
+import sys, pyarrow.parquet as pq
+table = pq.read_table(sys.argv[1] + ".parquet").sort_by([("ts", "ascending"), ("k", "ascending")])
+table.validate(full=True)
+print(table.schema.field("ts").type, table.select(["tbname", "i", "bin"]).to_pydict())
+"#;
+
+#[test]
+fn duckdb_and_pyarrow_read_merged_rows_with_tags() {
+    let server = loaded();
+    let stem = path(&server, "m");
+    for extension in ["parquet", "csv"] {
+        succeed(&server, "export", &["d.m", "--to", &format!("{stem}.{extension}")]);
+    }
+    let output = |python: &Path, script| {
+        let output = Command::new(python).args(["-c", script, &stem]).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let current = fetch(&["python"]);
+    for python in [&current, &fetch(&["python", "requirements-duckdb-1.4.txt"])] {
+        let expected = "[('total', '', -2, 'x', 10, 2.5, None, None, 1700000000000000000), \
+            ('#A b', '007', None, 'x', 1, 0.10000000149011612, 18446744073709551615, \
+            '12345678901234567890.0123456789', 1700000000000000001)]\n[(4, 14, 2)]\n";
+        assert_eq!(output(python, DUCKDB), expected);
+    }
+    let expected = "timestamp[ns] {'tbname': ['total', '#A b', '#A b', '#A b'], 'i': [10, 1, None, 3], \
+        'bin': [None, b'\\x00\\xff', b'', None]}\n";
+    assert_eq!(output(&current, PYARROW), expected);
+}
