@@ -1,0 +1,75 @@
+//! A resumable pass over the stored rows, for FILL_HISTORY and after changes were lost.
+//!
+//! It proceeds by table name if partitions are tables, and by time within a large table or otherwise.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use model::Result;
+use model::stream::{Backfill, Trigger};
+use query::source::TimeRange;
+use query::stream::Partitioning;
+
+use super::context::Context;
+use super::extent::extent;
+use super::job::Report;
+use super::piece::{Piece, Size, Windows};
+use super::ranges::range;
+use super::worker::Worker;
+
+#[derive(Debug)]
+pub(super) struct Pass {
+    position: Backfill,
+    /// The remaining work in order. `None` before the first step.
+    pieces: Option<VecDeque<Piece>>,
+}
+
+impl Pass {
+    pub fn at(position: Backfill) -> Self {
+        Self { position, pieces: None }
+    }
+
+    pub fn position(&self) -> &Backfill {
+        &self.position
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.pieces.as_ref().is_some_and(VecDeque::is_empty)
+    }
+
+    pub async fn step(&mut self, cx: &mut Context<'_>, worker: &mut Worker) -> Result<Report> {
+        let Some(pieces) = &mut self.pieces else {
+            self.pieces = Some(self.begin(cx, worker).await?);
+            return Ok(Report::default());
+        };
+        let report = worker.advance(cx, pieces).await?;
+        if let Some(next) = pieces.front() {
+            self.position.next_time = Some(next.range.first);
+            self.position.next_table = next.tables.iter().flatten().next().map(|(table, _)| table.to_string());
+        }
+        // Differences in expired history are expected here.
+        Ok(Report { has_frozen_change: false, ..report })
+    }
+
+    async fn begin(&self, cx: &mut Context<'_>, worker: &mut Worker) -> Result<VecDeque<Piece>> {
+        let Backfill { since, next_time, next_table } = &self.position;
+        let whole = range(since.unwrap_or(i64::MIN), i64::MAX);
+        let rest = range(next_time.unwrap_or(whole.first), i64::MAX);
+        let unseen = worker.schedule.watermark().max_time().map_or(TimeRange::ALL, |seen| range(seen, i64::MAX));
+        let stored = extent(cx, cx.plan().extent_query(None, unseen)).await?;
+        let newest = (stored.rows > 0).then_some(stored.time.last_inclusive);
+        if let Some(newest) = newest.or(worker.schedule.watermark().max_time()) {
+            worker.schedule.note_stored(cx.plan(), newest);
+        }
+        let windows = if worker.schedule.trigger() == Trigger::WindowClose { Windows::Closed } else { Windows::All };
+        if cx.plan().partitioning() != Partitioning::PerTable {
+            return Ok([Piece { tables: None, range: rest, windows, size: Size::Unknown }].into());
+        }
+        worker.children.empty_orphans(cx).await?;
+        let later = worker.children.tables().filter(|table| Some(&***table) > next_table.as_deref());
+        let later = Vec::from_iter(later.map(|table| (Arc::clone(table), whole)));
+        let begun = Vec::from_iter(next_table.iter().map(|table| (table.as_str().into(), rest)));
+        let lists = [begun, later].into_iter().filter(|tables| !tables.is_empty());
+        Ok(lists.map(|tables| Piece::of_tables(tables, windows, Size::Unknown)).collect())
+    }
+}

@@ -1,0 +1,237 @@
+//! One run of the stream's query, and the update of the target from its result.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use arrow::record_batch::RecordBatch;
+use model::Result;
+use proto::size::batch_bytes;
+use proto::write::TableName;
+use query::source::TimeRange;
+use query::stream::{FittedPlan, WindowKind};
+
+use super::children::{Children, child_of};
+use super::context::{Budget, Context, names_of};
+use super::diff::{ChildRows, compare, ticks_of};
+use super::gather::Gathered;
+use super::part::Part;
+use super::ranges::hull;
+use super::scope::{OpenWindows, Scope, Verdict, Window};
+use super::write::{delete, upsert};
+
+/// The source rows that a job reads.
+#[derive(Debug)]
+pub(super) enum Source {
+    Range(TimeRange),
+    /// Each table from its own time.
+    From { starts: Vec<(String, i64)>, last_inclusive: i64 },
+}
+
+#[derive(Debug)]
+pub(super) struct Job {
+    source: Source,
+    partitions: Vec<Partition>,
+    /// Indices into `partitions`.
+    by_table: HashMap<Arc<str>, usize>,
+    by_child: HashMap<String, usize>,
+    /// Unless partitions are tables, the scope of each partition that is not listed.
+    others: Option<Scope>,
+}
+
+#[derive(Debug)]
+struct Partition {
+    table: Option<Arc<str>>,
+    child: Arc<TableName>,
+    scope: Scope,
+}
+
+/// What the jobs of a piece have done.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    pub written_rows: u64,
+    /// The earliest result.
+    pub first_key: Option<i64>,
+    /// The source table and the end of each window that was left out because it is open.
+    pub open_windows: Vec<(Option<Arc<str>>, i64)>,
+    /// Whether a result was not updated because its source rows may have expired.
+    pub has_frozen_change: bool,
+}
+
+impl Job {
+    pub fn new(source: Source) -> Self {
+        Self { source, partitions: Vec::new(), by_table: HashMap::new(), by_child: HashMap::new(), others: None }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.partitions.is_empty() && self.others.is_none()
+    }
+
+    pub fn add(&mut self, part: &Part, scope: Scope) {
+        let Some((table, child)) = &part.table else {
+            self.others = Some(scope);
+            return;
+        };
+        self.by_table.insert(Arc::clone(table), self.partitions.len());
+        self.push(Partition { table: Some(Arc::clone(table)), child: Arc::clone(child), scope });
+    }
+
+    /// Adds a partition that is not a table, and returns its index.
+    pub fn add_child(&mut self, child: Arc<TableName>, scope: Scope) -> usize {
+        self.push(Partition { table: None, child, scope })
+    }
+
+    fn push(&mut self, partition: Partition) -> usize {
+        let index = self.partitions.len();
+        self.by_child.insert(partition.child.name.clone(), index);
+        self.partitions.push(partition);
+        index
+    }
+
+    fn scopes(&self) -> impl Iterator<Item = &Scope> {
+        self.partitions.iter().map(|partition| &partition.scope).chain(&self.others)
+    }
+
+    /// The key up to which the job recomputes all its partitions.
+    pub fn last_common_key(&self) -> i64 {
+        self.scopes().map(|scope| scope.keys.hull().last_inclusive).min().unwrap_or(i64::MIN)
+    }
+
+    /// Makes the target equal to the query's result within the scopes.
+    pub async fn run(
+        mut self,
+        cx: &mut Context<'_>,
+        children: &Children,
+        open: OpenWindows,
+        mut budget: Budget,
+        report: &mut Report,
+    ) -> Result<()> {
+        let scopes = self.partitions.iter_mut().map(|partition| &mut partition.scope);
+        scopes.chain(&mut self.others).for_each(|scope| scope.keys.clip(cx.storable));
+        if self.scopes().all(|scope| scope.keys.ranges().is_empty()) {
+            return Ok(());
+        }
+        let expected = self.read_source(cx, children, open, &mut budget, report).await?;
+        let stored = self.read_target(cx, children, &mut budget).await?;
+
+        let has_composite_key = cx.plan().columns().iter().any(|column| column.is_key);
+        let may_delete = |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
+        let difference = compare(&expected, &stored, has_composite_key, cx.source_kept_from, may_delete)?;
+        report.has_frozen_change |= difference.has_frozen_change;
+
+        let names = Vec::from_iter(self.partitions.into_iter().map(|partition| partition.child));
+        let deletes = difference.deletes.iter().filter_map(|&(index, time)| Some((names.get(index)?.name.as_str(), time)));
+        delete(cx, deletes.collect()).await?;
+        report.written_rows += upsert(cx, &names, &expected, difference.writes).await?;
+        Ok(())
+    }
+
+    async fn read_source(
+        &mut self,
+        cx: &mut Context<'_>,
+        children: &Children,
+        open: OpenWindows,
+        budget: &mut Budget,
+        report: &mut Report,
+    ) -> Result<ChildRows> {
+        let plan = cx.plan();
+        let (query, last_inclusive) = match &self.source {
+            Source::From { starts, last_inclusive } => (plan.query_from(starts, *last_inclusive), *last_inclusive),
+            Source::Range(time) => {
+                let tables = children.restrict(self.partitions.iter().filter_map(|of| of.table.as_deref()));
+                (plan.query(tables.as_deref(), *time), time.last_inclusive)
+            }
+        };
+        let (mut result, mut gathered) = (cx.query(query).await?, Gathered::new(plan));
+        while let Some(batch) = result.query.next().await.transpose()? {
+            let (keys, row_bytes) = (ticks_of(batch.columns().first())?, row_bytes(&batch));
+            for rows in plan.partitions(&batch)? {
+                let Some(index) = self.partition_of(cx, &batch, rows.start)? else { continue };
+                let Some(Partition { table, scope, .. }) = self.partitions.get_mut(index) else { continue };
+                for (row, &key) in rows.clone().zip(keys.get(rows).unwrap_or_default()) {
+                    if !scope.keys.contains(key) {
+                        continue;
+                    }
+                    if let Some(window) = window_of(plan, &batch, row)? {
+                        let verdict = scope.judge(window, open, last_inclusive == i64::MAX);
+                        if verdict == Verdict::Wait {
+                            report.open_windows.push((table.clone(), window.end));
+                        }
+                        if verdict != Verdict::Write || window.end < cx.history_before {
+                            continue;
+                        }
+                    }
+                    budget.charge(key, row_bytes)?;
+                    report.first_key = Some(report.first_key.map_or(key, |first| first.min(key)));
+                    gathered.select(row, index);
+                }
+            }
+            if let Some(error) = gathered.skip_unstorable(&batch) {
+                cx.skip(error);
+            }
+            gathered.take_selected(&batch)?;
+        }
+        gathered.finish()
+    }
+
+    /// The index of a result row's partition, or `None` if the job leaves it alone.
+    fn partition_of(&mut self, cx: &mut Context<'_>, batch: &RecordBatch, row: usize) -> Result<Option<usize>> {
+        if let Some(table) = cx.plan().source_table(batch, row)? {
+            return Ok(self.by_table.get(table.as_str()).copied());
+        }
+        if let Some(&index) = self.by_child.get(&cx.plan().child_name(batch, row)?) {
+            return Ok(Some(index));
+        }
+        Ok(child_of(cx, batch, row).zip(self.others.clone()).map(|(child, scope)| self.add_child(child, scope)))
+    }
+
+    async fn read_target(&mut self, cx: &Context<'_>, children: &Children, budget: &mut Budget) -> Result<ChildRows> {
+        let (plan, keys) = (cx.plan(), hull(self.scopes().map(|scope| scope.keys.hull())));
+        let mut gathered = Gathered::new(plan);
+        if keys.is_empty() {
+            return gathered.finish();
+        }
+        let names = self.partitions.iter().filter(|of| of.table.is_some()).map(|of| of.child.name.as_str());
+        let names = children.restrict(names);
+        let mut result = cx.query(plan.target_query(names.as_deref(), keys)).await?;
+        while let Some(batch) = result.query.next().await.transpose()? {
+            let (names, keys) = (names_of(batch.columns().last())?, ticks_of(batch.columns().first())?);
+            let (row_bytes, mut current) = (row_bytes(&batch), None);
+            for (row, (name, &key)) in names.iter().zip(keys.iter()).enumerate() {
+                let name = name.unwrap_or_default();
+                let known = current.filter(|(known, _)| *known == name);
+                let (_, index) = *current.insert(known.unwrap_or_else(|| (name, self.stored_partition(plan, name))));
+                let is_in_scope = |index: &usize| self.partitions.get(*index).is_some_and(|of| of.scope.keys.contains(key));
+                if let Some(index) = index.filter(is_in_scope) {
+                    budget.charge(key, row_bytes)?;
+                    gathered.select(row, index);
+                }
+            }
+            gathered.take_selected(&batch)?;
+        }
+        gathered.finish()
+    }
+
+    /// The index of a target child's partition, or `None` if the job leaves it alone.
+    fn stored_partition(&mut self, plan: &FittedPlan, child: &str) -> Option<usize> {
+        if let Some(&index) = self.by_child.get(child) {
+            return Some(index);
+        }
+        let scope = self.others.as_ref().filter(|_| plan.owns_child(child))?.clone();
+        Some(self.add_child(Arc::new(TableName::new(child, None)), scope))
+    }
+}
+
+/// `None` for INTERVAL and projections, whose scope says everything.
+fn window_of(plan: &FittedPlan, batch: &RecordBatch, row: usize) -> Result<Option<Window>> {
+    let is_full = match plan.window() {
+        WindowKind::Rows | WindowKind::Interval => return Ok(None),
+        WindowKind::Count { size, .. } => Some(plan.rows_of(batch, row)? >= size),
+        WindowKind::Session { .. } | WindowKind::State | WindowKind::Event => None,
+    };
+    let (start, end) = plan.window_of(batch, row)?;
+    Ok(Some(Window { start, end, is_full }))
+}
+
+fn row_bytes(batch: &RecordBatch) -> usize {
+    batch_bytes(batch) / batch.num_rows().max(1)
+}

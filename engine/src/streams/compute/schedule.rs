@@ -1,0 +1,243 @@
+//! Decides which changes count, and when their windows are recomputed.
+//!
+//! A change waits in one or two sets, depending on the trigger. For INTERVAL the sets hold window starts, and otherwise
+//! source times. SESSION, STATE, EVENT and COUNT windows are unknown until a query finds them, so a change is due once
+//! the watermark has passed it, and the run leaves out the windows that are still open. Each of those has a later row
+//! that still waits, except a session, for which the run calls [`Schedule::wake_at`].
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use model::VgroupId;
+use model::stream::{StreamProgress, Trigger};
+use query::ast::CreateStream;
+use query::source::TimeRange;
+use query::stream::{Partitioning, StreamPlan, WindowKind};
+use vnode::changes::{Change, ChangeRecord};
+
+use super::dirty::DirtySet;
+use super::piece::{Piece, Windows};
+use super::ranges::range;
+use super::watermark::Watermark;
+
+/// Changes that are this close are recomputed together, unless the window sets the distance.
+const NEARBY_SECONDS: i64 = 10;
+/// Beyond this number of tables, [`Schedule::newest_rows`] starts again.
+const TRACKED_TABLES_MAX: usize = 1_000_000;
+
+#[derive(Debug)]
+pub(super) struct Schedule {
+    trigger: Trigger,
+    ignores_expired: bool,
+    gap_ticks: i64,
+    watermark: Watermark,
+    /// No window before this time is in the target. It keeps a DELETE from adding history that was not asked for.
+    min_time: Option<i64>,
+    /// For STATE, EVENT and COUNT, each table's newest timestamp. Later rows belong to an open window.
+    newest_rows: HashMap<Arc<str>, i64>,
+    /// Due now.
+    ready: DirtySet,
+    /// Due when the watermark passes.
+    closing: DirtySet,
+    /// Due at `delayed_until_ns`.
+    delayed: DirtySet,
+    delayed_until_ns: Option<i64>,
+}
+
+impl Schedule {
+    /// The windows that waited for their trigger at the checkpoint wait again, in all tables.
+    pub fn new(plan: &StreamPlan, create: &CreateStream, progress: &StreamProgress, now_ns: i64) -> Self {
+        let delay_ticks = plan.precision().ticks_from_ns(create.watermark_ns);
+        let mut schedule = Self {
+            trigger: if plan.window() == WindowKind::Rows { Trigger::AtOnce } else { create.trigger },
+            ignores_expired: create.ignore_expired,
+            gap_ticks: gap_ticks(plan),
+            watermark: Watermark::new(delay_ticks, progress.max_time),
+            min_time: progress.min_time,
+            newest_rows: HashMap::new(),
+            ready: DirtySet::default(),
+            closing: DirtySet::default(),
+            delayed: DirtySet::default(),
+            delayed_until_ns: None,
+        };
+        if let Some(closed_until) = progress.closed_until {
+            let first = if closed_until == i64::MIN { closed_until } else { closed_until.saturating_add(1) };
+            let waiting = range(first, schedule.last_waiting(plan));
+            schedule.add(plan, None, waiting, now_ns);
+            schedule.delayed_until_ns = schedule.delayed_until_ns.map(|_| now_ns);
+        }
+        schedule
+    }
+
+    pub fn save(&self, progress: &mut StreamProgress) {
+        let waiting = self.closing.earliest().into_iter().chain(self.delayed.earliest());
+        progress.closed_until = waiting.min().map(|earliest| earliest.saturating_sub(1));
+        progress.max_time = self.watermark.max_time();
+        progress.min_time = self.min_time;
+    }
+
+    pub fn trigger(&self) -> Trigger {
+        self.trigger
+    }
+
+    pub fn watermark(&self) -> &Watermark {
+        &self.watermark
+    }
+
+    pub fn min_time(&self) -> Option<i64> {
+        self.min_time
+    }
+
+    /// Notes that the target may have windows from `time` on.
+    pub fn extend_to(&mut self, time: i64) {
+        self.min_time = Some(self.min_time.map_or(time, |known| known.min(time)));
+    }
+
+    /// Notes the written rows of a record, and then advances the watermark.
+    pub fn note_rows(&mut self, plan: &StreamPlan, record: &ChangeRecord, vgroup: VgroupId) {
+        let watermark = self.watermark.before_record(vgroup, record.received_ns);
+        let first_live = watermark.filter(|_| self.ignores_expired).map_or(i64::MIN, |at| first_live(plan, at));
+        let mut newest = None;
+        // The tables of one write often have the same timestamps.
+        let mut previous: Option<(TimeRange, TimeRange)> = None;
+        for change in &record.changes {
+            let Change::Rows { table, time } = change else { continue };
+            newest = newest.max(Some(time.last_inclusive));
+            let known = previous.filter(|(known, _)| known == time);
+            let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
+            let first = first_live.min(self.first_appended(plan, table, time.last_inclusive));
+            let live = keys.intersect(range(first, i64::MAX));
+            if !live.is_empty() {
+                self.extend_to(live.first);
+                self.add(plan, Some(table), live, record.received_ns);
+            }
+        }
+        if let Some(time) = newest {
+            self.watermark.after_record(vgroup, record.received_ns, time);
+        }
+    }
+
+    /// The time from which rows of `table` cannot expire, whatever the watermark. Notes its row at `time`.
+    fn first_appended(&mut self, plan: &StreamPlan, table: &Arc<str>, time: i64) -> i64 {
+        let closes_by_row =
+            matches!(plan.window(), WindowKind::State | WindowKind::Event | WindowKind::Count { .. });
+        if !closes_by_row || !self.ignores_expired {
+            return i64::MAX;
+        }
+        if let Some(newest) = self.newest_rows.get_mut(table) {
+            return std::mem::replace(newest, time.max(*newest)).saturating_add(1);
+        }
+        if self.newest_rows.len() >= TRACKED_TABLES_MAX {
+            self.newest_rows.clear();
+        }
+        self.newest_rows.insert(Arc::clone(table), time);
+        i64::MIN
+    }
+
+    /// Notes that stored rows were deleted, or now belong to another partition. Such a change never expires.
+    pub fn invalidate(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange, now_ns: i64) {
+        let (Some(min_time), Some(_)) = (self.min_time, self.watermark.max_time()) else { return };
+        let mut keys = plan.starts(time);
+        keys.first = keys.first.max(min_time);
+        if matches!(plan.window(), WindowKind::Count { .. }) {
+            // All later windows move, also if the rows are older than the first result.
+            keys.last_inclusive = keys.last_inclusive.max(keys.first);
+        }
+        self.add(plan, table, keys.intersect(range(i64::MIN, self.last_waiting(plan))), now_ns);
+    }
+
+    /// Notes the newest stored row. The backfill leaves open windows to this schedule.
+    pub fn note_stored(&mut self, plan: &StreamPlan, max_time: i64) {
+        self.watermark.raise(max_time);
+        if self.trigger == Trigger::WindowClose {
+            let first = self.last_due(plan).saturating_add(1);
+            self.closing.add(None, range(first, self.last_waiting(plan)), 0);
+        }
+    }
+
+    /// Looks at `time` again when the watermark has passed it.
+    pub fn wake_at(&mut self, table: Option<&Arc<str>>, time: i64) {
+        self.closing.add(table, range(time, time), 0);
+    }
+
+    fn add(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, keys: TimeRange, now_ns: i64) {
+        if keys.is_empty() {
+            return;
+        }
+        let table = table.filter(|_| plan.partitioning() == Partitioning::PerTable);
+        let gap_ticks = self.gap_ticks;
+        match self.trigger {
+            Trigger::AtOnce => self.ready.add(table, keys, gap_ticks),
+            Trigger::WindowClose => self.closing.add(table, keys, gap_ticks),
+            Trigger::MaxDelay { ns } => {
+                self.closing.add(table, keys, gap_ticks);
+                self.delayed.add(table, keys, gap_ticks);
+                self.delayed_until_ns.get_or_insert(now_ns.saturating_add(ns));
+            }
+        }
+    }
+
+    /// The last time of `closing` that is due. For INTERVAL, windows that start later are open.
+    pub fn last_due(&self, plan: &StreamPlan) -> i64 {
+        self.watermark.get().map_or(i64::MIN, |watermark| match plan.window() {
+            WindowKind::Interval | WindowKind::Session { .. } => plan.first_open(watermark).saturating_sub(1),
+            _ => watermark,
+        })
+    }
+
+    /// No change that has been noted reaches beyond this time.
+    fn last_waiting(&self, plan: &StreamPlan) -> i64 {
+        let max_time = self.watermark.max_time().unwrap_or(i64::MIN);
+        match plan.window() {
+            WindowKind::Session { gap_ticks } => max_time.saturating_add(gap_ticks),
+            _ => max_time,
+        }
+    }
+
+    /// Whether [`Self::take_due`] has work, whatever the time.
+    pub fn has_due(&self, plan: &StreamPlan) -> bool {
+        self.ready.earliest().is_some() || self.closing.earliest().is_some_and(|at| at <= self.last_due(plan))
+    }
+
+    pub fn delayed_until_ns(&self) -> Option<i64> {
+        self.delayed_until_ns
+    }
+
+    /// Removes the changes that are due at `now_ns`.
+    pub fn take_due(&mut self, plan: &StreamPlan, now_ns: i64) -> Vec<Piece> {
+        let mut all = self.ready.take_until(i64::MAX);
+        if self.delayed_until_ns.take_if(|until_ns| *until_ns <= now_ns).is_some() {
+            all.extend(self.delayed.take_until(i64::MAX));
+        }
+        let closed = self.closing.take_until(self.last_due(plan));
+        let slack_ticks = self.gap_ticks.max(NEARBY_SECONDS * plan.precision().ticks_per_second());
+        let mut pieces = Piece::group(closed, slack_ticks, Windows::Closed);
+        pieces.extend(Piece::group(all, slack_ticks, Windows::All));
+        if matches!(plan.window(), WindowKind::Count { .. }) {
+            // A change moves every later window.
+            for piece in &mut pieces {
+                piece.range.last_inclusive = i64::MAX;
+                piece.tables.iter_mut().flatten().for_each(|(_, range)| range.last_inclusive = i64::MAX);
+            }
+        }
+        pieces
+    }
+}
+
+/// Changes of a table that are at most this far apart count as one range.
+pub(super) fn gap_ticks(plan: &StreamPlan) -> i64 {
+    match plan.window() {
+        WindowKind::Interval => plan.step_ticks(),
+        WindowKind::Session { gap_ticks } => gap_ticks,
+        _ => NEARBY_SECONDS * plan.precision().ticks_per_second(),
+    }
+}
+
+/// Earlier rows, or INTERVAL windows, have expired.
+fn first_live(plan: &StreamPlan, watermark: i64) -> i64 {
+    match plan.window() {
+        WindowKind::Rows => i64::MIN,
+        WindowKind::Session { gap_ticks } => watermark.saturating_sub(gap_ticks),
+        _ => plan.first_open(watermark),
+    }
+}

@@ -1,0 +1,82 @@
+//! Which results of a partition a run writes, and which target rows it may replace.
+
+use super::ranges::{RangeSet, range};
+
+/// The part of a target child that one run is responsible for. Stored rows in it that the run does not produce are
+/// deleted.
+#[derive(Clone, Debug)]
+pub(super) struct Scope {
+    /// Window starts, or the timestamps of a projection.
+    pub keys: RangeSet,
+    /// The first changed source time.
+    pub dirty_from: i64,
+    /// A window that ends at this time or later is open.
+    pub open_from: i64,
+}
+
+/// A SESSION, STATE, EVENT or COUNT window in a result.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Window {
+    pub start: i64,
+    pub end: i64,
+    /// For COUNT, whether it has all its rows.
+    pub is_full: Option<bool>,
+}
+
+/// What a run does with open windows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OpenWindows {
+    Write,
+    /// WINDOW_CLOSE: they are not in the target.
+    Omit,
+    /// MAX_DELAY: the target keeps their earlier results until the delay ends.
+    Keep,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Write,
+    Skip,
+    /// Not written, because it is open.
+    Wait,
+}
+
+impl Scope {
+    /// Judges the next window of the partition, and narrows the scope around those that must stay as they are.
+    /// `has_end` tells whether the query read the source to its end.
+    pub fn judge(&mut self, window: Window, open: OpenWindows, has_end: bool) -> Verdict {
+        if !self.keys.contains(window.start) {
+            return Verdict::Skip;
+        }
+        let is_short = window.is_full == Some(false);
+        if window.is_full == Some(true) && window.end < self.dirty_from {
+            self.keys.clip(range(window.start.saturating_add(1), i64::MAX));
+            return Verdict::Skip;
+        }
+        if is_short && !has_end {
+            return Verdict::Skip;
+        }
+        if open == OpenWindows::Write || (!is_short && window.end < self.open_from) {
+            return Verdict::Write;
+        }
+        if open == OpenWindows::Keep {
+            self.keys.clip(range(i64::MIN, window.start.saturating_sub(1)));
+        }
+        Verdict::Wait
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unchanged_and_delayed_count_windows_leave_the_scope() {
+        let mut scope = Scope { keys: RangeSet::of(range(0, 100)), dirty_from: 15, open_from: 100 };
+        let verdicts = [(0, 9, true), (10, 19, true), (20, 22, false)].map(|(start, end, is_full)| {
+            scope.judge(Window { start, end, is_full: Some(is_full) }, OpenWindows::Keep, true)
+        });
+        assert_eq!(verdicts, [Verdict::Skip, Verdict::Write, Verdict::Wait]);
+        assert_eq!(scope.keys.ranges(), [range(1, 19)]);
+    }
+}

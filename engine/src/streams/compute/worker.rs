@@ -1,0 +1,169 @@
+//! Works through a queue of pieces: divides those that are too large, and turns the others into jobs.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use model::stream::Trigger;
+use model::{Code, Result};
+use query::stream::{Partitioning, StreamPlan, WindowKind};
+
+use super::children::{Children, NAMES_MAX};
+use super::context::{Budget, Context};
+use super::extent::extent;
+use super::job::{Job, Report, Source};
+use super::part::{Part, skip_expired};
+use super::piece::{Piece, Size, Windows};
+use super::ranges::{hull, range};
+use super::schedule::Schedule;
+use super::scope::OpenWindows;
+use super::search::Search;
+use super::{boundaries, count};
+
+/// A piece of unknown size is divided if it has more source rows.
+const SOURCE_ROWS_MAX: usize = 2_000_000;
+/// The same for target rows, and for the source rows of a projection.
+const RESULT_ROWS_MAX: usize = 100_000;
+const PARTS_AFTER_OVERFLOW: usize = 4;
+const PARTS_MAX: usize = 64;
+
+#[derive(Debug)]
+pub(super) struct Worker {
+    pub schedule: Schedule,
+    pub children: Children,
+    pub search: Search,
+}
+
+impl Worker {
+    /// Runs or divides the first piece. After an error the queue still has all unfinished work.
+    pub async fn advance(&mut self, cx: &mut Context<'_>, queue: &mut VecDeque<Piece>) -> Result<Report> {
+        let mut report = Report::default();
+        let Some(piece) = queue.front_mut() else { return Ok(report) };
+        self.find_children(cx, piece).await?;
+        let parts = self.divide(cx, piece).await?;
+        if !parts.is_empty() {
+            queue.pop_front();
+            parts.into_iter().rev().for_each(|part| queue.push_front(part));
+            return Ok(report);
+        }
+        let outcome = self.run(cx, piece, &mut report).await;
+        self.note_report(cx.plan(), &report);
+        match outcome {
+            Ok(last_key) => remove_finished(queue, last_key),
+            Err(error) if error.code() == Code::OutOfMemory && piece.size != Size::Indivisible => {
+                piece.size = Size::Large;
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(report)
+    }
+
+    /// If partitions are tables, makes the piece list its tables, and looks up their children.
+    async fn find_children(&mut self, cx: &mut Context<'_>, piece: &mut Piece) -> Result<()> {
+        match &piece.tables {
+            Some(tables) => self.children.load(cx, tables).await?,
+            None if cx.plan().partitioning() == Partitioning::PerTable => {
+                self.children.load_all(cx).await?;
+                let tables = self.children.tables().map(|table| (Arc::clone(table), piece.range));
+                *piece = Piece::of_tables(tables.collect(), piece.windows, piece.size);
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the parts of the piece, or nothing if it should run as it is.
+    async fn divide(&self, cx: &Context<'_>, piece: &mut Piece) -> Result<Vec<Piece>> {
+        let table_count = piece.tables.as_ref().map_or(0, Vec::len);
+        if table_count > NAMES_MAX && !self.children.is_most(table_count) {
+            return Ok(piece.split(table_count.div_ceil(NAMES_MAX), piece.range));
+        }
+        let (parts_min, undivided) = match piece.size {
+            Size::Small | Size::Indivisible => return Ok(Vec::new()),
+            Size::Unknown => (0, Size::Small),
+            Size::Large => (PARTS_AFTER_OVERFLOW, Size::Indivisible),
+        };
+        let (plan, parts) = (cx.plan(), Part::list(piece, &self.children));
+        let Some(cover) = plan.cover_starts(piece.range).filter(|_| !parts.is_empty()) else {
+            piece.size = undivided;
+            return Ok(Vec::new());
+        };
+        let tables = self.children.restrict(parts.iter().filter_map(Part::table_name));
+        let children = self.children.restrict(parts.iter().filter_map(Part::child_name));
+        let source = extent(cx, plan.extent_query(tables.as_deref(), cover.source)).await?;
+        let target = extent(cx, plan.target_extent_query(children.as_deref(), cover.keys)).await?;
+        let source_rows_max = if plan.window() == WindowKind::Rows { RESULT_ROWS_MAX } else { SOURCE_ROWS_MAX };
+        // Twice as many as necessary, so that uneven parts need not be divided again.
+        let count = (2 * (source.rows / source_rows_max).max(target.rows / RESULT_ROWS_MAX)).max(parts_min);
+        let occupied = hull([plan.starts(source.time), target.time]).intersect(cover.keys);
+        let parts = if count > 0 { piece.split(count.min(PARTS_MAX), occupied) } else { Vec::new() };
+        piece.size = undivided;
+        Ok(parts)
+    }
+
+    /// Returns the key up to which the run has recomputed all its partitions.
+    async fn run(&mut self, cx: &mut Context<'_>, piece: &Piece, report: &mut Report) -> Result<i64> {
+        let open = match (piece.windows, self.schedule.trigger()) {
+            (Windows::All, _) => OpenWindows::Write,
+            (Windows::Closed, Trigger::MaxDelay { .. }) => OpenWindows::Keep,
+            (Windows::Closed, _) => OpenWindows::Omit,
+        };
+        let jobs = self.jobs(cx, piece).await?;
+        let last_key = jobs.iter().map(Job::last_common_key).min().unwrap_or(i64::MIN);
+        for job in jobs {
+            job.run(cx, &self.children, open, Budget::of(piece), report).await?;
+        }
+        Ok(last_key)
+    }
+
+    async fn jobs(&mut self, cx: &mut Context<'_>, piece: &Piece) -> Result<Vec<Job>> {
+        let (plan, watermark) = (cx.plan(), self.schedule.watermark());
+        let mut parts = Part::list(piece, &self.children);
+        if matches!(plan.window(), WindowKind::Rows | WindowKind::Interval) {
+            let last_key = match piece.windows {
+                Windows::All => i64::MAX,
+                Windows::Closed => self.schedule.last_due(plan),
+            };
+            return Ok(Vec::from_iter(fixed_job(plan, parts, last_key)));
+        }
+        skip_expired(cx, &self.children, &mut parts).await?;
+        let WindowKind::Count { size, slide } = plan.window() else {
+            return boundaries::jobs(cx, &self.children, piece, parts, &mut self.search, watermark).await;
+        };
+        let overlap = usize::try_from(size.div_ceil(slide.max(1))).unwrap_or(usize::MAX);
+        let starts = count::starts(cx, &self.children, piece, parts, &mut self.search, overlap).await?;
+        Ok(count::jobs(starts, piece.range.last_inclusive, &self.search, watermark.get()))
+    }
+
+    fn note_report(&mut self, plan: &StreamPlan, report: &Report) {
+        if let Some(key) = report.first_key {
+            self.schedule.extend_to(key);
+        }
+        if let WindowKind::Session { gap_ticks } = plan.window() {
+            for (table, end) in &report.open_windows {
+                self.schedule.wake_at(table.as_ref(), end.saturating_add(gap_ticks));
+            }
+        }
+    }
+}
+
+/// The job for a projection or INTERVAL, whose windows do not depend on the data.
+fn fixed_job(plan: &StreamPlan, mut parts: Vec<Part>, last_key: i64) -> Option<Job> {
+    parts.iter_mut().for_each(|part| part.dirty.clip(range(i64::MIN, last_key)));
+    let cover = plan.cover_starts(hull(parts.iter().map(|part| part.dirty.hull())))?;
+    let mut job = Job::new(Source::Range(cover.source));
+    for part in &parts {
+        job.add(part, part.scope(part.dirty.clone(), i64::MAX));
+    }
+    Some(job)
+}
+
+/// Removes the first piece, and the following parts that a long window has already covered up to `last_key`. The last
+/// part of a sequence stays, because its changes can have moved the next window.
+fn remove_finished(queue: &mut VecDeque<Piece>, last_key: i64) {
+    while let Some(finished) = queue.pop_front()
+        && let (Some(next), Some(after)) = (queue.front(), queue.get(1))
+        && next.range.last_inclusive <= last_key
+        && finished.is_continued_by(next)
+        && next.is_continued_by(after)
+    {}
+}
