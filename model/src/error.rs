@@ -153,6 +153,16 @@ codes! {
     ViewLimit = 0x6F40, Limit, false, "view limit reached", "docs/sql/views.md lists the limits";
     NotATable = 0x6F41, Invalid, false, "a view cannot be used as a table here",
         "name the table that it reads; change a view with CREATE OR REPLACE VIEW or DROP VIEW";
+    // backups
+    BackupExpired = 0x6F70, State, false, "the server has released the snapshots of the backup", "run the backup again";
+    BackupLimit = 0x6F71, Busy, false, "too many backups are running", "wait for one to finish";
+    TimeNotCovered = 0x6F72, Invalid, false, "the backups do not cover this time", "choose a time in one of the ranges, or omit --until";
+    BackupDamaged = 0x6F78, Damaged, false, "the backup is damaged",
+        "tidemark backup DEST --verify lists the damage, and tidemark restore --backup ID chooses an intact backup";
+    BackupDestination = 0x6F79, Invalid, false, "invalid backup destination", "use a directory or s3://BUCKET/PREFIX";
+    BackupNotFound = 0x6F7A, NotFound, false, "no backup found", "tidemark backup DEST --list shows the completed backups";
+    BackupLocked = 0x6F7B, Busy, true, "the destination is in use", "try again when the other command has finished";
+    RestoreTarget = 0x6F7C, Exists, false, "cannot restore into this directory", "choose a --data-dir that does not exist yet";
     // topics and consumers
     TopicExists = 0x03E0, Exists, false, "Topic already exists", "use IF NOT EXISTS or another name";
     TopicNotExist = 0x03E1, NotFound, false, "Topic not exist", "SHOW TOPICS lists them";
@@ -166,6 +176,15 @@ codes! {
     TopicMustDrop = 0x03ED, Busy, false, "Topic must be dropped first", "DROP TOPIC first";
     SubscribeOptionInvalid = 0x03EE, Invalid, false, "Invalid subscribe option", "";
     TopicRebalancing = 0x03EF, Busy, true, "Topic being rebalanced", "try again";
+    // streams
+    StreamExists = 0x03F0, Exists, false, "Stream already exists", "use IF NOT EXISTS or another name";
+    StreamNotExist = 0x03F1, NotFound, false, "Stream not exist", "SHOW STREAMS lists them";
+    StreamOptionInvalid = 0x03F2, Invalid, false, "Invalid stream option", "docs/streams.md describes the options";
+    StreamMustDrop = 0x03F3, Busy, false, "Stream must be dropped first", "DROP STREAM first";
+    TooManyStreams = 0x03F6, Limit, false, "Too many streams", "drop a stream first";
+    StreamTargetInvalid = 0x03F7, Invalid, false, "Invalid stream target", "docs/streams.md describes the target table";
+    InvalidStreamQuery = 0x6F52, Invalid, false, "Invalid stream query", "docs/streams.md describes what a stream can compute";
+    StreamCycle = 0x6F50, Invalid, false, "streams would form a cycle", "write to a table that does not feed the source";
     // shards
     InvalidVgroup = 0x0503, Unavailable, true, "Vnode is closed or removed", "";
     NoWritePermission = 0x0512, Denied, false, "No write permission", "";
@@ -326,6 +345,8 @@ codes! {
     GroupLimit = 0x4005, Limit, false, "Group num out of range 100", "drop an unused consumer group of the topic";
     SnapshotMode = 0x4006, State, false, "Can not operate in snapshot mode", "";
     OffsetOutOfRange = 0x4007, Invalid, false, "Offset out of range", "assignment() returns the valid range";
+    SnapshotUnfinished = 0x6F60, State, false, "the consumer group is in the middle of a snapshot",
+        "set experimental.snapshot.enable to true to finish it, or use another group";
     VgroupNotAssigned = 0x4008, State, false, "VgId does not belong to this consumer", "assignment() lists the assigned vgroups";
     TopicNotAssigned = 0x4009, State, false, "Topic does not belong to this consumer", "subscription() lists the subscribed topics";
     NeedAssignment = 0x4010, State, false, "Assignment or poll interface need to be called first", "";
@@ -348,6 +369,8 @@ codes! {
     RedistributeDnodes = 0x2656, Invalid, false, "The REDISTRIBUTE VGROUP statement only support 1 to 3 dnodes", "";
     ClusterMismatch = 0x6F30, Denied, false, "node does not belong to this cluster",
         "give every node the same cluster secret, and join with an empty data directory";
+    StreamFenced = 0x6F5F, Unavailable, true, "the stream has been paused, dropped or taken over by another node",
+        "SHOW STREAMS shows its status";
     VgroupSplit = 0x6F31, Unavailable, true, "the vgroup has been split", "try again";
     InvalidPlacement = 0x6F32, Invalid, false, "invalid placement", "SHOW VGROUPS and SHOW DNODES show the current placement";
     // integrations

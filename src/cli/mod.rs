@@ -2,9 +2,12 @@
 //!
 //! Results go to stdout, everything else to stderr. Exit status 0 is success, 1 a failed job, 2 wrong use.
 
+mod backup;
 mod chain;
 pub(crate) mod common;
 pub(crate) mod connect;
+mod export;
+mod export_schema;
 mod formula;
 mod import;
 mod integration;
@@ -26,8 +29,10 @@ use model::Error;
 
 use crate::server::descriptors;
 
+pub use self::backup::{BackupArgs, RestoreArgs};
 pub use chain::ChainArgs;
 pub use connect::{ConnectArgs, TlsArgs};
+pub use export::ExportArgs;
 pub use import::ImportArgs;
 pub use integration::IntegrationArgs;
 pub use output::Format;
@@ -60,6 +65,16 @@ struct Cli {
     verbose: bool,
 }
 
+impl Cli {
+    /// Applies the usage rules that clap cannot express.
+    fn checked(self) -> Result<Self, clap::Error> {
+        if let Command::Import(args) = &self.command {
+            args.check().map_err(|text| clap::Error::raw(clap::error::ErrorKind::ValueValidation, text + "\n"))?;
+        }
+        Ok(self)
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Start a server
@@ -77,6 +92,15 @@ enum Command {
     /// Load a CSV, JSON Lines or Parquet file
     #[command(disable_help_flag = true)]
     Import(ImportArgs),
+    /// Write a table, a database or a query's result to Parquet or CSV
+    #[command(disable_help_flag = true)]
+    Export(ExportArgs),
+    /// Back up a running server or cluster to a directory or S3
+    #[command(disable_help_flag = true)]
+    Backup(BackupArgs),
+    /// Create a data directory from a backup
+    #[command(disable_help_flag = true)]
+    Restore(RestoreArgs),
     /// Manage integrations, which forward topics to other systems
     #[command(disable_help_flag = true)]
     Integration(IntegrationArgs),
@@ -100,7 +124,7 @@ enum Command {
 /// Runs the command that the process was started with.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let cli = match Cli::try_parse().and_then(Cli::checked) {
         Ok(cli) => cli,
         Err(error) => {
             // Wrong use is 2, help is 0; if that cannot be printed there is nobody to tell.
@@ -150,6 +174,9 @@ async fn run(command: Command) -> model::Result<ExitCode> {
         Command::Subscribe(args) => subscribe::run(args).await,
         Command::Replicate(args) => replicate::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Import(args) => import::run(args).await.map(|()| ExitCode::SUCCESS),
+        Command::Export(args) => export::run(args).await.map(|()| ExitCode::SUCCESS),
+        Command::Backup(args) => backup::run(args).await,
+        Command::Restore(args) => backup::restore(args).await,
         Command::Integration(args) => integration::run(args).await,
         Command::Chain(args) => chain::run(args).await,
         Command::Demo(args) => crate::demo::run(args).await.map(|()| ExitCode::SUCCESS),
@@ -166,7 +193,7 @@ mod tests {
     use super::*;
 
     fn parse(line: &str) -> Result<Cli, clap::Error> {
-        Cli::try_parse_from(line.split_whitespace())
+        Cli::try_parse_from(line.split_whitespace()).and_then(Cli::checked)
     }
 
     #[test]
@@ -185,7 +212,10 @@ mod tests {
             "sql",
             "subscribe",
             "import",
+            "export",
             "replicate",
+            "backup",
+            "restore",
             "integration",
             "integration create",
             "integration events",
@@ -229,11 +259,17 @@ mod tests {
             "import f --into db.t --ts ts --tags a,b --name h_{a} --null NA --tz UTC --on-error skip",
             "replicate --from a:1 --to b:1 --topic t --group g --into d --start latest --until-end -u x -p y",
             "replicate --from a --to b --topic t --to-user x --to-password y --accept-loss",
+            "export db.t --to f --format csv --overwrite --raw-text",
+            "export -q select -d db --dialect standard --to -",
             "demo",
             "bench write --tables 10 --rows 10 --batch 5 --clients 2 --mode sql --order time -o json",
             "bench consume --kind stable --consumers 3 --embedded",
             "bench latency --rate 1000 --seconds 5 --kind query -h x:1",
             "bench query",
+            "backup d -h x:1 --keep 3 --full",
+            "backup s3://b/p --list -o json --s3-endpoint http://x --s3-instance-credentials",
+            "backup d --verify",
+            "restore d --data-dir x --until 2026-03-01T08:00:00Z --backup 2",
             "wal verify p",
             "wal dump p",
             "wal repair p",
@@ -256,9 +292,16 @@ mod tests {
             "subscribe t -g g --set nonsense",
             "replicate --from a --to b",
             "replicate --from a --to b --topic t --start none",
+            "export db.t",
+            "export --to f",
+            "export db -q select --to f",
             "import f --into nodot",
             "import f --into db.t --name x",
             "import f --into db.t --tz Mars/Olympus",
+            "backup d --keep 0",
+            "backup d --list --keep 1",
+            "restore d",
+            "restore d --data-dir x --until yesterday",
             "wal",
             "nonsense",
         ] {

@@ -5,6 +5,8 @@
 #![allow(missing_docs, unreachable_pub)]
 
 mod assignment;
+#[cfg(target_os = "linux")]
+mod backup;
 mod bad_input;
 mod bench;
 mod blob;
@@ -18,6 +20,7 @@ mod decimal;
 mod differential;
 mod effectively_once;
 mod examples;
+mod export;
 mod field;
 mod field_replay;
 mod field_storage;
@@ -50,16 +53,20 @@ mod privileges;
 mod push;
 mod real_input;
 mod replicate;
+mod replicate_history;
 mod rights;
 #[cfg(target_os = "linux")]
 mod rules;
 mod running_queries;
 mod saved_files;
 mod security;
+mod seek_by_time;
 mod shell;
+mod snapshot_mode;
 mod sql_cases;
 mod standard_sql;
 mod storage;
+mod streams;
 mod subscribe_command;
 mod support;
 mod tags;
