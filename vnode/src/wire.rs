@@ -13,7 +13,8 @@ use proto::write::{TableName, TableRun, WriteBlock};
 use serde::{Deserialize, Serialize};
 
 use crate::propose::{NewChildren, WriteRequest};
-use crate::record::WriteId;
+use crate::record::{Fence, WriteId};
+use crate::record::SnapshotCursor;
 use crate::subscribe::{Batch, BatchKind, Block, BlockSchema, Range, Read, RecordRun, Tables, Values};
 
 /// A frame aligns its buffers relative to its start, so it stays valid at any multiple of this.
@@ -27,6 +28,7 @@ struct WriteHeader<R> {
     mark: u32,
     as_of_ns: Option<i64>,
     new_children: NewChildren,
+    fence: Option<Fence>,
 }
 
 /// `R` is a run: table name, tags and end row. It is borrowed for encoding and owned for decoding.
@@ -57,6 +59,7 @@ impl WriteRequest {
             mark: self.mark,
             as_of_ns: self.as_of_ns,
             new_children: self.new_children.clone(),
+            fence: self.fence,
         })?;
         let columns = self.blocks.iter().flat_map(|block| &block.columns);
         out.reserve(columns.map(|(_, column)| frame::bytes_of(column) + FRAME_ALIGNMENT).sum());
@@ -86,8 +89,8 @@ impl WriteRequest {
             blocks.push(WriteBlock { stable, columns, runs: runs.into_iter().map(run).collect() });
         }
         check_end(&bytes, position)?;
-        let WriteHeader { id, replicated, mark, as_of_ns, new_children, .. } = header;
-        Ok((id, Self { blocks, replicated, mark, as_of_ns, new_children }))
+        let WriteHeader { id, replicated, mark, as_of_ns, new_children, fence, .. } = header;
+        Ok((id, Self { blocks, replicated, mark, as_of_ns, new_children, fence }))
     }
 }
 
@@ -113,6 +116,7 @@ struct BatchHeader {
     written_ns: i64,
     records: Vec<RecordRun>,
     range: Range,
+    snapshot: Option<SnapshotCursor>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -180,6 +184,7 @@ fn encode_batch(batch: &Batch) -> Result<Bytes> {
         written_ns,
         records,
         range,
+        snapshot: batch.snapshot.clone(),
     };
     let mut out = encode_header(&ReadHeader::Batch(Box::new(header)))?;
     out.reserve(frames.iter().map(|frame| frame.len() + FRAME_ALIGNMENT).sum());
@@ -203,6 +208,7 @@ fn decode_batch(header: BatchHeader, bytes: &Bytes, position: &mut usize) -> Res
         written_ns,
         records,
         range,
+        snapshot,
     } = header;
     let block = |BlockHeader { tables, schema, frame_bytes }| {
         let start = position.next_multiple_of(FRAME_ALIGNMENT);
@@ -212,7 +218,7 @@ fn decode_batch(header: BatchHeader, bytes: &Bytes, position: &mut usize) -> Res
         decode_block(tables, schema, bytes.slice(start..*position))
     };
     let blocks = blocks.into_iter().map(block).collect::<Result<_>>()?;
-    Ok(Batch { kind, begin, next, blocks, json, skipped, truncated, written_ns, records, range })
+    Ok(Batch { kind, begin, next, blocks, json, skipped, truncated, written_ns, records, range, snapshot })
 }
 
 fn decode_block(tables: Tables, schema: &Arc<BlockSchema>, bytes: Bytes) -> Result<Block> {

@@ -64,14 +64,14 @@ impl Loading {
 
     fn restore(&self, contents: Contents) -> Result<Loaded> {
         self.file.sync()?;
-        let Contents { header, format, shown_end, keep, split, producers, stables, tables, topics, groups } =
+        let Contents { header, format, shown_end, keep, split, producers, fences, stables, tables, topics, groups } =
             contents;
         let store = self.store(header.manifest.clone())?;
         let (applied, checkpoint) = (header.applied(), Some(header.raft.clone()));
         let mut state =
             VnodeState::new(store, applied.unwrap_or_default(), header.received_ns, header.next_table);
         (state.stables, state.tables, state.topics, state.groups) = (stables, tables, topics, groups);
-        (state.split, state.producers) = (split, producers);
+        (state.split, state.producers, state.fences) = (split, producers, fences);
         if let Some(shown_end) = shown_end {
             state.restore_shown_end(shown_end);
         }

@@ -7,7 +7,7 @@ use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
 
 use crate::record::TopicDefinition;
 use crate::state::{
-    Dirty, GroupKey, GroupState, KeepVersion, Packed, Producers, SplitState, StableEntry, VnodeState,
+    Dirty, Fences, GroupKey, GroupState, KeepVersion, Packed, Producers, SplitState, StableEntry, VnodeState,
 };
 use crate::store::Manifest;
 
@@ -76,6 +76,8 @@ pub(crate) struct Snapshot {
     pub(crate) split: SplitState,
     /// The default leaves those of the checkpoint before.
     pub(crate) producers: Producers,
+    /// The default leaves those of the checkpoint before.
+    pub(crate) fences: Fences,
     pub(crate) tables: ChangedTables,
     pub(crate) stables: Changes<TableUid, StableEntry>,
     pub(crate) schemas: Changes<(TableUid, SchemaVersion), Arc<TableSchema>>,
@@ -99,6 +101,7 @@ impl Snapshot {
             marks: Some(Marks { shown_end: state.shown_end(), keep: state.keep_version() }),
             split: state.split.clone(),
             producers: state.producers.clone(),
+            fences: state.fences.clone(),
             tables: ChangedTables::of(state, &dirty.tables),
             stables: dirty.stables.iter().map(|uid| (*uid, state.stables.entry(*uid).cloned())).collect(),
             schemas: dirty.schemas.iter().map(schema).collect(),

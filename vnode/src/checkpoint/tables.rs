@@ -10,7 +10,7 @@ use redb::{
 use super::format::{Entry, FORMAT};
 use super::snapshot::ChangedTables;
 use super::{Header, Snapshot};
-use crate::state::{Groups, KeepVersion, Producers, SplitState, Stables, Tables, Topics};
+use crate::state::{Fences, Groups, KeepVersion, Producers, SplitState, Stables, Tables, Topics};
 
 type Table<K> = TableDefinition<'static, K, &'static [u8]>;
 
@@ -28,6 +28,7 @@ const HEADER_KEY: &str = "header";
 const KEEP_KEY: &str = "keep";
 const SPLIT_KEY: &str = "split";
 const PRODUCERS_KEY: &str = "producers";
+const FENCES_KEY: &str = "fences";
 
 /// Everything in a checkpoint, decoded.
 #[derive(Debug)]
@@ -38,6 +39,7 @@ pub(crate) struct Contents {
     pub(super) keep: Option<KeepVersion>,
     pub(super) split: SplitState,
     pub(super) producers: Producers,
+    pub(super) fences: Fences,
     pub(super) stables: Stables,
     pub(super) tables: Tables,
     pub(super) topics: Topics,
@@ -88,6 +90,7 @@ impl Reader {
             keep,
             split: self.header_entry(SPLIT_KEY)?.unwrap_or_default(),
             producers: self.header_entry(PRODUCERS_KEY)?.unwrap_or_default(),
+            fences: self.header_entry(FENCES_KEY)?.unwrap_or_default(),
             stables,
             tables,
             topics,
@@ -135,6 +138,9 @@ pub(super) fn write(database: &Database, header: &Header, snapshot: &Snapshot) -
     }
     if snapshot.producers != Producers::default() {
         put(&write, HEADER, [(PRODUCERS_KEY, Some(&snapshot.producers))])?;
+    }
+    if snapshot.fences != Fences::default() {
+        put(&write, HEADER, [(FENCES_KEY, Some(&snapshot.fences))])?;
     }
     put(&write, STABLES, stables.iter().map(|(uid, entry)| (uid.0, entry.as_ref())))?;
     put(&write, SCHEMAS, schemas.iter().map(|((uid, at), schema)| ((uid.0, at.0), schema.as_deref())))?;

@@ -6,7 +6,7 @@ use model::{Code, DatabaseInfo, Error, Origin, Precision, Result, TableUid, Vgro
 use raft::Proposal;
 use wal::{Kind, SchemaBlock};
 
-use crate::record::{REPLICATED, RecordError};
+use crate::record::{Fence, REPLICATED, RecordError};
 use crate::state::VnodeState;
 
 /// The inputs of validation other than the state. Constant during one request.
@@ -34,6 +34,16 @@ impl Context {
     /// Fails if the vnode is sealed.
     pub(crate) fn check_not_sealed(&self, state: &VnodeState) -> Result<()> {
         if state.sealed_at().is_some() { Err(vgroup_split(self.vgroup)) } else { Ok(()) }
+    }
+
+    /// Fails if the vnode knows a higher epoch of the stream. Epochs change only with nothing in flight.
+    pub(crate) fn check_fence(&self, state: &VnodeState, fence: Option<Fence>) -> Result<()> {
+        let Some(Fence { stream, epoch }) = fence else { return Ok(()) };
+        let Some(current) = state.fences.epoch(stream).filter(|current| *current > epoch) else { return Ok(()) };
+        Err(Error::with(
+            Code::StreamFenced,
+            format_args!("vgroup={} epoch={epoch} current_epoch={current}", self.vgroup),
+        ))
     }
 
     /// Fails if this vnode is the child of a split and `name` belongs to another vgroup.

@@ -19,7 +19,7 @@ use super::resend::{self, IdsInFlight};
 use super::write::{self, SchemaBlocks, ShapedWrite};
 use super::{Checked, Context, Joined, Overlay, ResolvedWrite, WriteRequest};
 use crate::flush_trigger::FlushTrigger;
-use crate::record::{OffsetRecord, WriteId};
+use crate::record::{Fence, OffsetRecord, WriteId};
 use crate::state::{VnodeState, WriteStatus};
 
 /// How long an exclusive change waits for what is in flight. Far longer than any disk takes; then the caller may retry.
@@ -249,7 +249,7 @@ impl Proposer {
             // An applied record is committed, so this answer needs no read barrier.
             (WriteStatus::Applied(version), _) => Ok(Flight::Applied(version)),
             (WriteStatus::Forgotten, _) => Err(resend::forgotten(self.vgroup)),
-            (_, Ok(shaped)) => self.queue_write(order, status, shaped).await,
+            (_, Ok(shaped)) => self.queue_write(order, status, shaped, request.fence).await,
             (_, Err(error)) => {
                 drop(order);
                 self.confirmed(context.term, Err(error)).await
@@ -280,6 +280,7 @@ impl Proposer {
         mut order: Guard,
         status: WriteStatus,
         shaped: ShapedWrite<'_>,
+        fence: Option<Fence>,
     ) -> Result<Flight> {
         let bytes = shaped.bytes();
         if bytes >= ALONE_BYTES {
@@ -291,7 +292,9 @@ impl Proposer {
             let state = self.state.read();
             order.overlay.settle(&state);
             let Order { overlay, schemas, .. } = &mut *order;
-            (write::resolve(&state, overlay, schemas, &context, shaped), state.own_records())
+            let allowed = context.check_fence(&state, fence);
+            let resolved = allowed.and_then(|()| write::resolve(&state, overlay, schemas, &context, shaped));
+            (resolved, state.own_records())
         };
         // A skipped write is validated first, because that usually finds the error of its first attempt.
         let resolved = match resolved {

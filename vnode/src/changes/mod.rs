@@ -1,0 +1,10 @@
+//! The change feed: which tables and times the records of a WAL changed.
+//!
+//! The vnode keeps no state for a reader. Each request names its position, so the next one can go to another leader.
+
+mod decode;
+mod read;
+mod types;
+
+pub(crate) use read::{fill, seek, wait};
+pub use types::{Change, ChangeBatch, ChangeRecord, ChangesRequest};

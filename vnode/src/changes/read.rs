@@ -1,0 +1,111 @@
+//! Reads a bounded part of the WAL, and waits for more.
+
+use std::time::Duration;
+
+use model::{Code, Error, Result, Version};
+use wal::WalError;
+
+use super::decode::Decoder;
+use super::{ChangeBatch, ChangeRecord, ChangesRequest};
+use crate::replica::Replica;
+
+/// A read ends after the record that reaches one of these limits.
+const RECORDS_MAX: usize = 16_384;
+const BYTES_MAX: usize = 16 << 20;
+const CHANGES_MAX: usize = 32_768;
+
+/// The longest wait. It lets an idle reader move past internal records before retention deletes them.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Positions a reader at `from`: returns a batch without records.
+pub(crate) fn seek(replica: &Replica, from: Version) -> ChangeBatch {
+    let (applied, end, origin, sealed) = {
+        let state = replica.state.read();
+        (state.applied(), state.shown_end(), state.split.origin, state.sealed_at().is_some())
+    };
+    let log = replica.group.log();
+    let (first, log_end) = (log.first_version(), applied.next());
+    let from = from.max(origin.unwrap_or_default());
+    let is_expired = from < first && log.count_records(from..first.min(end).max(from)) > 0;
+    // Readers cross padding in one step, so a position inside it is from before the log lost its tail.
+    let truncated = log.padding_at(from).filter(|padding| from != padding.start && from != first);
+    let lost = is_expired || truncated.is_some() || from > log_end;
+    let mut next = truncated.map_or(from, |padding| padding.end).max(first).min(log_end);
+    if next >= end {
+        // Padding that is only partly written is not entered.
+        next = log.padding_at(log_end).map_or(log_end, |padding| padding.start);
+    }
+    ChangeBatch { records: Vec::new(), next, end, lost, sealed, read_until_ns: i64::MIN }
+}
+
+/// Adds the records from `batch.next` on. Blocks.
+pub(crate) fn fill(replica: &Replica, request: &ChangesRequest, mut batch: ChangeBatch) -> Result<ChangeBatch> {
+    let log = replica.group.log();
+    let mut reader = log.reader(batch.next);
+    let mut decoder = Decoder::new(request, &replica.state);
+    let (mut bytes, mut change_count) = (0, 0);
+    for _ in 0..RECORDS_MAX {
+        if batch.is_caught_up() || bytes >= BYTES_MAX || change_count >= CHANGES_MAX {
+            break;
+        }
+        reader.seek(batch.next);
+        let record = match reader.next() {
+            Ok(Some(record)) => record,
+            // The next read reports the loss.
+            Ok(None) | Err(WalError::Purged { .. }) => break,
+            Err(error) => return Err(unreadable(replica, error)),
+        };
+        if !record.kind.is_for_consumers() {
+            batch.next = log.padding_at(record.version).map_or(record.version.next(), |padding| padding.end);
+            continue;
+        }
+        let changes = decoder.changes(record.kind, &record.body)?;
+        (batch.next, batch.read_until_ns) = (record.version.next(), record.time_ns);
+        bytes += record.body.len();
+        change_count += changes.len();
+        if !changes.is_empty() {
+            batch.records.push(ChangeRecord { version: record.version, received_ns: record.time_ns, changes });
+        }
+    }
+    batch.lost |= decoder.has_missed_table();
+    Ok(batch)
+}
+
+/// Returns once there is a record to read at or after `from`, the vnode is sealed, closes or stops leading, or
+/// [`WAIT_MAX`] has passed.
+pub(crate) async fn wait(replica: &Replica, from: Version) {
+    let applied = replica.group.applied();
+    let written = async {
+        loop {
+            let seen = applied.get();
+            let is_ready = {
+                let state = replica.state.read();
+                state.shown_end() > from || state.sealed_at().is_some()
+            };
+            if is_ready {
+                return;
+            }
+            applied.passed(seen).await;
+        }
+    };
+    let (mut status, mut closing) = (replica.group.status(), replica.closing.subscribe());
+    let deposed = async { while replica.group.serving_term().is_ok() && status.changed().await.is_ok() {} };
+    let closed = async { closing.wait_for(|is_closing| *is_closing).await.is_ok() };
+    tokio::select! {
+        biased;
+        () = written => {}
+        () = deposed => {}
+        _ = closed => {}
+        () = tokio::time::sleep(WAIT_MAX) => {}
+    }
+}
+
+fn unreadable(replica: &Replica, error: WalError) -> Error {
+    let detail = format!("vgroup={}: {error}", replica.vgroup);
+    if !error.is_damage() {
+        return Error::with(Code::Io, detail).caused_by(error);
+    }
+    Error::with(Code::Damaged, detail)
+        .hint("skip the unread records with PAUSE STREAM and RESUME STREAM IGNORE UNTREATED")
+        .caused_by(error)
+}
