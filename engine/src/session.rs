@@ -22,6 +22,8 @@ pub struct Session {
     pub user: Arc<str>,
     /// How the session's changes are marked in the WAL.
     pub origin: Origin,
+    /// Set in a stream's session. All its writes and deletes carry it.
+    pub(crate) fence: Option<vnode::Fence>,
     state: Arc<State>,
 }
 
@@ -61,7 +63,7 @@ impl Session {
             is_logged_out: false.into(),
             logged_out: Notify::new(),
         };
-        Self { user, origin: Origin::Client, state: Arc::new(state) }
+        Self { user, origin: Origin::Client, fence: None, state: Arc::new(state) }
     }
 
     /// Checks that the session has not ended.

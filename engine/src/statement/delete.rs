@@ -1,12 +1,12 @@
 //! DELETE.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use model::{Code, DatabaseInfo, Error, Result, Retry, VgroupId, VgroupOutcomes};
+use model::{Code, DatabaseInfo, Error, Result, Retry, TableUid, VgroupId, VgroupOutcomes};
 use query::ast::{Expr, ObjectName};
 use query::plan::plan_delete;
-use query::source::{Relation, RelationKind, TableFilter, TableListRequest};
+use query::source::{Relation, RelationKind, TableFilter, TableListRequest, TimeRange};
 use vnode::{DeleteRequest, DeleteTarget};
 
 use super::select::Purpose;
@@ -16,7 +16,7 @@ use crate::routing::layout::{successors, vgroup_for};
 use crate::session::{Session, StatementContext};
 
 impl Engine {
-    pub(super) async fn delete(
+    pub(crate) async fn delete(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -31,15 +31,45 @@ impl Engine {
             return Ok(Outcome::Affected(0));
         }
         let Relation { mut database, kind, .. } = relation;
-        let mut parts = loop {
+        let parts = loop {
             match self.delete_parts(&database, &kind, plan.children.as_ref()).await {
                 Ok(parts) => break parts,
                 Err(error) => database = self.await_new_layout(&database, error).await?,
             }
         };
+        self.send_deletes(session, parts, plan.range).await.map(Outcome::Affected)
+    }
+
+    /// Deletes `range` from the named children of `stable`, with one record for each vgroup. Other names are ignored.
+    /// Returns the number of rows.
+    pub(crate) async fn delete_from_children(
+        &self,
+        session: &Session,
+        layout: &Arc<DatabaseInfo>,
+        stable: TableUid,
+        names: &[&str],
+        range: TimeRange,
+    ) -> Result<u64> {
+        self.require_write(session, &layout.name)?;
+        let names = Vec::from_iter(names.iter().map(|&name| (layout.id, name)));
+        let mut by_vgroup: BTreeMap<VgroupId, Vec<TableUid>> = BTreeMap::new();
+        let tables = self.lookup_tables(&names).await?;
+        let layout = self.cache.layout(layout.id)?;
+        for table in tables.iter().flatten() {
+            by_vgroup.entry(vgroup_for(&layout, &table.name)?).or_default().push(table.uid);
+        }
+        let parts = by_vgroup.into_iter().map(|(vgroup, tables)| Part {
+            layout: Arc::clone(&layout),
+            vgroup,
+            target: DeleteTarget::Children { stable, tables },
+        });
+        self.send_deletes(session, parts.collect(), range).await
+    }
+
+    async fn send_deletes(&self, session: &Session, mut parts: VecDeque<Part>, range: TimeRange) -> Result<u64> {
         let mut outcomes = VgroupOutcomes::default();
         while let Some(Part { layout, vgroup, target }) = parts.pop_front() {
-            let request = DeleteRequest { target: target.clone(), range: plan.range, origin: session.origin };
+            let request = DeleteRequest { target: target.clone(), range, origin: session.origin, fence: session.fence };
             let after = match async { self.vnode(vgroup)?.delete(request).await }.await {
                 Ok(outcome) => {
                     outcomes.record(vgroup, Ok(outcome.affected_rows));
@@ -59,7 +89,7 @@ impl Engine {
                     .extend(successors(&layout, &after, vgroup).into_iter().map(|child| part(&after, child))),
             }
         }
-        outcomes.finish(Retry::Delete).map(Outcome::Affected)
+        outcomes.finish(Retry::Delete)
     }
 
     /// Prepares every part before any is sent, so that an offline vgroup refuses the whole statement.

@@ -107,8 +107,8 @@ impl Engine {
         let mut parts = vnodes.into_iter().zip(parts);
         while let Some((vnode, VgroupWrite { database, vgroup, blocks })) = parts.next() {
             let replicated = session.origin.is_replication();
-            let request =
-                WriteRequest { blocks, replicated, as_of_ns: Some(as_of_ns), ..WriteRequest::default() };
+            let (as_of_ns, fence) = (Some(as_of_ns), session.fence);
+            let request = WriteRequest { blocks, replicated, as_of_ns, fence, ..WriteRequest::default() };
             match self.begin_part(&database, vnode, Arc::new(request)).await {
                 Ok(write) => pending.push((vgroup, write)),
                 Err(error) => {
@@ -162,7 +162,7 @@ impl Engine {
 
     /// Writes a plan made at `as_of_ns` and returns the number of rows. After a failure, `is_server_timed` tells
     /// whether a retry would get other timestamps.
-    pub(super) async fn write_plan(
+    pub(crate) async fn write_plan(
         &self,
         session: &Session,
         plan: InsertPlan,

@@ -185,6 +185,7 @@ impl<'a> Writer<'a> {
                 blocks,
                 replicated: self.session.origin.is_replication(),
                 mark: 0,
+                fence: self.session.fence,
                 as_of_ns: Some(self.now_ns),
                 new_children: NewChildren { ttl_days: self.options.ttl_days.unwrap_or(0), tag_ids },
             };

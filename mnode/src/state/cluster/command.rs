@@ -30,7 +30,7 @@ pub enum ClusterCommand {
     FinishMove { vgroup: VgroupId, id: u64 },
     /// SPLIT VGROUP
     Split { vgroup: VgroupId },
-    /// Drops a retired vgroup that is `drained`, or whose database has no topic.
+    /// Drops a retired vgroup that is `drained`, or that no topic or stream reads.
     ForgetRetired { vgroup: VgroupId, drained: bool },
     /// BALANCE VGROUP LEADER, for one vgroup, one database or all.
     BalanceLeaders { vgroup: Option<VgroupId>, database: Option<String> },

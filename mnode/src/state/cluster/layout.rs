@@ -114,7 +114,9 @@ impl MnodeState {
 
     pub(super) fn check_forget_retired(&self, vgroup: VgroupId, drained: bool) -> Result<()> {
         let database = &self.catalog.vgroup_database(vgroup)?.info;
-        let is_needed = !drained && self.catalog.topics_of(database.id).next().is_some();
+        let has_readers = self.catalog.topics_of(database.id).next().is_some()
+            || self.streams().any(|stream| stream.progress.offsets.contains_key(&vgroup));
+        let is_needed = !drained && has_readers;
         // Oldest first, so that the chain from a retired vgroup to its live descendants has no gap.
         if !database.is_retired(vgroup) || database.parent_of(vgroup).is_some() || is_needed {
             return Err(stale("retired vgroup"));
