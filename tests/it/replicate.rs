@@ -227,7 +227,7 @@ async fn every_kind_of_change_is_made_again() {
     replicate(&a, &b, &["--topic", "t"]);
     assert_equal(&from, &to).await;
 
-    // And all of it at once, under another name, from the same log.
+    // And all of it at once, under another name, from a snapshot.
     replicate(&a, &b, &["--topic", "t", "--group", "other", "--into", "e"]);
     let (wanted, found) = (everything(&from, "d").await, everything(&to, "e").await);
     assert_eq!(found, wanted);
@@ -399,8 +399,8 @@ async fn two_servers_that_replicate_to_each_other_do_not_go_round_in_circles() {
     end(other);
 }
 
-/// What retention took before the first copy is missed at once, also where nothing more comes. Who goes on without it gets
-/// the tables as they are.
+/// What retention took before the group read it is missed at once, also where nothing more comes. Who goes on without it
+/// gets the tables as they are.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_of_what_the_log_has_lost_is_refused_or_lacks_it() {
     let (a, b) = (Server::start_on_held_clock(), Server::start());
@@ -409,9 +409,16 @@ async fn a_copy_of_what_the_log_has_lost_is_refused_or_lacks_it() {
         &from,
         &[
             "CREATE DATABASE d VGROUPS 2 WAL_RETENTION_PERIOD 1",
+            "CREATE TOPIC t WITH META AS DATABASE d",
+        ],
+    )
+    .await;
+    replicate(&a, &b, &["--topic", "t"]);
+    run(
+        &from,
+        &[
             "CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (g VARCHAR(9))",
             "CREATE TABLE d.n (ts TIMESTAMP, v INT)",
-            "CREATE TOPIC t WITH META AS DATABASE d",
             "INSERT INTO d.x USING d.s TAGS ('it''s') VALUES (1700000000000, 1) d.y USING d.s TAGS (NULL) \
              VALUES (1700000000000, 1) d.n VALUES (1700000000000, 1)",
             "FLUSH DATABASE d",

@@ -59,6 +59,11 @@ impl Session<'_> {
         }
         match state {
             "polled" => drop(drain(&self.consumer).await.expect("poll")),
+            "snapshot mode, before the first message" => {
+                self.consumer = self.connection.consumer(self.config("snapshot").with_snapshot()).expect("new");
+                self.consumer.subscribe(["td"]).await.expect("subscribe");
+            }
+            "snapshot mode, all polled" => drop(drain(&self.consumer).await.expect("poll")),
             "unsubscribed" => self.consumer.unsubscribe().await.expect("unsubscribe"),
             _ => {}
         }
@@ -196,6 +201,9 @@ async fn errors_as_captured() {
     let (later, lines): (Vec<_>, Vec<_>) = lines.iter().partition(is_later);
     let mut outcomes = Outcomes::new();
     for line in lines.into_iter().chain(later) {
+        if session.consumer.config().is_snapshot_enabled() && line["action"]["state"].is_null() {
+            session.consumer.close().await.expect("close");
+        }
         let outcome = match text(line, "kind") {
             "setup" => session.setup(line).await,
             "sql" => session.sql(line).await,

@@ -9,11 +9,9 @@ const LIST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/oracle_tmq/lis
 
 /// The reason of what is not built, of which nothing is as captured that should be.
 const NOT_YET: &str = "not yet";
-/// The reason of lines in snapshot mode, which is left out: they say nothing of what there is.
-const SNAPSHOT: &str = "snapshot";
 
 /// Reasons, and how many lines stand with each. To be lowered with each that leaves, never raised.
-const MOST: [(&str, usize); 5] = [
+const MOST: [(&str, usize); 4] = [
     // A rule of release 3.4, which is followed where the captured server has an older one.
     ("3.4", 11),
     // A deliberate difference from TDengine.
@@ -22,12 +20,11 @@ const MOST: [(&str, usize); 5] = [
     // them, so they count as not matched.
     ("typed", 2),
     (NOT_YET, 0),
-    (SNAPSHOT, 4),
 ];
 
 /// Captured lines that are compared, of all three files. Two more only prepare what others look at.
 const LINES: usize = 301;
-/// Of a hundred lines that concern what there is, so many may come out otherwise than captured.
+/// Of a hundred lines, so many may come out otherwise than captured.
 const PERCENT_MAX: usize = 5;
 
 /// Line by id: reason and note.
@@ -110,6 +107,5 @@ fn the_list_only_shrinks() {
     let files = ["tmq_delivery.jsonl", "tmq_errors.jsonl", "tmq_meta.jsonl"];
     let lines = files.iter().flat_map(|file| super::lines(file));
     assert_eq!(lines.filter(|line| super::text(line, "kind") != "setup").count(), LINES);
-    let (concerned, otherwise) = (LINES - count(SNAPSHOT), listed.len() - count(SNAPSHOT));
-    assert!(otherwise * 100 <= concerned * PERCENT_MAX, "{otherwise} of {concerned} lines");
+    assert!(listed.len() * 100 <= LINES * PERCENT_MAX, "{} of {LINES} lines", listed.len());
 }

@@ -27,7 +27,12 @@ pub async fn refusal(consumer: &Consumer) -> Error {
 pub async fn read_to_the_end(consumer: &Consumer) -> Result<Vec<Message>, Error> {
     let mut behind = Vec::new();
     for topic in consumer.subscription() {
-        behind.extend(consumer.assignment(&topic).await?.into_iter().map(|part| (topic.clone(), part)));
+        match consumer.assignment(&topic).await {
+            Err(error) if error.code() == client::Code::SnapshotMode => {
+                return read_after_restart(consumer, consumer.membership().vgroups, Vec::new()).await;
+            }
+            parts => behind.extend(parts?.into_iter().map(|part| (topic.clone(), part))),
+        }
     }
     let mut messages = Vec::new();
     for _ in 0..POLLS_BEFORE_RESTART {
@@ -37,11 +42,20 @@ pub async fn read_to_the_end(consumer: &Consumer) -> Result<Vec<Message>, Error>
             return Ok(messages);
         }
     }
-    // The last notice may be stale, or the position may have stopped for good, as it does after a commit. A restarted
-    // reader always sends a new notice.
-    for (topic, part) in &behind {
-        consumer.pause(topic, part.vgroup)?;
-        consumer.resume(topic, part.vgroup)?;
+    // The last notice may be stale, or the position may have stopped for good, as it does after a commit.
+    let behind: Vec<_> = behind.into_iter().map(|(topic, part)| (topic, part.vgroup)).collect();
+    read_after_restart(consumer, behind, messages).await
+}
+
+/// A restarted reader always sends a new caught-up notice.
+async fn read_after_restart(
+    consumer: &Consumer,
+    vgroups: impl IntoIterator<Item = (String, u32)>,
+    mut messages: Vec<Message>,
+) -> Result<Vec<Message>, Error> {
+    for (topic, vgroup) in vgroups {
+        consumer.pause(&topic, vgroup)?;
+        consumer.resume(&topic, vgroup)?;
     }
     poll_until_caught_up(consumer, &mut messages).await?;
     Ok(messages)

@@ -11,6 +11,7 @@ mod offsets;
 mod replay;
 mod rules;
 mod schemas;
+mod snapshots;
 mod table;
 mod topics;
 

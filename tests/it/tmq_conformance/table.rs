@@ -9,8 +9,6 @@ const FOLDERS: [&str; 6] = ["tests/it", "mnode/src", "vnode/src", "wal/tests", "
 /// Row, what it is about, and why it is not tested where it is not.
 type Row = (u32, &'static str, Option<&'static str>);
 
-const NO_SNAPSHOT: Option<&str> = Some("experimental.snapshot.enable is not built");
-const NO_STREAMS: Option<&str> = Some("STREAM is not built (docs/sql.md)");
 
 #[rustfmt::skip]
 const ROWS: [Row; 78] = [
@@ -80,7 +78,7 @@ const ROWS: [Row; 78] = [
     (64, "empty tag values in events", None),
     (65, "ONLY META", None),
     (66, "rare types", None),
-    (67, "snapshot mode", NO_SNAPSHOT),
+    (67, "snapshot mode", None),
     (68, "a group behind retention", None),
     (69, "the server restarts", None),
     (70, "another leader", None),
@@ -91,7 +89,7 @@ const ROWS: [Row; 78] = [
     (75, "faults of the shell's subscribe", None),
     (76, "limits of the shell's subscribe", None),
     (77, "precisions", None),
-    (78, "results of streams", NO_STREAMS),
+    (78, "results of streams", None),
 ];
 
 const RULES: u32 = 27;
