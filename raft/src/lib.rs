@@ -10,7 +10,8 @@
 //! From the top: `group` and `upkeep` (the API) > `replica` (one open replica), `leadership`, `membership`, `driver`
 //! (elections and recovery), `inbound` (requests of peers) > `core` (one run of openraft) > `log_store`, `log_reader`,
 //! `machine`, `peer` (openraft's traits) > `recovery`, `state_files`, `format` (disk) and `wire` (messages). `network`
-//! sends the node heartbeats, `liveness` turns them into timeouts, and `syncer` batches fsyncs.
+//! sends the node heartbeats, `liveness` turns them into timeouts, and `syncer` batches fsyncs. `restore` builds a
+//! log from backups.
 
 mod checkpoint;
 mod core;
@@ -35,6 +36,7 @@ mod peer;
 mod proposal;
 mod recovery;
 mod replica;
+mod restore;
 mod shared;
 mod snapshot;
 mod state_files;
@@ -55,6 +57,7 @@ pub use group::{Group, Pending, Positions};
 pub use network::{Network, Transport};
 pub use options::{Fsync, GroupOptions, Replication};
 pub use proposal::{Committed, Proposal, StateMachine};
+pub use restore::{RestoreSource, RestoredLog};
 pub use snapshot::{adopt_snapshot, fork};
 pub use status::{Role, Status};
 pub use wal::Version;

@@ -48,6 +48,25 @@ impl Wal {
         CopyReader { reader: self.reader(from).unmapped(), segment: None, schemas: VecDeque::new() }
     }
 
+    /// Appends the records of `later` that follow this log and were received by `until_ns`, and takes over its padded
+    /// ranges. Segments are closed where those of `later` are; no other roll may happen, or a record would lack its schemas.
+    ///
+    /// # Errors
+    /// As [`Reader::next`] and [`append`](Self::append).
+    pub fn extend_from(&self, later: &Self, until_ns: i64, now_ns: i64) -> Result<()> {
+        let from = self.next_version();
+        let (mut reader, mut segment) = (later.copy_reader(from), None);
+        while let Some(record) = reader.next_record()?.filter(|record| record.time_ns <= until_ns) {
+            if std::mem::replace(&mut segment, reader.segment) != reader.segment {
+                self.roll(now_ns)?;
+            }
+            self.append(self.next_version(), &[record], now_ns)?;
+        }
+        let padding = later.shared.padding.read().clone();
+        let copied = from..self.next_version();
+        self.note_padding(padding.into_iter().filter(|range| copied.contains(&range.start)))
+    }
+
     /// Writes a durable log with the retained records below `next` into the empty directory `into`. Closed segments are
     /// hard-linked. The caller pauses retention meanwhile, and never truncates these records.
     ///

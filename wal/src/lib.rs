@@ -45,6 +45,7 @@ pub mod disk;
 mod dump;
 mod error;
 mod export;
+mod exported;
 mod find;
 mod format;
 #[doc(hidden)]
@@ -79,6 +80,7 @@ pub use disk::{
 pub use dump::{Dump, DumpFilter, Dumped, dump};
 pub use error::{Damage, Fault, Result, WalError};
 pub use export::CopyReader;
+pub use exported::{ClosedSegment, ExportedLog};
 pub use find::log_dirs;
 pub use format::record::Kind;
 pub use format::segment::LastRecord;

@@ -153,6 +153,26 @@ impl Wal {
         writer.sync(&self.shared)
     }
 
+    /// [Pads](Self::pad) the log up to `next`, whatever was reserved. For a restored log, whose original went on.
+    ///
+    /// # Errors
+    /// As [`pad`](Self::pad).
+    pub fn pad_to(&self, next: Version, term: u64, now_ns: i64) -> Result<()> {
+        {
+            let reservation = &mut self.writer.lock().reservation;
+            (reservation.recovered_limit, reservation.marker.limit) = (next, next);
+        }
+        self.pad(term, now_ns)
+    }
+
+    /// Records that these ascending ranges, which were copied from another log, are padding.
+    pub(crate) fn note_padding(&self, ranges: impl Iterator<Item = Range<Version>>) -> Result<()> {
+        let reservation = &mut self.writer.lock().reservation;
+        let mut marker = reservation.marker.clone();
+        ranges.for_each(|range| add_padding(&mut marker.padding, range));
+        reservation.store(&self.shared, marker)
+    }
+
     /// Gives back the unused part of the reservation at a clean stop, so that the next opening pads nothing.
     ///
     /// # Errors

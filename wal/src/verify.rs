@@ -94,7 +94,7 @@ fn missing(fault: WalError) -> SegmentReport {
 }
 
 /// None if the segment is gone: retention was faster.
-fn verify_segment(disk: &Arc<dyn Disk>, found: &Found) -> Option<SegmentReport> {
+pub(crate) fn verify_segment(disk: &Arc<dyn Disk>, found: &Found) -> Option<SegmentReport> {
     let mut report = SegmentReport {
         file: found.path(),
         first: found.first,
