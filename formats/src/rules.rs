@@ -29,6 +29,7 @@ message!(
         pause_max_sec,
         enqueues_fanout,
         excludes_own,
+        is_disabled,
     }
 );
 enumeration!(

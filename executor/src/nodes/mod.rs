@@ -17,6 +17,7 @@ use tokio::sync::Mutex;
 use crate::Settings;
 use crate::template::Template;
 
+/// A restore disables the queues if a chain has one of these, so [`model::rules::OUTBOUND_NODES`] must list them too.
 pub(crate) const TYPES: &[NodeType<Arc<Settings>>] = &[
     NodeType { class: "rest.TbRestApiCallNode", alias: "rest api call", build: rest::build },
     NodeType { class: "mqtt.TbMqttNode", alias: "mqtt", build: mqtt::build },

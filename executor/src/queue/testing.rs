@@ -37,6 +37,7 @@ pub(super) fn settings(submit: SubmitStrategy, processing: ProcessingStrategy) -
         pause_max_sec: 1,
         enqueues_fanout: false,
         excludes_own: true,
+        is_disabled: false,
     }
 }
 

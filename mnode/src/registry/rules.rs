@@ -80,6 +80,10 @@ fn texts(paused: &[(Uuid, Error)]) -> impl Iterator<Item = (Uuid, &str)> {
 
 /// Executors read as root, so the privileges of the root chain's owner are enforced here.
 fn pause_reason(metadata: &Metadata, queue: &Queue) -> Option<Error> {
+    if queue.settings.is_disabled {
+        let hint = format!("run ALTER QUEUE {} SET ('enabled' = true)", queue.name);
+        return Some(Error::text(Code::QueueConfig, "the queue is disabled").hint(hint));
+    }
     let chain = metadata.rules().chain(metadata.rules().root_of(queue)?)?;
     let (owner, name) = (&chain.owner, &chain.name);
     let paused = |problem: &str, remedy: &str| {

@@ -130,6 +130,8 @@ pub struct QueueSettings {
     pub enqueues_fanout: bool,
     /// Whether it skips the rows of bound topics that carry its mark.
     pub excludes_own: bool,
+    /// Whether its messages wait in the WAL. The property `enabled` is its inverse.
+    pub is_disabled: bool,
 }
 
 /// When the messages of a pack enter the chains.

@@ -89,6 +89,7 @@ impl Default for QueueSettings {
             pause_max_sec: 3,
             enqueues_fanout: false,
             excludes_own: true,
+            is_disabled: false,
         }
     }
 }

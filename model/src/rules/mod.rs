@@ -6,6 +6,7 @@ mod catalog;
 mod compiler;
 mod defaults;
 mod message;
+mod outbound;
 mod route;
 mod stored;
 
@@ -14,4 +15,5 @@ pub use self::call::*;
 pub use self::catalog::*;
 pub use self::compiler::*;
 pub use self::message::*;
+pub use self::outbound::*;
 pub use self::route::*;

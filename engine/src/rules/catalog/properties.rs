@@ -10,6 +10,8 @@ use super::Object;
 const PARTITIONS_MAX: u32 = 64;
 const LABEL_BYTES_MAX: usize = 255;
 const DAY_SEC: u32 = 86_400;
+/// Listed only while it is false.
+const ENABLED: &str = "enabled";
 const PROCESSING: &str = "processingStrategy.";
 /// These may be written without [`PROCESSING`].
 const SHORT_KEYS: [&str; 4] =
@@ -35,7 +37,7 @@ const FANOUTS: [(&str, bool); 2] = [("inline", false), ("enqueue", true)];
 pub(super) fn with_properties(old: &QueueSettings, properties: Object) -> Result<QueueSettings> {
     let given = flatten(properties)?;
     let known = flatten(to_properties(old))?;
-    if let Some(key) = given.keys().find(|key| !known.contains_key(*key)) {
+    if let Some(key) = given.keys().find(|key| !known.contains_key(*key) && *key != ENABLED) {
         return Err(Error::with(Code::QueueConfig, format_args!("unknown property {key}")));
     }
     let mut fields = Fields::new(Code::QueueConfig, "queue".to_owned(), given);
@@ -60,6 +62,7 @@ pub(super) fn with_properties(old: &QueueSettings, properties: Object) -> Result
             .unwrap_or(old.failure_percentage),
         enqueues_fanout: fields.choice("fanout", &FANOUTS)?.unwrap_or(old.enqueues_fanout),
         excludes_own: fields.boolean("excludeOwn")?.unwrap_or(old.excludes_own),
+        is_disabled: fields.boolean(ENABLED)?.map_or(old.is_disabled, |enabled| !enabled),
     };
     if new.label.len() > LABEL_BYTES_MAX {
         return Err(fields.invalid("topic", format_args!("must have at most {LABEL_BYTES_MAX} bytes")));
@@ -94,7 +97,8 @@ pub(crate) fn to_properties(settings: &QueueSettings) -> Object {
         ("fanout", name_of(&FANOUTS, &settings.enqueues_fanout).into()),
         ("excludeOwn", settings.excludes_own.into()),
     ];
-    members.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+    let disabled = settings.is_disabled.then(|| (ENABLED, false.into()));
+    members.into_iter().chain(disabled).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 fn name_of<T: PartialEq>(choices: &[(&'static str, T)], value: &T) -> &'static str {
@@ -146,6 +150,7 @@ mod tests {
             pause_max_sec: 9,
             enqueues_fanout: true,
             excludes_own: false,
+            is_disabled: true,
         };
         assert_eq!(read(to_properties(&settings).into()).unwrap(), settings);
         let expected =
