@@ -13,6 +13,8 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ///
 /// Whatever writes a checkpoint needs this. Dropped halfway, it would forget the changes that it has captured, and release
 /// its lock while a blocking thread is still writing.
-pub(crate) async fn uncancellable(work: impl Future<Output = Result<()>> + Send + 'static) -> Result<()> {
+pub(crate) async fn uncancellable<T: Send + 'static>(
+    work: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
     tokio::spawn(work).await.map_err(raft::of_join)?
 }

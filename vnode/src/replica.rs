@@ -33,7 +33,7 @@ impl Replica {
     }
 
     pub(crate) fn schemas(&self) -> Schemas {
-        Schemas(Arc::clone(&self.state))
+        Schemas::of(&self.state)
     }
 
     /// Removes the expired part of a time range.
@@ -51,6 +51,12 @@ impl Replica {
 
 /// Reads current schemas and table names from the state.
 pub(crate) struct Schemas(Arc<RwLock<VnodeState>>);
+
+impl Schemas {
+    pub(crate) fn of(state: &Arc<RwLock<VnodeState>>) -> Self {
+        Self(Arc::clone(state))
+    }
+}
 
 impl SchemaSource for Schemas {
     fn schema(&self, owner: TableUid) -> Option<Arc<TableSchema>> {

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use model::{Code, Error, Result};
 use wal::Disk;
 
-use super::{Checkpoints, DATA_DIR};
+use super::{Checkpoints, DATA_DIR, Header};
 use crate::blocking::blocking;
 use crate::replica::Replica;
 use crate::store::io_error;
 
 impl Checkpoints {
     /// Writes the checkpoint, its data files and the retained WAL to `into`. Flushes and retention wait meanwhile.
-    pub(crate) async fn export(&self, replica: &Replica, into: &Path) -> Result<()> {
+    /// Returns the checkpoint's header.
+    pub(crate) async fn export(&self, replica: &Replica, into: &Path) -> Result<Arc<Header>> {
         if self.base().is_none() || self.is_behind_floor(replica) {
             self.flush(replica).await?;
         }
@@ -23,9 +24,9 @@ impl Checkpoints {
         let (disk, dir) = (Arc::clone(&replica.disk), into.to_owned());
         let links = replica.state.read().store.links(&base.manifest);
         blocking(move || reset_dir(&*disk, &dir).and_then(|()| links.create(&dir.join(DATA_DIR)))).await?;
-        let (file, dir) = (self.file.clone(), into.to_owned());
+        let (file, dir, header) = (self.file.clone(), into.to_owned(), Arc::clone(&base));
         blocking(move || file.copy_to(&dir, &base)).await.inspect_err(|error| self.note_damage(error))?;
-        replica.group.export_log(into).await
+        replica.group.export_log(into).await.map(|()| header)
     }
 }
 

@@ -12,6 +12,7 @@ use wal::Disk;
 use wal::disk::Access;
 
 use super::format::FORMAT;
+use super::grace::Grace;
 use super::memory_file::MemoryFile;
 use super::tables::{self, Contents, Reader, of_redb};
 use super::{Header, Snapshot};
@@ -36,6 +37,11 @@ impl CheckpointFile {
     /// [`update`](Self::update) bypasses `disk`, because redb opens the path itself.
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path) -> Self {
         Self { disk, dir: dir.to_owned(), path: dir.join(FILE) }
+    }
+
+    /// The retention grace of the vnode that this file belongs to.
+    pub(super) fn grace(&self) -> Grace {
+        Grace::load(&*self.disk, &self.dir)
     }
 
     /// The checkpoint file of another directory on the same disk.

@@ -104,21 +104,22 @@ impl Checkpoints {
 
     /// Applies retention to the WAL and to data files.
     pub(crate) async fn tick(&self, replica: &Replica) -> Result<()> {
-        let keep = replica.state.read().retain_from();
+        let keep = replica.state.read().retain_from(replica.clock.now_ns());
         replica.group.set_keep_version(keep);
         let kept = self.tick_log(replica).await;
+        self.grace.tidy(&replica.disk).await;
         let _jobs = self.lock().await?;
         kept.and(self.expire(replica).await)
     }
 
     async fn tick_log(&self, replica: &Replica) -> Result<()> {
-        if !replica.group.needs_upkeep(retention(replica)) || self.is_behind_floor(replica) {
+        if !replica.group.needs_upkeep(self.wal_retention(replica)) || self.is_behind_floor(replica) {
             return Ok(());
         }
         let _retention = self.retention.lock().await;
         // Retention must run even if rolling fails: on a full disk, it frees the space for the new segment.
         let rolled = replica.group.roll_if_due().await;
-        let retained = replica.group.retain(retention(replica)).await;
+        let retained = replica.group.retain(self.wal_retention(replica)).await;
         rolled.and(retained.map(|retained| note_deleted(replica, retained)))
     }
 
@@ -127,16 +128,17 @@ impl Checkpoints {
         let needs_migration = self.last().is_some() && self.base().is_none();
         needs_migration
             || self.is_behind_floor(replica)
-            || replica.group.awaits_checkpoint(retention(replica))
+            || replica.group.awaits_checkpoint(self.wal_retention(replica))
     }
 
-    /// Deletes expired WAL segments, ignoring the keep version.
+    /// Deletes expired WAL segments, ignoring the keep version and the holds of groups without an owner.
     pub(crate) async fn trim_log(&self, replica: &Replica) -> Result<()> {
         if self.is_behind_floor(replica) {
             self.store(replica).await?;
         }
         let _retention = self.retention.lock().await;
-        let trimmed = replica.group.trim(retention(replica)).await?;
+        let held = replica.state.read().held_from(i64::MAX);
+        let trimmed = replica.group.trim_below(held, self.wal_retention(replica)).await?;
         note_deleted(replica, trimmed);
         Ok(())
     }
@@ -187,12 +189,13 @@ impl Checkpoints {
         replica.state.write().store.manifest_saved(&header.manifest);
         Ok(())
     }
-}
 
-/// The database's current WAL retention.
-fn retention(replica: &Replica) -> Retention {
-    let wal = replica.database().options.wal;
-    Retention { period_s: wal.retention_period_s, size_kb: wal.retention_size_kib }
+    /// The WAL retention that is in force now.
+    fn wal_retention(&self, replica: &Replica) -> Retention {
+        let wal = replica.database().options.wal;
+        let retention = Retention { period_s: wal.retention_period_s, size_kb: wal.retention_size_kib };
+        self.grace.apply(retention, replica.clock.now_ns())
+    }
 }
 
 fn note_deleted(replica: &Replica, deleted: RetainOutcome) {

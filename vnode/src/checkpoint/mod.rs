@@ -4,25 +4,30 @@
 //! A checkpoint is consistent as of one version. It is captured while nothing is being applied, and includes the
 //! manifest of the data files with the rows up to that version.
 
+mod backup;
 mod export;
 mod file;
 mod flush;
 mod fork;
 mod format;
+mod grace;
 mod inspect;
 mod load;
 mod memory_file;
+mod restore;
 mod snapshot;
 mod tables;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub use backup::ExportedCheckpoint;
 #[cfg(test)]
 pub(crate) use file::FILE;
 pub(crate) use file::{CheckpointFile, DATA_DIR};
 pub(crate) use fork::Child;
 pub(crate) use inspect::{Recovery, inspect};
 pub(crate) use load::Loading;
+pub use restore::{VnodeRestore, restore};
 pub(crate) use snapshot::{Header, Snapshot};
 pub(crate) use writer::Checkpoints;

@@ -7,6 +7,7 @@ use model::{Code, Error, Result, Version};
 use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 
+use super::grace::Grace;
 use super::{CheckpointFile, Header, Snapshot};
 use crate::blocking::blocking;
 use crate::store::FlushJob;
@@ -23,6 +24,7 @@ pub(crate) struct Checkpoints {
     flushing: tokio::sync::Mutex<Vec<FlushJob>>,
     /// Held while WAL segments are deleted or exported. Taken before `flushing`.
     pub(super) retention: tokio::sync::Mutex<()>,
+    pub(super) grace: Grace,
     /// The vnode's folder is about to be removed.
     is_closed: AtomicBool,
 }
@@ -30,6 +32,7 @@ pub(crate) struct Checkpoints {
 impl Checkpoints {
     pub(super) fn new(file: CheckpointFile, base: Option<Header>, last: Option<Version>) -> Self {
         Self {
+            grace: file.grace(),
             file,
             base: Mutex::new(base.map(Arc::new)),
             last: Mutex::new(last),

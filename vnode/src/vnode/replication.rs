@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use super::Vnode;
 use crate::blocking::uncancellable;
+use crate::checkpoint::ExportedCheckpoint;
 
 impl Vnode {
     /// This replica's role, term, leader and members.
@@ -67,7 +68,22 @@ impl Vnode {
         }
         let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
         let into = into.to_owned();
-        uncancellable(async move { checkpoints.export(&replica, &into).await }).await
+        uncancellable(async move { checkpoints.export(&replica, &into).await.map(drop) }).await
+    }
+
+    /// Like [`export`](Self::export), with everything that was acknowledged before the call. It closes the WAL's open
+    /// segment first, so that the snapshot consists almost wholly of hard links.
+    ///
+    /// # Errors
+    /// As [`export`](Self::export).
+    pub async fn export_for_backup(&self, into: &Path) -> Result<ExportedCheckpoint> {
+        self.read_barrier().await?;
+        if let Some(damage) = self.damage() {
+            return Err(damage);
+        }
+        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+        let into = into.to_owned();
+        uncancellable(async move { checkpoints.export_for_backup(&replica, &into).await }).await
     }
 
     /// Corruption found so far in the WAL, a data file or an applied record. Only a snapshot from another replica or a

@@ -1,0 +1,59 @@
+//! Exports a replica for a backup, and says what a restore needs to know about its checkpoint.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use model::{Code, Error, Result};
+use wal::{Disk, DumpFilter, Kind, WalError};
+
+use super::{Checkpoints, Header};
+use crate::blocking::blocking;
+use crate::record::MetaRecord;
+use crate::replica::Replica;
+use crate::store::FileMeta;
+
+/// The checkpoint in an exported directory.
+#[derive(Clone, Debug)]
+pub struct ExportedCheckpoint {
+    /// Its data files.
+    pub files: Vec<FileMeta>,
+    /// The earliest time that the checkpoint and its files can be restored to.
+    pub valid_from_ns: i64,
+}
+
+impl Checkpoints {
+    pub(crate) async fn export_for_backup(&self, replica: &Replica, into: &Path) -> Result<ExportedCheckpoint> {
+        // The export links closed segments and copies the open one. Rolling fsyncs while it blocks appends, so most of
+        // that is done before.
+        replica.group.sync().await?;
+        replica.group.roll().await?;
+        let header = self.export(replica, into).await?;
+        let (disk, log) = (Arc::clone(&replica.disk), into.join("wal"));
+        blocking(move || {
+            let valid_from_ns = valid_from_ns(&disk, &log, &header)?;
+            Ok(ExportedCheckpoint { files: header.manifest.files.clone(), valid_from_ns })
+        })
+        .await
+    }
+}
+
+/// Compaction and DROP change a checkpoint's data files without advancing it. The files may therefore already lack what a
+/// later record removes.
+fn valid_from_ns(disk: &Arc<dyn Disk>, log: &Path, header: &Header) -> Result<i64> {
+    let of_wal = |e: WalError| Error::with(if e.is_damage() { Code::Damaged } else { Code::Io }, e);
+    let from = header.applied().map(|applied| applied.next());
+    let filter = DumpFilter { from, kinds: vec![Kind::Meta, Kind::Delete], ..DumpFilter::default() };
+    let mut time_ns = header.received_ns;
+    for found in wal::dump(disk, log, filter).map_err(of_wal)? {
+        let record = found.map_err(of_wal)?.record;
+        let only_adds = record.kind == Kind::Meta
+            && matches!(
+                MetaRecord::decode(&record.body)?,
+                MetaRecord::CreateStable(_) | MetaRecord::CreateTables(_) | MetaRecord::SetTags { .. }
+            );
+        if !only_adds {
+            time_ns = time_ns.max(record.time_ns);
+        }
+    }
+    Ok(time_ns)
+}

@@ -1,0 +1,78 @@
+//! Gives the WAL of a restored vnode a new retention period.
+//!
+//! Its segments were closed before the backup, and would otherwise expire before their consumers are back.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use model::Result;
+use parking_lot::Mutex;
+use wal::disk::Access;
+use wal::{Disk, Retention};
+
+use crate::blocking::blocking;
+use crate::store::io_error;
+
+/// An empty file in the vnode's directory. It is removed when the period is over.
+const MARKER: &str = "restored";
+const NS_PER_S: i64 = 1_000_000_000;
+
+/// Suspends retention by age for one WAL_RETENTION_PERIOD after a restored vnode is opened.
+#[derive(Debug)]
+pub(super) struct Grace {
+    marker: PathBuf,
+    phase: Mutex<Phase>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    NotStarted,
+    Running { since_ns: i64 },
+    /// Over, but the marker still exists.
+    Ended,
+    Absent,
+}
+
+impl Grace {
+    /// Marks the vnode in `dir` as restored. Blocks.
+    pub(super) fn grant(disk: &dyn Disk, dir: &Path) -> Result<()> {
+        let marker = dir.join(MARKER);
+        wal::write_file_atomic(disk, &marker, &[]).map_err(|e| io_error("write", &marker, e))
+    }
+
+    /// Blocks.
+    pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Self {
+        let marker = dir.join(MARKER);
+        let phase = if disk.open(&marker, Access::Read).is_ok() { Phase::NotStarted } else { Phase::Absent };
+        Self { marker, phase: Mutex::new(phase) }
+    }
+
+    /// The retention that is in force at `now_ns`. The size limit always applies.
+    pub(super) fn apply(&self, retention: Retention, now_ns: i64) -> Retention {
+        let mut phase = self.phase.lock();
+        let since_ns = match *phase {
+            Phase::NotStarted => now_ns,
+            Phase::Running { since_ns } => since_ns,
+            Phase::Ended | Phase::Absent => return retention,
+        };
+        if now_ns >= since_ns.saturating_add(retention.period_s.saturating_mul(NS_PER_S)) {
+            *phase = Phase::Ended;
+            return retention;
+        }
+        *phase = Phase::Running { since_ns };
+        Retention { period_s: -1, ..retention }
+    }
+
+    /// Removes the marker once the period is over.
+    pub(super) async fn tidy(&self, disk: &Arc<dyn Disk>) {
+        if *self.phase.lock() != Phase::Ended {
+            return;
+        }
+        *self.phase.lock() = Phase::Absent;
+        let (disk, marker) = (Arc::clone(disk), self.marker.clone());
+        let removed = blocking(move || disk.remove(&marker).map_err(|e| io_error("remove", &marker, e))).await;
+        if let Err(error) = removed {
+            tracing::warn!(%error, "WAL retention will be suspended again after the next restart");
+        }
+    }
+}

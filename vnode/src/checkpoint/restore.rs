@@ -1,0 +1,108 @@
+//! Makes a vnode's directory from the files of backups. Everything here blocks.
+
+use std::sync::Arc;
+
+use model::{Code, DatabaseInfo, Epoch, Error, Result, Version, VgroupId};
+use parking_lot::RwLock;
+use raft::{RestoreSource, RestoredLog};
+use wal::{Disk, Kind};
+
+use super::grace::Grace;
+use super::{CheckpointFile, Header, Loading, Snapshot};
+use crate::options::VnodeOptions;
+use crate::record::OwnerRecord;
+use crate::replica::Schemas;
+use crate::state::VnodeState;
+use crate::store::VnodeMemory;
+
+/// The replay flushes whenever its rows approach this size.
+const MEMORY_BYTES: usize = 512 << 20;
+/// Padding for the versions that the original used after its last backup. It takes 1 MiB.
+const PADDING_MIN: u64 = 1 << 14;
+/// The most padding for versions that later backups show to be used. It takes 64 MiB.
+const PADDING_MAX: u64 = 1 << 20;
+
+/// A vnode to restore.
+#[derive(Clone, Debug)]
+pub struct VnodeRestore {
+    /// Its vgroup.
+    pub vgroup: VgroupId,
+    /// Its database at the restored time.
+    pub database: Arc<DatabaseInfo>,
+    /// Its files.
+    pub source: RestoreSource,
+    /// The original is known to have used the versions below this one.
+    pub used_next: Version,
+    /// The consumer groups that have an owner lose it in this epoch.
+    pub epoch: Epoch,
+}
+
+/// Replays the WAL into a new checkpoint, pads the WAL, and makes dnode 1 the only replica. Returns the version after the
+/// last restored record. Blocks for long.
+///
+/// # Errors
+/// I/O errors; [`Code::Damaged`]; [`Code::TimeNotCovered`] if a split took the rows away before they were backed up.
+pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Version> {
+    let VnodeRestore { vgroup, database, source, used_next, epoch } = restore;
+    let options = VnodeOptions {
+        vgroup: *vgroup,
+        database: Arc::clone(database),
+        dir: source.dir.clone(),
+        memory: Arc::new(VnodeMemory::new(MEMORY_BYTES)),
+        replication: raft::Replication::default(),
+    };
+    let loaded = Loading::new(&options, disk).load()?;
+    if let Some(damage) = loaded.state.store.damage() {
+        return Err(damage);
+    }
+    let is_released = loaded.state.split.seal.as_ref().is_some_and(|seal| seal.rows_released);
+    if is_released && !database.is_retired(*vgroup) {
+        return Err(Error::with(Code::TimeNotCovered, format_args!("vgroup={vgroup} was being split")));
+    }
+    let state = Arc::new(RwLock::new(loaded.state));
+    let log = RestoredLog::open(disk, source, loaded.checkpoint.as_ref())?;
+    log.replay(loaded.checkpoint.as_ref(), |record| {
+        state.write().apply_record(record.version, record.time_ns, record.kind, &record.body);
+        let is_full = state.read().store.needs_flush();
+        if is_full { flush(&state) } else { Ok(()) }
+    })?;
+    flush(&state)?;
+
+    let mut state = state.write();
+    let end = log.next_version();
+    let padding = used_next.0.saturating_sub(end.0).min(PADDING_MAX) + PADDING_MIN;
+    log.pad_to(Version(end.0.saturating_add(padding)))?;
+    remove_owners(&mut state, &log, *epoch)?;
+    let header = Header {
+        vgroup: *vgroup,
+        raft: log.finish()?,
+        manifest: state.store.manifest(),
+        received_ns: state.received_ns(),
+        next_table: state.next_table(),
+    };
+    CheckpointFile::new(Arc::clone(disk), &source.dir).replace(&header, &Snapshot::complete(&state))?;
+    state.store.manifest_saved(&header.manifest);
+    Grace::grant(&**disk, &source.dir).map(|()| end)
+}
+
+fn flush(state: &Arc<RwLock<VnodeState>>) -> Result<()> {
+    if let Some(fault) = state.read().fault() {
+        return Err(fault.clone());
+    }
+    let Some(job) = state.write().store.freeze() else { return Ok(()) };
+    let outcome = job.run(&Schemas::of(state))?;
+    state.write().store.install(outcome);
+    Ok(())
+}
+
+/// Fences the consumers of the original. Committed offsets stay.
+fn remove_owners(state: &mut VnodeState, log: &RestoredLog, epoch: Epoch) -> Result<()> {
+    for (topic, group) in state.all_keys().groups {
+        if state.groups.get(topic, &group).is_some_and(|held| held.owner.is_some()) {
+            let body = OwnerRecord { topic, group, epoch, owner: None }.encode()?;
+            let appended = log.append(Kind::Owner, body.clone())?;
+            state.apply_record(appended.version, appended.time_ns, Kind::Owner, &body);
+        }
+    }
+    Ok(())
+}
