@@ -1,4 +1,4 @@
-//! The metadata group: what exists (databases, super tables, views, topics, integrations, MQTT devices, users, dnodes), where
+//! The metadata group: what exists (databases, super tables, views, topics, streams, integrations, MQTT devices, users, dnodes), where
 //! each vgroup is, who consumes what, and the statements that several vnodes must carry out together.
 //!
 //! Three layers, each knowing only the ones before it:
@@ -28,7 +28,7 @@ pub use coordinator::{
     PlaceReport, Progress, TopicAssignment, Work,
 };
 pub use node::{
-    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, Listening, MissedDrops, Mnode, MnodeOptions, PasswordCost,
+    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, Listening, MissedDrops, Mnode, MnodeOptions, MnodeRestore, PasswordCost,
     PendingDdl, SettingRow, SubscriptionRow, TopicRow, stored_state,
 };
 pub use rebalance::{Assignment, rebalance};
@@ -42,8 +42,8 @@ pub use state::{
     CHAINS_BYTES_MAX, Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event,
     Farewell, GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
-    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset,
-    RootChain, RuleChange, Settled, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource,
+    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset, RestoreChanges,
+    RootChain, RuleChange, Settled, StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource,
     ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

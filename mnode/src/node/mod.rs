@@ -18,10 +18,12 @@ mod password;
 mod pending_ddl;
 mod probes;
 mod refusals;
+mod restore;
 mod show;
 mod snapshot_file;
 mod stale;
 mod stored;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod users;
@@ -50,6 +52,7 @@ pub use ddl::DdlOutcome;
 pub use missed_drops::MissedDrops;
 pub use password::{DEFAULT_PASSWORD, PasswordCost};
 pub use pending_ddl::PendingDdl;
+pub use restore::MnodeRestore;
 pub use show::{ConsumerRow, SettingRow, SubscriptionRow, TopicRow};
 pub use stored::stored_state;
 

@@ -14,10 +14,12 @@ mod intent;
 mod metadata;
 mod mqtt;
 mod privileges;
+mod restore;
 mod rights;
 mod rules;
 pub mod settings;
 mod stables;
+mod streams;
 mod subscribe;
 mod switch;
 #[cfg(test)]
@@ -53,7 +55,9 @@ pub use mqtt::{
     MqttMapping,
 };
 pub use privileges::Privileges;
+pub use restore::RestoreChanges;
 pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
+pub use streams::StreamChange;
 pub use subscribe::GROUPS_MAX;
 pub use tokens::{Token, TokenOptions, TokenSpec};
 pub use users::{ROOT, User};
@@ -66,7 +70,7 @@ pub enum Event {
     Refused(Error),
     /// Nothing had to be changed: IF NOT EXISTS, IF EXISTS, unsubscribe of an unknown consumer.
     Unchanged,
-    /// The catalog, the integrations, the queues and rule chains, the dnodes or the placement changed.
+    /// The catalog, the streams, the integrations, the queues and rule chains, the dnodes or the placement changed.
     Catalog,
     /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
@@ -136,6 +140,7 @@ pub struct MnodeState {
     mqtt: Arc<MqttCatalog>,
     /// `None` until the default queues and rule chain are first changed.
     rules: Option<Arc<rules::Rules>>,
+    streams: streams::Streams,
 }
 
 impl Default for MnodeState {
@@ -157,6 +162,7 @@ impl Default for MnodeState {
             dropped_integrations: Vec::new(),
             mqtt: Arc::default(),
             rules: None,
+            streams: streams::Streams::default(),
         }
     }
 }
@@ -246,6 +252,10 @@ impl MnodeState {
             Command::DropView { by, database, name, if_exists } => {
                 self.check_drop_view(by, database, name, *if_exists)
             }
+            Command::Stream { by, change } => self.check_stream(by, change),
+            Command::ClaimStream { id, from_epoch: epoch } | Command::CheckpointStream { id, epoch, .. } => {
+                self.running_stream(*id, *epoch).map(drop)
+            }
             Command::Replicated(command) => self.check(command),
         }
     }
@@ -309,6 +319,9 @@ impl MnodeState {
             Command::Rules { by, change } => self.apply_rules(by, change, time_ns),
             Command::CreateView { by, spec } => self.apply_create_view(by, spec, time_ns),
             Command::DropView { database, name, .. } => self.apply_drop_view(database, name),
+            Command::Stream { by, change } => self.apply_stream(by, change, time_ns),
+            Command::ClaimStream { id, .. } => self.apply_claim_stream(*id),
+            Command::CheckpointStream { id, progress, .. } => self.apply_checkpoint_stream(*id, progress),
             // The command itself is inside, and was taken out above.
             Command::Replicated(_) => Vec::new(),
         }

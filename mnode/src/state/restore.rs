@@ -1,0 +1,133 @@
+//! Turns the state in a backup into that of a new single node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::integration::StartOffset;
+use model::{DatabaseInfo, Epoch, Version, VgroupId};
+
+use super::{Cluster, IntentKind, MnodeState, ROOT};
+
+/// The time of the restore that made this server. It is stored with the settings, but cannot be shown or set.
+const RESTORED_NS: &str = "restoredNs";
+/// Versions, and with them epochs, that the original may have issued after the backup.
+const VERSION_GAP: u64 = 1 << 24;
+/// A vgroup whose clock was behind the mnode's may hold super tables and topics that this state does not know. Their ids
+/// are skipped, so the vgroup drops them when it is opened.
+const ID_GAP: u64 = 1_000;
+
+/// What a restore has changed that the user must know about.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoreChanges {
+    /// The integrations that it has disabled.
+    pub integrations: Vec<String>,
+    /// The rule chains with nodes that call other systems.
+    pub outbound_chains: Vec<String>,
+    /// The queues that it has disabled because of those chains.
+    pub queues: Vec<String>,
+    /// The databases that had several replicas.
+    pub replicated_databases: Vec<String>,
+}
+
+impl MnodeState {
+    /// When this server or cluster was created or restored. It serves as its identity.
+    #[must_use]
+    pub fn origin_ns(&self) -> i64 {
+        let created_ns = || self.users.get(ROOT).map_or(0, |root| root.create_time_ns);
+        self.settings.get(RESTORED_NS).copied().unwrap_or_else(created_ns)
+    }
+
+    /// The version at which the log of a server that is restored from this state begins.
+    pub(crate) const fn restored_version(&self) -> Version {
+        Version(self.applied.0.saturating_add(VERSION_GAP))
+    }
+
+    /// `ends` has the version after each vgroup's last restored record.
+    pub(crate) fn restore(&mut self, ends: &BTreeMap<VgroupId, Version>, now_ns: i64) -> RestoreChanges {
+        self.applied = self.restored_version();
+        self.metadata_version = self.applied;
+        self.settings.insert(RESTORED_NS.to_owned(), now_ns);
+        self.counters.stable = self.counters.stable.saturating_add(ID_GAP);
+        self.counters.topic = self.counters.topic.saturating_add(ID_GAP);
+        self.remove_consumers();
+        self.recompute_streams();
+        self.limit_stream_offsets(ends);
+        let (outbound_chains, queues) = self.restore_rules(ends);
+        RestoreChanges {
+            integrations: self.disable_integrations(ends, now_ns.div_euclid(1_000_000)),
+            outbound_chains,
+            queues,
+            replicated_databases: self.leave_cluster(),
+        }
+    }
+
+    fn remove_consumers(&mut self) {
+        self.consumers.clear();
+        for group in self.groups.values_mut() {
+            group.epoch = Epoch(self.applied.0);
+            group.members.clear();
+            group.pending = None;
+            for owner in group.owners.values_mut() {
+                (owner.consumer, owner.epoch, owner.settled) = (None, group.epoch, true);
+            }
+        }
+    }
+
+    /// Returns the names of those that were enabled.
+    fn disable_integrations(&mut self, ends: &BTreeMap<VgroupId, Version>, now_ms: i64) -> Vec<String> {
+        let mut names = Vec::new();
+        for integration in self.integrations.iter_mut().map(Arc::make_mut) {
+            // The time is also set for those that were disabled, so that the cleanup leaves their backlog for now.
+            if integration.disabled_ms.replace(now_ms).is_none() {
+                names.push(integration.name.clone());
+            }
+            integration.revision = integration.revision.saturating_add(1);
+            limit_starts(&mut integration.start, ends);
+        }
+        names
+    }
+
+    /// Returns the chains that call other systems, and the queues that it disables. That is all queues or none, because the
+    /// log of any queue can hold a message that continues in any chain.
+    fn restore_rules(&mut self, ends: &BTreeMap<VgroupId, Version>) -> (Vec<String>, Vec<String>) {
+        let Some(rules) = &mut self.rules else { return Default::default() };
+        let catalog = Arc::make_mut(&mut Arc::make_mut(rules).catalog);
+        catalog.revision = catalog.revision.saturating_add(1);
+        let outbound = catalog.chains.iter().filter(|chain| chain.calls_other_systems());
+        let chains = Vec::from_iter(outbound.map(|chain| chain.name.clone()));
+        let mut queues = Vec::new();
+        for queue in catalog.queues.iter_mut().map(Arc::make_mut) {
+            limit_starts(&mut queue.start, ends);
+            if !chains.is_empty() && !std::mem::replace(&mut queue.settings.is_disabled, true) {
+                queues.push(queue.name.clone());
+            }
+        }
+        (chains, queues)
+    }
+
+    /// Puts every vgroup on dnode 1 alone. Returns the databases that had more replicas.
+    fn leave_cluster(&mut self) -> Vec<String> {
+        self.cluster = Cluster::default();
+        let unreplicate = |database: &mut Arc<DatabaseInfo>| Arc::make_mut(database).options.replica = 1;
+        for intent in self.intents.values_mut() {
+            if let IntentKind::CreateDatabase { database, .. } | IntentKind::AlterDatabase { database } =
+                &mut intent.kind
+            {
+                unreplicate(database);
+            }
+        }
+        let databases = self.catalog.databases().map(|database| Arc::clone(&database.info));
+        let replicated = Vec::from_iter(databases.filter(|database| database.options.replica > 1));
+        for database in &replicated {
+            self.catalog_mut().edit_database(database.id, |database| unreplicate(&mut database.info));
+        }
+        replicated.iter().map(|database| database.name.clone()).collect()
+    }
+}
+
+/// The metadata is copied after the vgroups, and can name versions that they lack.
+fn limit_starts(starts: &mut [StartOffset], ends: &BTreeMap<VgroupId, Version>) {
+    for start in starts {
+        start.version = ends.get(&start.vgroup).map_or(start.version, |end| start.version.min(end.0));
+    }
+}
