@@ -4,8 +4,12 @@ use std::error::Error;
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let files =
-        ["tidemark/v1/tidemark.proto", "tidemark/peer/v1/peer.proto", "tidemark/executor/v1/executor.proto"];
+    let files = [
+        "tidemark/v1/tidemark.proto",
+        "tidemark/peer/v1/peer.proto",
+        "tidemark/executor/v1/executor.proto",
+        "tidemark/backup/v1/backup.proto",
+    ];
     let descriptors = protox::compile(files, ["proto"])?;
     tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
     Ok(())

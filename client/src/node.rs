@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::{Code, Error, Result, SqlDialect};
 use parking_lot::Mutex;
+use proto::backup::backup_client::BackupClient;
 use proto::executor::executor_client::ExecutorClient;
 use proto::v1;
 use proto::v1::session_client::SessionClient;
@@ -221,6 +222,10 @@ impl Session {
         WriterClient::new(self.lease.channel())
             .max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(proto::MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn backup(&self) -> BackupClient<Channel> {
+        BackupClient::new(self.lease.channel())
     }
 
     pub(crate) fn executor(&self) -> ExecutorClient<Channel> {

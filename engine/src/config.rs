@@ -9,7 +9,7 @@ use vnode::VnodeMemory;
 
 use crate::clock::SystemClock;
 use crate::mqtt::relay::MqttRelay;
-use crate::routing::{ClusterView, Leaders, MnodeClient, VnodeRouter};
+use crate::routing::{ClusterView, Leaders, MnodeClient, Snapshots, VnodeRouter};
 
 /// Resource limits of a node.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +63,8 @@ pub struct Components {
     pub cluster: Arc<dyn ClusterView>,
     /// Reaches the engine of the node that leads a vgroup.
     pub leaders: Arc<dyn Leaders>,
+    /// Takes the snapshots of backups.
+    pub snapshots: Arc<dyn Snapshots>,
     /// Reaches the query workers of other nodes. `None` without a cluster.
     pub dnodes: Option<Arc<dyn Dnodes>>,
     /// The source of `NOW`, timeouts and replay pacing.

@@ -5,6 +5,7 @@
 //! duration, which the command line, the importer and the SQL parser must read alike. The one exception is the system's
 //! time zone database, which is read when a zone is first named.
 
+pub mod backup;
 mod catalog;
 mod clock;
 mod decimal;
@@ -25,6 +26,7 @@ pub mod rules;
 mod schema;
 pub mod secrets;
 mod sql_dialect;
+pub mod stream;
 pub mod template;
 mod time;
 pub mod truncate;

@@ -4,10 +4,11 @@
 //!
 //! 1. `node`: starts and stops the rest.
 //! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
-//! 3. `join`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
+//! 3. `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
 //! 4. `peers`, `snapshot`, `server`, `discovery`: calls that find leaders, directory transfer, and the gRPC services.
 //! 5. `links`, `credentials`, `wire`, `rebuild`, `mnode_slot`: connections and the types below them.
 
+mod backup;
 mod control;
 mod credentials;
 mod discovery;

@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use wal::Disk;
 
+use super::backup::ClusterSnapshots;
 use super::control::{ClusterControl, ControlService};
 use super::credentials::{ClusterSecret, PeerGuard};
 use super::follow::MnodeOpener;
@@ -170,6 +171,7 @@ impl ClusterNode {
             router: Arc::new(ClusterRouter::new(Arc::clone(peers), Arc::clone(vnodes))),
             cluster: Arc::new(self.host.clone()),
             leaders: Arc::<ClusterLeaders>::clone(&self.leaders),
+            snapshots: Arc::new(ClusterSnapshots::new(Arc::clone(peers), Arc::clone(vnodes))),
             dnodes: Some(Arc::new(QueryPeers::new(Arc::clone(peers), Arc::clone(vnodes)))),
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(vnodes.memory()),
@@ -263,6 +265,7 @@ fn peer_service(
         (Service::Control, Arc::new(ControlService(host.clone()))),
         (Service::Vnode, Arc::new(VnodeService::new(Arc::clone(vnodes)))),
         (Service::Mnode, Arc::new(MnodeService::new(Arc::clone(peers), peers.mnode.clone()))),
+        (Service::Backup, Arc::new(ClusterSnapshots::new(Arc::clone(peers), Arc::clone(vnodes)))),
         (Service::Mqtt, Arc::<MqttRelay>::clone(mqtt_relay)),
         (Service::Leader, Arc::<ClusterLeaders>::clone(leaders)),
     ];

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Raise it when a message between peers changes. Nodes with different versions refuse each other.
-pub(super) const PROTOCOL_VERSION: u32 = 4;
+pub(super) const PROTOCOL_VERSION: u32 = 5;
 
 /// The receiver of a peer call. The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +21,7 @@ pub(crate) enum Service {
     Mnode = 6,
     Mqtt = 7,
     Leader = 8,
+    Backup = 9,
 }
 
 /// The callee's side of a [`Service`]. A call's future is dropped when the caller goes away.

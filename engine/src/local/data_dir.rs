@@ -24,7 +24,7 @@ use super::permissions;
 use super::scratch::Scratch;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
-const FORMAT: u32 = 7;
+pub(crate) const FORMAT: u32 = 8;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
 const SCRATCH_DIR: &str = "tmp";
@@ -358,7 +358,14 @@ fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
         Some(from) => tracing::info!(from, to = FORMAT, "upgrading the data directory"),
         None => {}
     }
-    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{FORMAT}\n").as_bytes()).map_err(failed)
+    write_format(disk, dir)
+}
+
+/// Durably marks `dir` with the current format.
+pub(crate) fn write_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
+    let file = dir.join("FORMAT");
+    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{FORMAT}\n").as_bytes())
+        .map_err(|e| io("cannot write the format file", &file, e))
 }
 
 #[cfg(test)]

@@ -10,6 +10,8 @@ mod node;
 pub mod permissions;
 pub(crate) mod report;
 pub(crate) mod scratch;
+mod snapshot;
+pub(crate) mod snapshots;
 pub(crate) mod vnode_client;
 pub(crate) mod vnodes;
 

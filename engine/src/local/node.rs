@@ -11,6 +11,7 @@ use super::identity::Identity;
 use super::leaders::LocalLeaders;
 use super::mnode_client::LocalMnode;
 use super::report::{Reporter, SingleNode};
+use super::snapshots::LocalSnapshots;
 use super::vnodes::Vnodes;
 use crate::clock::SystemClock;
 use crate::config::{Components, Limits};
@@ -64,6 +65,10 @@ impl LocalNode {
             router: Arc::<Vnodes>::clone(&self.vnodes),
             cluster: Arc::<SingleNode>::clone(&self.view),
             leaders: Arc::new(LocalLeaders::new(Arc::clone(&self.vnodes))),
+            snapshots: Arc::new(LocalSnapshots {
+                mnode: Some(self.mnode.clone()),
+                vnodes: Arc::clone(&self.vnodes),
+            }),
             dnodes: None,
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(self.vnodes.memory()),

@@ -9,6 +9,7 @@ pub(crate) mod layout;
 mod leaders;
 mod mnode_client;
 mod router;
+mod snapshots;
 mod vnode_client;
 
 pub use catalog_cache::CatalogCache;
@@ -16,6 +17,7 @@ pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
 pub use leaders::{LeaderHandler, Leaders};
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
 pub use router::VnodeRouter;
+pub use snapshots::{FileRange, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots};
 pub use vnode_client::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
     VnodeClient, VnodeStatus,

@@ -1,5 +1,6 @@
 //! The gRPC adapter: turns messages into engine calls, and errors into statuses.
 
+mod backup;
 mod call;
 pub(super) mod executor;
 mod failover;
@@ -17,6 +18,7 @@ use engine::cluster::{Discovery, PeerGuard, PeerService};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use model::{Code, Error, Result};
 use proto::MESSAGE_BYTES_MAX;
+use proto::backup::backup_server::BackupServer;
 use proto::executor::executor_server::ExecutorServer;
 use proto::peer::peer_server::PeerServer;
 use proto::v1::session_server::SessionServer;
@@ -79,6 +81,10 @@ pub async fn serve(
             SqlServer::new(sql::SqlService(Arc::clone(&engine)))
                 .max_decoding_message_size(SQL_REQUEST_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
+            known.clone(),
+        ))
+        .add_service(InterceptedService::new(
+            BackupServer::new(backup::BackupService(Arc::clone(&engine))),
             known.clone(),
         ))
         .add_service(InterceptedService::new(

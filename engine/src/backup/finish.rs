@@ -1,0 +1,85 @@
+//! Turns the copied files of backups into the data directory of a new single node.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use mnode::{MnodeRestore, MnodeState};
+use model::backup::{MNODE_GROUP, directory_of};
+use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId};
+use raft::RestoreSource;
+use vnode::VnodeRestore;
+use wal::{Disk, StdDisk};
+
+use super::capture::keep_minutes;
+use super::plan::{LATER_LOGS_DIR, RestorePlan};
+use super::report::RestoreReport;
+use crate::clock::SystemClock;
+use crate::local::data_dir::write_format;
+use crate::local::scratch::{blocking, io_error};
+
+/// Makes a data directory of `staged`, which holds the files of `plan`. After an error, the directory is of no use.
+///
+/// # Errors
+/// [`Code::TimeNotCovered`] if the backups lack a vgroup that existed at the restored time; damage; I/O errors.
+pub async fn finish_restore(staged: &Path, plan: &RestorePlan) -> Result<RestoreReport> {
+    let (staged, plan, now_ns) = (staged.to_owned(), plan.clone(), SystemClock::default().now_ns());
+    blocking(move || finish(&staged, &plan, now_ns)).await
+}
+
+fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreReport> {
+    let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+    let source = |id: u32| {
+        let later_logs = plan.groups.get(&id).into_iter().flat_map(|group| &group.later_logs);
+        let later_logs = later_logs.map(|log| staged.join(log)).collect();
+        RestoreSource { dir: staged.join(directory_of(id)), later_logs, until_ns: plan.until_ns, now_ns }
+    };
+    let mnode = MnodeRestore::read(&disk, source(MNODE_GROUP))?;
+    let mut ends = BTreeMap::new();
+    for (vgroup, database) in vgroups(mnode.state(), plan)? {
+        let used_next = plan.groups.get(&vgroup.0).map(|group| group.used_next).unwrap_or_default();
+        let restore = VnodeRestore { vgroup, database, source: source(vgroup.0), used_next, epoch: mnode.epoch() };
+        let end = vnode::restore(&disk, &restore).map_err(|error| match error.code() {
+            Code::TimeNotCovered => plan.not_covered(&format!("vgroup {vgroup} was being split")),
+            _ => error,
+        })?;
+        ends.insert(vgroup, end);
+    }
+
+    // A statement that was creating or dropping a vgroup runs again at the first start.
+    let unused = plan.groups.keys().filter(|id| **id != MNODE_GROUP && !ends.contains_key(&VgroupId(**id)));
+    for path in unused.map(|id| staged.join(directory_of(*id))).chain([staged.join(LATER_LOGS_DIR)]) {
+        let sync_parent = |()| disk.sync_dir(path.parent().unwrap_or(staged));
+        let removed = disk.remove_dir_all(&path).and_then(sync_parent);
+        if let Some(cause) = removed.err().filter(|cause| cause.kind() != std::io::ErrorKind::NotFound) {
+            return Err(io_error("cannot remove a directory", &path, cause));
+        }
+    }
+    let metadata = mnode::Metadata::of(mnode.state());
+    let has_groups = mnode.state().groups().next().is_some();
+    let changes = mnode.finish(&ends)?;
+    write_format(&*disk, staged)?;
+    Ok(RestoreReport::new(&metadata, &changes, ends.len(), has_groups))
+}
+
+/// The vgroups in the restored catalog. Fails unless the plan has all of them.
+fn vgroups(state: &MnodeState, plan: &RestorePlan) -> Result<Vec<(VgroupId, Arc<DatabaseInfo>)>> {
+    let mut vgroups = Vec::new();
+    for database in state.catalog().databases().map(|database| &database.info) {
+        let name = &database.name;
+        for vgroup in database.log_vgroups() {
+            let Some(group) = plan.groups.get(&vgroup.0) else {
+                if plan.until_ns.is_none() {
+                    return Err(Error::with(Code::Damaged, format!("the backup lacks vgroup={vgroup} database={name}")));
+                }
+                let reason = format!("vgroup {vgroup} of database {name} was dropped or split before the next backup");
+                return Err(plan.not_covered(&reason));
+            };
+            if group.later_keep_minutes.is_some_and(|later| later < keep_minutes(database)) {
+                return Err(plan.not_covered(&format!("KEEP of database {name} was lowered before the next backup")));
+            }
+            vgroups.push((vgroup, Arc::clone(database)));
+        }
+    }
+    Ok(vgroups)
+}

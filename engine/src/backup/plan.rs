@@ -1,0 +1,212 @@
+//! Decides which files of which backups a restore needs. Pure functions.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use model::backup::{Listing, MNODE_GROUP, directory_of};
+use model::{Code, Error, Precision, Result, Version, Zone, format_timestamp};
+
+use super::coverage::{self, Chain};
+use crate::local::data_dir::FORMAT;
+
+/// Holds the WALs of later backups until they are joined.
+pub(super) const LATER_LOGS_DIR: &str = "tmp";
+/// An error names only this many of the newest ranges.
+const RANGES_SHOWN_MAX: usize = 10;
+
+/// What to copy into the staged directory before [`finish_restore`](super::finish_restore).
+#[derive(Clone, Debug)]
+pub struct RestorePlan {
+    /// The files to copy.
+    pub files: Vec<PlannedFile>,
+    /// The time that is restored, in nanoseconds since the epoch.
+    pub time_ns: i64,
+    pub(super) until_ns: Option<i64>,
+    /// Every group that may have existed at that time. The restored metadata decides.
+    pub(super) groups: BTreeMap<u32, PlannedGroup>,
+    /// Names the times that the backups cover.
+    pub(super) covered: String,
+}
+
+/// One file to copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedFile {
+    /// An index into the listings.
+    pub backup: usize,
+    /// An index into that listing's files.
+    pub file: usize,
+    /// A path inside the staged directory.
+    pub path: PathBuf,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct PlannedGroup {
+    pub later_logs: Vec<PathBuf>,
+    /// The highest version that any backup shows to be used, plus one.
+    pub used_next: Version,
+    /// KEEP when the data files were backed up, if that was after the restored time.
+    pub later_keep_minutes: Option<u64>,
+}
+
+/// Plans the restore of the last of `listings`, or of the state at `until_ns`. `listings` are one server's, oldest first.
+///
+/// # Errors
+/// [`Code::TimeNotCovered`]; [`Code::NewerFormat`] for a backup of a later release; [`Code::Damaged`] for an invalid
+/// listing.
+pub fn plan_restore(listings: &[Listing], until_ns: Option<i64>) -> Result<RestorePlan> {
+    let newest = listings.last().ok_or_else(|| Error::with(Code::InvalidParameters, "there is no backup"))?;
+    let time_ns = until_ns.unwrap_or(newest.taken_ns);
+    let covered = if until_ns.is_some() { describe_ranges(listings) } else { String::new() };
+    let mut plan = RestorePlan { files: Vec::new(), time_ns, until_ns, groups: BTreeMap::new(), covered };
+    let chains = match until_ns {
+        Some(_) => chains_at(listings, &plan)?,
+        None => newest.groups.iter().map(|group| (group.id, whole(listings.len() - 1))).collect(),
+    };
+    if !chains.contains_key(&MNODE_GROUP) {
+        return Err(Error::with(Code::Damaged, "the backup has no metadata"));
+    }
+    for (id, chain) in chains {
+        plan.add(listings, id, &chain)?;
+    }
+    Ok(plan)
+}
+
+fn whole(backup: usize) -> Chain {
+    Chain { checkpoint: Some(backup), logs: vec![backup] }
+}
+
+fn chains_at(listings: &[Listing], plan: &RestorePlan) -> Result<BTreeMap<u32, Chain>> {
+    let time_ns = plan.time_ns;
+    let last = listings.iter().position(|listing| listing.taken_ns >= time_ns);
+    let listings = last.and_then(|last| listings.get(..=last)).unwrap_or_default();
+    let Some((listing, earlier)) = listings.split_last() else {
+        return Err(plan.not_covered("it is after the last backup"));
+    };
+    if listing.group(MNODE_GROUP).is_some_and(|mnode| time_ns < mnode.created_ns) {
+        return Err(plan.not_covered("it is before the server was created or restored"));
+    }
+    let mut chains = BTreeMap::new();
+    for group in &listing.groups {
+        match coverage::chain(listings, group.id, time_ns) {
+            Some(chain) => drop(chains.insert(group.id, chain)),
+            None if time_ns < group.created_ns => {}
+            None => {
+                let path = directory_of(group.id);
+                return Err(plan.not_covered(&format!("no backup has the WAL of {path} for that time")));
+            }
+        }
+    }
+    // A vgroup that was split takes no writes, so an earlier copy is complete.
+    for group in earlier.last().iter().flat_map(|before| &before.groups).filter(|group| group.is_retired) {
+        chains.entry(group.id).or_insert_with(|| whole(earlier.len() - 1));
+    }
+    Ok(chains)
+}
+
+impl RestorePlan {
+    fn add(&mut self, listings: &[Listing], id: u32, chain: &Chain) -> Result<()> {
+        let dir = PathBuf::from(directory_of(id));
+        let log = dir.join("wal");
+        if let Some(backup) = chain.checkpoint {
+            self.add_files(listings, backup, &dir, &dir, |path| !path.starts_with(&log))?;
+        }
+        let mut later_logs = Vec::new();
+        for (index, backup) in chain.logs.iter().enumerate() {
+            let later = Path::new(LATER_LOGS_DIR).join(format!("{id}-{index}"));
+            self.add_files(listings, *backup, &log, if index == 0 { &log } else { &later }, |_| true)?;
+            later_logs.extend((index > 0).then_some(later));
+        }
+        let used = listings.iter().filter_map(|listing| listing.group(id)).map(|group| group.next_version);
+        let base = chain.checkpoint.and_then(|backup| listings.get(backup));
+        let later = base.filter(|base| base.taken_ns > self.time_ns).and_then(|base| base.group(id));
+        let group = PlannedGroup {
+            later_logs,
+            used_next: Version(used.max().unwrap_or(0)),
+            later_keep_minutes: later.map(|group| group.keep_minutes),
+        };
+        self.groups.insert(id, group);
+        Ok(())
+    }
+
+    /// Plans to copy the wanted files below `from` to the same place below `to`.
+    fn add_files(
+        &mut self,
+        listings: &[Listing],
+        backup: usize,
+        from: &Path,
+        to: &Path,
+        is_wanted: impl Fn(&Path) -> bool,
+    ) -> Result<()> {
+        let Some(listing) = listings.get(backup) else { return Ok(()) };
+        check_format(listing)?;
+        let prefix = format!("{}/", from.display());
+        for (file, listed) in listing.files.iter().enumerate() {
+            let Some(rest) = listed.path.strip_prefix(&prefix) else { continue };
+            if rest.is_empty() || !Path::new(rest).components().all(|part| matches!(part, Component::Normal(_))) {
+                return Err(Error::with(Code::Damaged, format!("the backup lists an invalid path={:?}", listed.path)));
+            }
+            if is_wanted(Path::new(&listed.path)) {
+                self.files.push(PlannedFile { backup, file, path: to.join(rest) });
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn not_covered(&self, reason: &str) -> Error {
+        let text = format!("cannot restore to {}: {reason}; {}", time_text(self.time_ns), self.covered);
+        Error::text(Code::TimeNotCovered, text)
+    }
+}
+
+/// The files of earlier formats are read like an earlier release's data directory.
+fn check_format(listing: &Listing) -> Result<()> {
+    let Listing { format, release, .. } = listing;
+    if *format <= FORMAT {
+        return Ok(());
+    }
+    let detail = format!("the backup has format={format} (this version reads formats up to {FORMAT})");
+    Err(Error::with(Code::NewerFormat, detail).hint(format!("restore it with Tidemark {release:.32} or later")))
+}
+
+fn describe_ranges(listings: &[Listing]) -> String {
+    let ranges = coverage::ranges(listings);
+    let hidden = ranges.len().saturating_sub(RANGES_SHOWN_MAX);
+    let shown = ranges.iter().skip(hidden);
+    let shown = Vec::from_iter(shown.map(|range| format!("{} to {}", time_text(*range.start()), time_text(*range.end()))));
+    match (shown.is_empty(), hidden) {
+        (true, _) => "the backups can only be restored whole".to_owned(),
+        (false, 0) => format!("the backups cover {}", shown.join(", ")),
+        (false, _) => format!("the backups cover {} and {hidden} earlier ranges", shown.join(", ")),
+    }
+}
+
+fn time_text(time_ns: i64) -> String {
+    format_timestamp(time_ns, Precision::Ns, Zone::Fixed(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::backup::{File, Group};
+
+    use super::*;
+
+    fn listing(format: u32, path: &str) -> [Listing; 1] {
+        let groups = vec![Group { id: MNODE_GROUP, ..Group::default() }];
+        let files = vec![File { path: path.to_owned(), ..File::default() }];
+        [Listing { format, release: "9.9.9".to_owned(), groups, files, ..Listing::default() }]
+    }
+
+    #[test]
+    fn a_backup_of_a_later_release_is_refused() {
+        assert_eq!(plan_restore(&listing(FORMAT - 1, "mnode/wal/end"), None).unwrap().files.len(), 1);
+        let error = plan_restore(&listing(FORMAT + 1, "mnode/wal/end"), None).unwrap_err();
+        assert!(error.code() == Code::NewerFormat && error.help().contains("9.9.9"), "{error}");
+    }
+
+    #[test]
+    fn a_path_outside_the_directory_is_refused() {
+        for path in ["mnode/../../outside", "mnode//outside", "mnode/"] {
+            assert_eq!(plan_restore(&listing(FORMAT, path), None).unwrap_err().code(), Code::Damaged, "{path}");
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Tells the user how a restored server differs from the original.
+
+use mnode::{Metadata, RestoreChanges};
+
+/// The result of a restore.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RestoreReport {
+    /// The number of databases.
+    pub databases: usize,
+    /// The number of vgroups.
+    pub vgroups: usize,
+    /// One line each: what has changed, and the statement that changes it back.
+    pub notes: Vec<String>,
+}
+
+impl RestoreReport {
+    /// `has_groups` says whether there are consumer groups.
+    pub(super) fn new(metadata: &Metadata, changes: &RestoreChanges, vgroups: usize, has_groups: bool) -> Self {
+        let RestoreChanges { integrations, outbound_chains, queues, replicated_databases } = changes;
+        let mut notes = Vec::new();
+        for name in integrations {
+            notes.push(format!("integration {name} is disabled; to send again, run: ENABLE INTEGRATION {}", quoted(name)));
+        }
+        for name in outbound_chains {
+            notes.push(format!("rule chain {name} calls other systems, so all queues are disabled"));
+        }
+        for name in queues {
+            let statement = format!("ALTER QUEUE {} SET ('enabled' = true)", quoted(name));
+            notes.push(format!("queue {name} is disabled; to process its messages, run: {statement}"));
+        }
+        for name in replicated_databases {
+            let statement = format!("ALTER DATABASE {} REPLICA 3", quoted(name));
+            notes.push(format!("database {name} has one replica; in a cluster of three nodes, run: {statement}"));
+        }
+        for stream in metadata.streams() {
+            notes.push(format!("stream {} recomputes its results from the restored rows", stream.name));
+        }
+        if has_groups || !integrations.is_empty() || !queues.is_empty() {
+            notes.push(
+                "unread messages are kept for one WAL_RETENTION_PERIOD after the server starts; \
+                 ALTER DATABASE can extend it"
+                    .to_owned(),
+            );
+        }
+        Self { databases: metadata.catalog().databases().count(), vgroups, notes }
+    }
+}
+
+/// An identifier that keeps its case, and may be a keyword.
+fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}

@@ -1,0 +1,122 @@
+//! Takes the snapshots of a backup on the nodes that lead, and reads their files from there.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, stream};
+use model::{Code, DnodeId, Error, Result, Version};
+use parking_lot::Mutex;
+use rand::rngs::OsRng;
+use rand::{Rng as _, TryRngCore as _};
+use serde::{Deserialize, Serialize};
+
+use super::links::Lane;
+use super::peers::{Peers, Retry};
+use super::wire::{PeerHandler, Service, decode, encode, malformed};
+use crate::local::snapshots::LocalSnapshots;
+use crate::local::vnodes::Vnodes;
+use crate::routing::{FileRange, Snapshot, SnapshotContents, Snapshots};
+
+type Messages = BoxStream<'static, Result<Bytes>>;
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Request {
+    /// Answered by the snapshot's id and contents. The callee keeps the snapshot while the stream is open.
+    Take { group: u32 },
+    /// Answered by the bytes.
+    Read { snapshot: u64, range: FileRange },
+}
+
+/// Both the client and the service.
+#[derive(Debug)]
+pub(super) struct ClusterSnapshots {
+    peers: Arc<Peers>,
+    vnodes: Arc<Vnodes>,
+    /// The snapshots that other nodes hold here. Ids are random, so none is valid after a restart.
+    lent: Mutex<BTreeMap<u64, Weak<dyn Snapshot>>>,
+}
+
+impl ClusterSnapshots {
+    pub fn new(peers: Arc<Peers>, vnodes: Arc<Vnodes>) -> Self {
+        Self { peers, vnodes, lent: Mutex::default() }
+    }
+
+    async fn take_here(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
+        let local = LocalSnapshots { mnode: self.peers.mnode.get().ok(), vnodes: Arc::clone(&self.vnodes) };
+        local.take(group).await
+    }
+
+    async fn take_on(&self, dnode: DnodeId, group: u32) -> Result<Arc<dyn Snapshot>> {
+        if dnode == self.peers.id() {
+            return self.take_here(group).await;
+        }
+        let request = stream::iter([encode(&Request::Take { group })?]).boxed();
+        let mut call = self.peers.stream(dnode, Service::Backup, request).await?;
+        let (id, contents) = decode(&call.next().await.ok_or_else(|| malformed("no snapshot"))??)?;
+        let peers = Arc::clone(&self.peers);
+        Ok(Arc::new(RemoteSnapshot { peers, dnode, id, contents, _call: Mutex::new(call) }))
+    }
+}
+
+#[async_trait]
+impl Snapshots for ClusterSnapshots {
+    async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
+        self.peers.on_leader(group, Retry::Always, |leader| self.take_on(leader, group)).await
+    }
+}
+
+#[async_trait]
+impl PeerHandler for ClusterSnapshots {
+    async fn call(&self, _from: DnodeId, _body: Bytes) -> Result<Bytes> {
+        Err(malformed("the service has only streams"))
+    }
+
+    async fn stream(&self, _from: DnodeId, mut requests: Messages) -> Result<Messages> {
+        match decode(&requests.next().await.ok_or_else(|| malformed("no backup request"))??)? {
+            Request::Take { group } => {
+                let snapshot = self.take_here(group).await?;
+                let id: u64 = OsRng.unwrap_err().random();
+                let mut lent = self.lent.lock();
+                lent.retain(|_, snapshot| snapshot.strong_count() > 0);
+                lent.insert(id, Arc::downgrade(&snapshot));
+                let answer = stream::iter([encode(&(id, snapshot.contents()))]);
+                Ok(answer.chain(stream::pending()).inspect(move |_| _ = &snapshot).boxed())
+            }
+            Request::Read { snapshot, range } => {
+                let found = self.lent.lock().get(&snapshot).and_then(Weak::upgrade);
+                let released = || Error::with(Code::BackupExpired, format_args!("dnode={}", self.peers.id()));
+                found.ok_or_else(released)?.read(range).await
+            }
+        }
+    }
+}
+
+struct RemoteSnapshot {
+    peers: Arc<Peers>,
+    dnode: DnodeId,
+    id: u64,
+    contents: SnapshotContents,
+    _call: Mutex<Messages>,
+}
+
+#[async_trait]
+impl Snapshot for RemoteSnapshot {
+    fn contents(&self) -> &SnapshotContents {
+        &self.contents
+    }
+
+    async fn read(self: Arc<Self>, range: FileRange) -> Result<Messages> {
+        let request = stream::iter([encode(&Request::Read { snapshot: self.id, range })?]).boxed();
+        let connection = self.peers.links.connection(self.dnode, Lane::Bulk)?;
+        connection.stream(Service::Backup, Version::ZERO, request).await
+    }
+}
+
+impl std::fmt::Debug for RemoteSnapshot {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RemoteSnapshot").field("dnode", &self.dnode).finish_non_exhaustive()
+    }
+}

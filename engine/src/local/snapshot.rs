@@ -1,0 +1,157 @@
+//! Reads and verifies the files of a snapshot on this node.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, stream};
+use model::{Code, Error, Result};
+use ring::digest;
+use wal::disk::{Access, DiskFile};
+use wal::{ClosedSegment, Disk, WalError};
+
+use super::scratch::{Scratch, blocking, io_error};
+use crate::routing::{FileRange, Snapshot, SnapshotContents};
+
+const CHUNK_BYTES: u64 = 1 << 20;
+
+/// An exported replica.
+#[derive(Debug)]
+pub(super) struct LocalSnapshot {
+    pub contents: SnapshotContents,
+    /// For each of `contents.files`.
+    pub sources: Vec<(PathBuf, Check)>,
+    pub disk: Arc<dyn Disk>,
+    pub _export: Scratch,
+}
+
+/// How a file is verified. That happens when it is read, so an incremental backup does not read the files that it skips.
+#[derive(Clone, Debug)]
+pub(super) enum Check {
+    /// The export has written or verified it.
+    Done,
+    Crc32(u32),
+    Segment(Box<ClosedSegment>),
+}
+
+#[async_trait]
+impl Snapshot for LocalSnapshot {
+    fn contents(&self) -> &SnapshotContents {
+        &self.contents
+    }
+
+    async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let reader = blocking(move || Reader::open(self, range)).await?;
+        // No thread waits for a slow client.
+        let chunks = stream::try_unfold(reader, |mut reader| {
+            blocking(move || Ok(reader.next_chunk()?.map(|chunk| (chunk, reader))))
+        });
+        Ok(chunks.boxed())
+    }
+}
+
+/// Every method blocks.
+struct Reader {
+    snapshot: Arc<LocalSnapshot>,
+    file: Arc<dyn DiskFile>,
+    path: PathBuf,
+    /// The file's path in the data directory, for errors.
+    name: String,
+    file_len: u64,
+    offset: u64,
+    end: u64,
+    check: Check,
+    crc: crc32fast::Hasher,
+}
+
+impl Reader {
+    fn open(snapshot: Arc<LocalSnapshot>, range: FileRange) -> Result<Self> {
+        let FileRange { file, offset, len } = range;
+        let found = snapshot.contents.files.get(file).zip(snapshot.sources.get(file));
+        let end = offset.saturating_add(len);
+        let Some((listed, (path, check))) = found.filter(|(listed, _)| end <= listed.len) else {
+            let detail = format!("the range is not in a file of the backup: offset={offset} len={len}");
+            return Err(Error::with(Code::InvalidParameters, detail));
+        };
+        let (path, name, file_len) = (path.clone(), listed.path.clone(), listed.len);
+        let check = if offset == 0 { check.clone() } else { Check::Done };
+        let file = snapshot.disk.open(&path, Access::Read).map_err(|e| read_failed(&path, e))?;
+        if file.len().map_err(|e| read_failed(&path, e))? < file_len {
+            return Err(damaged(&name, "it is too short"));
+        }
+        Ok(Self { snapshot, file, path, name, file_len, offset, end, check, crc: crc32fast::Hasher::new() })
+    }
+
+    fn next_chunk(&mut self) -> Result<Option<Bytes>> {
+        if self.offset >= self.end {
+            return self.verify().map(|()| None);
+        }
+        let chunk = self.read_below(self.end)?;
+        // Before the last chunk, so that no client has all bytes of a damaged file.
+        if self.offset >= self.end {
+            self.verify()?;
+        }
+        Ok(Some(chunk.into()))
+    }
+
+    fn read_below(&mut self, end: u64) -> Result<Vec<u8>> {
+        let chunk = read_chunk(&*self.file, &self.path, self.offset, end)?;
+        self.offset += chunk.len() as u64;
+        if matches!(self.check, Check::Crc32(_)) {
+            self.crc.update(&chunk);
+        }
+        Ok(chunk)
+    }
+
+    fn verify(&mut self) -> Result<()> {
+        while matches!(self.check, Check::Crc32(_)) && self.offset < self.file_len {
+            self.read_below(self.file_len)?;
+        }
+        match std::mem::replace(&mut self.check, Check::Done) {
+            Check::Crc32(expected) if self.crc.clone().finalize() != expected => {
+                Err(damaged(&self.name, "content checksum mismatch"))
+            }
+            Check::Segment(segment) => segment.verify(&self.snapshot.disk).map_err(|error| match error {
+                WalError::Damaged(_) => damaged(&self.name, "a record fails its checksum"),
+                other => of_wal(other),
+            }),
+            Check::Crc32(_) | Check::Done => Ok(()),
+        }
+    }
+}
+
+/// The identity of a file that has no other. Blocks.
+pub(super) fn content_hash(disk: &dyn Disk, path: &Path, len: u64) -> Result<String> {
+    let file = disk.open(path, Access::Read).map_err(|e| read_failed(path, e))?;
+    let (mut hash, mut offset) = (digest::Context::new(&digest::SHA256), 0);
+    while offset < len {
+        let chunk = read_chunk(&*file, path, offset, len)?;
+        hash.update(&chunk);
+        offset += chunk.len() as u64;
+    }
+    Ok(format!("sha256-{}", URL_SAFE_NO_PAD.encode(hash.finish())))
+}
+
+fn read_chunk(file: &dyn DiskFile, path: &Path, offset: u64, end: u64) -> Result<Vec<u8>> {
+    let len = usize::try_from(CHUNK_BYTES.min(end.saturating_sub(offset))).map_err(Error::internal)?;
+    let mut chunk = vec![0; len];
+    file.read_at(&mut chunk, offset).map_err(|e| read_failed(path, e))?;
+    Ok(chunk)
+}
+
+pub(super) fn of_wal(error: WalError) -> Error {
+    Error::with(if error.is_damage() { Code::Damaged } else { Code::Io }, error)
+}
+
+fn read_failed(path: &Path, cause: std::io::Error) -> Error {
+    io_error("cannot read a snapshot", path, cause)
+}
+
+fn damaged(name: &str, cause: &str) -> Error {
+    Error::text(Code::Damaged, format!("a file on the server is damaged: path={name} cause={cause}"))
+        .hint("run tidemark verify on the node that leads this vgroup")
+}

@@ -1,0 +1,109 @@
+//! Takes snapshots of the replicas on this node, and lists their files.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use mnode::Mnode;
+use model::backup::{File, Group};
+use model::{Error, Result, VgroupId};
+use vnode::ExportedCheckpoint;
+use wal::{Disk, ExportedLog};
+
+use super::scratch::{Scratch, blocking, io_error};
+use super::snapshot::{Check, LocalSnapshot, content_hash, of_wal};
+use super::vnodes::Vnodes;
+use crate::routing::{MNODE_GROUP, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots};
+
+/// A restore writes these Raft files anew.
+const OMITTED: [&str; 3] = ["vote", "floor", "commit"];
+
+/// The replicas of this node. Those that do not lead answer [`model::Code::NotLeader`].
+#[derive(Clone, Debug)]
+pub(crate) struct LocalSnapshots {
+    /// `None` while this node's replica is closed.
+    pub mnode: Option<Mnode>,
+    pub vnodes: Arc<Vnodes>,
+}
+
+#[async_trait]
+impl Snapshots for LocalSnapshots {
+    async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
+        let this = self.clone();
+        // Spawned, so that the directory is removed after the export even if the caller goes away.
+        let snapshot = tokio::spawn(async move { this.export(group).await }).await.map_err(raft::of_join)??;
+        Ok(Arc::new(snapshot))
+    }
+}
+
+impl LocalSnapshots {
+    async fn export(self, group: u32) -> Result<LocalSnapshot> {
+        let export = self.vnodes.scratch()?;
+        let checkpoint = if group == MNODE_GROUP {
+            let mnode = self.mnode.ok_or_else(|| Error::not_leader(group, None))?;
+            mnode.read_barrier().await?;
+            mnode.export(export.path(), false).await?;
+            None
+        } else {
+            Some(self.vnodes.get(VgroupId(group))?.export_for_backup(export.path()).await?)
+        };
+        let disk = Arc::clone(self.vnodes.disk());
+        blocking(move || describe(disk, group, export, checkpoint)).await
+    }
+}
+
+/// `checkpoint` is `None` for the mnode. Blocks.
+fn describe(
+    disk: Arc<dyn Disk>,
+    id: u32,
+    export: Scratch,
+    checkpoint: Option<ExportedCheckpoint>,
+) -> Result<LocalSnapshot> {
+    let root = export.path();
+    let log = ExportedLog::open(&disk, &root.join("wal")).map_err(of_wal)?;
+    let last_ns = log.last.map_or(i64::MIN, |last| last.time_ns);
+    let group = Group {
+        id,
+        checkpoint_ns: checkpoint.as_ref().map_or(last_ns, |checkpoint| checkpoint.valid_from_ns),
+        first_version: log.first.0,
+        next_version: log.next.0,
+        ..Group::default()
+    };
+    let catalog = if id == MNODE_GROUP { catalog(&disk, root)? } else { SnapshotCatalog::default() };
+
+    let mut found = BTreeMap::new();
+    for segment in log.closed {
+        let (len, identity) = (segment.len, format!("wal-{id}-{}", segment.identity));
+        found.insert(format!("wal/{}", segment.name), (len, identity, Check::Segment(Box::new(segment))));
+    }
+    for file in checkpoint.into_iter().flat_map(|checkpoint| checkpoint.files) {
+        // Without the vgroup, because the children of a split share the files of their parent.
+        let identity = format!("{}-{}-{:08x}-{:08x}", file.name, file.bytes, file.checksum, file.footer_checksum);
+        found.insert(format!("data/{}", file.name), (file.bytes, identity, Check::Crc32(file.checksum)));
+    }
+    for dir in ["", "wal/"] {
+        let entries = disk.list(&root.join(dir)).map_err(|e| io_error("cannot list a snapshot", root, e))?;
+        for entry in entries.iter().filter(|entry| !entry.is_dir && !OMITTED.contains(&entry.name.as_str())) {
+            if let std::collections::btree_map::Entry::Vacant(slot) = found.entry(format!("{dir}{}", entry.name)) {
+                let identity = content_hash(&*disk, &root.join(slot.key()), entry.len)?;
+                slot.insert((entry.len, identity, Check::Done));
+            }
+        }
+    }
+
+    let prefix = model::backup::directory_of(id);
+    let (mut files, mut sources) = (Vec::new(), Vec::new());
+    for (name, (len, identity, check)) in found {
+        files.push(File { path: format!("{prefix}/{name}"), len, identity: Some(identity) });
+        sources.push((root.join(name), check));
+    }
+    let contents = SnapshotContents { group, log_started_ns: log.started_ns, files, catalog };
+    Ok(LocalSnapshot { contents, sources, disk, _export: export })
+}
+
+fn catalog(disk: &Arc<dyn Disk>, dir: &Path) -> Result<SnapshotCatalog> {
+    let state = mnode::stored_state(disk, dir)?.unwrap_or_default();
+    let databases = state.catalog().databases().map(|database| Arc::clone(&database.info)).collect();
+    Ok(SnapshotCatalog { origin_ns: state.origin_ns(), databases })
+}

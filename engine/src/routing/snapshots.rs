@@ -1,0 +1,61 @@
+//! Snapshots of the mnode and of vgroups, for backups.
+
+use std::fmt;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use model::backup::{File, Group};
+use model::{DatabaseInfo, Result};
+use serde::{Deserialize, Serialize};
+
+/// Takes snapshots on whichever node leads.
+#[async_trait]
+pub trait Snapshots: fmt::Debug + Send + Sync {
+    /// A snapshot of the mnode or a vgroup, with everything that was acknowledged before the call.
+    async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>>;
+}
+
+/// Files that do not change. They are released when this and the streams of its reads are dropped.
+#[async_trait]
+pub trait Snapshot: fmt::Debug + Send + Sync {
+    /// What it holds.
+    fn contents(&self) -> &SnapshotContents;
+
+    /// Streams a range of a file. A read from offset 0 ends with an error if any part of the file is damaged.
+    async fn read(self: Arc<Self>, range: FileRange) -> Result<BoxStream<'static, Result<Bytes>>>;
+}
+
+/// The description of a [`Snapshot`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SnapshotContents {
+    /// Its WAL and checkpoint. The fields that come from the catalog are not set.
+    pub group: Group,
+    /// When its WAL was started, if it still has the first segment.
+    pub log_started_ns: Option<i64>,
+    /// Its files, with their paths in a data directory.
+    pub files: Vec<File>,
+    /// Only in a snapshot of the mnode.
+    pub catalog: SnapshotCatalog,
+}
+
+/// What a snapshot of the mnode says about the server.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SnapshotCatalog {
+    /// When the server was created or restored.
+    pub origin_ns: i64,
+    /// Its databases.
+    pub databases: Vec<Arc<DatabaseInfo>>,
+}
+
+/// A part of a file.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct FileRange {
+    /// An index into the list of files.
+    pub file: usize,
+    /// The first byte.
+    pub offset: u64,
+    /// The number of bytes.
+    pub len: u64,
+}

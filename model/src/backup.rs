@@ -1,0 +1,93 @@
+//! What a server tells a client about the files of an online backup. Backups store it as JSON, so a new field needs a
+//! default.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Code, Error, Result};
+
+/// The group number of the mnode. Every other number is a vgroup.
+pub const MNODE_GROUP: u32 = 1;
+
+/// The directory of a group's files, relative to the data directory.
+#[must_use]
+pub fn directory_of(group: u32) -> String {
+    if group == MNODE_GROUP { "mnode".to_owned() } else { format!("vnode/{group}") }
+}
+
+/// The contents of one backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listing {
+    /// Identifies the server or cluster. It stays the same when a single node becomes a cluster. A restored server gets
+    /// a new one.
+    pub server: String,
+    /// The release that the server ran.
+    pub release: String,
+    /// The data format of the files.
+    pub format: u32,
+    /// The backup holds everything that was acknowledged before this time, in nanoseconds since the epoch.
+    pub taken_ns: i64,
+    /// The mnode and the vgroups.
+    pub groups: Vec<Group>,
+    /// The files of all groups.
+    pub files: Vec<File>,
+}
+
+/// The snapshot of the mnode or of one vgroup: a checkpoint, and a WAL that continues it. A vgroup that was created
+/// during the backup has neither.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Group {
+    /// The vgroup, or [`MNODE_GROUP`].
+    pub id: u32,
+    /// The earliest time that the checkpoint and its data files can be restored to.
+    pub checkpoint_ns: i64,
+    /// The first version in the WAL.
+    pub first_version: u64,
+    /// The version after the last one in the WAL.
+    pub next_version: u64,
+    /// The group is not needed to restore an earlier time.
+    pub created_ns: i64,
+    /// Whether the vgroup was split, and is kept only for consumers.
+    pub is_retired: bool,
+    /// KEEP of the vgroup's database.
+    pub keep_minutes: u64,
+}
+
+/// One file of a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct File {
+    /// Relative to the data directory, with `/` as the separator.
+    pub path: String,
+    /// The length in bytes.
+    pub len: u64,
+    /// Files of one [server](Listing::server) that have the same identity have the same bytes. `None` if unknown.
+    #[serde(default)]
+    pub identity: Option<String>,
+}
+
+impl Listing {
+    /// The listing as JSON.
+    ///
+    /// # Errors
+    /// None in practice.
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        serde_json::to_vec(self).map_err(Error::internal)
+    }
+
+    /// Parses the result of [`Self::encode`].
+    ///
+    /// # Errors
+    /// [`Code::BadRequest`].
+    pub fn decode(json: &[u8]) -> Result<Self> {
+        serde_json::from_slice(json).map_err(|cause| {
+            Error::with(Code::BadRequest, format!("cannot decode the listing of a backup: cause={cause}"))
+                .hint("run the same release on the client and the server")
+        })
+    }
+
+    /// The group with this id.
+    #[must_use]
+    pub fn group(&self, id: u32) -> Option<&Group> {
+        self.groups.iter().find(|group| group.id == id)
+    }
+}

@@ -1,0 +1,232 @@
+//! What a restored server has, and what it does not do.
+
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::time::Duration;
+
+use client::{Code, ConnectOptions, Connection};
+use futures::TryStreamExt as _;
+
+use super::restored::{Backups, consume, prepare, stored, write};
+use crate::support::{Server, connect, query, wait_for};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_catalog_and_offsets_come_back_without_the_consumers() {
+    let (server, backups) = (Server::start(), Backups::new());
+    let connection = connect(&server).await;
+    prepare(&server, "VGROUPS 2");
+    server.sql(
+        "CREATE USER ann PASS 'Secret-123'; GRANT READ ON d.* TO ann; GRANT SUBSCRIBE ON t TO ann; \
+         CREATE TOKEN reader FROM USER ann; CREATE VIEW d.high AS SELECT v FROM d.m WHERE v > 150; \
+         CREATE MQTT DEVICE 'pump' TOKEN 'pump-token' INTO d.pumps",
+    );
+    write(&connection, 0..100).await;
+    let (consumer, _) = consume(&connection).await;
+    consumer.commit_all_sync().await.unwrap();
+    server.sql("FLUSH DATABASE d");
+    write(&connection, 100..200).await;
+    backups.take(&server);
+    let listings = "SHOW USERS; SELECT * FROM information_schema.ins_user_privileges; SHOW TOKENS; SHOW TOPICS; \
+                    SHOW MQTT DEVICES; SELECT count(*) FROM d.high";
+    let expected = server.sql(listings);
+    write(&connection, 200..300).await;
+
+    let (mut restored, _) = backups.restore(None);
+    assert_eq!(restored.sql(listings), expected);
+    let connection = connect(&restored).await;
+    assert_eq!(stored(&connection).await, Vec::from_iter(0..200));
+    assert_eq!(query(&connection, "SHOW CONSUMERS").await.iter().count(), 0);
+    write(&connection, 1_000..1_010).await;
+    assert_eq!(consume(&connection).await.1, Vec::from_iter((100..200).chain(1_000..1_010)));
+
+    let identity = async |server| connect(server).await.begin_backup().await.unwrap().listing().server.clone();
+    assert_ne!(identity(&server).await, identity(&restored).await);
+    restored.kill();
+    restored.start_again();
+    assert_eq!(stored(&connect(&restored).await).await.len(), 210);
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_sent_until_the_reported_statements_are_run() {
+    use crate::integrations::receiver::Receiver;
+    use crate::rules::{Chain, Fixture, Session};
+
+    let (fixture, backups) = (Fixture::start().await, Backups::new());
+    // The original cannot deliver, so all rows are its backlog.
+    let (hook, node) = (Receiver::closed(), Receiver::closed());
+    let with = format!("'restEndpointUrl' = '{}', 'ackStrategy' = 'RETRY_ALL', 'retries' = 0", hook.url());
+    fixture.run(&format!("CREATE INTEGRATION `My Hook` TYPE HTTP FROM TOPIC readings WITH ({with})")).await;
+    let retrying = "'processingStrategy.type' = 'RETRY_FAILED_AND_TIMED_OUT', 'retries' = 0";
+    fixture.create_queue("alerts", retrying, &Chain::new("out").post("post", &node.url())).await;
+    fixture.write(0..20).await;
+    backups.take(&fixture.server);
+    drop(fixture);
+    hook.open();
+    node.open();
+
+    let (restored, report) = backups.restore(None);
+    let session = Session(connect(&restored).await);
+    assert_eq!(session.column::<String>("SHOW INTEGRATIONS", "state").await, ["Disabled"]);
+    wait_for("the executor has paused the queue", || async {
+        restored.sql("SHOW QUEUES").lines().any(|line| line.starts_with("alerts") && line.contains("is disabled"))
+    })
+    .await;
+    assert!(hook.requests().is_empty() && node.requests().is_empty());
+
+    for (_, statement) in report.lines().filter_map(|line| line.split_once("run: ")) {
+        session.run(statement).await;
+    }
+    hook.await_values(0..20).await;
+    node.await_values(0..20).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_goes_on_after_a_restore() {
+    let (server, backups) = (Server::start(), Backups::new());
+    prepare(&server, "VGROUPS 2");
+    server.sql(
+        "CREATE STREAM s TRIGGER AT_ONCE IGNORE EXPIRED 0 INTO d.sums AS \
+         SELECT _wstart, count(*) AS n FROM d.m PARTITION BY tbname INTERVAL(1m)",
+    );
+    write(&connect(&server).await, 0..100).await;
+    backups.take(&server);
+
+    let (restored, _) = backups.restore(None);
+    write(&connect(&restored).await, 100..150).await;
+    wait_for("the stream has counted all rows", || async {
+        restored.sql("SELECT sum(n) FROM d.sums").lines().nth(1) == Some("150")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_backup_keeps_its_backlog_for_one_retention_period() {
+    let (server, backups) = (Server::start(), Backups::new());
+    prepare(&server, "VGROUPS 1");
+    write(&connect(&server).await, 0..50).await;
+    backups.take(&server);
+
+    let (mut restored, _) = backups.restore(None);
+    restored.kill();
+    // The backup must be older than the period that is set below.
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    restored.reconfigure(&["--held-clock"], None);
+    restored.start_again();
+    let marker = restored.data_dir().join("vnode/2/restored");
+    restored.sql("ALTER DATABASE d WAL_RETENTION_PERIOD 1; FLUSH DATABASE d");
+    assert_eq!(consume(&connect(&restored).await).await.1, Vec::from_iter(0..50));
+    restored.advance(Duration::from_secs(2));
+    restored.sql("FLUSH DATABASE d");
+    assert!(!marker.exists() && !restored.data_dir().join("vnode/2/wal/00000000000000000000.log").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_consistent_under_writes_ddl_and_splits() {
+    let (server, backups) = (Server::start(), Backups::new());
+    let connection = connect(&server).await;
+    prepare(&server, "VGROUPS 2");
+    let (stop, acknowledged) = (AtomicBool::new(false), AtomicI64::new(0));
+    let writes = async {
+        for next in (10..).step_by(10).take_while(|_| !stop.load(Ordering::SeqCst)) {
+            write(&connection, next - 10..next).await;
+            acknowledged.store(next, Ordering::SeqCst);
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let ddl = async {
+        for n in (0..).take_while(|_| !stop.load(Ordering::SeqCst)) {
+            query(&connection, &format!("CREATE DATABASE e{n} VGROUPS 1")).await;
+            query(&connection, &format!("CREATE STABLE d.s{n} (ts TIMESTAMP, v INT) TAGS (g INT)")).await;
+            query(&connection, &format!("ALTER STABLE d.s{n} ADD COLUMN w INT")).await;
+            query(&connection, &format!("DROP DATABASE e{n}")).await;
+            if n < 2 {
+                query(&connection, &format!("SPLIT VGROUP {}", n + 2)).await;
+            }
+        }
+    };
+    let mut taken = Vec::new();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let take = |backups: Backups| {
+                let before = acknowledged.load(Ordering::SeqCst);
+                (before, backups.try_take(&server), backups)
+            };
+            taken.extend([backups, Backups::new(), Backups::new()].map(take));
+            stop.store(true, Ordering::SeqCst);
+        });
+        let runtime = tokio::runtime::Handle::current();
+        tokio::task::block_in_place(|| runtime.block_on(futures::future::join(writes, ddl)));
+    });
+
+    for (before, output, backups) in taken {
+        assert!(output.status.success(), "{output:?}");
+        let (restored, _) = backups.restore(None);
+        let connection = connect(&restored).await;
+        wait_for("interrupted statements are finished", || async {
+            query(&connection, "SHOW TRANSACTIONS").await.iter().count() == 0
+        })
+        .await;
+        let values = stored(&connection).await;
+        assert_eq!(values[..before as usize], Vec::from_iter(0..before));
+        assert_eq!(consume(&connection).await.1, values);
+        restored.sql(
+            "CREATE STABLE d.new (ts TIMESTAMP, x BOOL) TAGS (g INT); \
+             INSERT INTO d.new1 USING d.new TAGS (1) VALUES (now, true)",
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn snapshots_are_for_root_and_are_released() {
+    let server = Server::start();
+    prepare(&server, "VGROUPS 1");
+    server.sql("CREATE USER ann PASS 'Secret-123'");
+    let host = server.address().to_owned();
+    let ann = ConnectOptions { host, user: "ann".into(), password: "Secret-123".into(), ..Default::default() };
+    let refused = Connection::connect(ann).await.unwrap().begin_backup().await.unwrap_err();
+    assert_eq!(refused.code(), Code::NoPrivilege);
+
+    let connection = connect(&server).await;
+    let mut sessions = Vec::new();
+    for _ in 0..4 {
+        sessions.push(connection.begin_backup().await.unwrap());
+    }
+    assert_eq!(connection.begin_backup().await.unwrap_err().code(), Code::BackupLimit);
+    let files = &sessions[0].listing().files;
+    for (file, offset, len) in [(files.len(), 0, 0), (0, 1, files[0].len), (0, u64::MAX, 2)] {
+        let error = sessions[0].read(file, offset, len).await.err().unwrap();
+        assert_eq!(error.code(), Code::InvalidParameters);
+    }
+    // The snapshots outlive the database.
+    server.sql("DROP TOPIC t; DROP DATABASE d");
+    for (index, file) in files.iter().enumerate() {
+        let chunks: Vec<_> = sessions[0].read(index, 0, file.len).await.unwrap().try_collect().await.unwrap();
+        assert_eq!(chunks.concat().len() as u64, file.len);
+    }
+    drop(sessions);
+    wait_for("the snapshots are removed", || async {
+        std::fs::read_dir(server.data_dir().join("tmp")).unwrap().next().is_none()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_on_the_server_fails_the_backup() {
+    for (dir, extension) in [("vnode/2/data", "parquet"), ("vnode/2/wal", "log")] {
+        let server = Server::start();
+        prepare(&server, "VGROUPS 1");
+        write(&connect(&server).await, 0..500).await;
+        server.sql("FLUSH DATABASE d");
+        let files = std::fs::read_dir(server.data_dir().join(dir)).unwrap().map(|entry| entry.unwrap().path());
+        let path = files.filter(|path| path.extension().is_some_and(|found| found == extension)).min().unwrap();
+        let mut bytes = std::fs::read(&path).unwrap();
+        let middle = bytes.len().min(8_000) / 2;
+        bytes[middle..middle + 128].iter_mut().for_each(|byte| *byte ^= 1);
+        std::fs::write(&path, bytes).unwrap();
+
+        let output = Backups::new().try_take(&server);
+        let error = String::from_utf8_lossy(&output.stderr);
+        let name = path.file_name().unwrap().to_str().unwrap();
+        assert!(!output.status.success() && error.contains(name), "{error}");
+    }
+}
