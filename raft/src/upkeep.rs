@@ -97,7 +97,16 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// I/O errors.
     pub async fn trim(&self, retention: Retention) -> Result<RetainOutcome> {
-        self.delete_below(self.shared.floor_next(), retention).await
+        self.trim_below(None, retention).await
+    }
+
+    /// Like [`trim`](Self::trim), but keeps the records from `held` on.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub async fn trim_below(&self, held: Option<Version>, retention: Retention) -> Result<RetainOutcome> {
+        let floor_next = self.shared.floor_next();
+        self.delete_below(held.map_or(floor_next, |held| held.min(floor_next)), retention).await
     }
 
     async fn delete_below(&self, below: Version, retention: Retention) -> Result<RetainOutcome> {

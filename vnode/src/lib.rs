@@ -17,7 +17,7 @@
 //! | [`state`], `options` | The deterministic state machine; options for opening a vnode |
 //! | [`propose`] | Validates requests and appends them to the WAL |
 //! | `replica` | The Raft group, state and proposer of a running vnode |
-//! | `checkpoint`, [`subscribe`] | Persists, exports and forks the state; reads the WAL for consumers |
+//! | `checkpoint`, [`subscribe`], [`changes`] | Persists, exports, forks and restores the state; reads the WAL for consumers and for streams |
 //! | `background` | Flush, retention, compaction and cache loading tasks |
 //! | `scan` | Plans scans for queries |
 //! | `vnode`, `verify`, `sim`, `wire` | [`Vnode`]; offline checks; the synchronous vnode for simulation; messages between dnodes |
@@ -26,6 +26,7 @@ mod arrays;
 mod background;
 pub mod block;
 mod blocking;
+pub mod changes;
 mod checkpoint;
 mod flush_trigger;
 mod options;
@@ -43,14 +44,15 @@ mod verify;
 mod vnode;
 mod wire;
 
+pub use checkpoint::{ExportedCheckpoint, VnodeRestore, restore};
 pub use options::VnodeOptions;
 pub use propose::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    NewChildren, OwnerChange, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
+    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
 };
-pub use record::WriteId;
+pub use record::{Fence, WriteId};
 pub use state::KeepVersion;
-pub use status::{GroupOffsets, VnodeCounts, VnodePositions};
+pub use status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 pub use store::VnodeMemory;
 pub use verify::{FileReport, check_recoverable, verify_files};
 pub use vnode::{PendingWrite, Vnode};

@@ -79,4 +79,17 @@ pub struct GroupOffsets {
     pub log_first: Version,
     /// Version after the last one applied.
     pub log_end: Version,
+    /// The group's unfinished snapshot. `committed` is `None` until it is finished.
+    pub snapshot: Option<SnapshotOffsets>,
+}
+
+/// The committed position of a group in its snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotOffsets {
+    /// Where the WAL follows.
+    pub version: Version,
+    /// Whether none of its messages is committed.
+    pub is_unread: bool,
+    /// A hash of the super tables and their schema versions at `version`.
+    pub stables_digest: u64,
 }

@@ -191,6 +191,7 @@ impl World {
             offset: Version(offset.offset),
             sequence: offset.sequence,
             keep: false,
+            snapshot: None,
         };
         self.leader.state.check_consume("root", ConsumerId(id), topic).map_err(Wait::Failed)?;
         self.shard_takes_records(vgroup).map_err(Wait::Failed)?;

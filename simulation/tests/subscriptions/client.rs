@@ -104,6 +104,7 @@ fn assignment_to_wire(assignment: &ConsumerAssignment) -> v1::Assignment {
         consumer_epoch: assignment.epoch,
         ready: assignment.state == mnode::ConsumerState::Ready,
         topics: topics.collect(),
+        has_history: true,
     }
 }
 

@@ -373,7 +373,7 @@ impl World {
             if reader.start.position.is_none() {
                 self.apply_all(vgroup);
             }
-            let start = reader.start;
+            let start = reader.start.clone();
             let shard = self.shards.get_mut(&vgroup).ok_or_else(unreachable)?;
             let request = SubscribeRequest {
                 topic,
@@ -381,6 +381,7 @@ impl World {
                 consumer: ConsumerId(id),
                 epoch: Epoch(start.epoch),
                 position: start.position.map(Version),
+                snapshot: None,
                 reset: match start.reset() {
                     v1::ResetPolicy::Latest => OffsetReset::Latest,
                     v1::ResetPolicy::Earliest => OffsetReset::Earliest,
@@ -413,7 +414,7 @@ impl World {
             Read::Batch(batch) => {
                 self.oracle.read(vgroup, topic, batch.begin, batch.next, &rows::of_batch(&batch));
                 reader.told = Some(batch.range).filter(|range| range.position == range.end);
-                let start = reader.start;
+                let start = reader.start.clone();
                 stream.credit = stream.credit.saturating_sub(1);
                 stream.push_batch(&start, &batch);
             }
@@ -430,6 +431,7 @@ impl World {
                         log_end: range.end.0,
                         reading_on: false,
                         no_table,
+                        in_snapshot: false,
                     };
                     stream.push(Event::CaughtUp(caught_up));
                 }

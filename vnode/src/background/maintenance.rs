@@ -1,6 +1,7 @@
 //! Flushes when memory or the disk fills up, applies retention on a timer, and stalls writers when flushing falls
 //! behind.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ pub(crate) struct Maintenance {
     compactor: Arc<Compactor>,
     trigger: Arc<FlushTrigger>,
     pending_keep: Arc<PendingKeepVersion>,
+    /// Whether the vgroup is retired, so that its rows are deleted once no snapshot needs them.
+    is_retired: AtomicBool,
     task: Task,
     _registration: Registration,
 }
@@ -44,6 +47,7 @@ impl Maintenance {
         let pending_keep = Arc::new(PendingKeepVersion::default());
         let maintenance = Arc::new(Self {
             _registration: replica.memory.register(),
+            is_retired: AtomicBool::new(replica.database().is_retired(replica.vgroup)),
             replica,
             checkpoints,
             compactor,
@@ -81,11 +85,21 @@ impl Maintenance {
         flushed
     }
 
+    /// Deletes the data files of a retired vgroup, now or with the first tick after its last snapshot.
+    pub(crate) async fn release_rows(&self) -> Result<()> {
+        self.checkpoints.release_rows(&self.replica).await?;
+        self.is_retired.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
     /// Applies retention, and flushes if a checkpoint is due.
     pub(crate) async fn tick(&self) -> Result<()> {
         self.pending_keep.persist(&self.replica).await;
         // Retention runs first because it frees disk space for the flush.
         let ticked = self.checkpoints.tick(&self.replica).await;
+        if self.is_retired.load(Ordering::Relaxed) && self.replica.state.read().sealed_at().is_some() {
+            self.checkpoints.release_rows(&self.replica).await?;
+        }
         if self.checkpoints.is_due(&self.replica) { self.flush().await } else { ticked }
     }
 

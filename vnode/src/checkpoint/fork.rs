@@ -14,7 +14,7 @@ use super::snapshot::Marks;
 use super::{Checkpoints, DATA_DIR, Header, Snapshot};
 use crate::blocking::blocking;
 use crate::replica::Replica;
-use crate::state::{GroupState, KeepVersion, Seal, SplitState, VnodeState};
+use crate::state::{GroupState, KeepVersion, Seal, SealedGroup, SplitState, VnodeState};
 
 /// The child to build.
 pub(crate) struct Child {
@@ -49,9 +49,14 @@ impl Checkpoints {
         .await
     }
 
-    /// Deletes the data files of a sealed vnode. Its WAL and tables stay for consumers.
+    /// Deletes the data files of a sealed vnode. Its WAL and tables stay for consumers. Does nothing while a group
+    /// still needs the rows for its snapshot.
     pub(crate) async fn release_rows(&self, replica: &Replica) -> Result<()> {
         if seal_of(replica)?.rows_released && !replica.state.read().store.has_obsolete() {
+            return Ok(());
+        }
+        // No further snapshot can begin after the seal.
+        if replica.state.read().has_snapshots() {
             return Ok(());
         }
         self.flush(replica).await?;
@@ -111,8 +116,13 @@ fn divide(state: &VnodeState, seal: &Seal, child: &Child) -> (Snapshot, BTreeMap
     keys.schemas.retain(|(owner, _)| keys.stables.contains(owner) || keys.tables.contains(owner));
 
     let origin: Version = seal.at.version.next();
-    let inherited = GroupState { start: Some(origin), ..GroupState::default() };
-    let groups = seal.groups.iter().map(|key| ((key.topic, key.group.clone()), Some(inherited.clone())));
+    let inherited = |group: &SealedGroup| GroupState {
+        start: Some(origin),
+        hold_ns: group.hold_ns,
+        was_new_at_split: group.is_new,
+        ..GroupState::default()
+    };
+    let groups = seal.groups.iter().map(|key| ((key.topic, key.group.clone()), Some(inherited(key))));
     let keep = seal.has_keep_version.then(|| KeepVersion { from: origin, set_ns: state.received_ns() });
     let snapshot = Snapshot {
         marks: Some(Marks { shown_end: origin, keep }),

@@ -3,8 +3,8 @@
 use model::{Code, Error, Result, TopicId, Version};
 use wal::Kind;
 
-use super::{Checked, CommitRequest, Context, OwnerChange, TopicDdl};
-use crate::record::{OffsetRecord, OwnerRecord, TopicDefinition, TopicRecord};
+use super::{Checked, CommitRequest, Context, OwnerChange, SnapshotCommit, TopicDdl};
+use crate::record::{Fence, OffsetRecord, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord};
 use crate::state::VnodeState;
 
 pub(crate) fn topic(state: &VnodeState, ddl: TopicDdl) -> Result<Option<Checked>> {
@@ -36,11 +36,18 @@ pub(crate) fn owner(state: &VnodeState, change: OwnerChange) -> Result<Option<Ch
 /// Owners change only with nothing in flight, so the applied state says who owns. Of commits in flight the numbers
 /// decide, when they are applied.
 pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool) -> Result<Option<Checked>> {
-    let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _ } = request;
+    let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _, snapshot: commit } = request;
+    if let Some(commit) = commit {
+        let step = match commit {
+            SnapshotCommit::Begin => SnapshotStep::Begin,
+            SnapshotCommit::At(cursor) => SnapshotStep::Commit { version: offset, cursor },
+        };
+        return snapshot(state, SnapshotRecord { topic, group, consumer, epoch, sequence: Some(sequence), step });
+    }
     let held = state.groups.get(topic, &group).filter(|held| held.is_owned_by(consumer, epoch));
     let held = held.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;
     let is_stored = held.committed.as_ref().is_some_and(|last| last.offset == offset);
-    if !held.is_next_commit(consumer, sequence) || (is_quiet && is_stored) {
+    if !held.is_next_commit(consumer, sequence) || (is_quiet && is_stored && held.snapshot.is_none()) {
         return Ok(None);
     }
     // Nobody has read beyond the end, and a group that goes on there would miss what is written up to it. An offset that
@@ -53,12 +60,32 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool)
     Checked::new(Kind::Offset, record.encode()).map(Some)
 }
 
+/// Changes a group's snapshot. `Ok(None)` for a late retry, and for a snapshot that was finished or replaced.
+pub(crate) fn snapshot(state: &VnodeState, record: SnapshotRecord) -> Result<Option<Checked>> {
+    let held = state.groups.get(record.topic, &record.group);
+    let held = held.filter(|held| held.is_owned_by(record.consumer, record.epoch));
+    if !held.ok_or_else(|| Error::of(Code::ConsumerMismatch))?.accepts(&record) {
+        return Ok(None);
+    }
+    Checked::new(Kind::Offset, OffsetRecord::Snapshot(record).encode()).map(Some)
+}
+
 /// Sets the keep version.
 pub(crate) fn keep_from(state: &VnodeState, from: Version, is_quiet: bool) -> Result<Option<Checked>> {
     if is_quiet && state.keep_version().is_some_and(|keep| keep.from == from) {
         return Ok(None);
     }
     Checked::new(Kind::Offset, OffsetRecord::Keep { from }.encode()).map(Some)
+}
+
+/// Raises a stream's epoch. A sealed vnode refuses, because the children would not inherit it.
+pub(crate) fn fence(state: &VnodeState, context: &Context, fence: Fence) -> Result<Option<Checked>> {
+    context.check_not_sealed(state)?;
+    context.check_fence(state, Some(fence))?;
+    if state.fences.epoch(fence.stream) == Some(fence.epoch) {
+        return Ok(None);
+    }
+    Checked::new(Kind::Offset, OffsetRecord::Fence(fence).encode()).map(Some)
 }
 
 pub(crate) fn seal(state: &VnodeState, context: &Context) -> Result<Option<Checked>> {

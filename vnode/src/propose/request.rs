@@ -11,7 +11,7 @@ use proto::write::WriteBlock;
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
 
-use crate::record::{SchemaChange, TopicDefinition};
+use crate::record::{Fence, SchemaChange, TopicDefinition};
 
 /// Rows of one request. All of them are written, or none.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,8 @@ pub struct WriteRequest {
     pub as_of_ns: Option<i64>,
     /// How missing child tables are created.
     pub new_children: NewChildren,
+    /// Set if a stream writes.
+    pub fence: Option<Fence>,
 }
 
 impl WriteRequest {
@@ -187,6 +189,8 @@ pub struct DeleteRequest {
     pub range: TimeRange,
     /// Who deletes.
     pub origin: Origin,
+    /// Set if a stream deletes.
+    pub fence: Option<Fence>,
 }
 
 /// Whose rows a DELETE takes.
@@ -287,6 +291,17 @@ pub struct CommitRequest {
     pub sequence: u64,
     /// Also sets the vgroup's keep version to the offset, some time after the commit is answered.
     pub keep: bool,
+    /// For a group in snapshot mode.
+    pub snapshot: Option<SnapshotCommit>,
+}
+
+/// What a commit does in snapshot mode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SnapshotCommit {
+    /// Begins a snapshot at the end of the WAL, whatever the offset.
+    Begin,
+    /// Stores this position in the snapshot whose version is the offset.
+    At(crate::record::SnapshotCursor),
 }
 
 /// A column that a write supplies, for messages.

@@ -15,14 +15,16 @@ pub mod offset;
 pub mod owner;
 pub mod schema;
 mod small;
+pub mod snapshot;
 pub mod topic;
 
 pub use data::{BlockHeader, DataHeader, DataRecord, Share, SharedBlock, WriteId, WriteRecord};
 pub use delete::{DeleteRecord, DeleteScope, DeletedTable};
 pub use error::RecordError;
 pub use meta::{DroppedTable, MetaRecord, NewTable, NewTableKind, SchemaChange, TagChange};
-pub use offset::OffsetRecord;
+pub use offset::{Fence, OffsetRecord};
 pub use owner::OwnerRecord;
+pub use snapshot::{RowPosition, SnapshotCursor, SnapshotRecord, SnapshotStep};
 pub use topic::{TopicDefinition, TopicKind, TopicMeta, TopicRecord};
 
 /// Bit of a record's header flags: replication brought this Meta or Delete record. A Data record holds several writes and

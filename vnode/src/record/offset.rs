@@ -4,7 +4,7 @@ use bytes::Bytes;
 use model::{ConsumerId, Epoch, TopicId, Version};
 use serde::{Deserialize, Serialize};
 
-use super::{RecordError, small};
+use super::{RecordError, SnapshotRecord, small};
 
 /// Body of an Offset record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +50,19 @@ pub enum OffsetRecord {
         /// The Raft term of this record. The children's logs continue from it.
         term: u64,
     },
+    /// A stream's changes are refused from here on if they carry a lower epoch.
+    Fence(Fence),
+    /// A group in snapshot mode begins, commits or ends its snapshot.
+    Snapshot(SnapshotRecord),
+}
+
+/// Identifies one run of a stream. A vnode refuses its writes and deletes once it knows a higher epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fence {
+    /// The stream's id.
+    pub stream: u64,
+    /// Rises when a node takes the stream over, and when it is paused or dropped.
+    pub epoch: u64,
 }
 
 impl OffsetRecord {
@@ -100,6 +113,7 @@ mod tests {
         assert_eq!(&record.encode().unwrap()[..], [1, 1, 4, 1, b'g', 9]);
         assert_eq!(&OffsetRecord::Keep { from: Version(9) }.encode().unwrap()[..], [1, 3, 9]);
         assert_eq!(&OffsetRecord::Seal { term: 5 }.encode().unwrap()[..], [1, 4, 5]);
+        assert_eq!(&OffsetRecord::Fence(Fence { stream: 7, epoch: 3 }).encode().unwrap()[..], [1, 5, 7, 3]);
     }
 
     proptest! {

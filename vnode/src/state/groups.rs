@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ConsumerId, Epoch, TopicId, Version};
 
+use super::SnapshotState;
 use crate::record::OwnerRecord;
 
 /// One group on one topic.
@@ -18,6 +19,13 @@ pub struct GroupState {
     /// Where `latest` was resolved, while the group has members and has not committed. In the child of a split, also
     /// its first version, for a group that read the parent.
     pub start: Option<Version>,
+    /// The snapshot that the group has begun and not finished.
+    pub snapshot: Option<SnapshotState>,
+    /// Set from the start of a snapshot until the group has caught up. Retention waits for the group meanwhile. The value
+    /// is the time of the last commit in the snapshot, or of the last change of owner.
+    pub hold_ns: Option<i64>,
+    /// The group had never committed when it inherited `start` from the parent of a split.
+    pub was_new_at_split: bool,
 }
 
 /// A committed offset and the commit that made it.
@@ -80,12 +88,18 @@ impl Groups {
         self.by_topic.iter().flat_map(|(topic, groups)| groups.keys().map(|name| (*topic, name.clone())))
     }
 
+    /// Every group with its topic and name.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (TopicId, &str, &GroupState)> {
+        let topics = self.by_topic.iter();
+        topics.flat_map(|(topic, groups)| groups.iter().map(move |(name, held)| (*topic, name.as_str(), held)))
+    }
+
     /// Takes in a group from a checkpoint.
     pub(crate) fn restore(&mut self, key: GroupKey, state: GroupState) {
         self.by_topic.entry(key.0).or_default().insert(key.1, state);
     }
 
-    fn entry(&mut self, topic: TopicId, group: &str) -> &mut GroupState {
+    pub(super) fn entry(&mut self, topic: TopicId, group: &str) -> &mut GroupState {
         self.dirty.insert((topic, group.to_owned()));
         self.by_topic.entry(topic).or_default().entry(group.to_owned()).or_default()
     }
@@ -100,6 +114,12 @@ impl Groups {
                 state.start = None;
             }
         }
+    }
+
+    /// Restarts the time for which a group without an owner holds the WAL.
+    pub(super) fn renew_hold(&mut self, topic: TopicId, group: &str, time_ns: i64) {
+        let state = self.entry(topic, group);
+        state.hold_ns = state.hold_ns.map(|_| time_ns);
     }
 
     pub(super) fn commit(
@@ -117,6 +137,7 @@ impl Groups {
             let state = self.entry(topic, group);
             state.committed = Some(Committed { offset, consumer, sequence });
             state.start = None;
+            state.snapshot = None;
         }
     }
 

@@ -5,8 +5,10 @@
 //! writes.
 
 mod dirty;
+mod fences;
 mod groups;
 mod producers;
+mod snapshots;
 mod split;
 mod stables;
 mod tables;
@@ -31,8 +33,11 @@ use crate::record::{
 use crate::store::{DeleteScope as Hidden, Store};
 
 pub(crate) use dirty::Dirty;
+pub(crate) use fences::Fences;
 pub use groups::{Committed, GroupKey, GroupState, Groups};
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
+pub(crate) use snapshots::HOLD_IDLE_NS;
+pub use snapshots::SnapshotState;
 pub(crate) use split::{Seal, SealedGroup, SplitState};
 pub use stables::{StableEntry, Stables};
 pub(crate) use tables::{Matching, Packed, Zone};
@@ -63,6 +68,7 @@ pub struct VnodeState {
     pub(crate) dirty: Dirty,
     pub(crate) split: SplitState,
     pub(crate) producers: Producers,
+    pub(crate) fences: Fences,
     /// Apply requests flushes itself, because a follower has no writers.
     pub(crate) flush_trigger: Arc<FlushTrigger>,
     applied: Version,
@@ -89,6 +95,7 @@ impl VnodeState {
             dirty: Dirty::default(),
             split: SplitState::default(),
             producers: Producers::default(),
+            fences: Fences::default(),
             flush_trigger: Arc::default(),
             applied,
             shown_end: applied.next(),
@@ -178,7 +185,11 @@ impl VnodeState {
             Kind::Meta => self.apply_meta(version, time_ns, MetaRecord::decode(body)?),
             Kind::Delete => self.apply_delete(version, DeleteRecord::decode(body)?),
             Kind::Offset => self.apply_offset(version, time_ns, OffsetRecord::decode(body)?),
-            Kind::Owner => self.groups.set_owner(&OwnerRecord::decode(body)?, self.split.origin),
+            Kind::Owner => {
+                let record = OwnerRecord::decode(body)?;
+                self.groups.set_owner(&record, self.split.origin);
+                self.groups.renew_hold(record.topic, &record.group, time_ns);
+            }
             Kind::Topic => self.apply_topic(TopicRecord::decode(body)?),
             _ => {}
         }
@@ -210,6 +221,7 @@ impl VnodeState {
     fn apply_meta(&mut self, version: Version, time_ns: i64, record: MetaRecord) {
         match record {
             MetaRecord::CreateStable(stable) | MetaRecord::AlterStable { stable, .. } => {
+                self.preserve_schema(stable.uid);
                 self.dirty.stable(stable.uid);
                 self.dirty.schema(stable.uid, stable.schema.version);
                 self.store.set_schema(stable.uid, &stable.schema);
@@ -293,6 +305,7 @@ impl VnodeState {
     ) {
         self.dirty.table(uid);
         if let Some(schema) = &new_schema {
+            self.preserve_schema(uid);
             self.dirty.schema(uid, schema.version);
             self.store.set_schema(uid, schema);
             self.stables.put_schema(uid, Arc::clone(schema));
@@ -333,6 +346,8 @@ impl VnodeState {
             OffsetRecord::Start { topic, group, at } => self.groups.start(topic, &group, at),
             OffsetRecord::DropGroup { topic, group } => self.groups.drop_group(topic, &group),
             OffsetRecord::Keep { from } => self.keep = Some(KeepVersion { from, set_ns: time_ns }),
+            OffsetRecord::Snapshot(record) => self.apply_snapshot(version, time_ns, record),
+            OffsetRecord::Fence(fence) => self.fences.raise(fence),
             OffsetRecord::Seal { term } => self.apply_seal(raft::LogPosition { version, term }),
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{TopicId, Version};
 use raft::LogPosition;
 
-use super::VnodeState;
+use super::{HOLD_IDLE_NS, VnodeState};
 use crate::record::TopicDefinition;
 
 /// The default is a vnode that no split has touched.
@@ -35,6 +35,10 @@ pub(crate) struct Seal {
 pub(crate) struct SealedGroup {
     pub(crate) topic: TopicId,
     pub(crate) group: String,
+    /// It had never committed, so it may still begin a snapshot in the children.
+    pub(crate) is_new: bool,
+    /// Its hold on the WAL, which the children inherit.
+    pub(crate) hold_ns: Option<i64>,
 }
 
 impl VnodeState {
@@ -46,7 +50,12 @@ impl VnodeState {
             let groups = self.groups.of_topic(topic.id);
             groups
                 .filter(|(_, held)| held.owner.is_some() || held.committed.is_some() || held.start.is_some())
-                .map(|(group, _)| SealedGroup { topic: topic.id, group: group.clone() })
+                .map(|(group, held)| SealedGroup {
+                    topic: topic.id,
+                    group: group.clone(),
+                    is_new: held.is_new(self.split.origin),
+                    hold_ns: held.hold_ns,
+                })
         });
         self.split.seal = Some(Seal {
             at,
@@ -65,7 +74,9 @@ impl VnodeState {
 
     /// The version from which retention must keep the WAL. A sealed vnode ignores a keep version that no deliverable
     /// record follows, because it would hold the last segment for ever.
-    pub(crate) fn retain_from(&self) -> Option<Version> {
-        self.keep.map(|keep| keep.from).filter(|from| self.split.seal.is_none() || *from < self.shown_end)
+    pub(crate) fn retain_from(&self, now_ns: i64) -> Option<Version> {
+        let keep = self.keep.map(|keep| keep.from);
+        let keep = keep.filter(|from| self.split.seal.is_none() || *from < self.shown_end);
+        keep.into_iter().chain(self.held_from(now_ns.saturating_sub(HOLD_IDLE_NS))).min()
     }
 }

@@ -49,6 +49,11 @@ impl Stables {
         self.by_uid.values().filter(|entry| entry.dropped_at.is_none()).map(|entry| &entry.info)
     }
 
+    /// Super tables that exist or are still in the log, in uid order from `first` on.
+    pub(crate) fn entries_from(&self, first: TableUid) -> impl Iterator<Item = &StableEntry> {
+        self.by_uid.range(first..).map(|(_, entry)| entry)
+    }
+
     /// The schema that `owner` (a super table or normal table) had at `version`.
     #[must_use]
     pub fn schema(&self, owner: TableUid, version: SchemaVersion) -> Option<&Arc<TableSchema>> {

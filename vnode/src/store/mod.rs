@@ -71,6 +71,7 @@ pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
 pub(crate) use memory::Registration;
 pub use memory::VnodeMemory;
 pub use rows::{SelectedTable, Selection, TableDirectory};
+pub(crate) use scan::BlockScan;
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
 /// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.

@@ -11,7 +11,7 @@ use super::evaluate::{Evaluator, Shapes};
 use super::findings::Findings;
 use super::gather::Gather;
 use crate::replica::Replica;
-use crate::state::GroupKey;
+use crate::state::{GroupKey, GroupState};
 
 /// Bytes of WAL that one call reads. The next call continues where it stopped.
 const SCAN_BYTES_MAX: u64 = 8 << 20;
@@ -30,14 +30,16 @@ pub(crate) fn has_backlog(
             return true;
         }
         let Some(definition) = state.topics.get(key.0) else { return false };
+        let held = state.groups.get(key.0, &key.1);
+        if held.is_some_and(|held| held.snapshot.is_some()) {
+            return true;
+        }
         // Readers report a topic that does not compile.
         let Ok(topic) = topics.get(definition) else { return true };
         if !topic.qualifies(&state) {
             return false;
         }
-        let held = state.groups.get(key.0, &key.1);
-        let position = held.and_then(|held| held.committed.as_ref().map(|c| c.offset).or(held.start));
-        (topic, position, state.shown_end())
+        (topic, held.and_then(GroupState::resume_point), state.shown_end())
     };
     let first = wal.first_version();
     let position = position.unwrap_or(first);

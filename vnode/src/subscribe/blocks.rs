@@ -10,6 +10,7 @@ use model::{ColumnId, Error, Result, TableUid, Version};
 use super::compiled::Source;
 use super::evaluate::Evaluator;
 use super::{Block, BlockSchema, Tables, Values, rows};
+use crate::block::RowBlock;
 use crate::record::BlockHeader;
 
 impl Evaluator<'_> {
@@ -59,15 +60,12 @@ impl Evaluator<'_> {
         }
         let schema = self.shape(header)?;
         let whole = header.frame(body).filter(|_| part.rows == header.row_count());
-        let values = match whole {
-            Some(bytes) => Values::Frame { bytes, rows: usize::try_from(part.rows).unwrap_or(usize::MAX) },
-            None => {
-                let block = header.rows(body)?;
-                self.counters.decoded(block.columns.len());
-                let columns = block.columns.iter().map(|(_, column)| rows::some_rows(column, &part.ranges));
-                Values::Columns(columns.collect::<Result<_>>()?)
-            }
+        let Some(bytes) = whole else {
+            let block = header.rows(body)?;
+            self.counters.decoded(block.columns.len());
+            return part.of(&block, schema).map(Some);
         };
+        let values = Values::Frame { bytes, rows: usize::try_from(part.rows).unwrap_or(usize::MAX) };
         Ok(Some(Block { tables: part.tables, schema, values }))
     }
 
@@ -111,7 +109,14 @@ impl Part {
         self.ranges.is_empty()
     }
 
-    fn add(&mut self, table: &str, start: u32, rows: u32) {
+    /// These runs of a decoded block, with all its columns.
+    pub(super) fn of(self, block: &RowBlock, schema: Arc<BlockSchema>) -> Result<Block> {
+        let columns = block.columns.iter().map(|(_, column)| rows::some_rows(column, &self.ranges));
+        let values = Values::Columns(columns.collect::<Result<_>>()?);
+        Ok(Block { tables: self.tables, schema, values })
+    }
+
+    pub(super) fn add(&mut self, table: &str, start: u32, rows: u32) {
         self.tables.push(table, rows);
         self.rows = self.rows.saturating_add(rows);
         let narrow = |rows: u32| usize::try_from(rows).unwrap_or(usize::MAX);

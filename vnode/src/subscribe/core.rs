@@ -317,7 +317,7 @@ impl Core {
 
     fn range(&self, end: Version) -> Range {
         let first = self.log.wal.first_version();
-        Range { position: self.position, first, end }
+        Range { position: self.position, first, end, in_snapshot: false }
     }
 
     fn look(&self, topics: &TopicCache) -> Result<Sight> {
@@ -343,7 +343,7 @@ impl Core {
     }
 }
 
-fn no_topic(request: &SubscribeRequest) -> Error {
+pub(super) fn no_topic(request: &SubscribeRequest) -> Error {
     Error::with(Code::TopicNotExist, format_args!("id={}", request.topic))
 }
 

@@ -144,6 +144,7 @@ impl Gather {
             written_ns,
             records,
             range,
+            snapshot: None,
         })
     }
 }

@@ -7,7 +7,8 @@
 //! `start` resolves the first position and `core` reads. `evaluate` applies a topic to a record, using `rows` for
 //! expressions, `blocks` for unchanged rows, and `meta` and `json` for events. `together` shares the results
 //! between groups, `gather` builds batches, and `findings` tracks lag, gaps and corruption. `backlog` tells
-//! whether a group has drained the parent of a split.
+//! whether a group has drained the parent of a split. `snapshot` delivers the stored data before the WAL, and
+//! `since` finds the version for a write time.
 
 mod backlog;
 mod blocks;
@@ -20,6 +21,8 @@ mod gather;
 mod json;
 mod meta;
 mod rows;
+mod since;
+mod snapshot;
 mod start;
 mod together;
 mod types;
@@ -31,6 +34,7 @@ use model::{Code, Error, Result, Version};
 use tokio::sync::watch;
 use wal::Watermark;
 
+use self::snapshot::{Hold, Next, Shared, SnapshotReader};
 use crate::propose;
 use crate::replica::Replica;
 
@@ -38,6 +42,8 @@ pub(crate) use backlog::has_backlog;
 pub(crate) use compiled::TopicCache;
 pub(crate) use findings::Findings;
 pub use findings::{Behind, GAPS, SKIPPED_VERSIONS};
+pub use since::Since;
+pub(crate) use since::find_since;
 #[cfg(test)]
 pub(crate) use together::Counts;
 pub use types::{
@@ -50,8 +56,10 @@ pub(crate) use start::{Resolved, known, remember, resolve};
 
 /// One consumer's reader of one topic on this vnode.
 pub struct Subscription {
-    replica: Arc<Replica>,
-    topics: Arc<TopicCache>,
+    shared: Shared,
+    /// Until the snapshot is finished, `core` waits at its version.
+    snapshot: Option<SnapshotReader>,
+    hold: Option<Hold>,
     core: Core,
     applied: Arc<Watermark>,
     closing: watch::Receiver<bool>,
@@ -67,21 +75,28 @@ impl Subscription {
     ) -> Result<Self> {
         replica.proposer.read_barrier().await?;
         findings.enter_term(replica.proposer.serving_term()?);
+        let shared = Shared { replica, topics, findings };
+        let Shared { replica, findings, .. } = &shared;
+        let snapshot = SnapshotReader::open(&shared, &request).await?;
         let retained = replica.group.positions().first;
-        let resolved = resolve(&replica.state.read(), &findings, retained, &request)?;
+        let resolved = match &snapshot {
+            Some(snapshot) => Resolved::At { position: snapshot.version(), skipped: None },
+            None => resolve(&replica.state.read(), findings, retained, &request)?,
+        };
         let (position, skipped) = match resolved {
             Resolved::At { position, skipped } => (position, skipped),
-            Resolved::Latest => (remember_latest(&replica, &request).await?, None),
+            Resolved::Latest => (remember_latest(replica, &request).await?, None),
         };
         let log = Log {
             wal: replica.group.log(),
             state: Arc::clone(&replica.state),
             clock: Arc::clone(&replica.clock),
-            findings,
+            findings: Arc::clone(findings),
         };
+        let hold = Hold::of(replica, &request);
         let (applied, closing) = (replica.group.applied(), replica.closing.subscribe());
         let (core, status) = (Core::new(log, request, position, skipped), replica.group.status());
-        Ok(Self { replica, topics, core, applied, closing, status })
+        Ok(Self { shared, snapshot, hold, core, applied, closing, status })
     }
 
     /// Next version to read.
@@ -92,10 +107,37 @@ impl Subscription {
 
     /// Moves to another version and discards buffered data.
     pub fn seek(&mut self, position: Version) {
+        self.snapshot = None;
         self.core.seek(position);
     }
 
-    /// Reads until a batch is complete, the last applied record is reached, or the vnode's clock reaches
+    /// Reads the snapshot if the reader is in one, and otherwise the WAL as [`read`](Self::read) does. Stored rows are
+    /// read on blocking threads.
+    ///
+    /// # Errors
+    /// Those of [`read`](Self::read), and damaged data files.
+    pub async fn next_read(&mut self, deadline_ns: i64) -> Result<Read> {
+        self.check_serving()?;
+        while let Some(snapshot) = &mut self.snapshot {
+            match snapshot.read().await? {
+                Next::Read(read) => return Ok(read),
+                Next::Finished => self.snapshot = None,
+                Next::Reopen(request) => {
+                    self.snapshot = SnapshotReader::open(&self.shared, &request).await?;
+                    if let Some(snapshot) = &self.snapshot {
+                        self.core.seek(snapshot.version());
+                    }
+                }
+            }
+        }
+        let read = self.read(deadline_ns)?;
+        if let Some(hold) = &mut self.hold {
+            hold.note(&self.shared.replica, &read);
+        }
+        Ok(read)
+    }
+
+    /// Reads the WAL until a batch is complete, the last applied record is reached, or the vnode's clock reaches
     /// `deadline_ns`. The tail of the WAL is in memory, but a backlog may need disk reads.
     ///
     /// # Errors
@@ -103,11 +145,15 @@ impl Subscription {
     /// [`Code::TopicNotExist`] if the topic was dropped; [`Code::NotLeader`]; [`Code::ShuttingDown`]; I/O errors and WAL
     /// corruption. The position is unchanged after an error.
     pub fn read(&mut self, deadline_ns: i64) -> Result<Read> {
+        self.check_serving()?;
+        self.core.read(&self.shared.topics, deadline_ns)
+    }
+
+    fn check_serving(&self) -> Result<()> {
         if *self.closing.borrow() {
             return Err(Error::of(Code::ShuttingDown));
         }
-        self.replica.group.serving_term()?;
-        self.core.read(&self.topics, deadline_ns)
+        self.shared.replica.group.serving_term().map(drop)
     }
 
     /// Waits until a record is applied after the last [`read`](Self::read), the vnode closes, or it stops leading.
@@ -116,7 +162,7 @@ impl Subscription {
         if *self.closing.borrow_and_update() {
             return;
         }
-        let (status, group) = (&mut self.status, &self.replica.group);
+        let (status, group) = (&mut self.status, &self.shared.replica.group);
         let deposed = async { while group.serving_term().is_ok() && status.changed().await.is_ok() {} };
         tokio::select! {
             biased;
@@ -130,7 +176,7 @@ impl Subscription {
 impl fmt::Debug for Subscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription")
-            .field("vgroup", &self.replica.vgroup)
+            .field("vgroup", &self.shared.replica.vgroup)
             .field("core", &self.core)
             .finish_non_exhaustive()
     }

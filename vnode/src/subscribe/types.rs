@@ -10,6 +10,8 @@ use proto::frame;
 use proto::size::rows_bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::record::SnapshotCursor;
+
 /// Who reads what, from where, and how much at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubscribeRequest {
@@ -23,6 +25,8 @@ pub struct SubscribeRequest {
     pub epoch: Epoch,
     /// Where to start; where absent, the committed offset, else what `reset` says.
     pub position: Option<Version>,
+    /// With `position`: where to resume the snapshot of that version.
+    pub snapshot: Option<SnapshotCursor>,
     /// For a group without an offset.
     pub reset: OffsetReset,
     /// Limits and options.
@@ -54,6 +58,8 @@ pub struct ReadOptions {
     pub excluded_mark: u32,
     /// `enable.replay`: one write a batch, for the caller to pace by [`Batch::written_ns`].
     pub replay: bool,
+    /// `experimental.snapshot.enable`: a new group with `earliest` first reads what is stored.
+    pub snapshot: bool,
 }
 
 impl Default for ReadOptions {
@@ -64,6 +70,7 @@ impl Default for ReadOptions {
             exclude_replicated: false,
             excluded_mark: 0,
             replay: false,
+            snapshot: false,
         }
     }
 }
@@ -91,6 +98,8 @@ pub struct Range {
     pub first: Version,
     /// Version after the last one applied.
     pub end: Version,
+    /// Whether the reader is in a snapshot. `position` is then where the WAL follows.
+    pub in_snapshot: bool,
 }
 
 /// What one message to a consumer carries. Ends at the end of a record.
@@ -117,22 +126,30 @@ pub struct Batch {
     pub records: Vec<RecordRun>,
     /// The log as this batch was read.
     pub range: Range,
+    /// For a batch of a snapshot, the position after it. `next` is then the snapshot's version.
+    pub snapshot: Option<SnapshotCursor>,
 }
 
 impl Batch {
     /// Says that the versions `skipped` are gone, and nothing else.
-    pub(super) const fn of_gap(begin: Version, skipped: (Version, Version), range: Range) -> Self {
+    pub(super) fn of_gap(begin: Version, skipped: (Version, Version), range: Range) -> Self {
+        Self { skipped: Some(skipped), ..Self::empty(begin, range) }
+    }
+
+    /// A batch without rows or events.
+    pub(super) const fn empty(begin: Version, range: Range) -> Self {
         Self {
             kind: BatchKind::Data,
             begin,
             next: range.position,
             blocks: Vec::new(),
             json: String::new(),
-            skipped: Some(skipped),
+            skipped: None,
             truncated: false,
             written_ns: 0,
             records: Vec::new(),
             range,
+            snapshot: None,
         }
     }
 }

@@ -12,6 +12,7 @@ fn commit(consumer: ConsumerId, epoch: u64, sequence: u64, offset: u64) -> Commi
         offset: Version(offset),
         sequence,
         keep: false,
+        snapshot: None,
     }
 }
 

@@ -22,6 +22,7 @@ mod resends;
 mod restart;
 mod retention;
 mod split;
+mod streams;
 mod tags;
 mod together;
 mod wire;
@@ -258,6 +259,7 @@ pub(super) fn request(reset: OffsetReset) -> SubscribeRequest {
         consumer: ME,
         epoch: Epoch(1),
         position: None,
+        snapshot: None,
         reset,
         options: ReadOptions::default(),
     }

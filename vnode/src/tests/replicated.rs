@@ -14,6 +14,7 @@ fn commit(offset: Version, sequence: u64) -> CommitRequest {
         offset,
         sequence,
         keep: false,
+        snapshot: None,
     }
 }
 

@@ -83,6 +83,7 @@ impl Timed {
             offset,
             sequence,
             keep,
+            snapshot: None,
         };
         self.vnode.commit(commit).await.unwrap();
     }
@@ -333,6 +334,7 @@ async fn c019_rule_10_groups_get_what_is_left_and_are_told_of_the_rest() {
             offset: committed,
             sequence: 1,
             keep: false,
+            snapshot: None,
         };
         log.vnode.commit(commit).await.unwrap();
     }

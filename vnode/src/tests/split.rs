@@ -85,13 +85,13 @@ fn name_in(child: VgroupId, prefix: &str) -> String {
 
 fn delete(table: &str, first: i64, last: i64) -> DeleteRequest {
     let range = TimeRange { first: START_MS + first, last_inclusive: START_MS + last };
-    DeleteRequest { target: DeleteTarget::Table(table.into()), range, origin: Origin::Client }
+    DeleteRequest { target: DeleteTarget::Table(table.into()), range, origin: Origin::Client, fence: None }
 }
 
 async fn commit(vnode: &Vnode, offset: Version, sequence: u64, keep: bool) {
     let (group, epoch) = ("g".into(), Epoch(1));
     vnode
-        .commit(CommitRequest { topic: T, group, consumer: ME, epoch, offset, sequence, keep })
+        .commit(CommitRequest { topic: T, group, consumer: ME, epoch, offset, sequence, keep, snapshot: None })
         .await
         .unwrap();
 }

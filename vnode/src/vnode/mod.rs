@@ -3,6 +3,7 @@
 
 mod replication;
 mod split;
+mod streams;
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -26,16 +27,16 @@ use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
 use crate::options::VnodeOptions;
 use crate::propose::{
-    self, CommitRequest, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, StableDdl, TableDdl,
+    self, CommitRequest, SnapshotCommit, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, StableDdl, TableDdl,
     TopicDdl, WriteOutcome, WriteRequest,
 };
-use crate::record::{MetaRecord, WriteId};
+use crate::record::{MetaRecord, SnapshotCursor, WriteId};
 use crate::replica::Replica;
 use crate::scan::ScanPlanner;
 use crate::state::{KeepVersion, VnodeState, WriteStatus};
-use crate::status::{GroupOffsets, VnodeCounts, VnodePositions};
+use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
 use crate::store::{CompactionProgress, CompactionScope};
-use crate::subscribe::{Behind, Findings, SubscribeRequest, Subscription, TopicCache};
+use crate::subscribe::{Behind, Findings, Since, SubscribeRequest, Subscription, TopicCache, find_since};
 
 /// The smallest reservation of WAL versions. Padding it after an unclean stop takes 64 KiB.
 const RESERVED_VERSIONS: u64 = 1_024;
@@ -230,6 +231,7 @@ impl Vnode {
         let range = found.range.unwrap_or(request.range);
         let check = |state: &VnodeState, context: &propose::Context, _| {
             context.check_not_sealed(state)?;
+            context.check_fence(state, request.fence)?;
             plan.checked(range, request.origin)
         };
         let version = self.replica.proposer.pipelined(check).await?;
@@ -313,6 +315,16 @@ impl Vnode {
     /// epoch; [`Code::OffsetOutOfRange`](model::Code::OffsetOutOfRange) if the offset is past the end of the WAL.
     pub async fn commit(&self, request: CommitRequest) -> Result<()> {
         let CommitRequest { offset, keep, .. } = request;
+        if request.snapshot == Some(SnapshotCommit::Begin) {
+            let begin = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
+                propose::control::commit(state, request, true)
+            };
+            let begun = self.replica.proposer.durable(begin).await?;
+            if let Some(version) = begun.filter(|_| keep) {
+                self.maintenance.keep_from(version);
+            }
+            return Ok(());
+        }
         let commit =
             |state: &VnodeState, _: &propose::Context, quiet| propose::control::commit(state, request, quiet);
         let committed = self.replica.proposer.pipelined(commit).await?;
@@ -450,13 +462,28 @@ impl Vnode {
     /// A group's offsets for one topic, and the range of the WAL.
     #[must_use]
     pub fn offsets(&self, topic: TopicId, group: &str) -> GroupOffsets {
-        let (committed, start) = {
+        let (committed, start, snapshot) = {
             let state = self.replica.state.read();
             let held = state.groups.get(topic, group);
-            (held.and_then(|h| h.committed.as_ref()).map(|c| c.offset), held.and_then(|h| h.start))
+            let snapshot = held.and_then(|h| h.snapshot.as_ref()).map(|snapshot| SnapshotOffsets {
+                version: snapshot.version,
+                is_unread: snapshot.cursor == SnapshotCursor::Start,
+                stables_digest: state.stables_digest(snapshot),
+            });
+            let committed = held.and_then(|h| h.committed.as_ref()).filter(|_| snapshot.is_none());
+            (committed.map(|c| c.offset), held.and_then(|h| h.start), snapshot)
         };
         let positions = self.positions();
-        GroupOffsets { committed, start, log_first: positions.retained, log_end: positions.end() }
+        GroupOffsets { committed, start, log_first: positions.retained, log_end: positions.end(), snapshot }
+    }
+
+    /// Finds the first record that was received at or after `time_ns`.
+    ///
+    /// # Errors
+    /// If the WAL cannot be read.
+    pub async fn since(&self, time_ns: i64) -> Result<Since> {
+        let replica = Arc::clone(&self.replica);
+        blocking(move || find_since(&replica, time_ns)).await
     }
 
     /// The lag of a group that resumes at `position`.

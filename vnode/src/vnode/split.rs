@@ -46,13 +46,14 @@ impl Vnode {
         uncancellable(async move { checkpoints.fork(&replica, child).await }).await
     }
 
-    /// Deletes this replica's data files after both children exist. Scans fail from now on. Idempotent.
+    /// Deletes this replica's data files after both children exist. Scans fail from then on. If a group is in the
+    /// middle of a snapshot, the files are deleted once it has finished. Idempotent.
     ///
     /// # Errors
     /// [`Code::Conflict`](model::Code::Conflict) until this replica has applied the seal; I/O errors.
     pub async fn release_rows(&self) -> Result<()> {
-        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
-        uncancellable(async move { checkpoints.release_rows(&replica).await }).await
+        let maintenance = Arc::clone(&self.maintenance);
+        uncancellable(async move { maintenance.release_rows().await }).await
     }
 
     /// The version after the last Data, Meta or Delete record.

@@ -8,7 +8,7 @@ use model::{Result, TableSchema};
 
 use super::Header;
 use crate::record::TopicDefinition;
-use crate::state::{GroupState, KeepVersion, Producers, SplitState, StableEntry, TableEntry};
+use crate::state::{Fences, GroupState, KeepVersion, Producers, SplitState, StableEntry, TableEntry};
 
 /// The format that this version writes. All values of a file have the same format.
 pub(super) const FORMAT: u64 = 2;
@@ -67,6 +67,17 @@ impl Entry for Producers {
     }
 }
 
+/// Format 1 has no such value.
+impl Entry for Fences {
+    fn encode(&self) -> Vec<u8> {
+        formats::v2::encode::<pb::Fences, _>(self)
+    }
+
+    fn decode(_: u64, bytes: &[u8]) -> Result<Self> {
+        formats::v2::decode::<pb::Fences, _>(bytes)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use formats::testing::Golden;
@@ -90,6 +101,7 @@ mod tests {
                 "GroupState" => check::<GroupState>(&golden),
                 "SplitState" => check::<SplitState>(&golden),
                 "Producers" => check::<Producers>(&golden),
+                "Fences" => check::<Fences>(&golden),
                 other => panic!("unknown type {other}"),
             }
         }

@@ -35,9 +35,14 @@ message!(store::Tombstone = pb::Tombstone { owner, version, scope, first_tick, l
 message!(state::KeepVersion = pb::KeepVersion { from, set_ns });
 message!(state::SplitState = pb::SplitState { origin, seal });
 message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_released });
-message!(state::SealedGroup = pb::SealedGroup { topic, group });
+message!(state::SealedGroup = pb::SealedGroup { topic, group, is_new, hold_ns });
+message!(state::Fences = pb::Fences { fences });
+message!(record::Fence = pb::Fence { stream, epoch });
 message!(state::AppliedWrite = pb::AppliedWrite { sequence, version });
-message!(state::GroupState = pb::GroupState { owner, epoch, committed, start });
+message!(
+    state::GroupState = pb::GroupState { owner, epoch, committed, start, snapshot, hold_ns, was_new_at_split }
+);
+message!(state::SnapshotState = pb::SnapshotState { version, cursor, schemas });
 message!(state::Committed = pb::Committed { offset, consumer, sequence });
 message!(state::StableEntry = pb::StableEntry { info, tags_since, dropped_at });
 message!(state::TableEntry = pb::TableEntry { info, tags_schema, since, older, dropped_at });
@@ -47,6 +52,18 @@ message!(
 );
 oneof!(record::TopicKind = pb::TopicKind in topic_kind { Query {}, Stable { stable }, Database {} });
 enumeration!(record::TopicMeta = pb::TopicMeta { Without, With, Only });
+
+impl ToStored<Vec<u8>> for record::SnapshotCursor {
+    fn to_stored(&self) -> Vec<u8> {
+        self.to_bytes().to_vec()
+    }
+}
+
+impl FromStored<Vec<u8>> for record::SnapshotCursor {
+    fn from_stored(stored: Vec<u8>) -> model::Result<Self> {
+        Self::from_bytes(&stored).map_err(|error| model::Error::with(model::Code::Damaged, error.message()))
+    }
+}
 
 impl ToStored<pb::Producers> for state::Producers {
     fn to_stored(&self) -> pb::Producers {

@@ -79,6 +79,12 @@ impl Children {
         self.zones.iter().flat_map(|zone| zone.tables.iter().copied()).collect()
     }
 
+    pub(super) fn uids_from(&self, first: TableUid) -> impl Iterator<Item = TableUid> {
+        let at = self.zones.partition_point(|zone| zone.tables.last().is_some_and(|last| *last < first));
+        let uids = self.zones.iter().skip(at).flat_map(|zone| zone.tables.iter().copied());
+        uids.skip_while(move |uid| *uid < first)
+    }
+
     /// The zone that has `uid`, or would have it.
     fn zone_of(&mut self, uid: TableUid) -> Option<(usize, &mut Arc<Zone>)> {
         let behind =

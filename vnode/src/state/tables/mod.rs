@@ -253,6 +253,22 @@ impl Tables {
         self.children.get(&stable).map(Children::uids).unwrap_or_default()
     }
 
+    /// Children of a super table, in uid order from `first` on.
+    pub(crate) fn children_from(&self, stable: TableUid, first: TableUid) -> impl Iterator<Item = TableUid> {
+        self.children.get(&stable).into_iter().flat_map(move |children| children.uids_from(first))
+    }
+
+    /// Normal tables, in uid order from `first` on.
+    pub(crate) fn normal_from(&self, first: TableUid) -> impl Iterator<Item = TableUid> {
+        let entries = self.entries.whole.range(first..);
+        entries.filter(|(_, entry)| entry.is_live() && entry.stable().is_none()).map(|(uid, _)| *uid)
+    }
+
+    /// Tables that exist or are still in the log, in uid order from `first` on.
+    pub(crate) fn known_from(&self, first: TableUid) -> impl Iterator<Item = TableUid> {
+        self.entries.packed.iter_from(first).map(|(uid, _)| uid)
+    }
+
     /// Number of tables that exist.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -267,7 +283,7 @@ impl Tables {
 
     /// Every table that exists or is still in the log.
     pub(crate) fn uids(&self) -> impl Iterator<Item = TableUid> {
-        self.entries.packed.iter_from(TableUid(0)).map(|(uid, _)| uid)
+        self.known_from(TableUid(0))
     }
 
     /// Decodes the result of [`packed`](Self::packed).

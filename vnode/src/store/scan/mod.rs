@@ -2,8 +2,9 @@
 //!
 //! A `snapshot` pins memtables and files. The `scanner` splits them into `merge_groups` that overlap in time and opens a
 //! `memtable_source` or `file_source` for each input. It runs the `merge`, or an `unordered_scan` if none is needed, and
-//! adds the `tag_columns`. `stream` adapts the scanner to DataFusion.
+//! adds the `tag_columns`. `stream` adapts the scanner to DataFusion, and `block_scan` to subscriptions.
 
+mod block_scan;
 mod file_source;
 mod last_rows;
 mod memtable_source;
@@ -19,6 +20,7 @@ mod stream;
 mod tag_columns;
 mod unordered_scan;
 
+pub(crate) use block_scan::BlockScan;
 pub(crate) use file_source::{DecodeLimit, FileSource};
 pub use last_rows::LastCacheLoad;
 #[cfg(test)]

@@ -1,0 +1,235 @@
+//! The rows of a snapshot, ordered by owner, table, time and key. They are evaluated like the rows of a WAL record.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::{Result, TableSchema, TableUid};
+use proto::keys::RowKeys;
+use query::source::{ScanColumn, TimeRange};
+
+use super::view::{MESSAGE_BYTES_MAX, View, after};
+use crate::block::{BlockRun, RowBlock};
+use crate::propose::ticks;
+use crate::record::{RowPosition, SnapshotCursor, TopicMeta};
+use crate::state::VnodeState;
+use crate::store::{BlockScan, StoreSnapshot};
+use crate::subscribe::blocks::Part;
+use crate::subscribe::compiled::Source;
+use crate::subscribe::evaluate::{Shown, ShownWrite};
+use crate::subscribe::gather::Gather;
+use crate::subscribe::{Batch, BlockSchema, rows};
+
+/// The most tables in one scan.
+const SCAN_TABLES_MAX: usize = 4_096;
+/// A message that has rows is sent after this many were scanned for it, so that a selective filter makes progress.
+const SCANNED_ROWS_MAX: usize = 1 << 20;
+
+/// Builds the messages with rows.
+pub(super) struct Rows {
+    store: StoreSnapshot,
+    /// The owner and the table at which the next scan begins.
+    next: (TableUid, TableUid),
+    /// The last row that was looked at.
+    last: Option<RowPosition>,
+    scan: Option<Scan>,
+    /// The previous scan's columns. Normal tables often have equal ones, and then share them.
+    shape: Option<Arc<BlockSchema>>,
+    draft: Draft,
+}
+
+/// A scan of some tables of one owner.
+struct Scan {
+    blocks: BlockScan,
+    shape: Arc<BlockSchema>,
+    is_composite: bool,
+    /// The current block, and its first row that is not taken yet.
+    block: Option<(RowBlock, usize)>,
+}
+
+/// The message being built.
+#[derive(Default)]
+struct Draft {
+    gather: Gather,
+    rows: usize,
+    bytes: usize,
+    scanned: usize,
+}
+
+impl Rows {
+    /// `None` if no row follows `cursor`.
+    pub(super) fn after(view: &View, store: StoreSnapshot, cursor: &SnapshotCursor) -> Option<Self> {
+        let last = match cursor {
+            _ if view.topic.meta == TopicMeta::Only => return None,
+            SnapshotCursor::End => return None,
+            SnapshotCursor::Row(last) => Some(last.clone()),
+            SnapshotCursor::Start | SnapshotCursor::Stable(_) | SnapshotCursor::Table(_) => None,
+        };
+        let next = last.as_ref().map_or((TableUid(0), TableUid(0)), |last| (last.owner, last.table));
+        Some(Self { store, next, last, scan: None, shape: None, draft: Draft::default() })
+    }
+
+    /// Adds at most one scan batch. Returns false once there are no more rows. Blocks on I/O.
+    pub(super) fn step(&mut self, view: &View) -> Result<bool> {
+        let Some(scan) = &mut self.scan else { return self.open_scan(view) };
+        let is_composite = scan.is_composite;
+        let Some((block, start)) = scan.block.take() else {
+            match scan.blocks.next_block()? {
+                Some(block) => {
+                    let is_new = |row: &usize| position(&block, *row, is_composite) > self.last;
+                    scan.block = (0..block.rows()).find(is_new).map(|start| (block, start));
+                }
+                None => self.scan = None,
+            }
+            return Ok(true);
+        };
+        // Slices grow while a filter drops their rows.
+        let Draft { rows, scanned, .. } = self.draft;
+        let wanted = view.message_items().saturating_sub(rows).max(scanned.saturating_sub(rows)).max(1);
+        let end = start.saturating_add(wanted).min(block.rows());
+        let write = evaluate(view, &slice(&block, start..end), &scan.shape)?;
+        self.last = position(&block, end - 1, is_composite);
+        scan.block = (end < block.rows()).then_some((block, end));
+        self.draft.scanned += end - start;
+        if write.rows() > 0 {
+            self.draft.rows += write.rows();
+            self.draft.bytes += write.bytes();
+            self.draft.gather.add(view.request.options, view.version, Shown::Writes(vec![write]));
+        }
+        Ok(true)
+    }
+
+    pub(super) fn is_full(&self, view: &View) -> bool {
+        let Draft { rows, bytes, scanned, .. } = self.draft;
+        rows >= view.message_items() || bytes >= MESSAGE_BYTES_MAX || (rows > 0 && scanned >= SCANNED_ROWS_MAX)
+    }
+
+    /// Takes the rows so far as a message, unless there are none.
+    pub(super) fn take(&mut self, view: &View) -> Result<Option<Batch>> {
+        let Draft { gather, .. } = std::mem::take(&mut self.draft);
+        if gather.is_empty() {
+            return Ok(None);
+        }
+        let batch = gather.finish(&view.topic, view.request.options, view.state(), view.version, view.range())?;
+        Ok(Some(Batch { snapshot: self.last.clone().map(SnapshotCursor::Row), ..batch }))
+    }
+
+    /// Moves on to the next tables, and opens a scan if the topic shows any of them. Returns false after the last owner.
+    fn open_scan(&mut self, view: &View) -> Result<bool> {
+        let state = view.state().read();
+        let Some(owner) = owner_from(view, &state, self.next.0) else { return Ok(false) };
+        let first = if owner == self.next.0 { self.next.1 } else { TableUid(0) };
+        let mut uids = tables_from(view, &state, owner, first);
+        let mut time = view.shared.replica.clamp_to_keep(TimeRange { first: i64::MIN, last_inclusive: i64::MAX });
+        // A table that is resumed in the middle needs its own time range.
+        if let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table)) {
+            uids.truncate(1);
+            time.first = time.first.max(last.tick);
+        }
+        let (Some(schema), Some(last_table)) = (schema_of(view, &state, owner), uids.last()) else {
+            self.next = (after(owner), TableUid(0));
+            return Ok(true);
+        };
+        self.next = (owner, after(*last_table));
+        let stable = state.stable_info(owner).map(|stable| stable.name.clone());
+        let tables = rows::live_tables_at(&state, view.version, &uids);
+        drop(state);
+
+        let shown = uids.into_iter().zip(view.shows(&tables)?);
+        let uids: Vec<TableUid> = shown.filter_map(|(uid, is_shown)| is_shown.then_some(uid)).collect();
+        if uids.is_empty() {
+            return Ok(true);
+        }
+        let columns = schema.columns.iter().map(|column| (column.name.clone(), column.data_type)).collect();
+        let shape = BlockSchema { columns, stable };
+        let shape = self.shape.take().filter(|known| **known == shape).unwrap_or_else(|| Arc::new(shape));
+        self.shape = Some(Arc::clone(&shape));
+        let is_wanted = |id| match &view.topic.source {
+            Source::Query(query) => query.topic.required().contains(&ScanColumn::Column(id)),
+            Source::Stable { .. } | Source::Database => true,
+        };
+        let blocks = BlockScan::new(&self.store, (owner, &schema), uids, time, is_wanted);
+        self.scan = Some(Scan { blocks, shape, is_composite: schema.key().is_some(), block: None });
+        Ok(true)
+    }
+}
+
+/// The first super table or normal table of the topic from `first` on.
+fn owner_from(view: &View, state: &VnodeState, first: TableUid) -> Option<TableUid> {
+    let only = match &view.topic.source {
+        Source::Query(query) => query.owner(),
+        Source::Stable { stable, .. } => *stable,
+        Source::Database => {
+            let stable = state.stables.entries_from(first).next().map(|entry| entry.info.uid);
+            return stable.into_iter().chain(state.tables.normal_from(first).next()).min();
+        }
+    };
+    (only >= first).then_some(only)
+}
+
+/// The owner's tables for one scan, from `first` on.
+fn tables_from(view: &View, state: &VnodeState, owner: TableUid, first: TableUid) -> Vec<TableUid> {
+    let child = match &view.topic.source {
+        Source::Query(query) => query.topic.definition().child,
+        Source::Stable { .. } | Source::Database => None,
+    };
+    match child.or_else(|| state.tables.exists(owner).then_some(owner)) {
+        Some(only) => Vec::from_iter((only >= first).then_some(only)),
+        None => state.tables.children_from(owner, first).take(SCAN_TABLES_MAX).collect(),
+    }
+}
+
+/// A query names its own columns, which after a RELOAD can be newer than the snapshot.
+fn schema_of(view: &View, state: &VnodeState, owner: TableUid) -> Option<Arc<TableSchema>> {
+    match &view.topic.source {
+        Source::Query(_) => state.current_schema(owner).cloned(),
+        Source::Stable { .. } | Source::Database => state.schema_in(view.snapshot(state)?, owner),
+    }
+}
+
+/// What the topic shows of a block. Like a WAL reader, it leaves out the tables that are dropped by now.
+fn evaluate(view: &View, block: &RowBlock, shape: &Arc<BlockSchema>) -> Result<ShownWrite> {
+    let uids: Vec<TableUid> = block.runs.iter().map(|run| run.table).collect();
+    let tables = rows::live_tables_at(&view.state().read(), view.version, &uids);
+    let mut write = ShownWrite::default();
+    if tables.iter().all(Option::is_none) {
+        return Ok(write);
+    }
+    if let Source::Query(query) = &view.topic.source {
+        let input = rows::query_input(&query.topic, block, &tables, |uid| query.reads(uid))?;
+        write.batches.push(query.topic.evaluate(&input)?);
+        return Ok(write);
+    }
+    let (mut part, mut start) = (Part::default(), 0);
+    for (run, table) in block.runs.iter().zip(&tables) {
+        if let Some(table) = table {
+            part.add(&table.name, start, run.end - start);
+        }
+        start = run.end;
+    }
+    write.blocks.push(part.of(block, Arc::clone(shape))?);
+    Ok(write)
+}
+
+/// A composite key is the second column.
+fn position(block: &RowBlock, row: usize, is_composite: bool) -> Option<RowPosition> {
+    let run = block.runs.get(block.runs.partition_point(|run| run.end as usize <= row))?;
+    let tick = *ticks(&block.columns.first()?.1)?.get(row)?;
+    let keys = block.columns.get(1).filter(|_| is_composite).and_then(|(_, keys)| RowKeys::of(keys));
+    let key = keys.map(|keys| (keys.number(row), keys.text(row).to_owned())).unwrap_or_default();
+    Some(RowPosition { owner: block.owner, table: run.table, tick, key })
+}
+
+/// `rows` must be within the block and not empty.
+fn slice(block: &RowBlock, rows: Range<usize>) -> RowBlock {
+    let first = block.runs.partition_point(|run| run.end as usize <= rows.start);
+    let last = block.runs.partition_point(|run| (run.end as usize) < rows.end);
+    let cut = |run: &BlockRun| {
+        let end = (run.end as usize).min(rows.end) - rows.start;
+        BlockRun { table: run.table, end: u32::try_from(end).unwrap_or(u32::MAX) }
+    };
+    RowBlock {
+        runs: block.runs.get(first..=last).unwrap_or_default().iter().map(cut).collect(),
+        columns: block.columns.iter().map(|(id, column)| (*id, column.slice(rows.start, rows.len()))).collect(),
+        ..*block
+    }
+}

@@ -1,0 +1,70 @@
+//! Decides whether a reader begins a snapshot, resumes one, or reads only the WAL.
+
+use model::{Code, Error, Result, Version};
+
+use crate::record::SnapshotCursor;
+use crate::state::{SnapshotState, VnodeState};
+use crate::subscribe::core::check_owner;
+use crate::subscribe::{OffsetReset, SubscribeRequest};
+
+/// Where a reader starts. `lost_from` is the first version of a gap that it must report.
+#[derive(Debug)]
+pub(super) enum Start {
+    Wal,
+    /// Discard an unread snapshot, and then read the WAL as a new group.
+    Forget,
+    Begin { lost_from: Option<Version> },
+    Resume { version: Version, cursor: SnapshotCursor, lost_from: Option<Version> },
+}
+
+/// `retained` is the first version of the WAL.
+pub(super) fn decide(state: &VnodeState, retained: Version, request: &SubscribeRequest) -> Result<Start> {
+    check_owner(state, request)?;
+    let Some(held) = state.groups.get(request.topic, &request.group) else { return Ok(Start::Wal) };
+    if request.position.is_some() && request.snapshot.is_none() {
+        return Ok(Start::Wal);
+    }
+    if let Some(stored) = &held.snapshot {
+        return resume(state, stored, retained, request);
+    }
+    if request.position.is_some() || !request.options.snapshot {
+        return Ok(Start::Wal);
+    }
+    if request.reset == OffsetReset::Earliest && held.is_new(state.split.origin) {
+        return Ok(Start::Begin { lost_from: None });
+    }
+    // A group that never caught up after its snapshot has no complete copy yet.
+    let may_restart = held.hold_ns.is_some() && state.sealed_at().is_none();
+    let lost_from = held.resume_point().filter(|from| may_restart && *from < retained.min(state.shown_end()));
+    Ok(if lost_from.is_some() { Start::Begin { lost_from } } else { Start::Wal })
+}
+
+fn resume(
+    state: &VnodeState,
+    stored: &SnapshotState,
+    retained: Version,
+    request: &SubscribeRequest,
+) -> Result<Start> {
+    let version = stored.version;
+    if request.position.is_none() && !request.options.snapshot {
+        // The children of a sealed vnode already count the group as one with a position.
+        if stored.cursor == SnapshotCursor::Start && state.sealed_at().is_none() {
+            return Ok(Start::Forget);
+        }
+        return Err(Error::of(Code::SnapshotUnfinished));
+    }
+    if state.split.seal.as_ref().is_some_and(|seal| seal.rows_released) {
+        let what = "the rows of an unfinished snapshot were deleted after a split";
+        return Err(Error::with(Code::SnapshotUnfinished, what).hint("use a new consumer group"));
+    }
+    let lost_from = Some(request.position.unwrap_or(version).min(version)).filter(|from| *from < retained);
+    if version < retained {
+        return Ok(Start::Begin { lost_from });
+    }
+    // A cursor of another version belongs to a snapshot that has been replaced.
+    let given = request.snapshot.as_ref().filter(|_| request.position == Some(version));
+    Ok(match given.unwrap_or(&stored.cursor) {
+        SnapshotCursor::End => Start::Wal,
+        cursor => Start::Resume { version, cursor: cursor.clone(), lost_from },
+    })
+}
