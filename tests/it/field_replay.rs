@@ -210,6 +210,7 @@ async fn c068_a_pause_of_the_tape_is_no_absence() {
         generation: 1,
         position: None,
         reset: v1::ResetPolicy::Earliest.into(),
+        ..v1::ConsumeStart::default()
     };
     send(&requests, Action::Start(start)).await;
     let mut rows = Vec::new();

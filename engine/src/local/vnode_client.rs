@@ -6,10 +6,11 @@ use async_trait::async_trait;
 use futures::TryFutureExt as _;
 use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
+use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
-use vnode::subscribe::{Read, SubscribeRequest, Subscription};
+use vnode::subscribe::{Read, Since, SubscribeRequest, Subscription};
 use vnode::{
-    CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, Vnode, WriteId, WriteRequest,
+    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
 use crate::routing::{
@@ -127,13 +128,20 @@ impl VnodeClient for LocalVnode {
         Ok(topics.iter().map(|&topic| vnode.offsets(topic, group)).collect())
     }
 
+    async fn since(&self, time_ns: i64) -> Result<Since> {
+        self.current().await?.since(time_ns).await
+    }
+
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
         let vnode = self.current().await?;
         let mut progress = Vec::with_capacity(groups.len());
         for GroupPosition { topic, group, position, wants_oldest } in groups {
-            let GroupOffsets { committed, start, .. } = vnode.offsets(topic, &group);
-            let position = position.or(committed).or(start);
-            let behind = vnode.behind(topic, &group, position);
+            let GroupOffsets { committed, start, snapshot, .. } = vnode.offsets(topic, &group);
+            // A consumer reports a position only once it has read the whole snapshot.
+            let snapshot = snapshot.filter(|_| position.is_none()).map(|snapshot| snapshot.version);
+            let position = position.or(snapshot).or(committed).or(start);
+            let mut behind = vnode.behind(topic, &group, position);
+            behind.lag = behind.lag.map(|lag| lag.saturating_add(u64::from(snapshot.is_some())));
             let oldest_ns = match position.filter(|_| wants_oldest && behind.lag > Some(0)) {
                 // Retention may have deleted the record meanwhile. The lag is still valid then.
                 Some(position) => vnode.oldest_unread_ns(topic, &group, position).await.unwrap_or_default(),
@@ -159,6 +167,22 @@ impl VnodeClient for LocalVnode {
 
     async fn log_end(&self) -> Result<Version> {
         Ok(self.current().await?.positions().end())
+    }
+
+    async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch> {
+        self.0.read_changes(request).await
+    }
+
+    async fn await_changes(&self, from: Version) -> Result<()> {
+        self.0.await_changes(from).await
+    }
+
+    async fn change_lag(&self, from: Version) -> Result<u64> {
+        self.0.change_lag(from).await
+    }
+
+    async fn fence(&self, fence: Fence) -> Result<()> {
+        self.0.fence(fence).await
     }
 
     async fn status(&self) -> Result<VnodeStatus> {
@@ -191,7 +215,7 @@ impl VnodeClient for LocalVnode {
 #[async_trait]
 impl TopicReader for Subscription {
     async fn read(&mut self, deadline_ns: i64) -> Result<Read> {
-        Self::read(self, deadline_ns)
+        self.next_read(deadline_ns).await
     }
 
     async fn ready(&mut self) {

@@ -8,10 +8,11 @@ use futures::future::BoxFuture;
 use model::{DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use serde::{Deserialize, Serialize};
+use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
-use vnode::subscribe::{Read, SubscribeRequest};
+use vnode::subscribe::{Read, Since, SubscribeRequest};
 use vnode::{
-    CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, KeepVersion, TableDdl, VnodeCounts,
+    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, KeepVersion, TableDdl, VnodeCounts,
     VnodePositions, WriteOutcome, WriteRequest,
 };
 
@@ -57,6 +58,9 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// A consumer group's offsets on each topic.
     async fn offsets(&self, group: &str, topics: &[TopicId]) -> Result<Vec<GroupOffsets>>;
 
+    /// Finds the first record that was received at or after `time_ns`.
+    async fn since(&self, time_ns: i64) -> Result<Since>;
+
     /// The lag of each consumer group.
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>>;
 
@@ -68,6 +72,18 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 
     /// The version after the last one that consumers can read.
     async fn log_end(&self) -> Result<Version>;
+
+    /// Reads a bounded number of a relation's changes from the WAL, for a stream. Does not wait for new ones.
+    async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch>;
+
+    /// Waits until [`Self::read_changes`] may find something at `from`, but at most a few seconds.
+    async fn await_changes(&self, from: Version) -> Result<()>;
+
+    /// The lag of a stream that resumes at `from`.
+    async fn change_lag(&self, from: Version) -> Result<u64>;
+
+    /// Refuses a stream's changes of lower epochs from now on, and makes all acknowledged changes durable.
+    async fn fence(&self, fence: Fence) -> Result<()>;
 
     /// Positions, sizes and health.
     async fn status(&self) -> Result<VnodeStatus>;

@@ -1,13 +1,15 @@
 //! Commits and reads a consumer group's offsets.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use mnode::OwnerCommit;
-use model::{ConsumerId, Epoch, Result, TopicId, Version, VgroupId};
+use model::{ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::status::to_detail;
 use proto::v1;
-use vnode::{CommitRequest, GroupOffsets};
+use vnode::CommitRequest;
 
 use super::membership::error_context;
-use super::wire::is_outage;
+use super::wire::{self, is_outage};
 use crate::engine::Engine;
 
 /// Commits in request order within each vgroup, and concurrently across vgroups.
@@ -23,21 +25,29 @@ pub(super) async fn commit(
 
     let (mut authorized, mut commits) = (Vec::new(), Vec::new());
     for (given, result) in offsets.iter().zip(&mut results).filter(|(_, result)| result.is_ok()) {
+        let snapshot = match wire::snapshot_commit(given) {
+            Ok(snapshot) => snapshot,
+            Err(error) => {
+                *result = Err(error);
+                continue;
+            }
+        };
         let (topic, vgroup) = (TopicId(given.topic), VgroupId(given.vgroup));
         let (epoch, offset, sequence) = (Epoch(given.epoch), Version(given.offset), given.sequence);
-        authorized.push((OwnerCommit { consumer, topic, vgroup, epoch, offset }, result));
+        authorized.push((OwnerCommit { consumer, topic, vgroup, epoch, offset }, snapshot.is_none(), result));
         commits.push((
             vgroup,
-            CommitRequest { topic, group: group.clone(), consumer, epoch, offset, sequence, keep },
+            CommitRequest { topic, group: group.clone(), consumer, epoch, offset, sequence, keep, snapshot },
         ));
     }
     let outcomes =
         engine.router.scatter(commits, |vnode, commits| async move { vnode.commit(commits).await }).await;
 
     let (mut stored, mut outage) = (Vec::new(), None);
-    for ((commit, result), outcome) in authorized.into_iter().zip(outcomes) {
+    for ((commit, is_in_wal, result), outcome) in authorized.into_iter().zip(outcomes) {
         match outcome.flatten() {
-            Ok(()) => stored.push(commit),
+            // The mnode would show the offset as a position in the WAL, and lose the snapshot's lag.
+            Ok(()) => stored.extend(is_in_wal.then_some(commit)),
             Err(error) if is_outage(&error) => outage = Some(error),
             Err(error) => {
                 let context =
@@ -66,17 +76,18 @@ pub(super) async fn fetch(
     for &(vgroup, topic) in &parts {
         metadata.privileges(user).check_offsets(topic, vgroup)?;
     }
+    let mut since = BTreeMap::new();
+    if let Some(time_ns) = request.since_ns {
+        let vgroups = BTreeSet::from_iter(parts.iter().map(|&(vgroup, _)| vgroup));
+        let find = |vgroup| async move { Ok::<_, Error>((vgroup, engine.router.route(vgroup)?.since(time_ns).await?)) };
+        since.extend(futures::future::try_join_all(vgroups.into_iter().map(find)).await?);
+    }
+    let since = Vec::from_iter(parts.iter().map(|(vgroup, _)| since.get(vgroup).copied()));
     let group = &request.group;
     let offsets = engine
         .router
         .scatter(parts, |vnode, topics| async move { vnode.offsets(group, &topics).await })
         .await;
-    let to_wire = |offsets: GroupOffsets| v1::Offsets {
-        committed: offsets.committed.map(|version| version.0),
-        log_first: offsets.log_first.0,
-        log_end: offsets.log_end.0,
-    };
-    Ok(v1::OffsetsResponse {
-        offsets: offsets.into_iter().map(|offsets| offsets.map(to_wire)).collect::<Result<_>>()?,
-    })
+    let offsets = offsets.into_iter().zip(since).map(|(offsets, since)| Ok(wire::offsets(offsets?, since)));
+    Ok(v1::OffsetsResponse { offsets: offsets.collect::<Result<_>>()? })
 }

@@ -27,6 +27,8 @@ pub(super) struct StreamContext {
     pub group: String,
     pub fetch_max_wait_ns: i64,
     pub options: ReadOptions,
+    /// The pace that each reader starts with.
+    pub pace: Pace,
     /// One permit for each message that the client is ready to receive.
     pub credit: Semaphore,
     pub schemas: Arc<SchemaNumbers>,
@@ -42,10 +44,10 @@ pub(super) async fn run(stream: Arc<StreamContext>, start: v1::ConsumeStart) {
     let context = error_context(engine, &session.user, *consumer, topic, group, vgroup).await;
     let mut reader = Reader {
         stream: &stream,
-        start,
+        start: start.clone(),
         precision: 0,
         announced: Announced::new(Arc::clone(&stream.schemas)),
-        pace: Pace::default(),
+        pace: stream.pace,
         reported: None,
         retired_end: None,
         table_vgroup: None,
@@ -188,6 +190,7 @@ impl Reader<'_> {
             consumer: self.stream.consumer,
             epoch: Epoch(self.start.epoch),
             position: self.start.position.map(Version),
+            snapshot: wire::cursor(&self.start.snapshot)?,
             reset: match self.start.reset() {
                 v1::ResetPolicy::Latest => OffsetReset::Latest,
                 v1::ResetPolicy::Earliest => OffsetReset::Earliest,
@@ -227,13 +230,14 @@ impl Reader<'_> {
             log_end: range.end.0,
             reading_on: idle == Idle::Timeout,
             no_table: idle == Idle::TableDropped,
+            in_snapshot: range.in_snapshot,
         };
         self.stream.outbox.send(Event::CaughtUp(caught_up)).await
     }
 
     /// In replay mode, reproduces the interval between the previous write and this one.
     async fn wait_until_due(&mut self, batch: &Batch) {
-        if self.stream.options.replay && !batch.truncated {
+        if self.stream.options.replay && !batch.truncated && batch.snapshot.is_none() {
             let clock = &self.stream.engine.clock;
             clock.sleep_until(self.pace.due_ns(clock.now_ns(), batch.written_ns)).await;
         }

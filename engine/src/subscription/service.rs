@@ -11,6 +11,7 @@ use proto::subscription::SubscriptionService;
 use proto::v1;
 use proto::v1::consume_request::Action;
 
+use super::pace::Pace;
 use super::wire::{self, for_client};
 use super::{membership, offsets, stream};
 use crate::engine::Engine;
@@ -93,7 +94,8 @@ impl SubscriptionService for Subscriptions {
         };
         self.engine.require_group_access(&self.session, &open.group)?;
         self.own_consumer(open.consumer).await?;
-        Ok(stream::spawn(Arc::clone(&self.engine), self.session.clone(), open, requests).boxed())
+        let pace = Pace::at_speed(open.replay_speed)?;
+        Ok(stream::spawn(Arc::clone(&self.engine), self.session.clone(), open, pace, requests).boxed())
     }
 
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {

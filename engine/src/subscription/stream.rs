@@ -12,6 +12,7 @@ use proto::v1::consume_response::Event;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
+use super::pace::Pace;
 use super::reader::{self, StreamContext};
 use super::split_order::SplitOrder;
 use super::{membership, outbox, wire};
@@ -32,6 +33,7 @@ pub(super) fn spawn(
     engine: Arc<Engine>,
     session: Session,
     open: v1::ConsumeOpen,
+    pace: Pace,
     requests: BoxStream<'static, v1::ConsumeRequest>,
 ) -> outbox::Receiver {
     let consumer = ConsumerId(open.consumer);
@@ -43,6 +45,7 @@ pub(super) fn spawn(
         consumer,
         fetch_max_wait_ns: i64::from(open.fetch_max_wait_ms) * 1_000_000,
         options: wire::read_options(&open),
+        pace,
         group: open.group,
         credit: Semaphore::new(0),
         schemas: Arc::default(),

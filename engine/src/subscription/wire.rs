@@ -1,11 +1,13 @@
 //! Conversions between protocol messages and the types of the mnode and vnodes.
 
 use mnode::{Catalog, ConsumerAssignment, ConsumerParameters, ConsumerState, OffsetReset, PlaceReport};
-use model::{Code, Epoch, Error, TopicId, VgroupId};
+use model::{Code, Epoch, Error, Result, TopicId, VgroupId};
 use proto::convert::precision_to_wire;
 use proto::status::to_detail;
 use proto::v1;
-use vnode::subscribe::{Batch, BatchKind, ReadOptions};
+use vnode::record::SnapshotCursor;
+use vnode::subscribe::{Batch, BatchKind, ReadOptions, Since};
+use vnode::{GroupOffsets, SnapshotCommit};
 
 /// Whether an error is about a node or leader that the cluster is replacing, or a split in progress.
 pub(super) const fn is_outage(error: &Error) -> bool {
@@ -49,6 +51,35 @@ pub(super) fn read_options(open: &v1::ConsumeOpen) -> ReadOptions {
         exclude_replicated: open.exclude_replicated,
         excluded_mark: open.excluded_mark,
         replay: open.replay,
+        snapshot: open.snapshot,
+    }
+}
+
+/// Empty bytes are no cursor.
+pub(super) fn cursor(bytes: &[u8]) -> Result<Option<SnapshotCursor>> {
+    (!bytes.is_empty()).then(|| SnapshotCursor::from_bytes(bytes)).transpose()
+}
+
+pub(super) fn snapshot_commit(offset: &v1::CommitOffset) -> Result<Option<SnapshotCommit>> {
+    if offset.begin_snapshot {
+        return Ok(Some(SnapshotCommit::Begin));
+    }
+    Ok(cursor(&offset.snapshot)?.map(SnapshotCommit::At))
+}
+
+pub(super) fn offsets(offsets: GroupOffsets, since: Option<Since>) -> v1::Offsets {
+    let GroupOffsets { committed, log_first, log_end, snapshot, .. } = offsets;
+    v1::Offsets {
+        committed: committed.map(|version| version.0),
+        log_first: log_first.0,
+        log_end: log_end.0,
+        in_snapshot: snapshot.is_some(),
+        // Retention may have run between the two lookups.
+        since: since.map(|since| since.version.max(log_first).0),
+        since_is_trimmed: since.is_some_and(|since| since.is_trimmed || since.version < log_first),
+        snapshot_version: snapshot.map_or(0, |snapshot| snapshot.version.0),
+        snapshot_is_unread: snapshot.is_some_and(|snapshot| snapshot.is_unread),
+        stables_digest: snapshot.map_or(0, |snapshot| snapshot.stables_digest),
     }
 }
 
@@ -102,6 +133,7 @@ pub(super) fn assignment(catalog: &Catalog, assignment: &ConsumerAssignment) -> 
         consumer_epoch: assignment.epoch,
         ready: assignment.state == ConsumerState::Ready,
         topics: topics.collect(),
+        has_history: true,
     }
 }
 
@@ -127,6 +159,7 @@ pub(super) fn message(start: &v1::ConsumeStart, batch: Batch, blocks: Vec<v1::Ro
         skipped_from: skipped_from.0,
         skipped_to: skipped_to.0,
         truncated: batch.truncated,
+        snapshot: batch.snapshot.as_ref().map(SnapshotCursor::to_bytes).unwrap_or_default(),
         written_ns: batch.written_ns.max(0).cast_unsigned(),
         record_versions: batch.records.iter().map(|record| record.version.0).collect(),
         record_rows: batch

@@ -107,11 +107,16 @@ forward! {
     subscribe(request: [SubscribeRequest]) -> Box<dyn TopicReader>;
     commit(commits: [Vec<CommitRequest>]) -> Vec<Result<()>>;
     offsets(group: [&str], topics: [&[TopicId]]) -> Vec<GroupOffsets>;
+    since(time_ns: [i64]) -> vnode::subscribe::Since;
     progress(groups: [Vec<GroupPosition>]) -> Vec<GroupProgress>;
     topic_sources(topics: [&[TopicId]]) -> Vec<TopicSource>;
     has_topic_table(topic: [TopicId]) -> bool;
     locate() -> Location;
     log_end() -> Version;
+    read_changes(request: [vnode::changes::ChangesRequest]) -> vnode::changes::ChangeBatch;
+    await_changes(from: [Version]) -> ();
+    change_lag(from: [Version]) -> u64;
+    fence(fence: [vnode::Fence]) -> ();
     data_files() -> Vec<vnode::store::FileMeta>;
     status() -> VnodeStatus;
     maintain(task: [Maintenance]) -> ();

@@ -138,7 +138,7 @@ impl Caller {
 
     async fn commit(&self, held: Held) -> u16 {
         let Held { topic, vgroup, epoch } = held;
-        let offset = v1::CommitOffset { topic, vgroup, epoch, offset: 1, sequence: 1 };
+        let offset = v1::CommitOffset { topic, vgroup, epoch, offset: 1, sequence: 1, ..Default::default() };
         let request =
             v1::CommitRequest { consumer: CONSUMER, group: GROUP.into(), offsets: vec![offset], keep: false };
         match self.subscription().commit(self.request(request)).await {
@@ -149,7 +149,7 @@ impl Caller {
 
     async fn offsets(&self, topic: u64, vgroup: u32) -> u16 {
         let of = vec![v1::TopicVgroup { topic, vgroup }];
-        let request = v1::OffsetsRequest { group: GROUP.into(), of };
+        let request = v1::OffsetsRequest { group: GROUP.into(), of, since_ns: None };
         code(self.subscription().offsets(self.request(request)).await)
     }
 
@@ -341,6 +341,7 @@ async fn a_subscriber_reads_for_as_long_as_the_right_stands() {
         generation: 1,
         position: Some(0),
         reset: v1::ResetPolicy::Earliest.into(),
+        ..v1::ConsumeStart::default()
     };
     let credit = v1::ConsumeCredit { messages: 10 };
     let requests = [asked(Action::Open(open)), asked(Action::Credit(credit)), asked(Action::Start(start))];

@@ -9,9 +9,10 @@ use futures::future::join_all;
 use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
 use query::source::{TableListRequest, TimeRange};
 use serde::de::DeserializeOwned;
+use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
-use vnode::subscribe::SubscribeRequest;
-use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableChange, TableDdl, WriteRequest};
+use vnode::subscribe::{Since, SubscribeRequest};
+use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableChange, TableDdl, WriteRequest};
 
 use super::compaction;
 use super::failover::is_leader_lost;
@@ -178,6 +179,11 @@ impl VnodeClient for ClusterVnode {
         self.on_leader(Retry::Always, call, |vnode| async move { vnode.offsets(group, topics).await }).await
     }
 
+    async fn since(&self, time_ns: i64) -> Result<Since> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.since(time_ns).await };
+        self.on_leader(Retry::Always, || Ok(Call::Since(time_ns)), local).await
+    }
+
     async fn progress(&self, groups: Vec<GroupPosition>) -> Result<Vec<GroupProgress>> {
         let groups = &groups;
         let local = |vnode: Arc<LocalVnode>| async move { vnode.progress(groups.clone()).await };
@@ -196,6 +202,26 @@ impl VnodeClient for ClusterVnode {
 
     async fn log_end(&self) -> Result<Version> {
         self.on_leader(Retry::Always, || Ok(Call::LogEnd), |vnode| async move { vnode.log_end().await }).await
+    }
+
+    async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.read_changes(request).await };
+        self.on_leader(Retry::Always, || Ok(Call::ReadChanges(request)), local).await
+    }
+
+    async fn await_changes(&self, from: Version) -> Result<()> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.await_changes(from).await };
+        self.on_leader(Retry::Always, || Ok(Call::AwaitChanges(from)), local).await
+    }
+
+    async fn change_lag(&self, from: Version) -> Result<u64> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.change_lag(from).await };
+        self.report(self.on_leader(Retry::Always, || Ok(Call::ChangeLag(from)), local)).await
+    }
+
+    async fn fence(&self, fence: Fence) -> Result<()> {
+        let local = |vnode: Arc<LocalVnode>| async move { vnode.fence(fence).await };
+        self.on_leader(Retry::Always, || Ok(Call::Fence(fence)), local).await
     }
 
     async fn status(&self) -> Result<VnodeStatus> {

@@ -96,6 +96,11 @@ struct Cursor {
 impl Cursor {
     /// Moves past `read`. False if an earlier source has already delivered it.
     fn advance(&mut self, read: &Read) -> bool {
+        self.request.snapshot = match read {
+            Read::Timeout(range) if range.in_snapshot => return true,
+            Read::Batch(batch) => batch.snapshot.clone(),
+            Read::CaughtUp(_) | Read::NoTable(_) | Read::Timeout(_) => None,
+        };
         let (position, last_record) = match read {
             Read::Batch(batch) => (batch.range.position, batch.records.last().map(|record| record.version)),
             Read::CaughtUp(range) | Read::NoTable(range) | Read::Timeout(range) => (range.position, None),
@@ -131,7 +136,8 @@ mod tests {
             truncated: false,
             written_ns: 0,
             records: vec![RecordRun { version: Version(record), rows: 1 }],
-            range: Range { position: Version(position), first: Version(0), end: Version(20) },
+            range: Range { position: Version(position), first: Version(0), end: Version(20), in_snapshot: false },
+            snapshot: None,
         }))
     }
 
@@ -143,6 +149,7 @@ mod tests {
             consumer: ConsumerId(1),
             epoch: Epoch(1),
             position: None,
+            snapshot: None,
             reset: Default::default(),
             options: Default::default(),
         };

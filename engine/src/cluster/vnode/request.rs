@@ -6,8 +6,9 @@ use model::{DnodeId, Origin, Result, TableUid, TopicId, Version, VgroupId};
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
+use vnode::changes::ChangesRequest;
 use vnode::subscribe::SubscribeRequest;
-use vnode::{CommitRequest, DeleteRequest, TableDdl};
+use vnode::{CommitRequest, DeleteRequest, Fence, TableDdl};
 
 use super::failover::Messages;
 use crate::cluster::peers::Peers;
@@ -36,6 +37,12 @@ pub(super) enum Call {
     TopicSources(Vec<TopicId>),
     HasTopicTable(TopicId),
     LogEnd,
+    ReadChanges(ChangesRequest),
+    AwaitChanges(Version),
+    ChangeLag(Version),
+    Fence(Fence),
+    /// The first record at or after a write time.
+    Since(i64),
     Status,
     DataFiles,
     /// For any replica, once it has applied the versions before `log_end`.

@@ -49,12 +49,17 @@ impl PeerHandler for VnodeService {
             Call::SelectChildren(request) => {
                 encode(&vnode.select_children(TableListRequest::decode(&request)?).await?)
             }
+            Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
             Call::Commit(commits) => encode(&vnode.commit(commits).await?),
             Call::Offsets { group, topics } => encode(&vnode.offsets(&group, &topics).await?),
             Call::Progress(groups) => encode(&vnode.progress(groups).await?),
             Call::TopicSources(topics) => encode(&vnode.topic_sources(&topics).await?),
             Call::HasTopicTable(topic) => encode(&vnode.has_topic_table(topic).await?),
             Call::LogEnd => encode(&vnode.log_end().await?),
+            Call::ReadChanges(request) => encode(&vnode.read_changes(request).await?),
+            Call::AwaitChanges(from) => encode(&vnode.await_changes(from).await?),
+            Call::ChangeLag(from) => encode(&vnode.change_lag(from).await?),
+            Call::Fence(fence) => encode(&vnode.fence(fence).await?),
             Call::Status => encode(&vnode.status().await?),
             Call::DataFiles => encode(&vnode.data_files().await?),
             Call::Maintain { task, log_end } => {
