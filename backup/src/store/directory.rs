@@ -129,6 +129,9 @@ fn write(partial: &Path, path: &Path, parts: Vec<Bytes>) -> Result<()> {
         file.write_all(&part).map_err(failed("write", path))?;
     }
     file.sync_data().map_err(failed("fsync", path))?;
+    // A backup must not push the server's files out of the page cache. This is only advice.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
     if let Some(parent) = path.parent() {
         create_dir(parent)?;
     }
