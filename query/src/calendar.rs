@@ -30,7 +30,8 @@ pub(crate) mod zone_serde {
 }
 
 /// A zone in a form that `Zone::parse` reads.
-pub(crate) fn zone_text(zone: Zone) -> String {
+#[must_use]
+pub fn zone_text(zone: Zone) -> String {
     match zone {
         Zone::Named(tz) => tz.name().to_owned(),
         Zone::Fixed(seconds) => {

@@ -103,7 +103,8 @@ impl Relation {
     }
 
     /// Its columns and tags; `None` of a system table or view.
-    pub(crate) fn schema(&self) -> Option<&TableSchema> {
+    #[must_use]
+    pub fn schema(&self) -> Option<&TableSchema> {
         match &self.kind {
             RelationKind::Stable(stable) | RelationKind::Child { stable, .. } => Some(&stable.schema),
             RelationKind::Normal(table) => match &table.kind {

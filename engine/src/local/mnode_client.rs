@@ -8,6 +8,7 @@ use mnode::{
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
+use model::stream::{Stream, StreamId, StreamProgress};
 use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
 
 use crate::routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, WatchMode};
@@ -71,6 +72,7 @@ impl MnodeClient for LocalMnode {
             Change::Cluster(change) => mnode.change_cluster(by, change).await,
             Change::Integration(change) => mnode.change_integration(by, change).await,
             Change::Rules(change) => mnode.change_rules(by, change).await,
+            Change::Stream(change) => mnode.change_stream(by, change).await,
             Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
         }
     }
@@ -165,5 +167,18 @@ impl MnodeClient for LocalMnode {
 
     async fn executors(&self) -> Result<Executors> {
         self.0.executors().await
+    }
+
+    async fn streams(&self) -> Result<Vec<Stream>> {
+        self.0.read_barrier().await?;
+        Ok(self.0.streams())
+    }
+
+    async fn claim_stream(&self, id: StreamId) -> Result<Stream> {
+        self.0.claim_stream(id).await
+    }
+
+    async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()> {
+        self.0.checkpoint_stream(id, epoch, progress).await
     }
 }

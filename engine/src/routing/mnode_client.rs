@@ -11,6 +11,7 @@ use mnode::{
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
+use model::stream::{Stream, StreamId, StreamProgress};
 use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
@@ -80,6 +81,15 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
 
     /// The live executors and the integrations without one. The caller checks privileges.
     async fn executors(&self) -> Result<Executors>;
+
+    /// All streams with their latest checkpoints, in name order. The caller checks privileges.
+    async fn streams(&self) -> Result<Vec<Stream>>;
+
+    /// Raises the epoch of a stream that is not paused. Returns the stream with that epoch and its latest checkpoint.
+    async fn claim_stream(&self, id: StreamId) -> Result<Stream>;
+
+    /// Stores a stream's progress. Fails with [`model::Code::StreamFenced`] unless `epoch` is the stream's current one.
+    async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()>;
 }
 
 /// Yields the current assignment, then each change. Ends with an error when the consumer leaves or is removed.
@@ -124,6 +134,7 @@ pub enum MetadataChange {
     Rules(mnode::RuleChange),
     CreateView(mnode::ViewSpec),
     DropView { database: String, name: String, if_exists: bool },
+    Stream(mnode::StreamChange),
 }
 
 impl MetadataChange {
@@ -154,6 +165,7 @@ impl MetadataChange {
             }
             Self::Mqtt(change) => change.is_idempotent(),
             Self::Rules(change) => change.is_idempotent(),
+            Self::Stream(change) => change.is_idempotent(),
             Self::AlterDatabase { .. }
             | Self::AlterStable { .. }
             | Self::ReloadTopic(_)

@@ -23,6 +23,8 @@ use model::Result;
 use query::ast::Statement;
 use query::parser;
 
+pub(crate) use select::Purpose;
+
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::routing::Maintenance;
@@ -116,6 +118,7 @@ impl Engine {
             }
             Statement::Mqtt(statement) => Box::pin(self.mqtt_statement(session, cx, *statement)).await,
             Statement::Rules(statement) => Box::pin(self.rule_statement(session, statement)).await,
+            Statement::Stream(statement) => Box::pin(self.stream_statement(session, cx, *statement)).await,
             Statement::Use(name) => self.check_use(session, &name).map(|()| Outcome::Use(name)),
             Statement::SetDialect(dialect) => Ok(Outcome::Dialect(dialect)),
             // No cache can make a query see stale data, so there is nothing to reset.

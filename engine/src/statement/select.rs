@@ -28,14 +28,14 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// Why a table is resolved, which decides the privilege that is needed. Only reads locate the vgroups and
 /// accept views.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     Read,
     Delete,
     Topic,
 }
 
 impl Engine {
-    pub(super) async fn select(
+    pub(crate) async fn select(
         &self,
         session: &Session,
         cx: &StatementContext,
@@ -130,7 +130,7 @@ impl Engine {
     }
 
     /// The session as the planner sees it.
-    pub(super) fn plan_session(&self, session: &Session, cx: &StatementContext) -> query::plan::Session {
+    pub(crate) fn plan_session(&self, session: &Session, cx: &StatementContext) -> query::plan::Session {
         let metadata = self.cache.metadata();
         // A client can name any database, and must not learn even the precision of one that is hidden from it.
         let privileges = metadata.privileges(&session.user);
@@ -145,7 +145,7 @@ impl Engine {
     }
 
     /// Authorizes and resolves every table of a query.
-    pub(super) async fn relations(
+    pub(crate) async fn relations(
         &self,
         session: &Session,
         cx: &StatementContext,

@@ -55,7 +55,14 @@ impl Engine {
                 Listing::of("ins_vnodes").where_id("dnode_id", dnode)
             }
             Show::Functions => Listing::of("ins_functions").names("name"),
-            Show::Streams => Listing::of("ins_streams").columns(&["stream_name", "status", "message"]),
+            Show::Streams { database } => {
+                let columns = &["stream_name", "status", "message", "lag", "last_error"];
+                let all = Listing::of("ins_streams").columns(columns).order_by(&["stream_name"]);
+                match database {
+                    Some(name) => all.where_text("db_name", &name),
+                    None => all,
+                }
+            }
             Show::Topics => Listing::of("ins_topics").names("topic_name"),
             Show::Consumers => Listing::of("perf_consumers"),
             Show::Subscriptions => {

@@ -31,8 +31,6 @@ pub(super) const TABLES: &[(&str, &[(&str, Kind)])] = &[
     ("ins_snodes", &[("id", Int), ("endpoint", Text), ("create_time", Time), ("replicaId", Int),
         ("asReplicaOf", Text)]),
     ("ins_ssmigrates", &[("ssmigrate_id", Int), ("db_name", Text), ("start_time", Time)]),
-    ("ins_streams", &[("stream_name", Text), ("db_name", Text), ("create_time", Time), ("stream_id", Text),
-        ("sql", Text), ("status", Text), ("snodeLeader", Int), ("snodeReplica", Int), ("message", Text)]),
     ("ins_tsmas", &[("tsma_name", Text), ("db_name", Text), ("table_name", Text), ("target_db", Text),
         ("target_stb", Text), ("stream_name", Text), ("create_time", Time), ("interval", Text),
         ("create_sql", Text), ("func_list", Text)]),

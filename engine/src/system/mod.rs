@@ -17,6 +17,7 @@ mod queries;
 mod rules;
 mod scope;
 mod storage;
+mod streams;
 mod subscriptions;
 mod table;
 mod tables;
@@ -67,6 +68,7 @@ impl Engine {
             "ins_databases" => self.ins_databases(session).await,
             "ins_stables" => self.ins_stables(session),
             "ins_views" => self.ins_views(session),
+            "ins_streams" => self.ins_streams(session).await?,
             "ins_tables" => self.ins_tables(session, scope).await?,
             "ins_tags" => self.ins_tags(session, scope).await?,
             "ins_columns" => self.ins_columns(session, scope).await?,

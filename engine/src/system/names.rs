@@ -17,6 +17,7 @@ const TABLES: &[&str] = &[
     "ins_grants",
     "ins_mnodes",
     "ins_stables",
+    "ins_streams",
     "ins_subscriptions",
     "ins_tables",
     "ins_tags",

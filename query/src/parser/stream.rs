@@ -92,6 +92,7 @@ impl Parser<'_> {
             return Err(self.unsupported("a database in the name of a stream").hint(FORM));
         }
         let name = self.stream_name()?;
+        self.refuse_notify()?;
         let options = self.stream_options()?;
         self.expect_stream_word("INTO")?;
         let target = self.object_name(NameKind::Table)?;
@@ -100,7 +101,6 @@ impl Parser<'_> {
         let subtable = self.clause("SUBTABLE", Self::expr)?;
         self.expect_stream_word("AS")?;
         let query = self.query()?;
-        self.refuse_notify()?;
         let sql = self.source_from(start);
         if sql.len() > SQL_BYTES_MAX {
             let detail = format!("{} bytes, at most {SQL_BYTES_MAX} are allowed for a stream", sql.len());
@@ -137,20 +137,25 @@ impl Parser<'_> {
     }
 
     fn expect_stream_word(&mut self, word: &str) -> Result<()> {
-        self.refuse_notify()?;
         if self.at_word("OUTPUT_SUBTABLE") || (word == "INTO" && NEWER_CLAUSES.iter().any(|w| self.at_word(w))) {
             return Err(self.unsupported("the trigger syntax of TDengine 3.4").hint(FORM));
         }
         self.expect_word(word).map_err(|error| error.hint(FORM))
     }
 
+    /// Looks ahead for `NOTIFY('url'`, because the query would take the word for an alias.
     fn refuse_notify(&self) -> Result<()> {
-        if self.at_call("NOTIFY") {
-            return Err(self
-                .unsupported("NOTIFY in CREATE STREAM")
-                .hint("create a topic on the target, and an integration that forwards it"));
-        }
-        Ok(())
+        let found = self.tokens.windows(3).find_map(|tokens| match *tokens {
+            [word, open, url] if open.kind == TokenKind::LeftParen && url.kind == TokenKind::Text => {
+                self.is_word(word, "NOTIFY").then_some(word)
+            }
+            _ => None,
+        });
+        found.map_or(Ok(()), |word| {
+            Err(self
+                .unsupported_at("NOTIFY in CREATE STREAM", word)
+                .hint("create a topic on the target, and an integration that forwards it"))
+        })
     }
 
     fn stream_options(&mut self) -> Result<Options> {

@@ -28,6 +28,7 @@ const ALL: [u16; 7] = [OK; 7];
 const ROOT: [u16; 7] = [PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, PRIVILEGE, OK];
 /// Another user's token appears not to exist.
 const FOREIGN_TOKEN: [u16; 7] = [0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, 0x6F21, OK];
+const FOREIGN_STREAM: [u16; 7] = [0x03F1, 0x03F1, 0x03F1, 0x03F1, 0x03F1, 0x03F1, OK];
 const FOREIGN_CHAIN: [u16; 7] = [0x7127, 0x7127, 0x7127, 0x7127, 0x7127, 0x7127, OK];
 
 const fn case(sql: &'static str, codes: [u16; 7]) -> Case {
@@ -149,7 +150,15 @@ pub const CASES: &[Case] = &[
     case("DROP RULE CHAIN c", FOREIGN_CHAIN),
     case("SHOW ALARMS", ALL),
     case("SHOW FUNCTIONS", ALL),
+    case(
+        "CREATE STREAM m_{role} INTO {db}.m_{role} AS SELECT ts, v FROM {db}.t",
+        seen(DENIED, DENIED, DENIED, DENIED, OK),
+    ),
     case("SHOW STREAMS", ALL),
+    case("SHOW {db}.STREAMS", ALL),
+    case("PAUSE STREAM m_root", FOREIGN_STREAM),
+    case("RESUME STREAM m_root", FOREIGN_STREAM),
+    case("DROP STREAM m_root", FOREIGN_STREAM),
     case("SHOW VNODES ON DNODE 1", ALL),
     case("SHOW DNODE 1 VARIABLES", ALL),
     case("SHOW TRANSACTION 1", ALL),

@@ -24,7 +24,7 @@ kinds!(STATEMENTS, statement(Statement):
     CreateDatabase, AlterDatabase, DropDatabase, Use, FlushDatabase, TrimDatabase, TrimDatabaseWal, Compact, KillCompact, KillQuery,
     CreateStable, CreateTable, CreateChildren, DropTables, DropStable, AlterTable, Describe, Delete, Query, Explain, CreateTopic,
     ReloadTopic, DropTopic, DropConsumerGroup, Show, CreateUser, AlterUserPassword, AlterUserEnable,
-    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, SetDialect, CreateView, DropView, AlterConfig, Cluster, Integration, Mqtt, Rules);
+    CreateToken, AlterToken, DropToken, DropUser, Grant, ResetQueryCache, SetDialect, CreateView, DropView, AlterConfig, Cluster, Integration, Mqtt, Rules, Stream);
 kinds!(SHOWS, show(Show):
     Databases, Stables, Tables, CreateDatabase, CreateTable, CreateStable, CreateTopic, CreateView, Tags, TableTags, Vgroups, Topics,
     Consumers, Subscriptions, Users, UserPrivileges, Tokens, Variables, Compacts, Compact,

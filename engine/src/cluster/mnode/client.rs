@@ -14,6 +14,7 @@ use mnode::{
 };
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
+use model::stream::{Stream, StreamId, StreamProgress};
 use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
@@ -178,6 +179,19 @@ impl MnodeClient for ClusterMnode {
 
     async fn executors(&self) -> Result<Executors> {
         self.call(Retry::Always, Request::Executors).await
+    }
+
+    async fn streams(&self) -> Result<Vec<Stream>> {
+        self.call(Retry::Always, Request::Streams).await
+    }
+
+    /// Not forwarded: only the leader runs streams, so a deposed one must not take a stream from its successor.
+    async fn claim_stream(&self, id: StreamId) -> Result<Stream> {
+        self.mnode.get()?.claim_stream(id).await
+    }
+
+    async fn checkpoint_stream(&self, id: StreamId, epoch: u64, progress: StreamProgress) -> Result<()> {
+        self.mnode.get()?.checkpoint_stream(id, epoch, progress).await
     }
 }
 

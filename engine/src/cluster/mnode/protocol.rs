@@ -28,6 +28,7 @@ pub(super) enum Request {
     ExecutorSync(Report),
     CheckIntegration { id: IntegrationId, check: Check },
     Executors,
+    Streams,
 }
 
 /// The only request of a stream. Each reply holds an assignment.

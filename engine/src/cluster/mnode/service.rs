@@ -75,6 +75,7 @@ impl MnodeService {
             Request::PendingDdl { user } => self.reply(mnode.pending_ddl(&user).await),
             Request::ExecutorSync(report) => self.reply(mnode.executor_sync(report).await),
             Request::CheckIntegration { id, check } => self.reply(mnode.check_integration(id, check).await),
+            Request::Streams => self.reply(mnode.streams().await),
             Request::Executors => self.reply(mnode.executors().await),
         }
     }
