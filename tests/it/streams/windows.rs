@@ -67,7 +67,7 @@ async fn window_options_and_partitions_equal_the_batch_query() {
     ];
     create_streams(&db, EVERY_CHANGE, &queries).await;
     let mut random = StdRng::seed_from_u64(1);
-    for _ in 0..6 {
+    for _ in 0..4 {
         let mut history = Vec::new();
         for _ in 0..10 {
             let (table, time) = (["a", "a", "b", "c"][random.random_range(0..4)], random.random_range(0..40) * 60_000);

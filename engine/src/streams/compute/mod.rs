@@ -71,6 +71,8 @@ pub(crate) struct Computation {
     definition: Arc<Definition>,
     /// Whether a schema may have changed since `definition` was loaded.
     needs_reload: bool,
+    /// Makes a step due even without results to update, so that the stream reports the loss.
+    is_source_dropped: bool,
     worker: Worker,
     /// Work that is due.
     queue: VecDeque<Piece>,
@@ -111,6 +113,7 @@ impl Computation {
                 fence,
                 definition,
                 needs_reload: false,
+                is_source_dropped: false,
                 worker: Worker { schedule, children: Children::default(), search },
                 queue: VecDeque::new(),
                 has_orphans: false,
@@ -147,7 +150,8 @@ impl Computation {
             return;
         }
         // If the source itself is gone, the reload fails and the results stay.
-        self.needs_reload |= is_dropped && **name == self.stream.source_table;
+        self.is_source_dropped |= is_dropped && **name == self.stream.source_table;
+        self.needs_reload |= self.is_source_dropped;
         if plan.partitioning() == Partitioning::PerTable {
             self.worker.children.forget(name);
             self.has_orphans = true;
@@ -171,7 +175,10 @@ impl Computation {
 
     /// Whether every noted change is in the target, or is found again by [`Self::open`] after [`Self::save`].
     pub(crate) fn is_settled(&self) -> bool {
-        self.queue.is_empty() && !self.has_orphans && !self.worker.schedule.has_due(&self.definition.plan)
+        self.queue.is_empty()
+            && !self.has_orphans
+            && !self.is_source_dropped
+            && !self.worker.schedule.has_due(&self.definition.plan)
     }
 
     /// Fills in everything but the offsets and the last error.
@@ -200,6 +207,7 @@ impl Computation {
             self.definition = Arc::new(definition);
             self.worker.children = Children::default();
             self.needs_reload = false;
+            self.is_source_dropped = false;
         }
         let source_database = Arc::clone(&engine.cache.catalog().database(&self.stream.source_database)?.info);
         let storable = target_database.options.accepted_ticks(statement.now_ns);
