@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use model::rules::ChainCompiler;
-use model::{Clock as _, Origin, Result, SqlDialect, Zone};
+use model::{Clock as _, Code, Error, Origin, Result, SqlDialect, Zone};
 use query::parser::ParseOptions;
 use tokio::sync::watch;
 use vnode::VnodeMemory;
 
 use crate::auth::{Authenticator, Credentials};
+use crate::backup::Backups;
 use crate::clock::SystemClock;
 use crate::compactions::Compactions;
 use crate::config::{Components, Limits};
@@ -42,6 +43,7 @@ pub struct Engine {
     pub(crate) queries: QueryRuntime,
     pub(crate) running_queries: Arc<RunningQueries>,
     pub(crate) auth: Authenticator,
+    pub(crate) backups: Backups,
     pub(crate) compactions: Compactions,
     pub(crate) streams: Arc<StreamRegistry>,
     pub(crate) schemaless: SchemalessState,
@@ -67,6 +69,7 @@ impl Engine {
             router,
             cluster,
             leaders,
+            snapshots,
             dnodes,
             clock,
             storage_memory,
@@ -91,6 +94,7 @@ impl Engine {
             limits: *limits,
             requests: RequestBudget::new(queries.memory(), limits.queries.memory_bytes),
             queries,
+            backups: Backups::new(snapshots),
             compactions: Compactions::default(),
             streams: Arc::default(),
             schemaless: SchemalessState::new(limits.queries.memory_bytes),
@@ -146,6 +150,18 @@ impl Engine {
     /// As [`Self::session`].
     pub fn session_from(&self, token: &str, peer: Option<SocketAddr>) -> Result<Session> {
         self.auth.session(token, peer)
+    }
+
+    /// The session in which a stream acts for its owner. Open one for each piece of work, to notice a disabled user.
+    pub(crate) fn stream_session(&self, owner: &str, fence: vnode::Fence) -> Result<Session> {
+        let metadata = self.cache.metadata();
+        let user = metadata.user(owner).ok_or_else(|| Error::with(Code::UserNotExist, owner))?;
+        if !user.enable {
+            return Err(Error::with(Code::UserDisabled, owner));
+        }
+        let mut session = self.auth.owner_session(owner, user.credential_version);
+        session.fence = Some(fence);
+        Ok(session)
     }
 
     /// The context of a statement that starts now, in the TDengine dialect.

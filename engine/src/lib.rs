@@ -5,16 +5,17 @@
 //!
 //! Each layer imports only those below it:
 //!
-//! 1. `prepared`, `ingest`, `statement`, `integration`, `mqtt`, `rules`, `write`, `subscription`: the requests.
+//! 1. `prepared`, `ingest`, `statement`, `integration`, `mqtt`, `rules`, `streams`, `write`, `subscription`: the requests.
 //! 2. `ddl`, `system`: schema changes and system tables.
 //! 3. `resolve`, `privileges`, `topic_status`: name resolution, authorization and other lookups.
 //! 4. `engine` and its parts: authentication, sessions, the query runtime, running compactions and streams.
 //! 5. [`routing`]: the traits through which all of these reach vnodes and the mnode.
 //!
 //! [`local`] implements the routing traits over a data directory, and [`cluster`] over that and the other nodes. No other
-//! module imports them.
+//! module imports them, except [`backup`], which also builds a data directory from the files of a backup.
 
 mod auth;
+pub mod backup;
 mod clock;
 pub mod cluster;
 mod compactions;
@@ -38,6 +39,7 @@ mod session;
 mod statement;
 mod statistics;
 mod stream_registry;
+mod streams;
 mod subscription;
 mod system;
 mod system_query;
@@ -67,6 +69,7 @@ pub use request_memory::RequestMemory;
 pub use rules::{ImportOptions, ImportedChain, history_sql};
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
+pub use streams::StreamSupervisor;
 pub use subscription::Subscriptions;
 pub use system::ClusterStatistics;
 pub use system::{TableDescription, TableType};

@@ -22,7 +22,7 @@ use ::executor::Executor;
 use engine::cluster::{ClusterNode, ClusterSecret};
 use engine::local::LocalNode;
 use engine::local::data_dir::DataDir;
-use engine::{Engine, Limits, SystemClock};
+use engine::{Engine, Limits, StreamSupervisor, SystemClock};
 use futures::future::OptionFuture;
 use model::{Code, Error, Result};
 use tokio::task::JoinHandle;
@@ -48,6 +48,7 @@ pub struct Server {
     mqtt_tls: Option<SocketAddr>,
     serving: JoinHandle<Result<()>>,
     cleanup: JoinHandle<()>,
+    streams: StreamSupervisor,
     executor: Option<Executor>,
 }
 
@@ -118,7 +119,9 @@ impl Server {
         }
         let cleaner = Arc::clone(&engine);
         let cleanup = tokio::spawn(async move { cleaner.clean_up_integrations().await });
-        let mut server = Self { node, engine, grpc, http, mqtt, mqtt_tls, serving, cleanup, executor: None };
+        let streams = StreamSupervisor::start(&engine);
+        let mut server =
+            Self { node, engine, grpc, http, mqtt, mqtt_tls, serving, cleanup, streams, executor: None };
         if config.roles.value == Roles::All {
             match executor::start(&server.engine, &config.executor.settings) {
                 Ok(executor) => server.executor = Some(executor),
@@ -166,7 +169,7 @@ impl Server {
         self.mqtt_tls
     }
 
-    /// Stops the executor, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then
+    /// Stops the executor and the streams, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then
     /// flushes and closes the data.
     ///
     /// # Errors
@@ -176,6 +179,7 @@ impl Server {
         if let Some(executor) = self.executor.take() {
             executor.stop().await;
         }
+        self.streams.stop().await;
         self.cleanup.abort();
         if let Some(cluster) = self.node.cluster() {
             cluster.hand_over().await;

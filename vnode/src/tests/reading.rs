@@ -105,7 +105,7 @@ async fn events_are_written_as_captured() {
     vnode.write(write).await.unwrap();
     let range = TimeRange::ALL;
     vnode
-        .delete(DeleteRequest { target: DeleteTarget::Table("a1".into()), range, origin: Origin::Client })
+        .delete(DeleteRequest { target: DeleteTarget::Table("a1".into()), range, origin: Origin::Client, fence: None })
         .await
         .unwrap();
     vnode.drop_tables(vec![DropTable { name: "c4".into(), if_exists: false }]).await.unwrap();
@@ -173,7 +173,7 @@ async fn rule_21_only_meta_shows_tables_that_writes_make_once_and_no_rows() {
     vnode.write(rows(&[("a", 2, 2)], Some(1))).await.unwrap();
     let range = TimeRange::ALL;
     vnode
-        .delete(DeleteRequest { target: DeleteTarget::Stable(METER), range, origin: Origin::Client })
+        .delete(DeleteRequest { target: DeleteTarget::Stable(METER), range, origin: Origin::Client, fence: None })
         .await
         .unwrap();
     let mut reader = subscribe(&vnode, OffsetReset::Earliest).await;
@@ -315,7 +315,7 @@ async fn replicated_events_can_be_left_out() {
         vnode.define(TableDdl::Create(vec![child(name)]), origin).await.unwrap();
         vnode.define(TableDdl::Alter { name: name.into(), change: set() }, origin).await.unwrap();
         let target = DeleteTarget::Table(name.into());
-        vnode.delete(DeleteRequest { target, range, origin }).await.unwrap();
+        vnode.delete(DeleteRequest { target, range, origin, fence: None }).await.unwrap();
         let drop = DropTable { name: name.into(), if_exists: false };
         vnode.define(TableDdl::Drop(vec![drop]), origin).await.unwrap();
     }
