@@ -26,7 +26,7 @@ fn loaded() -> Server {
          DELETE FROM total WHERE ts = 1700000009000000000; \
          CREATE STABLE j (ts TIMESTAMP, v TINYINT) TAGS (doc JSON); \
          INSERT INTO j1 USING j TAGS ('{{\"a\":\"x, y\"}}') VALUES (1700000000000000000, -128); \
-         CREATE TABLE `Plain/1` (`time` TIMESTAMP, timezone VARCHAR(20), data BLOB); \
+         CREATE TABLE `Plain/1` (`time` TIMESTAMP, `timezone` VARCHAR(20), data BLOB); \
          INSERT INTO `Plain/1` VALUES (1700000000000000000, 'Asia/Tokyo', '\\x0102'); \
          CREATE TABLE empty (ts TIMESTAMP, v INT)"
     ));
