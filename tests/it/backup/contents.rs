@@ -77,7 +77,11 @@ async fn nothing_is_sent_until_the_reported_statements_are_run() {
         session.run(statement).await;
     }
     hook.await_values(0..20).await;
-    node.await_values(0..20).await;
+    wait_for("the chain has posted every row", || async {
+        let requests = node.requests();
+        (0..20).all(|value| requests.iter().any(|request| request.body["v"] == value))
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -45,9 +45,15 @@ async fn an_earlier_checkpoint_is_continued_by_a_later_wal() {
     server.sql("FLUSH DATABASE d");
     backups.take(&server);
     // Only what the first backup holds is deleted, so the two WALs differ and join.
+    let first_segment = || {
+        let files = std::fs::read_dir(server.data_dir().join("vnode/2/wal")).unwrap();
+        files.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|e| e == "log")).min()
+    };
+    let backed_up = first_segment();
     server.sql(
         "ALTER DATABASE d WAL_RETENTION_SIZE 1; TRIM DATABASE d WAL; ALTER DATABASE d WAL_RETENTION_SIZE 0",
     );
+    assert!(first_segment() > backed_up);
     write(&connection, 50..60).await;
     server.sql("FLUSH DATABASE d");
     write(&connection, 60..70).await;
