@@ -111,7 +111,7 @@ mod tests {
     fn a_complete_wal_needs_no_checkpoint() {
         let listings = backups(&[(100, 90, 0..10)]);
         assert_eq!(chain(&listings, 1, 50), Some(Chain { checkpoint: None, logs: vec![0] }));
-        assert_eq!(ranges(&listings), [0..=100]);
+        assert_eq!(ranges(&listings), Vec::from_iter(Some(0..=100)));
     }
 
     #[test]
@@ -119,7 +119,7 @@ mod tests {
         let listings = backups(&[(100, 90, 5..10), (200, 250, 10..20), (300, 290, 15..30)]);
         assert_eq!(chain(&listings, 1, 210), Some(Chain { checkpoint: Some(0), logs: vec![0, 1, 2] }));
         assert_eq!(chain(&listings, 1, 260), Some(Chain { checkpoint: Some(1), logs: vec![1, 2] }));
-        assert_eq!(ranges(&listings), [90..=300]);
+        assert_eq!(ranges(&listings), Vec::from_iter(Some(90..=300)));
     }
 
     #[test]

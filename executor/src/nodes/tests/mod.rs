@@ -187,6 +187,6 @@ fn invalid_values_are_refused_naming_the_key() {
 
 #[test]
 fn a_restore_knows_every_node_that_calls_other_systems() {
-    let types = Vec::from_iter(super::TYPES.iter().map(|kind| (kind.class, kind.alias)));
+    let types = Vec::from_iter(TYPES.iter().map(|kind| (kind.class, kind.alias)));
     assert_eq!(types, model::rules::OUTBOUND_NODES);
 }
