@@ -126,6 +126,28 @@ async fn changes_between_the_start_of_a_snapshot_and_its_rows_converge() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn vgroups_may_be_split_before_and_during_the_snapshot() {
+    let servers = Servers::start(5).await;
+    let split_newest = async || {
+        let newest = "SELECT MAX(vgroup_id) FROM information_schema.ins_vgroups WHERE db_name = 'd'";
+        servers.run(&[&format!("SPLIT VGROUP {}", number(&servers.from, newest).await)]).await;
+    };
+    split_newest().await;
+    servers.begin_snapshots().await;
+    split_newest().await;
+    servers.change_everything().await;
+    let mut child = servers.command().arg("--until-end").spawn().unwrap();
+    // The mnode releases the children of a drained parent on a timer.
+    let has_ended = || {
+        servers.source.advance(Duration::from_millis(20));
+        std::future::ready(child.try_wait().unwrap().is_some())
+    };
+    wait_for("the command ends", has_ended).await;
+    assert!(child.wait().unwrap().success());
+    assert_eq!(everything(&servers.to, "d").await, everything(&servers.from, "d").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_killed_initial_copy_resumes_after_changes() {
     let servers = Servers::start(10_000).await;
     let mut child = servers.command().stdout(Stdio::null()).spawn().unwrap();

@@ -151,7 +151,7 @@ impl Replication {
         let may_be_split = match error.code() {
             _ if self.interruptions >= INTERRUPTIONS_MAX => false,
             Code::TopicRebalancing | Code::NeedAssignment => return Ok(true),
-            code => matches!(code, Code::VgroupNotAssigned | Code::ConsumerMismatch),
+            code => matches!(code, Code::VgroupNotAssigned | Code::ConsumerMismatch | Code::InvalidVgroup),
         };
         Ok(may_be_split && self.fetch_layout().await?.was_split())
     }
@@ -266,10 +266,14 @@ impl Replication {
         // Reading the WAL of a vgroup would discard its unread snapshot.
         self.consumer.pause_new_vgroups(true);
         self.await_vgroups().await?;
+        let has_copied = Box::pin(self.copy_snapshots()).await?;
+        if has_copied {
+            // Retired vgroups may have been drained and removed meanwhile.
+            self.await_vgroups().await?;
+        }
         self.reading = self.layout.oldest(&self.assigned);
         self.barrier = Barrier::new(self.reading.len());
-        Box::pin(self.copy_snapshots()).await?;
-        self.check_retention(is_first).await?;
+        self.check_retention(is_first && !has_copied).await?;
         self.recover().await?;
         self.consumer.pause_new_vgroups(false);
         self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
@@ -307,8 +311,8 @@ impl Replication {
         }
     }
 
-    /// Begins the snapshots of a new group, and copies those that are unfinished.
-    async fn copy_snapshots(&mut self) -> Result<()> {
+    /// Begins the snapshots of a new group, and copies those that are unfinished. Returns whether there were any.
+    async fn copy_snapshots(&mut self) -> Result<bool> {
         let mut offsets = self.source.offsets(&self.consumer, &self.layout).await?;
         if !self.is_beginning && self.needs_snapshots(&offsets).await? {
             self.is_beginning = true;
@@ -327,7 +331,7 @@ impl Replication {
             self.is_beginning = false;
         }
         if !offsets.values().any(|at| at.in_snapshot) {
-            return Ok(());
+            return Ok(false);
         }
         let rows = initial.copy.rows;
         let copied = initial.run(&offsets, &self.assigned).await;
@@ -335,7 +339,7 @@ impl Replication {
             self.interruptions = 0;
         }
         self.has_copied_snapshot = true;
-        copied
+        copied.map(|()| true)
     }
 
     /// Whether the group is new and has to begin snapshots.
