@@ -102,6 +102,7 @@ fn a_group_with_a_committed_offset_has_no_snapshot() {
     let mut rig = reading();
     rig.message(VGROUP, 4, 5);
     rig.state.seek("t", VGROUP, 3).unwrap();
+    rig.pump();
     assert_eq!(last_start(&rig), (Some(3), Vec::new()));
 }
 

@@ -138,7 +138,7 @@ impl Program {
             }
             "drain" => {
                 let messages = drain(consumer).await.map_err(|e| e.to_string())?;
-                self.took(&name, messages, &answer["messages"]).await
+                self.took(&name, messages, &answer["messages"])
             }
             "poll" => self.poll(&name, &answer).await,
             "timed" => self.timed(&name, &answer).await,
@@ -162,7 +162,7 @@ impl Program {
                 let messages = Json::Array(
                     Some(answer["message"].clone()).filter(|m| !m.is_null()).into_iter().collect(),
                 );
-                self.took(name, got, &messages).await
+                self.took(name, got, &messages)
             }
         }
     }
@@ -175,15 +175,15 @@ impl Program {
             let next = self.consumers[name].poll(PATIENCE).await.map_err(|e| e.to_string())?;
             messages.push(next.ok_or("a message less than captured")?);
         }
-        self.took(name, messages, &answer["messages"]).await
+        self.took(name, messages, &answer["messages"])
     }
 
     /// Compares what a consumer received in one step with what was captured.
-    async fn took(&mut self, name: &str, messages: Vec<Message>, captured: &Json) -> Checked {
+    fn took(&mut self, name: &str, messages: Vec<Message>, captured: &Json) -> Checked {
         let mut got: BTreeMap<(String, u64), Vec<Seen>> = BTreeMap::new();
         let mut ours: BTreeMap<(String, u64), Vec<i64>> = BTreeMap::new();
         for message in &messages {
-            let rank = self.rank(name, message.topic(), message.vgroup()).await?;
+            let rank = self.rank(name, message.topic(), message.vgroup())?;
             let key = (self.name_back(message.topic()), rank);
             if self.name_back(message.database()) != "DB" {
                 return Err(format!("of database {}", message.database()));
@@ -222,11 +222,12 @@ impl Program {
     }
 
     /// The number of a vgroup among those of its database.
-    async fn rank(&self, name: &str, topic: &str, vgroup: u32) -> Result<u64, String> {
-        let parts = self.consumers[name].assignment(topic).await.map_err(|e| e.to_string())?;
-        parts
+    fn rank(&self, name: &str, topic: &str, vgroup: u32) -> Result<u64, String> {
+        let assigned = self.consumers[name].membership().vgroups;
+        assigned
             .iter()
-            .position(|part| part.vgroup == vgroup)
+            .filter(|(of, _)| of == topic)
+            .position(|(_, assigned)| *assigned == vgroup)
             .map(|at| at as u64)
             .ok_or_else(|| "a foreign vgroup".into())
     }
