@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::time::Instant;
 
 use super::fixture::{Fixture, verify};
-use crate::support::Server;
+use crate::support::{PATIENCE, Server};
 
 /// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
 const ROUNDS: [&str; 2] = ["a", "b"];
@@ -45,7 +46,29 @@ fn format_7_opens_with_all_its_data() {
 }
 
 #[test]
-fn new_and_upgraded_directories_are_private_and_of_format_7() {
+fn format_8_opens_with_all_its_data() {
+    check(&Fixture::named("format-8"));
+}
+
+#[test]
+fn streams_of_format_8_continue_from_their_checkpoints() {
+    let mut server = Fixture::named("format-8").unpack();
+    server.start_again();
+    for round in ROUNDS {
+        let rows = |sql: &str| server.sql(&sql.replace('@', round)).lines().skip(1).collect::<Vec<_>>().join(" ");
+        rows("RESUME STREAM copy_@; INSERT INTO streams_@.d0 VALUES (1700000000001, 8)");
+        let started = Instant::now();
+        while rows("SELECT `lag` FROM information_schema.ins_streams WHERE db_name = 'streams_@'") != "0 0" {
+            assert!(started.elapsed() < PATIENCE, "{}", rows("SHOW STREAMS"));
+        }
+        // Other child names would add rows instead of replacing them.
+        assert_eq!(rows("SELECT k, total FROM streams_@.sums ORDER BY total"), "1,2 0,4 0,9");
+        assert_eq!(rows("SELECT COUNT(DISTINCT tbname), SUM(v) FROM streams_@.copies"), "2,15");
+    }
+}
+
+#[test]
+fn new_and_upgraded_directories_are_private_and_of_format_8() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
     upgraded.start_again();
@@ -54,7 +77,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_7() {
     assert!(new.terminate().success());
     for server in [upgraded, new] {
         let dir = server.data_dir();
-        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 7\n");
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 8\n");
         for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }
