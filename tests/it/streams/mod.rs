@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 mod cluster;
+mod history;
 mod property;
 mod recovery;
 mod statements;

@@ -22,15 +22,29 @@ pub(super) struct Pass {
     position: Backfill,
     /// The remaining work in order. `None` before the first step.
     pieces: Option<VecDeque<Piece>>,
+    /// The start of a further pass, for changes that this one may have gone past.
+    next: Option<Backfill>,
 }
 
 impl Pass {
     pub fn at(position: Backfill) -> Self {
-        Self { position, pieces: None }
+        Self { position, pieces: None, next: None }
     }
 
+    /// A pass over the times from `since`. A `running` one finishes first, so that frequent requests cannot keep it from
+    /// reaching its end.
+    pub fn after(running: Option<Self>, since: Option<i64>) -> Self {
+        let since = running.as_ref().map_or(since, |pass| since.min(pass.position().since));
+        let start = Backfill { since, ..Backfill::default() };
+        match running {
+            Some(pass) if pass.pieces.is_some() => Self { next: Some(start), ..pass },
+            _ => Self::at(start),
+        }
+    }
+
+    /// Where to continue after a restart. A further pass includes the rest of this one.
     pub fn position(&self) -> &Backfill {
-        &self.position
+        self.next.as_ref().unwrap_or(&self.position)
     }
 
     pub fn is_finished(&self) -> bool {
@@ -46,6 +60,8 @@ impl Pass {
         if let Some(next) = pieces.front() {
             self.position.next_time = Some(next.range.first);
             self.position.next_table = next.tables.iter().flatten().next().map(|(table, _)| table.to_string());
+        } else if let Some(start) = self.next.take() {
+            *self = Self::at(start);
         }
         // Differences in expired history are expected here.
         Ok(Report { has_frozen_change: false, ..report })
@@ -71,5 +87,20 @@ impl Pass {
         let begun = Vec::from_iter(next_table.iter().map(|table| (table.as_str().into(), rest)));
         let lists = [begun, later].into_iter().filter(|tables| !tables.is_empty());
         Ok(lists.map(|tables| Piece::of_tables(tables, windows, Size::Unknown)).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_running_pass_continues_and_the_next_one_is_saved() {
+        let piece = Piece { tables: None, range: range(50, 99), windows: Windows::All, size: Size::Unknown };
+        let position = Backfill { since: Some(5), next_time: Some(50), next_table: None };
+        let running = Pass { position, pieces: Some([piece.clone()].into()), next: None };
+        let pass = Pass::after(Some(Pass::after(Some(running), Some(3))), Some(7));
+        assert_eq!(pass.pieces, Some([piece].into()));
+        assert_eq!(*pass.position(), Backfill { since: Some(3), ..Backfill::default() });
     }
 }

@@ -125,8 +125,12 @@ impl Round<'_> {
             let segments = found.get(table).map(|partition| partition.segments.as_slice());
             job.add(part, self.scope(part, segments.unwrap_or_default())?);
         } else if self.plan.partitioning() == Partitioning::Single {
-            let segments = found.values().next().map(|partition| partition.segments.as_slice());
-            job.add(part, self.scope(part, segments.unwrap_or_default())?);
+            let only = found.values().next();
+            let scope = self.scope(part, only.map(|partition| partition.segments.as_slice()).unwrap_or_default())?;
+            if let Some(child) = only.and_then(|partition| partition.child.clone()) {
+                job.add_child(child, scope.clone());
+            }
+            job.add(part, scope);
         } else {
             // A partition that the probe did not find may have lost its rows, and still have results.
             let unseen = self.scope(part, &[]);
@@ -151,7 +155,8 @@ impl Round<'_> {
         if let Some(evidence) = self.boundary_evidence(keys.first, segments) {
             self.needed_ticks.push(dirty.first.saturating_sub(evidence));
         }
-        Some(part.scope(RangeSet::of(keys), self.open_from(segments)))
+        let first_window = segments.first().map(|segment| segment.time);
+        Some(Scope { first_window, ..part.scope(RangeSet::of(keys), self.open_from(segments)) })
     }
 
     /// The earliest row that a probe must read to find the boundary at `first_key`.

@@ -61,6 +61,12 @@ impl<'a> Context<'a> {
     pub fn skip(&mut self, error: Error) {
         self.skipped = Some(error.about("(a result was not stored)"));
     }
+
+    /// Reports a result that stays as it is, because some of its source rows may have expired.
+    pub fn skip_expired_window(&mut self) {
+        let error = Error::with(Code::TimestampOutOfRange, "the window begins before the source's KEEP");
+        self.skip(error.hint("raise KEEP of the source database, or use shorter windows"));
+    }
 }
 
 /// Limits the rows that a step holds.

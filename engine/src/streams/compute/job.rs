@@ -14,8 +14,10 @@ use super::children::{Children, child_of};
 use super::context::{Budget, Context, names_of};
 use super::diff::{ChildRows, compare, ticks_of};
 use super::gather::Gathered;
+use super::history::History;
 use super::part::Part;
 use super::ranges::hull;
+use super::remainder;
 use super::scope::{OpenWindows, Scope, Verdict, Window};
 use super::write::{delete, upsert};
 
@@ -51,6 +53,8 @@ pub(super) struct Report {
     pub written_rows: u64,
     /// The earliest result.
     pub first_key: Option<i64>,
+    /// The source table and the start of each result that includes rows of that table's history.
+    pub early_keys: Vec<(Arc<str>, i64)>,
     /// The source table and the end of each window that was left out because it is open.
     pub open_windows: Vec<(Option<Arc<str>>, i64)>,
     /// Whether a result was not updated because its source rows may have expired.
@@ -101,16 +105,20 @@ impl Job {
         mut self,
         cx: &mut Context<'_>,
         children: &Children,
+        history: &History,
         open: OpenWindows,
         mut budget: Budget,
         report: &mut Report,
     ) -> Result<()> {
+        let probed = self.partitions.iter_mut().filter(|partition| partition.scope.first_window.is_some());
+        let probed = Vec::from_iter(probed.map(|partition| (partition.child.name.as_str(), &mut partition.scope)));
+        remainder::exclude(cx, children, open, probed).await?;
         let scopes = self.partitions.iter_mut().map(|partition| &mut partition.scope);
         scopes.chain(&mut self.others).for_each(|scope| scope.keys.clip(cx.storable));
         if self.scopes().all(|scope| scope.keys.ranges().is_empty()) {
             return Ok(());
         }
-        let expected = self.read_source(cx, children, open, &mut budget, report).await?;
+        let expected = self.read_source(cx, children, history, open, &mut budget, report).await?;
         let stored = self.read_target(cx, children, &mut budget).await?;
 
         let has_composite_key = cx.plan().columns().iter().any(|column| column.is_key);
@@ -129,6 +137,7 @@ impl Job {
         &mut self,
         cx: &mut Context<'_>,
         children: &Children,
+        history: &History,
         open: OpenWindows,
         budget: &mut Budget,
         report: &mut Report,
@@ -147,6 +156,7 @@ impl Job {
             for rows in plan.partitions(&batch)? {
                 let Some(index) = self.partition_of(cx, &batch, rows.start)? else { continue };
                 let Some(Partition { table, scope, .. }) = self.partitions.get_mut(index) else { continue };
+                let history_end = table.as_deref().map_or(i64::MIN, |table| history.end(table));
                 for (row, &key) in rows.clone().zip(keys.get(rows).unwrap_or_default()) {
                     if !scope.keys.contains(key) {
                         continue;
@@ -156,8 +166,11 @@ impl Job {
                         if verdict == Verdict::Wait {
                             report.open_windows.push((table.clone(), window.end));
                         }
-                        if verdict != Verdict::Write || window.end < cx.history_before {
+                        if verdict != Verdict::Write || window.end < cx.history_before.max(history_end) {
                             continue;
+                        }
+                        if key < history_end {
+                            report.early_keys.extend(table.clone().map(|table| (table, key)));
                         }
                     }
                     budget.charge(key, row_bytes)?;

@@ -7,9 +7,10 @@
 //! 1. `schedule` applies the trigger and the `watermark` to the `dirty` ranges, and groups those that are due as `piece`s.
 //!    `backfill` makes pieces of the stored history.
 //! 2. `worker` divides large pieces, and widens each `part` of a piece to whole windows with `boundaries` or `count`.
-//! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`.
+//! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
+//!    out windows of the `history`, and the `remainder` of a window whose first rows have expired.
 //!
-//! `ranges`, `dirty`, `piece`, `watermark`, `schedule`, `search`, `scope`, `gather` and `diff` do no I/O.
+//! `ranges`, `dirty`, `piece`, `watermark`, `history`, `schedule`, `search`, `scope`, `gather` and `diff` do no I/O.
 
 mod backfill;
 mod boundaries;
@@ -21,10 +22,12 @@ mod diff;
 mod dirty;
 mod extent;
 mod gather;
+mod history;
 mod job;
 mod part;
 mod piece;
 mod ranges;
+mod remainder;
 mod schedule;
 mod scope;
 mod search;
@@ -36,8 +39,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::stream::{Backfill, Stream, StreamProgress};
-use model::{Code, Error, Result, VgroupId, Zone};
+use model::stream::{Stream, StreamProgress};
+use model::{Error, Result, VgroupId, Zone};
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::TimeRange;
@@ -78,6 +81,8 @@ pub(crate) struct Computation {
     queue: VecDeque<Piece>,
     /// Whether a target child may have lost its source table.
     has_orphans: bool,
+    /// Whether a result was not stored since the target's schema last changed.
+    has_skipped: bool,
     backfill: Option<Pass>,
     steps_since_backfill: u32,
 }
@@ -117,6 +122,7 @@ impl Computation {
                 worker: Worker { schedule, children: Children::default(), search },
                 queue: VecDeque::new(),
                 has_orphans: false,
+                has_skipped: false,
                 backfill: stream.progress.backfill.clone().map(Pass::at),
                 steps_since_backfill: 0,
             })
@@ -156,16 +162,23 @@ impl Computation {
             self.worker.children.forget(name);
             self.has_orphans = true;
             self.worker.schedule.invalidate(plan, Some(name), TimeRange::ALL, received_ns);
-        } else if let Some(since) = self.worker.schedule.min_time() {
-            self.backfill = Some(Pass::at(Backfill { since: Some(since), ..Backfill::default() }));
+        } else {
+            self.recompute_results();
+        }
+    }
+
+    /// Schedules a pass over the times that the target may have results for.
+    fn recompute_results(&mut self) {
+        if let Some(since) = self.worker.schedule.min_time() {
+            self.backfill = Some(Pass::after(self.backfill.take(), Some(since)));
         }
     }
 
     /// Starts to recompute the target from all stored rows, because records were lost.
     pub(crate) fn recompute(&mut self) {
         self.needs_reload = true;
-        self.worker.schedule.extend_to(i64::MIN);
-        self.backfill = Some(Pass::at(Backfill::default()));
+        self.worker.schedule.include_history();
+        self.backfill = Some(Pass::after(self.backfill.take(), None));
     }
 
     /// When [`Self::step`] has work without further changes. It is 0 if there is work now.
@@ -202,7 +215,12 @@ impl Computation {
         let session = engine.stream_session(&self.stream.owner, self.fence)?;
         let statement = engine.context(self.stream.database.clone(), self.zone);
         let (target_database, target) = find_target(&engine, &self.stream)?;
-        if self.needs_reload || target.schema.version != self.definition.target_schema.version {
+        let is_target_altered = target.schema.version != self.definition.target_schema.version;
+        // The skipped results may fit now.
+        if is_target_altered && std::mem::take(&mut self.has_skipped) {
+            self.recompute_results();
+        }
+        if self.needs_reload || is_target_altered {
             let definition = Definition::load(&engine, &session, &statement, &self.stream, &self.create).await?;
             self.definition = Arc::new(definition);
             self.worker.children = Children::default();
@@ -226,9 +244,9 @@ impl Computation {
         };
         let report = self.work(&mut cx, now_ns).await?;
         if report.has_frozen_change {
-            let error = Error::with(Code::TimestampOutOfRange, "the window begins before the source's KEEP");
-            cx.skip(error.hint("raise KEEP of the source database, or use shorter windows"));
+            cx.skip_expired_window();
         }
+        self.has_skipped |= cx.skipped.is_some();
         Ok(Step { rows: report.written_rows, skipped: cx.skipped })
     }
 

@@ -50,7 +50,7 @@ impl Part {
     /// The scope of a run that replaces `keys`.
     pub fn scope(&self, mut keys: RangeSet, open_from: i64) -> Scope {
         keys.clip(range(self.first_intact_key.unwrap_or(i64::MIN), i64::MAX));
-        Scope { keys, dirty_from: self.dirty.hull().first, open_from }
+        Scope { keys, dirty_from: self.dirty.hull().first, open_from, first_window: None }
     }
 }
 

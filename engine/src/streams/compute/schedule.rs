@@ -16,6 +16,7 @@ use query::stream::{Partitioning, StreamPlan, WindowKind};
 use vnode::changes::{Change, ChangeRecord};
 
 use super::dirty::DirtySet;
+use super::history::History;
 use super::piece::{Piece, Windows};
 use super::ranges::range;
 use super::watermark::Watermark;
@@ -33,6 +34,7 @@ pub(super) struct Schedule {
     watermark: Watermark,
     /// No window before this time is in the target. It keeps a DELETE from adding history that was not asked for.
     min_time: Option<i64>,
+    pub history: History,
     /// For STATE, EVENT and COUNT, each table's newest timestamp. Later rows belong to an open window.
     newest_rows: HashMap<Arc<str>, i64>,
     /// Due now.
@@ -54,6 +56,7 @@ impl Schedule {
             gap_ticks: gap_ticks(plan),
             watermark: Watermark::new(delay_ticks, progress.max_time),
             min_time: progress.min_time,
+            history: History::new(plan, progress),
             newest_rows: HashMap::new(),
             ready: DirtySet::default(),
             closing: DirtySet::default(),
@@ -93,6 +96,12 @@ impl Schedule {
         self.min_time = Some(self.min_time.map_or(time, |known| known.min(time)));
     }
 
+    /// Notes that all stored rows count, also those from before the stream's creation.
+    pub fn include_history(&mut self) {
+        self.extend_to(i64::MIN);
+        self.history = History::default();
+    }
+
     /// Notes the written rows of a record, and then advances the watermark.
     pub fn note_rows(&mut self, plan: &StreamPlan, record: &ChangeRecord, vgroup: VgroupId) {
         let watermark = self.watermark.before_record(vgroup, record.received_ns);
@@ -109,6 +118,7 @@ impl Schedule {
             let live = keys.intersect(range(first, i64::MAX));
             if !live.is_empty() {
                 self.extend_to(live.first);
+                self.history.note(table, live.first);
                 self.add(plan, Some(table), live, record.received_ns);
             }
         }

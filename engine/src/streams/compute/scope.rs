@@ -1,5 +1,7 @@
 //! Which results of a partition a run writes, and which target rows it may replace.
 
+use query::source::TimeRange;
+
 use super::ranges::{RangeSet, range};
 
 /// The part of a target child that one run is responsible for. Stored rows in it that the run does not produce are
@@ -12,6 +14,8 @@ pub(super) struct Scope {
     pub dirty_from: i64,
     /// A window that ends at this time or later is open.
     pub open_from: i64,
+    /// The first to the last row of the earliest window that a probe found.
+    pub first_window: Option<TimeRange>,
 }
 
 /// A SESSION, STATE, EVENT or COUNT window in a result.
@@ -72,7 +76,7 @@ mod tests {
 
     #[test]
     fn unchanged_and_delayed_count_windows_leave_the_scope() {
-        let mut scope = Scope { keys: RangeSet::of(range(0, 100)), dirty_from: 15, open_from: 100 };
+        let mut scope = Scope { keys: RangeSet::of(range(0, 100)), dirty_from: 15, open_from: 100, first_window: None };
         let verdicts = [(0, 9, true), (10, 19, true), (20, 22, false)].map(|(start, end, is_full)| {
             scope.judge(Window { start, end, is_full: Some(is_full) }, OpenWindows::Keep, true)
         });

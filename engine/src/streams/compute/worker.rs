@@ -110,7 +110,7 @@ impl Worker {
         let jobs = self.jobs(cx, piece).await?;
         let last_key = jobs.iter().map(Job::last_common_key).min().unwrap_or(i64::MIN);
         for job in jobs {
-            job.run(cx, &self.children, open, Budget::of(piece), report).await?;
+            job.run(cx, &self.children, &self.schedule.history, open, Budget::of(piece), report).await?;
         }
         Ok(last_key)
     }
@@ -137,6 +137,9 @@ impl Worker {
     fn note_report(&mut self, plan: &StreamPlan, report: &Report) {
         if let Some(key) = report.first_key {
             self.schedule.extend_to(key);
+        }
+        for (table, key) in &report.early_keys {
+            self.schedule.history.note(table, *key);
         }
         if let WindowKind::Session { gap_ticks } = plan.window() {
             for (table, end) in &report.open_windows {
