@@ -21,6 +21,8 @@ const LOCK: &str = ".lock";
 const PARTIAL: &str = ".partial";
 /// Entries that a listing omits. The last is on every fresh ext4 volume.
 const HIDDEN: [&str; 3] = [LOCK, PARTIAL, "lost+found"];
+/// The error number of a failed disk read, which has no stable `ErrorKind`.
+const EIO: i32 = 5;
 
 pub(crate) struct Directory {
     root: PathBuf,
@@ -57,11 +59,14 @@ impl Store for Directory {
 
     async fn get(&self, name: &str, bytes_max: u64) -> Result<Option<Bytes>> {
         let path = self.path(name);
-        let content =
-            blocking(move || if_found(read(&path, bytes_max.saturating_add(1))).map_err(failed("read", &path)));
-        match content.await? {
-            Some(content) if content.len() as u64 > bytes_max => Err(self.damaged(name, "too long")),
-            content => Ok(content.map(Bytes::from)),
+        match blocking(move || Ok(if_found(read(&path, bytes_max.saturating_add(1))))).await? {
+            Ok(Some(content)) if content.len() as u64 > bytes_max => Err(self.damaged(name, "too long")),
+            Ok(content) => Ok(content.map(Bytes::from)),
+            // One bad sector must not keep a verification from finding an intact backup.
+            Err(cause) if cause.raw_os_error() == Some(EIO) || cause.kind() == io::ErrorKind::IsADirectory => {
+                Err(self.damaged(name, &cause.to_string()))
+            }
+            Err(cause) => Err(failed("read", &self.path(name))(cause)),
         }
     }
 

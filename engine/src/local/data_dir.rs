@@ -27,6 +27,8 @@ use super::scratch::Scratch;
 pub(crate) const FORMAT: u32 = 8;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
+/// Where `tidemark restore` prepares its files in an existing directory.
+const RESTORE_DIR: &str = ".restoring";
 const SCRATCH_DIR: &str = "tmp";
 const SCRATCH_PREFIX: &str = "replica-";
 
@@ -327,6 +329,11 @@ fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
     let file = dir.join("FORMAT");
     let bytes = wal::read_file(disk, &file).map_err(|e| io("cannot read the format file", &file, e))?;
     let Some(bytes) = bytes else {
+        if dir.join(RESTORE_DIR).exists() {
+            let text = format!("a restore into this directory was interrupted: path={}", dir.display());
+            return Err(Error::text(Code::Damaged, text)
+                .hint(format!("run tidemark restore again, or delete {RESTORE_DIR} in it to start empty")));
+        }
         if dir.join("mnode").exists() || dir.join("vnode").exists() {
             return Err(Error::with(Code::Damaged, format!("path={} is missing", file.display()))
                 .hint("restore it from a backup"));

@@ -138,3 +138,26 @@ fn a_killed_backup_and_concurrent_backups_leave_a_valid_repository() {
     }
     assert_eq!(sum_after_restore(&mut server, |dir| offline(&["restore", dest, "--data-dir", dir])), "6");
 }
+
+#[test]
+fn a_server_refuses_a_volume_until_an_interrupted_restore_is_repeated() {
+    let mut server = Server::start();
+    server.sql(SETUP);
+    let (dest, volume) = (server.scratch().join("backups"), server.data_dir());
+    succeeded(server.run("backup", &[text(&dest)]));
+    server.kill();
+    fs::remove_dir_all(&volume).unwrap();
+    fs::create_dir_all(volume.join("lost+found")).unwrap();
+    let staging = backup::Staging::new(&volume).unwrap();
+    let left = staging.path().join("mnode");
+    let refusal = server.try_start_again().unwrap_err();
+    assert!(refusal.contains("error[0x6f03]"), "{refusal}");
+    drop(staging);
+
+    fs::create_dir_all(left).unwrap();
+    let refusal = server.try_start_again().unwrap_err();
+    assert!(refusal.contains("a restore into this directory was interrupted"), "{refusal}");
+    succeeded(offline(&["restore", text(&dest), "--data-dir", text(&volume)]));
+    server.start_again();
+    assert_eq!(server.sql("SELECT SUM(v) FROM d.t").lines().last(), Some("3"));
+}
