@@ -1,10 +1,14 @@
 //! The JSON that `tidemark export` stores with its files, so that `tidemark import` recreates the same table.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use model::{DataType, Precision};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::text_reader::TextReader;
 
 /// The key of an [`ExportSchema`] in a Parquet file's metadata.
 pub(super) const PARQUET_KEY: &str = "tidemark.schema";
@@ -71,6 +75,19 @@ pub(super) fn sidecar_path(csv: &Path) -> PathBuf {
     let mut path = OsString::from(csv);
     path.push(".schema.json");
     path.into()
+}
+
+/// Reads a schema or an index in any encoding that editors save. The error is the cause, as text.
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path, bytes_max: usize) -> Result<T, String> {
+    let (name, mut text) = (path.display().to_string(), String::new());
+    let mut reader = TextReader::new(File::open(path).map_err(|cause| cause.to_string())?, &name, None);
+    while let Some(chunk) = reader.next_chunk().map_err(|cause| cause.message().to_owned())? {
+        text.push_str(&chunk);
+        if text.len() > bytes_max {
+            return Err(format!("it is longer than the limit of {bytes_max} bytes"));
+        }
+    }
+    serde_json::from_str(&text).map_err(|cause| cause.to_string())
 }
 
 /// Reads a type as DDL writes it.

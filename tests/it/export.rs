@@ -111,6 +111,7 @@ fn a_refused_or_failed_export_changes_nothing() {
         (&["d.m", "--to", &path(&server, "out/missing/x.csv")], "cannot write the export"),
         (&["d.nothing", "--to", &new], "does not exist"),
         (&["nothing", "--to", &path(&server, "out/dir")], "not exist"),
+        (&["information_schema", "--to", &path(&server, "out/dir")], "only system tables"),
         (&["--query", "DROP DATABASE d", "--to", &new], "not a query"),
         (&["--query", failing, "--dialect", "standard", "--to", &kept, "--overwrite"], "zero"),
     ] {
@@ -120,6 +121,72 @@ fn a_refused_or_failed_export_changes_nothing() {
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 1);
     assert_eq!(std::fs::read_to_string(&kept).unwrap(), "earlier");
     assert_eq!(succeed(&server, "export", &["d.m", "--to", &kept, "--overwrite"]), "rows=4 files=1\n");
+}
+
+#[test]
+fn unusual_names_and_times_come_back() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; USE d; \
+         CREATE STABLE a (ts TIMESTAMP, `tbname` VARCHAR(4)) TAGS (g INT); \
+         CREATE STABLE b (ts TIMESTAMP, v INT) TAGS (`tbname` INT); \
+         INSERT INTO a1 USING a TAGS (1) VALUES (NOW, 'same') a2 USING a TAGS (1) VALUES (NOW, 'same') \
+           b1 USING b TAGS (7) VALUES (NOW, 1); \
+         CREATE TABLE marked (`\u{feff}ts` TIMESTAMP, v TINYINT); INSERT INTO marked VALUES (NOW, 1); \
+         CREATE TABLE quoted (`t,s` TIMESTAMP, `a,b` VARCHAR(4)); \
+         INSERT INTO quoted VALUES (NOW, 'x,y') (NOW + 1s, 'NA'); \
+         CREATE TABLE times (ts TIMESTAMP, t TIMESTAMP); \
+         INSERT INTO times VALUES (NOW, 253402300800001) (NOW + 1s, -62167219200001) (NOW + 2s, -62167219200000) \
+           (NOW + 3s, 9223372036854775807) (NOW + 4s, -40000000000000)",
+    );
+    let content = |database: &str| {
+        ["a", "b", "marked", "quoted", "times"].map(|table| {
+            server.sql(&format!("DESCRIBE {database}.{table}; SELECT tbname, * FROM {database}.{table} ORDER BY 1, 2"))
+        })
+    };
+    for format in ["parquet", "csv"] {
+        let (dir, copy) = (path(&server, &format!("d.{format}")), format!("from_{format}"));
+        succeed(&server, "export", &["d", "--to", &dir]);
+        assert!(Path::new(&format!("{dir}/a.{format}")).is_file());
+        succeed(&server, "import", &[&dir, "--into", &copy]);
+        assert_eq!(content(&copy), content("d"), "{format}");
+    }
+}
+
+#[test]
+#[ignore = "extended suite: slow without optimization"]
+fn a_table_whose_tags_exceed_the_column_limit_comes_back() {
+    let server = Server::start();
+    let columns: Vec<_> = (1..4_096).map(|number| format!("c{number} BOOL")).collect();
+    server.sql(&format!(
+        "CREATE DATABASE d VGROUPS 1; CREATE STABLE d.`Wide` (ts TIMESTAMP, {}) TAGS (g INT); \
+         INSERT INTO d.child USING d.`Wide` TAGS (7) (ts, c4095) VALUES (NOW, true)",
+        columns.join(", ")
+    ));
+    let file = path(&server, "wide.csv");
+    succeed(&server, "export", &["d.`Wide`", "--to", &file]);
+    succeed(&server, "import", &[&file, "--into", "copy.w"]);
+    assert_eq!(server.sql("SELECT tbname, g, c1, c4095 FROM copy.w").lines().last(), Some("child,7,,true"));
+}
+
+#[test]
+fn an_export_that_an_editor_saved_again_is_read() {
+    let server = loaded();
+    let dir = path(&server, "csv");
+    succeed(&server, "export", &["d", "--to", &dir, "--format", "csv"]);
+    let marked = |name: &str| format!("\u{feff}{}", std::fs::read_to_string(name).unwrap().replace('\n', "\r\n"));
+    let (index, schema) = (format!("{dir}/tidemark-export.json"), format!("{dir}/m.csv.schema.json"));
+    std::fs::write(&index, marked(&index)).unwrap();
+    std::fs::write(&schema, marked(&schema).encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    succeed(&server, "import", &[&dir, "--into", "copy"]);
+    assert_eq!(content(&server, "copy"), content(&server, "d"));
+
+    let file = format!("{dir}/m.csv");
+    std::fs::write(&file, "ts;i;tbname;site;floor\n2026-01-01 00:00:00;1;a;x;2\n").unwrap();
+    for flags in [&[][..], &["--delimiter", ";"]] {
+        let stderr = succeed(&server, "import", &[&[file.as_str(), "--into", "copy.n", "--dry-run"], flags].concat());
+        assert!(stderr.contains("to keep the child tables, pass --tags site,floor"), "{stderr}");
+    }
 }
 
 const DUCKDB: &str = r#"

@@ -31,7 +31,7 @@ pub struct ExportArgs {
     /// File, or directory for a database; `-` is stdout
     #[arg(long, value_name = "PATH")]
     pub(super) to: PathBuf,
-    /// File format [default: by the file's extension; parquet for a database, csv for stdout]
+    /// File format [default: by the extension, or else parquet for a database and csv for stdout]
     #[arg(long, value_enum)]
     pub(super) format: Option<FileFormat>,
     /// Replace existing files
@@ -67,7 +67,7 @@ impl FileFormat {
 }
 
 impl ExportArgs {
-    /// The format of a single file.
+    /// `--format`, or else the format that `--to` implies.
     pub(super) fn file_format(&self) -> Result<FileFormat> {
         let extension = self.to.extension().unwrap_or_default();
         let mut formats = [FileFormat::Parquet, FileFormat::Csv].into_iter();

@@ -33,7 +33,7 @@ pub(super) async fn run(args: ExportArgs) -> Result<()> {
 async fn export(args: &ExportArgs) -> Result<()> {
     let connection = args.connect.connect(args.database.as_deref().unwrap_or_default(), "UTC").await?;
     let selection = match (&args.query, &args.source) {
-        (Some(sql), _) => Selection::of_query(&connection, sql, args.dialect)?,
+        (Some(sql), _) => Selection::of_query(sql, args.dialect)?,
         (None, Some(source)) => match &source.table {
             Some(table) => {
                 let keep_days = source::keep_days(&connection, &source.database).await?;
@@ -49,7 +49,7 @@ async fn export(args: &ExportArgs) -> Result<()> {
 }
 
 async fn export_database(connection: &Connection, database: &str, args: &ExportArgs) -> Result<()> {
-    let format = args.format.unwrap_or(FileFormat::Parquet);
+    let format = args.file_format().unwrap_or(FileFormat::Parquet);
     let keep_days = source::keep_days(connection, database).await?;
     let tables = source::tables(connection, database).await?;
     prepare_directory(&args.to, args.overwrite)?;
@@ -76,7 +76,7 @@ async fn write_file(
     let mut destination = Destination::create(path, args.overwrite)?;
     let has_sidecar = format == FileFormat::Csv && destination.is_file();
     let sidecar = has_sidecar.then(|| Destination::create(&sidecar_path(path), args.overwrite)).transpose()?;
-    let mut result = connection.sql(&selection.sql).await?;
+    let mut result = connection.sql_with_dialect(selection.dialect, &selection.sql).await?;
     let schema = selection.schema(result.columns(), args.raw_text && format == FileFormat::Csv)?;
     let (progress, mut rows) = (progress_bar(path), 0);
     let failed = destination.error_mapper();

@@ -2,6 +2,7 @@
 
 use arrow::array::AsArray as _;
 use client::{Column, Connection, Rows};
+use model::limits::COLUMNS_MAX;
 use model::{Code, DataType, Error, Result, SqlDialect};
 use query::ast::Statement;
 use query::parser::{self, ParseOptions, SQL_BYTES_MAX_LIMIT};
@@ -15,6 +16,7 @@ const MINUTES_PER_DAY: u32 = 1_440;
 /// The query behind one file.
 pub(super) struct Selection {
     pub sql: String,
+    pub dialect: SqlDialect,
     /// One for each column of a table; empty for the user's query.
     roles: Vec<Role>,
     keep_days: Option<u32>,
@@ -22,7 +24,7 @@ pub(super) struct Selection {
 
 impl Selection {
     /// Refuses any statement that could change something.
-    pub fn of_query(connection: &Connection, sql: &str, dialect: SqlDialect) -> Result<Self> {
+    pub fn of_query(sql: &str, dialect: SqlDialect) -> Result<Self> {
         let options = ParseOptions { sql_bytes_max: SQL_BYTES_MAX_LIMIT, dialect };
         let is_query = !parser::is_insert(sql)
             && matches!(
@@ -33,8 +35,7 @@ impl Selection {
             return Err(Error::with(Code::InvalidParameters, "--query is not a query")
                 .hint("give one SELECT, and run other statements with `tidemark sql`"));
         }
-        connection.set_dialect(dialect);
-        Ok(Self { sql: sql.to_owned(), roles: Vec::new(), keep_days: None })
+        Ok(Self { sql: sql.to_owned(), dialect, roles: Vec::new(), keep_days: None })
     }
 
     /// The columns, then `tbname` and the tags if there are any.
@@ -58,13 +59,30 @@ impl Selection {
             }
             items.push((quoted(&row.by_name::<String>("field")?), role));
         }
-        let (items, roles): (Vec<_>, Vec<_>) = items.into_iter().unzip();
-        Ok(Self { sql: format!("SELECT {} FROM {name}", items.join(", ")), roles, keep_days })
+        let (items, mut roles): (Vec<_>, Vec<_>) = items.into_iter().unzip();
+        // With its tags, a table can exceed the limit of a select list. Standard SQL expands `*` beyond that, but there
+        // a column named `tbname` would hide the table's name.
+        if items.len() > COLUMNS_MAX && !items.contains(&quoted("tbname")) {
+            let [database, table] = [database, table].map(|name| name.replace('"', "\"\""));
+            roles.sort_by_key(|role| *role == Role::Table);
+            let sql = format!("SELECT *, tbname FROM \"{database}\".\"{table}\"");
+            return Ok(Self { sql, dialect: SqlDialect::Standard, roles, keep_days });
+        }
+        let sql = format!("SELECT {} FROM {name}", items.join(", "));
+        Ok(Self { sql, dialect: SqlDialect::default(), roles, keep_days })
     }
 
     /// Describes the query's result. Repeated names get a number, because other readers refuse or rename them.
     pub fn schema(&self, columns: &[Column], raw_text: bool) -> Result<ExportSchema> {
-        let names = unique_names(columns.iter().map(|column| column.name.as_str()));
+        if !self.roles.is_empty() && self.roles.len() != columns.len() {
+            return Err(Error::text(Code::Io, "the table was altered during the export").hint("run it again"));
+        }
+        // The child table's name comes last, so that a column or tag named `tbname` keeps its name.
+        let mut names: Vec<_> = columns.iter().map(|column| column.name.as_str()).collect();
+        let child = self.roles.iter().position(|role| *role == Role::Table);
+        child.into_iter().for_each(|at| names.get_mut(at..).unwrap_or_default().rotate_left(1));
+        let mut names = unique_names(names.into_iter());
+        child.into_iter().for_each(|at| names.get_mut(at..).unwrap_or_default().rotate_right(1));
         let describe = |(at, (name, column)): (usize, (String, &Column))| {
             let role = match self.roles.get(at) {
                 // A view need not start with a timestamp.
@@ -85,6 +103,10 @@ impl Selection {
 
 /// The super tables and normal tables of a database, by name.
 pub(super) async fn tables(connection: &Connection, database: &str) -> Result<Vec<String>> {
+    if ["information_schema", "performance_schema"].contains(&database) {
+        return Err(Error::with(Code::InvalidParameters, format!("{database} has only system tables"))
+            .hint(format!("export one of them as {database}.TABLE")));
+    }
     // Fails if the database is missing or hidden, where the listings would only be empty.
     connection.sql(&format!("USE {}", quoted(database))).await?;
     let (literal, mut names) = (text_literal(database), Vec::new());

@@ -1,14 +1,15 @@
 //! The files in the directory that `tidemark export` wrote for a database.
 
-use std::fs::File;
-use std::io;
 use std::path::{Component, Path};
 
 use model::{Code, Error, Result};
 
 use super::args::{ImportArgs, Into};
 use super::message::excerpt;
-use crate::cli::export_schema::{ExportIndex, INDEX_FILE, IndexEntry};
+use crate::cli::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, read_json};
+
+/// Millions of tables.
+const INDEX_BYTES_MAX: usize = 512 << 20;
 
 /// The arguments for each file. All files are checked to exist before any is imported.
 pub(super) fn imports(args: &ImportArgs) -> Result<Vec<ImportArgs>> {
@@ -21,9 +22,7 @@ pub(super) fn imports(args: &ImportArgs) -> Result<Vec<ImportArgs>> {
         Error::text(Code::Io, format!("cannot read the export: path={} cause={}", path.display(), excerpt(cause)))
             .hint("a directory must be a finished `tidemark export` of a database; import other files one by one")
     };
-    let file = File::open(&path).map_err(|cause| damaged(&cause.to_string()))?;
-    let index: ExportIndex =
-        serde_json::from_reader(io::BufReader::new(file)).map_err(|cause| damaged(&cause.to_string()))?;
+    let index: ExportIndex = read_json(&path, INDEX_BYTES_MAX).map_err(|cause| damaged(&cause))?;
     let import = |IndexEntry { table, file }| {
         let parts: Vec<_> = Path::new(&file).components().collect();
         if !matches!(parts[..], [Component::Normal(_)]) || !args.file.join(&file).is_file() {

@@ -1,15 +1,12 @@
 //! Opens a file of `tidemark export`, whose stored schema replaces detection.
 
-use std::fs::File;
-use std::io::{self, Read as _};
-
 use model::{Code, Error, Result};
 
 use super::format::is_parquet;
-use crate::cli::export_schema::{ExportSchema, Role, sidecar_path};
+use crate::cli::export_schema::{ExportSchema, Role, read_json, sidecar_path};
 use crate::cli::formula;
 use crate::cli::import::args::ImportArgs;
-use crate::cli::import::message::excerpt;
+use crate::cli::import::message::{excerpt, list};
 use crate::cli::import::read::csv::{CsvReader, Dialect};
 use crate::cli::import::read::csv_table::CsvLayout;
 use crate::cli::import::read::lines::Lines;
@@ -19,7 +16,7 @@ use crate::cli::import::read::source::Source;
 use crate::cli::import::read::{Format, Input};
 
 /// Above the schema of the widest table.
-const SIDECAR_BYTES_MAX: u64 = 4 << 20;
+const SIDECAR_BYTES_MAX: usize = 4 << 20;
 
 /// `None` if the file has no schema, or was changed so that the schema no longer fits. Otherwise the flags that the user
 /// left out are filled in.
@@ -56,7 +53,12 @@ fn of_csv(source: &Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result
         || args.encoding.is_some()
         || args.decimal.is_some()
         || args.time_format.is_some();
-    if is_described || args.file.as_os_str() == "-" {
+    if args.file.as_os_str() == "-" {
+        return Ok(None);
+    }
+    if is_described {
+        let schema = read_sidecar(args).ok().flatten();
+        notes.extend(schema.map(|schema| ignored_note(&schema, args, "flags describe the file")));
         return Ok(None);
     }
     let Some(schema) = read_sidecar(args)? else { return Ok(None) };
@@ -64,8 +66,10 @@ fn of_csv(source: &Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result
     let mut first = Record::default();
     let next = CsvReader::new(Lines::open(source, encoding_rs::UTF_8), dialect).next(&mut first)?;
     let header = first.cells().map(|cell| if schema.raw_text { cell.text } else { formula::unescape(cell.text) });
-    if !matches!(next, Next::Row) || !header.eq(schema.columns.iter().map(|column| column.name.as_str())) {
-        notes.push(format!("ignored {}: the file has other columns", sidecar_path(&args.file).display()));
+    // The first name may start with a byte order mark, which the reader removes.
+    let names = schema.columns.iter().map(|column| column.name.trim_start_matches('\u{feff}'));
+    if !matches!(next, Next::Row) || !header.map(|name| name.trim_start_matches('\u{feff}')).eq(names) {
+        notes.push(ignored_note(&schema, args, "the file has other columns or another layout"));
         return Ok(None);
     }
     let (width, time_column) = (first.len(), schema.columns.iter().position(|column| column.role == Role::Time));
@@ -73,16 +77,22 @@ fn of_csv(source: &Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result
     Ok(Some((Format::Csv(layout), schema)))
 }
 
+/// Without its tags, the rows of all child tables would go to one table.
+fn ignored_note(schema: &ExportSchema, args: &ImportArgs, reason: &str) -> String {
+    let (note, tags) = (format!("ignored {}: {reason}", sidecar_path(&args.file).display()), schema.names(Role::Tag));
+    if tags.is_empty() || !args.tags.is_empty() {
+        return note;
+    }
+    format!("{note}; to keep the child tables, pass --tags {}", list(&tags, ","))
+}
+
 fn read_sidecar(args: &ImportArgs) -> Result<Option<ExportSchema>> {
     let path = sidecar_path(&args.file);
     if !path.is_file() {
         return Ok(None);
     }
-    let read = File::open(&path).and_then(|file| {
-        serde_json::from_reader(io::BufReader::new(file.take(SIDECAR_BYTES_MAX))).map_err(io::Error::other)
-    });
-    read.map(Some).map_err(|cause| {
-        let cause = excerpt(&cause.to_string());
+    read_json(&path, SIDECAR_BYTES_MAX).map(Some).map_err(|cause| {
+        let cause = excerpt(&cause);
         Error::text(Code::Io, format!("cannot read the export's schema: path={} cause={cause}", path.display()))
             .hint("export the table again, or delete that file to detect the types")
     })

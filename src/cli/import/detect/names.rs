@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use model::{Code, Error, Result};
 
 use super::profile::Profile;
+use crate::cli::export_schema::Role;
 use crate::cli::import::message::{bad_line, excerpt, list};
 use crate::cli::import::parse::is_one_of;
 use crate::cli::import::read::Input;
@@ -12,7 +13,13 @@ use crate::cli::import::read::csv_table::CsvLayout;
 use crate::cli::import::table::Table;
 
 /// The column in which exports name the child table.
-pub const TBNAME: &str = "tbname";
+const TBNAME: &str = "tbname";
+
+/// The column that names the child table. An export calls it otherwise if the table has its own `tbname`.
+pub fn child_column(input: &Input) -> &str {
+    let mut exported = input.exported.iter().flat_map(|schema| &schema.columns);
+    exported.find(|column| column.role == Role::Table).map_or(TBNAME, |column| &column.name)
+}
 
 /// How strongly a name suggests the time of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

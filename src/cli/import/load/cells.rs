@@ -103,6 +103,14 @@ impl<'a> Cells<'a> {
         if let Some((unit, count)) = field.exported.zip(text.parse::<i64>().ok()) {
             return ticks(i128::from(count) * i128::from(unit.ns_per_tick()), field).map(Value::Timestamp);
         }
+        // An export writes years outside 0 to 9999 with a sign.
+        if field.exported.is_some()
+            && text.starts_with(['+', '-'])
+            && let Ok(time) = text.parse::<chrono::DateTime<chrono::Utc>>()
+        {
+            let ns = i128::from(time.timestamp()) * 1_000_000_000 + i128::from(time.timestamp_subsec_nanos());
+            return ticks(ns, field).map(Value::Timestamp);
+        }
         let ns = match self.instant(text, field)? {
             Instant::Unique(ns) | Instant::Skipped(ns) => ns,
             Instant::Repeated { first, second } => pick(self.args.repeated_hour, first, second)?,

@@ -25,10 +25,11 @@ impl ChildName {
     /// `--name`, else the column `tbname`, else the table's name and the tags joined by `_`.
     pub fn new(detected: &Detected, table: &Table, args: &ImportArgs) -> Result<Self> {
         let input = &detected.input;
+        let child_column = names::child_column(input);
         let is_stored =
-            table.tags.is_empty() || table.columns.iter().any(|column| column.name == names::TBNAME);
+            table.tags.is_empty() || table.columns.iter().any(|column| column.name == child_column);
         let tbname =
-            detected.values.iter().find(|column| !is_stored && input.name(**column) == names::TBNAME);
+            detected.values.iter().find(|column| !is_stored && input.name(**column) == child_column);
         let parts = match (&args.name, tbname) {
             (Some(template), _) => parse(template, &input.names)?,
             (None, Some(column)) => vec![Part::Column(*column)],

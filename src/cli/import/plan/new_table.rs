@@ -44,7 +44,7 @@ pub fn database(detected: &Detected, args: &ImportArgs, now_s: i64) -> Result<Da
 pub fn table(detected: &Detected, args: &ImportArgs, database: Database, now_s: i64) -> Result<Table> {
     let readings = Readings::new(detected, args);
     let is_stored =
-        |column: &&usize| detected.tags.is_empty() || detected.input.name(**column) != names::TBNAME;
+        |column: &&usize| detected.tags.is_empty() || detected.input.name(**column) != names::child_column(&detected.input);
     let exported = detected.input.exported.as_ref();
     let key = exported.filter(|schema| args.ts == schema.names(Role::Time)).and_then(|schema| schema.names(Role::Key).pop());
     let build = |lengths: Lengths| {

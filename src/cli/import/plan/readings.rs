@@ -47,7 +47,7 @@ impl<'a> Readings<'a> {
             offset: self.detected.offset.filter(|_| source == self.detected.time),
             text: TextRules {
                 quoted_empty_is_null: profile.quotes_everything,
-                bare_word_is_null: profile.quotes_text && stats.bare == 0,
+                bare_word_is_null: profile.quotes_text && stats.bare == 0 && input.exported.is_none(),
                 unescapes_formulas: input.csv().is_some() && !self.args.raw_text,
             },
             exported: input.exported.as_ref().map(|schema| schema.precision),
