@@ -1,5 +1,6 @@
 //! `tidemark replicate` copies a database whose WAL has expired.
 
+use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -74,11 +75,40 @@ impl Servers {
 
     /// Leaves the group with snapshots that have begun, as a command does that is killed before its first commit.
     async fn begin_snapshots(&self) {
+        self.begin_snapshots_in(|_| true).await;
+    }
+
+    async fn begin_snapshots_in(&self, is_chosen: impl Fn(&u32) -> bool) {
         let consumer = crate::support::consumer(&self.from, "replicate", &[("enable.auto.commit", "false")]);
         consumer.subscribe(["t"]).await.unwrap();
-        let vgroups = consumer.membership().vgroups.into_iter().map(|(_, vgroup)| vgroup).collect();
+        let vgroups = consumer.membership().vgroups.into_iter().map(|(_, vgroup)| vgroup);
+        let vgroups: BTreeSet<u32> = vgroups.filter(is_chosen).collect();
+        assert!(!vgroups.is_empty());
         consumer.begin_snapshots("t", &vgroups).await.unwrap();
         consumer.close().await.unwrap();
+    }
+
+    async fn newest_vgroup(&self) -> u32 {
+        let newest = "SELECT MAX(vgroup_id) FROM information_schema.ins_vgroups WHERE db_name = 'd'";
+        u32::try_from(number(&self.from, newest).await).unwrap()
+    }
+
+    async fn split_newest(&self) -> u32 {
+        let vgroup = self.newest_vgroup().await;
+        self.run(&[&format!("SPLIT VGROUP {vgroup}")]).await;
+        vgroup
+    }
+
+    /// Advances the clock meanwhile, because the mnode releases the children of a drained parent on a timer.
+    async fn assert_converges_after_split(&self) {
+        let mut child = self.command().arg("--until-end").spawn().unwrap();
+        let has_ended = || {
+            self.source.advance(Duration::from_millis(20));
+            std::future::ready(child.try_wait().unwrap().is_some())
+        };
+        wait_for("the command ends", has_ended).await;
+        assert!(child.wait().unwrap().success());
+        assert_eq!(everything(&self.to, "d").await, everything(&self.from, "d").await);
     }
 
     /// Changes that cannot be applied to a copy that already reflects them.
@@ -128,23 +158,56 @@ async fn changes_between_the_start_of_a_snapshot_and_its_rows_converge() {
 #[tokio::test(flavor = "multi_thread")]
 async fn vgroups_may_be_split_before_and_during_the_snapshot() {
     let servers = Servers::start(5).await;
-    let split_newest = async || {
-        let newest = "SELECT MAX(vgroup_id) FROM information_schema.ins_vgroups WHERE db_name = 'd'";
-        servers.run(&[&format!("SPLIT VGROUP {}", number(&servers.from, newest).await)]).await;
-    };
-    split_newest().await;
+    servers.split_newest().await;
     servers.begin_snapshots().await;
-    split_newest().await;
+    servers.split_newest().await;
     servers.change_everything().await;
-    let mut child = servers.command().arg("--until-end").spawn().unwrap();
-    // The mnode releases the children of a drained parent on a timer.
-    let has_ended = || {
-        servers.source.advance(Duration::from_millis(20));
-        std::future::ready(child.try_wait().unwrap().is_some())
-    };
-    wait_for("the command ends", has_ended).await;
-    assert!(child.wait().unwrap().success());
-    assert_eq!(everything(&servers.to, "d").await, everything(&servers.from, "d").await);
+    servers.assert_converges_after_split().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crash_after_asking_a_sealed_vgroup_for_a_snapshot_loses_nothing() {
+    let servers = Servers::start(5).await;
+    // The group is assigned the parent only if its WAL has something to read.
+    servers.run(&["ALTER DATABASE d WAL_RETENTION_PERIOD 3600", "ALTER STABLE d.st ADD COLUMN w INT"]).await;
+    let parent = servers.split_newest().await;
+    servers.begin_snapshots_in(|vgroup| *vgroup <= parent).await;
+    servers.assert_converges_after_split().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_snapshots_of_children_replace_that_of_their_parent() {
+    let servers = Servers::start(5).await;
+    let parent = servers.newest_vgroup().await;
+    servers.begin_snapshots_in(|vgroup| *vgroup == parent).await;
+    servers.split_newest().await;
+    servers.assert_converges_after_split().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_super_table_that_only_one_wal_shows_is_refused_with_a_remedy() {
+    let servers = Servers::start(5).await;
+    let newest = servers.newest_vgroup().await;
+    servers.begin_snapshots_in(|vgroup| *vgroup == newest).await;
+    servers.run(&["CREATE STABLE d.brief (ts TIMESTAMP, v INT) TAGS (g INT)", "DROP STABLE d.brief"]).await;
+    servers.begin_snapshots_in(|vgroup| *vgroup != newest).await;
+    servers.run(&["ALTER STABLE d.st ADD COLUMN w INT"]).await;
+    let output = servers.command().arg("--until-end").output().unwrap();
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("error[0x4007]") && text.contains("DROP CONSUMER GROUP"), "{text}");
+    query(&servers.to, "DROP DATABASE d").await;
+    servers.run(&["DROP CONSUMER GROUP replicate ON t"]).await;
+    servers.assert_converges().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn subscribe_names_the_option_that_finishes_a_snapshot() {
+    let servers = Servers::start(5).await;
+    let first = servers.source.run("subscribe", &["t", "-g", "g", "--snapshot", "--with-meta", "--limit", "5"]);
+    assert!(first.status.success());
+    let second = servers.source.run("subscribe", &["t", "-g", "g", "--timeout", "10s"]);
+    let text = String::from_utf8_lossy(&second.stderr);
+    assert!(text.contains("error[0x6f60]") && text.contains("pass --snapshot"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

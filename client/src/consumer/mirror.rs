@@ -31,8 +31,8 @@ impl Consumer {
         self.shared.state.lock().pauses_new = is_paused;
     }
 
-    /// Discards the group's positions in `vgroups`, which must be paused, and begins a snapshot in each. In a retired
-    /// vgroup, this commits the end of the WAL instead.
+    /// Discards the group's positions in `vgroups`, which must be paused, and begins a snapshot in each. A vgroup that is
+    /// retired or being split stays unchanged, unless it has a snapshot already.
     pub async fn begin_snapshots(&self, topic: &str, vgroups: &BTreeSet<u32>) -> Result<()> {
         let mut commits = Vec::with_capacity(vgroups.len());
         for vgroup in vgroups {
@@ -45,6 +45,17 @@ impl Consumer {
             }
         }
         self.shared.store(&commits).await.into_iter().collect()
+    }
+
+    /// Commits `end` in a retired vgroup, and discards its snapshot if it has one.
+    pub async fn skip_retired(&self, topic: &str, vgroup: u32, end: u64) -> Result<()> {
+        let commit = {
+            let mut state = self.shared.state.lock();
+            let key = state.key(topic, vgroup)?;
+            let epoch = state.part(key)?.epoch;
+            state.commit(key, epoch, Position::in_wal(message::offset(end)), end)
+        };
+        self.shared.commit(vec![commit]).await
     }
 
     /// Switches snapshot mode while the consumer is subscribed and all vgroups are paused. This opens a new stream.

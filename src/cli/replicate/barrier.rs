@@ -39,10 +39,15 @@ impl Barrier {
         !self.waiting.is_empty()
     }
 
+    /// Whether `vgroup` waits.
+    pub(super) fn holds(&self, vgroup: u32) -> bool {
+        self.waiting.contains_key(&vgroup)
+    }
+
     /// A vgroup has come to a change. Answers all of them once the last has come.
     ///
     /// # Errors
-    /// [`Code::Internal`] when they have come to different changes.
+    /// [`Code::OffsetOutOfRange`] when they have come to different changes.
     pub(super) fn arrive(&mut self, vgroup: u32, arrival: Arrival) -> Result<Option<BTreeMap<u32, Arrival>>> {
         if let Some((other, earlier)) = self.waiting.iter().find(|(_, earlier)| earlier.json != arrival.json)
         {
@@ -51,8 +56,7 @@ impl Barrier {
                  vgroup={vgroup} version={}",
                 earlier.version, arrival.version
             );
-            return Err(Error::text(Code::Internal, text)
-                .hint("rebuild the target database from the beginning with a new --group"));
+            return Err(Error::text(Code::OffsetOutOfRange, text));
         }
         self.waiting.insert(vgroup, arrival);
         Ok((self.waiting.len() == self.vgroups).then(|| std::mem::take(&mut self.waiting)))
@@ -98,7 +102,7 @@ mod tests {
         assert_eq!(all.keys().copied().collect::<Vec<_>>(), [2, 3, 4]);
         assert!(!barrier.is_waiting());
         barrier.arrive(2, at(8, "y")).unwrap();
-        assert_eq!(barrier.arrive(3, at(8, "z")).unwrap_err().code(), Code::Internal);
+        assert_eq!(barrier.arrive(3, at(8, "z")).unwrap_err().code(), Code::OffsetOutOfRange);
     }
 
     #[test]

@@ -25,7 +25,7 @@ use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
 use super::snapshot::InitialCopy;
-use crate::cli::common::{Signals, note};
+use crate::cli::common::{Signals, note, quoted};
 
 /// How long one look for a message lasts.
 pub(super) const LOOK: Duration = Duration::from_millis(200);
@@ -36,6 +36,8 @@ pub(super) const UNCOMMITTED_MAX: Duration = Duration::from_secs(1);
 const MEMBERS_MAX: Duration = Duration::from_secs(30);
 /// How long vgroups wait at a change of a super table while the others have nothing left to read.
 const BARRIER_MAX: Duration = Duration::from_secs(60);
+/// A vgroup that takes longer to answer may be without a leader, and deliver the change later.
+const PROBE_MAX: Duration = Duration::from_secs(2);
 /// Rebalances in a row that may interrupt the replication before it has applied a message.
 const INTERRUPTIONS_MAX: u32 = 10;
 
@@ -61,6 +63,12 @@ impl Source {
         let offsets = consumer.group_offsets(&self.topic, &vgroups).await?;
         Ok(vgroups.into_iter().zip(offsets).collect())
     }
+
+    /// The remedy when the target cannot be completed.
+    pub(super) fn rebuild_hint(&self, consumer: &Consumer) -> String {
+        let (group, topic) = (quoted(&consumer.config().group), quoted(&self.topic));
+        format!("drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again")
+    }
 }
 
 /// A replication under way.
@@ -82,7 +90,6 @@ pub(super) struct Replication {
     interruptions: u32,
     /// Snapshots were requested and do not form a cut yet, so the group's offsets are no progress.
     is_beginning: bool,
-    has_copied_snapshot: bool,
     barrier: Barrier,
     /// When a vgroup last had something to read, or none was waiting at the barrier.
     progressed: Instant,
@@ -106,7 +113,6 @@ impl Replication {
             first_read: BTreeMap::new(),
             interruptions: 0,
             is_beginning: false,
-            has_copied_snapshot: false,
             barrier: Barrier::new(0),
             progressed: Instant::now(),
             consumer,
@@ -187,7 +193,7 @@ impl Replication {
                     self.check_online()?;
                 }
             }
-            self.check_barrier()?;
+            self.check_barrier().await?;
             let is_due = self.uncommitted_rows >= ROWS_MAX || self.committed.elapsed() >= UNCOMMITTED_MAX;
             if is_due {
                 self.settle().await?;
@@ -230,8 +236,8 @@ impl Replication {
     /// A crash during a change of a super table leaves some vgroups past it. If those are split and drained before the next
     /// run, [`Self::recover`] cannot see that, and the others would wait for them forever. So would they if a super table
     /// was both created and dropped between the starts of two snapshots.
-    fn check_barrier(&mut self) -> Result<()> {
-        let is_stuck = (self.layout.was_split() || self.has_copied_snapshot)
+    async fn check_barrier(&mut self) -> Result<()> {
+        let is_stuck = (self.layout.was_split() || self.consumer.has_history())
             && self.barrier.is_waiting()
             && !self.consumer.is_reading()
             && self.consumer.membership().lost.is_none()
@@ -239,10 +245,23 @@ impl Replication {
         if !is_stuck {
             self.progressed = Instant::now();
         } else if self.progressed.elapsed() >= BARRIER_MAX {
-            return Err(Error::text(Code::Internal, "only some vgroups deliver a change of a super table")
-                .hint("rebuild the target database from the beginning with a new --group"));
+            if self.are_others_at_end().await {
+                let text = "only some vgroups deliver a change of a super table";
+                let hint = format!("if this repeats, {}", self.source.rebuild_hint(&self.consumer));
+                return Err(Error::text(Code::OffsetOutOfRange, text).hint(hint));
+            }
+            self.progressed = Instant::now();
         }
         Ok(())
+    }
+
+    /// Whether the vgroups that have not reached the barrier are available and read to their end.
+    async fn are_others_at_end(&self) -> bool {
+        let offsets = tokio::time::timeout(PROBE_MAX, self.source.offsets(&self.consumer, &self.layout)).await;
+        let is_done = |vgroup: &u32| {
+            self.barrier.holds(*vgroup) || self.consumer.read_end(&self.source.topic, *vgroup).is_some()
+        };
+        matches!(offsets, Ok(Ok(_))) && self.reading.iter().all(is_done)
     }
 
     /// With --until-end, a vgroup that cannot be read would be waited for forever.
@@ -338,7 +357,6 @@ impl Replication {
         if self.copy.rows > rows {
             self.interruptions = 0;
         }
-        self.has_copied_snapshot = true;
         copied.map(|()| true)
     }
 
@@ -559,6 +577,11 @@ impl Replication {
             note(&format!("{text}; the target will not have them"));
             return Ok(());
         }
+        if lost.from == FIRST_OFFSET && !self.consumer.has_history() {
+            return Err(Error::text(Code::OffsetOutOfRange, text).hint(
+                "upgrade the source so that its stored rows can be copied, or pass --accept-loss to continue without them",
+            ));
+        }
         Err(Error::text(Code::OffsetOutOfRange, text).hint(
             "pass --accept-loss to continue without them; raise WAL_RETENTION_PERIOD to keep records \
                  longer",
@@ -571,7 +594,9 @@ impl Replication {
         self.commit(vgroup, version).await?;
         if let Some(json) = is_aligned(message)? {
             self.consumer.pause(&self.source.topic, vgroup)?;
-            let Some(all) = self.barrier.arrive(vgroup, Arrival { version, json })? else { return Ok(()) };
+            let arrived = self.barrier.arrive(vgroup, Arrival { version, json });
+            let arrived = arrived.map_err(|error| error.hint(self.source.rebuild_hint(&self.consumer)))?;
+            let Some(all) = arrived else { return Ok(()) };
             self.change(&all).await?;
             for vgroup in all.keys() {
                 self.consumer.resume(&self.source.topic, *vgroup)?;

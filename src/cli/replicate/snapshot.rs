@@ -17,7 +17,7 @@ use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
 use super::run::{LOOK, Source, UNCOMMITTED_MAX};
-use crate::cli::common::{note, quoted};
+use crate::cli::common::note;
 
 /// How long to look for a moment without a change of a super table, and the pause between attempts.
 const CUT_MAX: Duration = Duration::from_secs(30);
@@ -73,8 +73,11 @@ impl InitialCopy<'_> {
     pub(super) async fn run(&mut self, offsets: &Offsets, assigned: &BTreeSet<u32>) -> Result<()> {
         let (consumer, topic) = (self.consumer, self.source.topic.as_str());
         let vgroups = cut::unfinished(self.layout, offsets);
-        // The snapshots contain everything in the WALs of their ancestors. This commits the end of those.
-        consumer.begin_snapshots(topic, &(&self.layout.ancestors(&vgroups) & assigned)).await?;
+        // The snapshots contain everything in the WALs of their ancestors.
+        let replaced = &self.layout.ancestors(&vgroups) & assigned;
+        for (&vgroup, at) in offsets.iter().filter(|(vgroup, _)| replaced.contains(vgroup)) {
+            consumer.skip_retired(topic, vgroup, at.log_end).await?;
+        }
         consumer.set_snapshot_mode(true).await;
         for vgroup in &vgroups {
             consumer.resume_snapshot(topic, *vgroup)?;
@@ -195,9 +198,6 @@ impl InitialCopy<'_> {
             "the records after the unfinished snapshot are no longer in the source's WAL: vgroup={vgroup} \
              versions={from}..{to}"
         );
-        let (group, topic) = (quoted(&self.consumer.config().group), quoted(&self.source.topic));
-        Error::text(Code::OffsetOutOfRange, text).hint(format!(
-            "drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again"
-        ))
+        Error::text(Code::OffsetOutOfRange, text).hint(self.source.rebuild_hint(self.consumer))
     }
 }

@@ -38,7 +38,10 @@ pub(crate) fn owner(state: &VnodeState, change: OwnerChange) -> Result<Option<Ch
 pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool) -> Result<Option<Checked>> {
     let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _, snapshot: commit } = request;
     if let Some(commit) = commit {
+        let has_snapshot = state.groups.get(topic, &group).is_some_and(|held| held.snapshot.is_some());
         let step = match commit {
+            // The record would commit the end of a sealed vnode, which looks as if the group had read its rows.
+            SnapshotCommit::Begin if state.sealed_at().is_some() && !has_snapshot => return Ok(None),
             SnapshotCommit::Begin => SnapshotStep::Begin,
             SnapshotCommit::At(cursor) => SnapshotStep::Commit { version: offset, cursor },
         };
