@@ -1,12 +1,13 @@
 //! Seeking by write time, and the speed of a replay.
 
+use std::process::Stdio;
 use std::time::Duration;
 
 use client::{Code, Connection};
 use model::{Precision, Zone, format_timestamp};
 
 use crate::support::one_table::{reading, values, write};
-use crate::support::{Sentinel, Server, connect, consumer, next_message, query, read_to_the_end};
+use crate::support::{Sentinel, Server, connect, consumer, next_message, number, query, read_to_the_end, tidemark, wait_for};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -73,6 +74,41 @@ async fn since_overrides_the_committed_offsets_and_reports_a_trimmed_wal() {
 
     let refused = server.run("subscribe", &["t", "-g", "g", "--since", "yesterday"]);
     assert_eq!(refused.status.code(), Some(2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn since_reports_a_split_parent_that_the_group_has_left() {
+    let (server, connection, times) = start("VGROUPS 1").await;
+    let time = local_text(times[1]);
+    assert_eq!(since(&server, "old", &time).0, [1, 2, 3]);
+    let vgroup = "SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = 'd'";
+    query(&connection, &format!("SPLIT VGROUP {}", number(&connection, vgroup).await)).await;
+    assert_eq!(since(&server, "new", &time), (vec![1, 2, 3], String::new()));
+
+    // The mnode takes a drained parent from the group on a timer, here during a pause of the replay.
+    let mut command = tidemark();
+    command.args(["subscribe", "t", "-h", server.address(), "-g", "old", "--replay", "--since", &time]);
+    command.args(["--timeout", "200ms"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let has_ended = || {
+        server.advance(Duration::from_millis(50));
+        std::future::ready(child.try_wait().unwrap().is_some())
+    };
+    wait_for("the replay ends", has_ended).await;
+    let notes = String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap();
+    assert!(notes.contains("may be missing"), "{notes}");
+
+    let consumer = reading(&connection, "old", "earliest").await;
+    let has_only_children = async || {
+        server.advance(Duration::from_millis(50));
+        assert!(consumer.poll(Duration::ZERO).await.unwrap().is_none());
+        consumer.membership().vgroups.len() == 2
+    };
+    wait_for("the parent leaves", has_only_children).await;
+    for (time_ns, is_trimmed) in [(times[1], true), (i64::MAX, false)] {
+        let positions = consumer.offsets_for_time("t", time_ns).await.unwrap();
+        assert_eq!(Vec::from_iter(positions.iter().map(|at| at.is_trimmed)), [is_trimmed; 2]);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

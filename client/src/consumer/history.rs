@@ -16,7 +16,8 @@ pub struct TimeOffset {
     pub vgroup: u32,
     /// The first version that the server received at or after the time, or the end of the WAL if there is none.
     pub offset: i64,
-    /// Whether retention may have deleted records that the server received at or after the time.
+    /// Whether records that the server received at or after the time may be missing: retention has deleted them, or they
+    /// are in the parent of a split that is not assigned.
     pub is_trimmed: bool,
 }
 

@@ -7,6 +7,7 @@ use model::{ConsumerId, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::status::to_detail;
 use proto::v1;
 use vnode::CommitRequest;
+use vnode::subscribe::Since;
 
 use super::membership::error_context;
 use super::wire::{self, is_outage};
@@ -76,11 +77,17 @@ pub(super) async fn fetch(
     for &(vgroup, topic) in &parts {
         metadata.privileges(user).check_offsets(topic, vgroup)?;
     }
-    let mut since = BTreeMap::new();
+    let mut since = BTreeMap::<VgroupId, Since>::new();
     if let Some(time_ns) = request.since_ns {
         let vgroups = BTreeSet::from_iter(parts.iter().map(|&(vgroup, _)| vgroup));
         let find = |vgroup| async move { Ok::<_, Error>((vgroup, engine.router.route(vgroup)?.since(time_ns).await?)) };
-        since.extend(futures::future::try_join_all(vgroups.into_iter().map(find)).await?);
+        since.extend(futures::future::try_join_all(vgroups.iter().copied().map(find)).await?);
+        // A consumer asks about all its vgroups. It cannot read a parent that is not among them.
+        let catalog = engine.cache.catalog();
+        for (&vgroup, found) in &mut since {
+            let parent = catalog.database_of(vgroup).and_then(|database| database.info.parent_of(vgroup));
+            found.is_trimmed |= found.is_in_parent && !parent.is_some_and(|parent| vgroups.contains(&parent));
+        }
     }
     let since = Vec::from_iter(parts.iter().map(|(vgroup, _)| since.get(vgroup).copied()));
     let group = &request.group;

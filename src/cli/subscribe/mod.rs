@@ -283,7 +283,15 @@ async fn consume(
         consumer.commit_all_sync().await?;
     }
     let closed = consumer.close().await;
-    shown.and(closed)
+    shown.map_err(|error| with_snapshot_hint(args, error)).and(closed)
+}
+
+/// Names the option instead of the consumer parameter.
+fn with_snapshot_hint(args: &SubscribeArgs, error: Error) -> Error {
+    if error.code() == Code::SnapshotUnfinished && !args.snapshot {
+        return error.hint("pass --snapshot to finish it, or use another group");
+    }
+    error
 }
 
 /// Says which records are gone before a message, if any.
@@ -352,6 +360,7 @@ async fn show(
         }
         let polled = places.poll(&args.topic, consumer, wait).await?;
         if let Some(since) = &mut since {
+            since.tell_unassigned(consumer, &args.topic);
             // A vgroup that was assigned during the poll has delivered from the wrong position.
             if let Some(early) = polled.as_ref().filter(|message| !since.has_sought(message.vgroup())) {
                 hand_back(consumer, early);

@@ -14,6 +14,8 @@ pub struct Since {
     pub version: Version,
     /// Whether retention has deleted any of them.
     pub is_trimmed: bool,
+    /// Whether the parent of a split may hold some of them.
+    pub is_in_parent: bool,
 }
 
 /// Blocks on I/O.
@@ -34,6 +36,11 @@ pub(crate) fn find_since(replica: &Replica, time_ns: i64) -> Result<Since> {
     // The parent of a split answers for the earlier records, as long as it exists.
     let follows_parent =
         origin == Some(wal.first_version()) && replica.database().parent_of(replica.vgroup).is_some();
-    let is_trimmed = !follows_parent && wal.before_first().is_some_and(|last| last.time_ns >= time_ns);
-    Ok(Since { version: found.min(end), is_trimmed })
+    // A child does not know the time of the record before its origin, but writes its first record right after the split.
+    let is_earlier = origin == Some(found) || wal.before_first().is_some_and(|last| last.time_ns >= time_ns);
+    Ok(Since {
+        version: found.min(end),
+        is_trimmed: is_earlier && !follows_parent,
+        is_in_parent: is_earlier && follows_parent,
+    })
 }
