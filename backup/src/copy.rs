@@ -83,13 +83,17 @@ impl<'a> Transfer<'a> {
                 parts.push(part);
                 if room == 0 || received == entry.len {
                     let piece = Piece { file, path: &entry.path, index, parts: std::mem::take(&mut parts) };
-                    pieces.send(piece).await.map_err(|_| Error::internal("the backup's writers have stopped"))?;
+                    pieces
+                        .send(piece)
+                        .await
+                        .map_err(|_| Error::internal("the backup's writers have stopped"))?;
                     (index, room) = (index + 1, object_bytes);
                 }
             }
         }
         if received != entry.len {
-            let detail = format!("the server sent {received} bytes instead of {}: file={}", entry.len, entry.path);
+            let detail =
+                format!("the server sent {received} bytes instead of {}: file={}", entry.len, entry.path);
             return Err(Error::with(Code::Io, detail).hint("run the backup again"));
         }
         Ok(())

@@ -77,7 +77,10 @@ impl Repository {
             }
             tokio::time::sleep(LOCK_RETRY_PERIOD).await;
         }
-        Err(Error::with(Code::BackupLocked, format_args!("another command is removing old backups: path={self}")))
+        Err(Error::with(
+            Code::BackupLocked,
+            format_args!("another command is removing old backups: path={self}"),
+        ))
     }
 
     /// Also writes the header of a new repository.
@@ -91,11 +94,18 @@ impl Repository {
         Ok(newest.map_or(1, |id| id.number.saturating_add(1)))
     }
 
-    async fn copy(&self, source: &dyn Source, number: u64, mode: Mode, progress: &dyn Progress) -> Result<Created> {
+    async fn copy(
+        &self,
+        source: &dyn Source,
+        number: u64,
+        mode: Mode,
+        progress: &dyn Progress,
+    ) -> Result<Created> {
         let listing = source.listing();
         let previous = self.previous(listing).await?.filter(|_| mode == Mode::Incremental);
         let existing = self.complete_objects().await?;
-        let reusable = previous.as_ref().map(|previous| reusable_files(previous, &existing)).unwrap_or_default();
+        let reusable =
+            previous.as_ref().map(|previous| reusable_files(previous, &existing)).unwrap_or_default();
 
         let (mut objects, mut missing) = (Vec::new(), Vec::new());
         for (index, file) in listing.files.iter().enumerate() {
@@ -106,7 +116,8 @@ impl Repository {
             }
         }
 
-        let transfer = Transfer { repository: self, source, existing: &existing, number, run: random()?, progress };
+        let transfer =
+            Transfer { repository: self, source, existing: &existing, number, run: random()?, progress };
         let mut written_bytes = 0;
         for stored in transfer.copy(missing).await? {
             written_bytes += if stored.is_new { stored.object.len } else { 0 };
@@ -134,8 +145,9 @@ impl Repository {
             let Some(Backup(manifest)) = if_intact(self.load(id).await)? else { continue };
             if manifest.listing.server != listing.server {
                 let detail = format!("it holds the backups of another server: path={self}");
-                return Err(Error::with(Code::BackupDestination, detail)
-                    .hint("use a separate destination for each server; a restored server counts as a new one"));
+                return Err(Error::with(Code::BackupDestination, detail).hint(
+                    "use a separate destination for each server; a restored server counts as a new one",
+                ));
             }
             return Ok(Some(manifest));
         }
@@ -145,12 +157,17 @@ impl Repository {
     /// The objects that exist and have the right length.
     async fn complete_objects(&self) -> Result<BTreeSet<Object>> {
         let entries = self.store.list(OBJECTS).await?.into_iter();
-        Ok(entries.filter_map(|entry| Object::parse(&entry.name).filter(|o| entry.len == Some(o.len))).collect())
+        Ok(entries
+            .filter_map(|entry| Object::parse(&entry.name).filter(|o| entry.len == Some(o.len)))
+            .collect())
     }
 }
 
 /// The objects of the files that need not be read again, by identity and length.
-fn reusable_files<'a>(previous: &'a Manifest, existing: &BTreeSet<Object>) -> BTreeMap<(&'a str, u64), &'a [Object]> {
+fn reusable_files<'a>(
+    previous: &'a Manifest,
+    existing: &BTreeSet<Object>,
+) -> BTreeMap<(&'a str, u64), &'a [Object]> {
     let files = previous.listing.files.iter().zip(&previous.objects);
     files
         .filter(|(_, objects)| objects.iter().all(|object| existing.contains(object)))

@@ -44,14 +44,17 @@ pub(crate) fn open(destination: &Path, options: &S3Options) -> Result<Arc<dyn St
             if !is_name || !bucket.chars().all(s3::is_name_character) {
                 return Err(invalid("missing or malformed bucket name"));
             }
-            let prefix = object_store::path::Path::parse(prefix).map_err(|cause| invalid(&cause.to_string()))?;
+            let prefix =
+                object_store::path::Path::parse(prefix).map_err(|cause| invalid(&cause.to_string()))?;
             Ok(Arc::new(Bucket::new(s3::client(bucket, options)?, prefix, format!("s3://{rest}"))))
         }
         Some(("file", Some(_))) => {
             let path = Url::parse(&text).ok().and_then(|url| url.to_file_path().ok());
             Ok(Arc::new(Directory::new(path.ok_or_else(|| invalid("a file URL needs an absolute path"))?)))
         }
-        Some((scheme, Some(_))) if !scheme.contains('/') => Err(invalid(&format!("unsupported scheme {scheme}://"))),
+        Some((scheme, Some(_))) if !scheme.contains('/') => {
+            Err(invalid(&format!("unsupported scheme {scheme}://")))
+        }
         _ if text.is_empty() => Err(invalid("the path is empty")),
         _ => Ok(Arc::new(Directory::new(destination.to_owned()))),
     }
@@ -62,7 +65,8 @@ mod tests {
     use super::*;
 
     fn locate(destination: &str) -> Result<String> {
-        let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| (name.to_owned(), "test".to_owned()));
+        let keys =
+            ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| (name.to_owned(), "test".to_owned()));
         let endpoint = Some("http://127.0.0.1:1".to_owned());
         let options = S3Options { variables: keys.into(), endpoint, instance_credentials: false };
         open(Path::new(destination), &options).map(|store| store.locate("x"))
@@ -84,7 +88,9 @@ mod tests {
 
     #[test]
     fn a_mistyped_url_does_not_become_a_directory() {
-        for destination in ["", "s3://", "s3:/bucket", "s3:///a", "s3://a b", "s3://b/../c", "gs://b", "file://a/b"] {
+        for destination in
+            ["", "s3://", "s3:/bucket", "s3:///a", "s3://a b", "s3://b/../c", "gs://b", "file://a/b"]
+        {
             assert_eq!(locate(destination).unwrap_err().code(), Code::BackupDestination, "{destination}");
         }
     }

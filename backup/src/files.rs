@@ -8,13 +8,17 @@ use std::path::Path;
 use model::{Code, Error, Result};
 
 /// Runs blocking file operations on their own thread.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(Error::internal)?
 }
 
 /// Converts the error of `action` on `path`.
 pub(crate) fn failed<'a>(action: &'a str, path: &'a Path) -> impl FnOnce(io::Error) -> Error + 'a {
-    move |cause| Error::text(Code::Io, format!("cannot {action} {}: {cause}", path.display())).caused_by(cause)
+    move |cause| {
+        Error::text(Code::Io, format!("cannot {action} {}: {cause}", path.display())).caused_by(cause)
+    }
 }
 
 /// Creates a directory and its missing parents with mode 0700, and fsyncs their names.

@@ -39,7 +39,9 @@ impl Repository {
         let mut used = BTreeSet::new();
         for id in old.split_off(old.len().saturating_sub(keep.get())) {
             let backup = self.load(id).await.map_err(|error| match error.code() {
-                Code::BackupDamaged => error.hint("no backup was removed; delete this manifest to give up its backup"),
+                Code::BackupDamaged => {
+                    error.hint("no backup was removed; delete this manifest to give up its backup")
+                }
                 _ => error,
             })?;
             used.extend(backup.0.objects.into_iter().flatten());
@@ -51,7 +53,9 @@ impl Repository {
 
         let entries = self.store.list(OBJECTS).await?.into_iter();
         let unused: Vec<_> = entries
-            .filter_map(|entry| Object::parse(&entry.name).filter(|object| !used.contains(object)).zip(entry.len))
+            .filter_map(|entry| {
+                Object::parse(&entry.name).filter(|object| !used.contains(object)).zip(entry.len)
+            })
             .collect();
         for batch in unused.chunks(DELETE_BATCH) {
             lock.check().await?;

@@ -108,8 +108,11 @@ impl Repository {
     /// [`Code::BackupNotFound`] unless exactly one backup has that name.
     pub async fn ids_up_to(&self, name: &str) -> Result<Vec<BackupId>> {
         let mut ids = self.listed_ids().await?;
-        let named: Vec<_> =
-            ids.iter().copied().filter(|id| id.to_string() == name || name.parse() == Ok(id.number)).collect();
+        let named: Vec<_> = ids
+            .iter()
+            .copied()
+            .filter(|id| id.to_string() == name || name.parse() == Ok(id.number))
+            .collect();
         match named.as_slice() {
             [last] => ids.retain(|id| id <= last),
             [] => return Err(Error::with(Code::BackupNotFound, format_args!("backup={name} path={self}"))),
@@ -129,8 +132,12 @@ impl Repository {
         let name = id.path();
         match self.read_document::<Manifest>(&name).await? {
             None => Err(self.store.damaged(&name, "missing")),
-            Some(manifest) if manifest.id != id => Err(self.store.damaged(&name, "the manifest of another backup")),
-            Some(manifest) if !manifest.is_consistent() => Err(self.store.damaged(&name, "wrong file lengths")),
+            Some(manifest) if manifest.id != id => {
+                Err(self.store.damaged(&name, "the manifest of another backup"))
+            }
+            Some(manifest) if !manifest.is_consistent() => {
+                Err(self.store.damaged(&name, "wrong file lengths"))
+            }
             Some(manifest) => Ok(Backup(manifest)),
         }
     }
@@ -143,10 +150,11 @@ impl Repository {
         let Some(bytes) = self.store.get(name, DOCUMENT_BYTES_MAX).await? else { return Ok(None) };
         format::decode(&bytes).map(Some).map_err(|fault| match fault {
             Fault::Damaged(problem) => self.store.damaged(name, &problem),
-            Fault::NewerFormat(format) => {
-                Error::with(Code::NewerFormat, format_args!("format={format} file={}", self.store.locate(name)))
-                    .hint("use the release that wrote the backup, or a later one")
-            }
+            Fault::NewerFormat(format) => Error::with(
+                Code::NewerFormat,
+                format_args!("format={format} file={}", self.store.locate(name)),
+            )
+            .hint("use the release that wrote the backup, or a later one"),
         })
     }
 
@@ -159,7 +167,8 @@ impl Repository {
     /// Reads an object and checks its length and checksum.
     pub(crate) async fn read_object(&self, object: &Object) -> Result<Bytes> {
         let name = object.path();
-        let content = self.store.get(&name, object.len).await?.ok_or_else(|| self.store.damaged(&name, "missing"))?;
+        let content =
+            self.store.get(&name, object.len).await?.ok_or_else(|| self.store.damaged(&name, "missing"))?;
         match object.problem(&content) {
             Some(problem) => Err(self.store.damaged(&name, &problem)),
             None => Ok(content),

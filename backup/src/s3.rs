@@ -27,8 +27,9 @@ pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Arc<dyn Object
     let has_key = configured(Key::AccessKeyId).is_some() && configured(Key::SecretAccessKey).is_some();
     if !has_key && !options.instance_credentials {
         // The library would ask the instance metadata service, which takes long to fail outside AWS.
-        return Err(invalid("no S3 credentials")
-            .hint("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --s3-instance-credentials on AWS"));
+        return Err(invalid("no S3 credentials").hint(
+            "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --s3-instance-credentials on AWS",
+        ));
     }
     if configured(Key::Region).is_some_and(|region| !region.chars().all(is_name_character)) {
         return Err(invalid("malformed S3 region").hint("set AWS_REGION to a name such as eu-central-1"));
@@ -48,7 +49,9 @@ pub(crate) fn client(bucket: &str, options: &S3Options) -> Result<Arc<dyn Object
 /// The variables that the library knows. An empty one counts as unset.
 fn settings(variables: &BTreeMap<String, String>) -> Result<Vec<(Key, &str)>> {
     let mut settings = Vec::new();
-    for (name, value) in variables.iter().filter(|(name, value)| name.starts_with("AWS_") && !value.is_empty()) {
+    for (name, value) in
+        variables.iter().filter(|(name, value)| name.starts_with("AWS_") && !value.is_empty())
+    {
         let Ok(key) = name.to_ascii_lowercase().parse::<Key>() else { continue };
         // The library panics on a value that cannot be part of a header.
         let is_in_header = matches!(key, Key::AccessKeyId | Key::Token);
@@ -95,7 +98,8 @@ mod tests {
             ("AWS_SECRET_ACCESS_KEY", "test"),
             ("AWS_ENDPOINT_URL", "http://127.0.0.1:1"),
         ];
-        let variables = base.iter().chain(variables).map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        let variables =
+            base.iter().chain(variables).map(|&(name, value)| (name.to_owned(), value.to_owned()));
         S3Options { variables: variables.collect(), ..S3Options::default() }
     }
 
@@ -118,7 +122,8 @@ mod tests {
 
     #[test]
     fn surrounding_whitespace_and_unknown_variables_are_ignored() {
-        let options = options(&[("AWS_ACCESS_KEY_ID", "test\r"), ("AWS_PAGER", "less -R"), ("AWS_REGION", "")]);
+        let options =
+            options(&[("AWS_ACCESS_KEY_ID", "test\r"), ("AWS_PAGER", "less -R"), ("AWS_REGION", "")]);
         assert_eq!(client("b", &options).unwrap().to_string(), "AmazonS3(b)");
     }
 }

@@ -76,7 +76,9 @@ impl Staging {
         }
         // `rename` replaces an empty directory and no other.
         fs::rename(&self.path, &self.target).map_err(|cause| match cause.kind() {
-            io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists => refused("it is not empty", &self.target),
+            io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists => {
+                refused("it is not empty", &self.target)
+            }
             _ => failed("create", &self.target)(cause),
         })?;
         self.is_published = true;

@@ -53,7 +53,8 @@ impl Repository {
         }
 
         progress.start(objects.iter().map(|object| object.len).sum());
-        let reads = stream::iter(&objects).map(|object| async move { (object, self.read_object(object).await) });
+        let reads =
+            stream::iter(&objects).map(|object| async move { (object, self.read_object(object).await) });
         let mut reads = reads.buffered(READERS);
         let mut damaged = BTreeSet::new();
         while let Some((object, content)) = reads.next().await {
@@ -66,8 +67,9 @@ impl Repository {
         // The manifests are read again so that only one is in memory at a time.
         for id in ids {
             let is_intact = result.damage.is_empty()
-                || if_intact(self.load(id).await)?
-                    .is_some_and(|backup| !backup.0.objects.iter().flatten().any(|object| damaged.contains(object)));
+                || if_intact(self.load(id).await)?.is_some_and(|backup| {
+                    !backup.0.objects.iter().flatten().any(|object| damaged.contains(object))
+                });
             if is_intact { &mut result.intact } else { &mut result.damaged }.push(id);
         }
         Ok(result)

@@ -79,7 +79,12 @@ impl BackupSession {
     /// # Errors
     /// [`Code::BackupExpired`] if the server has released the snapshots, [`Code::Damaged`] if the file fails its
     /// checksum, or a lost connection.
-    pub async fn read(&self, file: usize, offset: u64, len: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+    pub async fn read(
+        &self,
+        file: usize,
+        offset: u64,
+        len: u64,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
         let request = ReadRequest { backup: self.id, file: file as u64, offset, len };
         let read = |session: Session| async move {
             let chunks = session.backup().read(session.request(request)).await?.into_inner();

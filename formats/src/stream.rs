@@ -28,7 +28,9 @@ message!(
         progress,
     }
 );
-message!(StreamProgress = pb::StreamProgress { offsets, max_time, min_time, closed_until, backfill, last_error });
+message!(
+    StreamProgress = pb::StreamProgress { offsets, max_time, min_time, closed_until, backfill, last_error }
+);
 message!(Backfill = pb::Backfill { since, next_time, next_table });
 required!(Box<Stream> = pb::Stream);
 

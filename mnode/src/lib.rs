@@ -28,8 +28,8 @@ pub use coordinator::{
     PlaceReport, Progress, TopicAssignment, Work,
 };
 pub use node::{
-    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, Listening, MissedDrops, Mnode, MnodeOptions, MnodeRestore, PasswordCost,
-    PendingDdl, SettingRow, SubscriptionRow, TopicRow, stored_state,
+    ConsumerRow, DEFAULT_PASSWORD, DdlOutcome, Listening, MissedDrops, Mnode, MnodeOptions, MnodeRestore,
+    PasswordCost, PendingDdl, SettingRow, SubscriptionRow, TopicRow, stored_state,
 };
 pub use rebalance::{Assignment, rebalance};
 pub use registry::{ExecutorRow, Executors};
@@ -42,8 +42,8 @@ pub use state::{
     CHAINS_BYTES_MAX, Catalog, ClusterCommand, Command, Consumer, ConsumerState, Database, Dnode, Event,
     Farewell, GROUPS_MAX, Group, GroupKey, IntegrationChange, Intent, IntentKind, Metadata, MnodeState, Move,
     MqttAccess, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
-    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset, RestoreChanges,
-    RootChain, RuleChange, Settled, StreamChange, Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource,
-    ViewSpec, settings,
+    MqttMapping, Owner, Pending, Place, Placement, Privileges, QueueChange, ROOT, Rebalance, ReportedOffset,
+    RestoreChanges, RootChain, RuleChange, Settled, StreamChange, Token, TokenOptions, TokenSpec, User, View,
+    ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl};

@@ -42,7 +42,11 @@ impl RestoredLog {
     ///
     /// # Errors
     /// I/O errors; [`Code::Damaged`] if a log is damaged or does not continue the one before.
-    pub fn open(disk: &Arc<dyn Disk>, source: &RestoreSource, checkpoint: Option<&Checkpoint>) -> Result<Self> {
+    pub fn open(
+        disk: &Arc<dyn Disk>,
+        source: &RestoreSource,
+        checkpoint: Option<&Checkpoint>,
+    ) -> Result<Self> {
         let RestoreSource { dir, later_logs, until_ns, now_ns } = source;
         // Segments end where those of the later logs do, because each holds the schemas of its records.
         let options = wal::Options { segment_bytes_max: u64::MAX, roll_period_ns: 0, ..Default::default() };
@@ -140,7 +144,9 @@ impl RestoredLog {
 fn check_continues(wal: &Wal, later: &Wal, path: &Path) -> Result<()> {
     let continues = match wal.last() {
         None => later.first_version() == wal.next_version(),
-        Some(last) if later.first_version() > wal.next_version() || later.next_version() <= last.version => false,
+        Some(last) if later.first_version() > wal.next_version() || later.next_version() <= last.version => {
+            false
+        }
         Some(last) => {
             let same = later.handle().identity(last.version).map_err(of_wal)?;
             // A forked log does not know the time of the record before its first.

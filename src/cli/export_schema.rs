@@ -142,7 +142,9 @@ mod tests {
 
     #[test]
     fn malformed_types_are_refused() {
-        for text in ["", "INT(4)", "VARCHAR", "VARCHAR(70000)", "DECIMAL(39,1)", "DECIMAL(5)", "INT) TAGS (x INT"] {
+        for text in
+            ["", "INT(4)", "VARCHAR", "VARCHAR(70000)", "DECIMAL(39,1)", "DECIMAL(5)", "INT) TAGS (x INT"]
+        {
             assert_eq!(parse_type(text), None, "{text}");
         }
     }

@@ -69,7 +69,8 @@ impl Cli {
     /// Applies the usage rules that clap cannot express.
     fn checked(self) -> Result<Self, clap::Error> {
         if let Command::Import(args) = &self.command {
-            args.check().map_err(|text| clap::Error::raw(clap::error::ErrorKind::ValueValidation, text + "\n"))?;
+            args.check()
+                .map_err(|text| clap::Error::raw(clap::error::ErrorKind::ValueValidation, text + "\n"))?;
         }
         Ok(self)
     }

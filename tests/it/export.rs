@@ -141,7 +141,9 @@ fn unusual_names_and_times_come_back() {
     );
     let content = |database: &str| {
         ["a", "b", "marked", "quoted", "times"].map(|table| {
-            server.sql(&format!("DESCRIBE {database}.{table}; SELECT tbname, * FROM {database}.{table} ORDER BY 1, 2"))
+            server.sql(&format!(
+                "DESCRIBE {database}.{table}; SELECT tbname, * FROM {database}.{table} ORDER BY 1, 2"
+            ))
         })
     };
     for format in ["parquet", "csv"] {
@@ -174,17 +176,20 @@ fn an_export_that_an_editor_saved_again_is_read() {
     let server = loaded();
     let dir = path(&server, "csv");
     succeed(&server, "export", &["d", "--to", &dir, "--format", "csv"]);
-    let marked = |name: &str| format!("\u{feff}{}", std::fs::read_to_string(name).unwrap().replace('\n', "\r\n"));
+    let marked =
+        |name: &str| format!("\u{feff}{}", std::fs::read_to_string(name).unwrap().replace('\n', "\r\n"));
     let (index, schema) = (format!("{dir}/tidemark-export.json"), format!("{dir}/m.csv.schema.json"));
     std::fs::write(&index, marked(&index)).unwrap();
-    std::fs::write(&schema, marked(&schema).encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    std::fs::write(&schema, marked(&schema).encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
+        .unwrap();
     succeed(&server, "import", &[&dir, "--into", "copy"]);
     assert_eq!(content(&server, "copy"), content(&server, "d"));
 
     let file = format!("{dir}/m.csv");
     std::fs::write(&file, "ts;i;tbname;site;floor\n2026-01-01 00:00:00;1;a;x;2\n").unwrap();
     for flags in [&[][..], &["--delimiter", ";"]] {
-        let stderr = succeed(&server, "import", &[&[file.as_str(), "--into", "copy.n", "--dry-run"], flags].concat());
+        let stderr =
+            succeed(&server, "import", &[&[file.as_str(), "--into", "copy.n", "--dry-run"], flags].concat());
         assert!(stderr.contains("to keep the child tables, pass --tags site,floor"), "{stderr}");
     }
 }

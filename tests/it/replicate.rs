@@ -407,10 +407,7 @@ async fn a_copy_of_what_the_log_has_lost_is_refused_or_lacks_it() {
     let (from, to) = (connect(&a).await, connect(&b).await);
     run(
         &from,
-        &[
-            "CREATE DATABASE d VGROUPS 2 WAL_RETENTION_PERIOD 1",
-            "CREATE TOPIC t WITH META AS DATABASE d",
-        ],
+        &["CREATE DATABASE d VGROUPS 2 WAL_RETENTION_PERIOD 1", "CREATE TOPIC t WITH META AS DATABASE d"],
     )
     .await;
     replicate(&a, &b, &["--topic", "t"]);

@@ -41,7 +41,9 @@ impl Servers {
             .await;
         let values: String = (0..rows).map(|n| format!("({}, {n}, 'x')", START_MS + n)).collect();
         for child in 0..CHILDREN {
-            servers.run(&[&format!("INSERT INTO d.c{child} USING d.st TAGS ({child}, 'h') VALUES {values}")]).await;
+            servers
+                .run(&[&format!("INSERT INTO d.c{child} USING d.st TAGS ({child}, 'h') VALUES {values}")])
+                .await;
         }
         servers.expire_wal().await;
         servers.run(&["TRIM DATABASE d WAL"]).await;
@@ -203,7 +205,8 @@ async fn a_super_table_that_only_one_wal_shows_is_refused_with_a_remedy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn subscribe_names_the_option_that_finishes_a_snapshot() {
     let servers = Servers::start(5).await;
-    let first = servers.source.run("subscribe", &["t", "-g", "g", "--snapshot", "--with-meta", "--limit", "5"]);
+    let first =
+        servers.source.run("subscribe", &["t", "-g", "g", "--snapshot", "--with-meta", "--limit", "5"]);
     assert!(first.status.success());
     let second = servers.source.run("subscribe", &["t", "-g", "g", "--timeout", "10s"]);
     let text = String::from_utf8_lossy(&second.stderr);

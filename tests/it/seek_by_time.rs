@@ -7,7 +7,9 @@ use client::{Code, Connection};
 use model::{Precision, Zone, format_timestamp};
 
 use crate::support::one_table::{reading, values, write};
-use crate::support::{Sentinel, Server, connect, consumer, next_message, number, query, read_to_the_end, tidemark, wait_for};
+use crate::support::{
+    Sentinel, Server, connect, consumer, next_message, number, query, read_to_the_end, tidemark, wait_for,
+};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -34,7 +36,8 @@ fn since(server: &Server, group: &str, time: &str) -> (Vec<i64>, String) {
     let output = server.run("subscribe", &args);
     let notes = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{notes}");
-    let value = |line: &str| serde_json::from_str::<serde_json::Value>(line).unwrap()["row"]["v"].as_i64().unwrap();
+    let value =
+        |line: &str| serde_json::from_str::<serde_json::Value>(line).unwrap()["row"]["v"].as_i64().unwrap();
     (String::from_utf8_lossy(&output.stdout).lines().map(value).collect(), notes)
 }
 
@@ -46,7 +49,9 @@ fn local_text(time_ns: i64) -> String {
 async fn a_seek_starts_at_the_first_write_at_or_after_the_time() {
     let (_server, connection, times) = start("VGROUPS 2").await;
     let consumer = reading(&connection, "g", "latest").await;
-    for (time_ns, first) in [(times[2], 2), (times[2] + 1, 3), (i64::MIN, 0), (i64::MAX, 4), (times[1] - 1, 1)] {
+    for (time_ns, first) in
+        [(times[2], 2), (times[2] + 1, 3), (i64::MIN, 0), (i64::MAX, 4), (times[1] - 1, 1)]
+    {
         let positions = consumer.seek_to_time("t", time_ns).await.unwrap();
         assert_eq!(positions.len(), 2);
         for at in positions {

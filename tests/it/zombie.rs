@@ -20,7 +20,15 @@ const ZOMBIE: u64 = 0x2041;
 fn start(vgroup: u32, held: Held, generation: u64, position: Option<u64>) -> Action {
     let Held { topic, epoch } = held;
     let reset = v1::ResetPolicy::Earliest.into();
-    Action::Start(v1::ConsumeStart { topic, vgroup, epoch, generation, position, reset, ..Default::default() })
+    Action::Start(v1::ConsumeStart {
+        topic,
+        vgroup,
+        epoch,
+        generation,
+        position,
+        reset,
+        ..Default::default()
+    })
 }
 
 /// The code of the next fault; messages before it are of generations in `allowed`.

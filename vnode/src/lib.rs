@@ -48,7 +48,8 @@ pub use checkpoint::{ExportedCheckpoint, VnodeRestore, restore};
 pub use options::VnodeOptions;
 pub use propose::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
+    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome,
+    WriteRequest,
 };
 pub use record::{Fence, WriteId};
 pub use state::KeepVersion;

@@ -13,8 +13,8 @@ use proto::write::{TableName, TableRun, WriteBlock};
 use serde::{Deserialize, Serialize};
 
 use crate::propose::{NewChildren, WriteRequest};
-use crate::record::{Fence, WriteId};
 use crate::record::SnapshotCursor;
+use crate::record::{Fence, WriteId};
 use crate::subscribe::{Batch, BatchKind, Block, BlockSchema, Range, Read, RecordRun, Tables, Values};
 
 /// A frame aligns its buffers relative to its start, so it stays valid at any multiple of this.

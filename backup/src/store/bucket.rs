@@ -37,7 +37,9 @@ impl Bucket {
     }
 
     fn path(&self, name: &str) -> Path {
-        name.split('/').filter(|part| !part.is_empty()).fold(self.prefix.clone(), |path, part| path.join(part))
+        name.split('/')
+            .filter(|part| !part.is_empty())
+            .fold(self.prefix.clone(), |path, part| path.join(part))
     }
 
     fn failed(&self, action: &str, name: &str, cause: object_store::Error) -> Error {
@@ -58,7 +60,8 @@ impl Bucket {
         let listed = self.store.list_with_delimiter(Some(&self.path(LOCKS))).await;
         let leases = listed.map_err(|cause| self.failed("list", LOCKS, cause))?.objects;
         let own = self.path(own);
-        let Some(now) = leases.iter().find(|lease| lease.location == own).map(|lease| lease.last_modified) else {
+        let Some(now) = leases.iter().find(|lease| lease.location == own).map(|lease| lease.last_modified)
+        else {
             return Ok(true);
         };
         let mut conflict = false;
@@ -85,7 +88,8 @@ impl Bucket {
         match self.store.head(&self.path(name)).await {
             Ok(_) => Ok(()),
             Err(object_store::Error::NotFound { .. }) => {
-                let detail = format!("this command lost its lock while it was stalled: file={}", self.locate(name));
+                let detail =
+                    format!("this command lost its lock while it was stalled: file={}", self.locate(name));
                 Err(Error::with(Code::BackupLocked, detail).hint("run it again"))
             }
             Err(cause) => Err(self.failed("read", name, cause)),

@@ -48,9 +48,10 @@ impl Store for Directory {
         let path = self.path(dir);
         blocking(move || {
             list(&path).map_err(|cause| match cause.kind() {
-                io::ErrorKind::NotADirectory => {
-                    Error::with(Code::BackupDestination, format_args!("not a directory: path={}", path.display()))
-                }
+                io::ErrorKind::NotADirectory => Error::with(
+                    Code::BackupDestination,
+                    format_args!("not a directory: path={}", path.display()),
+                ),
                 _ => failed("list", &path)(cause),
             })
         })
@@ -63,7 +64,9 @@ impl Store for Directory {
             Ok(Some(content)) if content.len() as u64 > bytes_max => Err(self.damaged(name, "too long")),
             Ok(content) => Ok(content.map(Bytes::from)),
             // One bad sector must not keep a verification from finding an intact backup.
-            Err(cause) if cause.raw_os_error() == Some(EIO) || cause.kind() == io::ErrorKind::IsADirectory => {
+            Err(cause)
+                if cause.raw_os_error() == Some(EIO) || cause.kind() == io::ErrorKind::IsADirectory =>
+            {
                 Err(self.damaged(name, &cause.to_string()))
             }
             Err(cause) => Err(failed("read", &self.path(name))(cause)),

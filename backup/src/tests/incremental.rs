@@ -70,10 +70,19 @@ async fn format_1_is_readable() {
     let repository = repository(bucket());
     for (name, content) in [
         (HEADER, r#"{"crc32":"1332df80","format":1,"content":{"newest":{"number":1,"taken_ns":10}}}"#),
-        ("manifests/000001-10.json", concat!(r#"{"crc32":"e12ea22a","format":1,"content":{"id":{"number":1,"taken_ns":10},"#, r#""listing":{"server":"a","release":"0.1.0","format":8,"taken_ns":10,"#, r#""groups":[{"id":0}],"files":[{"path":"f","len":3,"identity":null}]},"#, r#""objects":[["0000000000000001-3-352441c2-1-0000000000000002"]]}}"#)),
+        (
+            "manifests/000001-10.json",
+            concat!(
+                r#"{"crc32":"e12ea22a","format":1,"content":{"id":{"number":1,"taken_ns":10},"#,
+                r#""listing":{"server":"a","release":"0.1.0","format":8,"taken_ns":10,"#,
+                r#""groups":[{"id":0}],"files":[{"path":"f","len":3,"identity":null}]},"#,
+                r#""objects":[["0000000000000001-3-352441c2-1-0000000000000002"]]}}"#
+            ),
+        ),
     ] {
         overwrite(&repository, name, Some(format!("{content}\n").into_bytes())).await;
     }
-    overwrite(&repository, "objects/0000000000000001-3-352441c2-1-0000000000000002", Some(b"abc".to_vec())).await;
+    overwrite(&repository, "objects/0000000000000001-3-352441c2-1-0000000000000002", Some(b"abc".to_vec()))
+        .await;
     assert_eq!(restore_newest(&repository).await.unwrap()["f"], b"abc");
 }

@@ -15,7 +15,8 @@ struct Failing {
 
 impl Failing {
     fn step(&self) -> Result<()> {
-        let stepped = self.steps_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let stepped =
+            self.steps_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         stepped.map(drop).map_err(|_| Error::of(Code::Io))
     }
 
@@ -87,11 +88,13 @@ impl Store for Failing {
 async fn interrupt(steps: usize, lost_dir: Option<&str>) -> bool {
     let servers = [Server::first(), Server::second()];
     let bucket = bucket();
-    let failing = Arc::new(Failing { inner: bucket.clone(), steps_left: steps.into(), unsynced: Mutex::default() });
+    let failing =
+        Arc::new(Failing { inner: bucket.clone(), steps_left: steps.into(), unsynced: Mutex::default() });
     let interrupted = Repository { store: failing.clone(), object_bytes: OBJECT_BYTES };
     let mut acknowledged = None;
     for server in &servers {
-        acknowledged = back_up(&interrupted, server).await.map(|created| created.backup.id()).ok().or(acknowledged);
+        acknowledged =
+            back_up(&interrupted, server).await.map(|created| created.backup.id()).ok().or(acknowledged);
     }
     let is_finished = interrupted.prune(ONE).await.is_ok();
     if let Some(dir) = lost_dir {

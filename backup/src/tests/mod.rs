@@ -51,7 +51,8 @@ impl Server {
             len: bytes.len() as u64,
             identity: path.starts_with("data/").then(|| path.clone()),
         });
-        let listing = Listing { server: "a".to_owned(), taken_ns, files: entries.collect(), ..Listing::default() };
+        let listing =
+            Listing { server: "a".to_owned(), taken_ns, files: entries.collect(), ..Listing::default() };
         Self { listing, files, ..Self::default() }
     }
 
@@ -74,7 +75,8 @@ impl Source for Server {
     async fn read(&self, file: usize, _len: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         let path = &self.listing.files[file].path;
-        let mut chunks: Vec<_> = self.files[path].chunks(7).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
+        let mut chunks: Vec<_> =
+            self.files[path].chunks(7).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
         if self.damaged == Some(path.as_str()) {
             chunks.push(Err(Error::of(Code::Damaged)));
         }
@@ -102,8 +104,10 @@ async fn back_up(repository: &Repository, server: &Server) -> Result<Created> {
 async fn restore(repository: &Repository, id: BackupId) -> Result<Files> {
     let backup = repository.load(id).await?;
     let paths = || backup.listing().files.iter().map(|file| &file.path);
-    let files: Vec<_> =
-        paths().enumerate().map(|(file, path)| Extraction { backup: &backup, file, path: Path::new(path) }).collect();
+    let files: Vec<_> = paths()
+        .enumerate()
+        .map(|(file, path)| Extraction { backup: &backup, file, path: Path::new(path) })
+        .collect();
     let dir = TempDir::new().unwrap();
     let staging = Staging::new(&dir.path().join("data"))?;
     repository.extract(&files, &staging, &()).await?;
@@ -118,7 +122,9 @@ async fn restore_newest(repository: &Repository) -> Result<Files> {
 async fn stored_names(repository: &Repository) -> Vec<String> {
     let mut names = vec![HEADER.to_owned()];
     for dir in [MANIFESTS, OBJECTS] {
-        names.extend(repository.store.list(dir).await.unwrap().iter().map(|entry| format!("{dir}/{}", entry.name)));
+        names.extend(
+            repository.store.list(dir).await.unwrap().iter().map(|entry| format!("{dir}/{}", entry.name)),
+        );
     }
     names
 }

@@ -23,8 +23,8 @@ use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
 use crate::workload::{
-    Bench, acked, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance, rules,
-    series, sinks, storage, stream,
+    Bench, acked, backup, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance,
+    rules, series, sinks, storage, stream, streams,
 };
 
 /// That of `tidemark` itself. The clients of all peers are in this process, and allocate from it.
@@ -104,6 +104,10 @@ enum Row {
     Integrations,
     /// Rule chains: against direct ingest and the bare script call, write to alarm, and memory under a backlog.
     Rules,
+    /// Streams: a rollup under load, write to result, and the cost of a row after a long history.
+    Streams,
+    /// A backup against `cp -r`, and writes during it.
+    Backup,
     /// Every row.
     All,
     /// The bare gRPC server, as a process of its own.
@@ -138,9 +142,14 @@ async fn run(args: Args) -> Result<()> {
     let bench = Bench { tidemark, rounds, percent, vgroups, databases };
     let rows = match row {
         Row::ServeReference => return peer::reference::serve().await,
-        Row::All => {
-            [&QUEUE[..], &STORAGE, &[Row::Series, Row::Cluster], &INTEGRATIONS, &[Row::Rules]].concat()
-        }
+        Row::All => [
+            &QUEUE[..],
+            &STORAGE,
+            &[Row::Series, Row::Cluster],
+            &INTEGRATIONS,
+            &[Row::Rules, Row::Streams, Row::Backup],
+        ]
+        .concat(),
         Row::Integrations => INTEGRATIONS.to_vec(),
         Row::Storage => STORAGE.to_vec(),
         row => vec![row],
@@ -174,6 +183,8 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Sinks => sinks::run(bench).await?,
         Row::HangingSink => hanging_sink::run(bench).await?,
         Row::Rules => rules::run(bench).await?,
+        Row::Streams => streams::run(bench).await?,
+        Row::Backup => backup::run(bench).await?,
         Row::All | Row::Storage | Row::Integrations | Row::ServeReference => Vec::new(),
     };
     lines.iter().try_for_each(print_line)

@@ -121,7 +121,15 @@ mod tests {
 
     fn commit(vgroup: u32, epoch: u64, offset: i64, sequence: u64) -> Commit {
         let key = Key { topic: 1, vgroup };
-        Commit { key, epoch, offset, wire_offset: offset.cast_unsigned(), cursor: Vec::new(), sequence, begins_snapshot: false }
+        Commit {
+            key,
+            epoch,
+            offset,
+            wire_offset: offset.cast_unsigned(),
+            cursor: Vec::new(),
+            sequence,
+            begins_snapshot: false,
+        }
     }
 
     #[test]

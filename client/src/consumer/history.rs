@@ -40,7 +40,11 @@ impl Consumer {
                 Error::text(Code::NotSupported, "the server does not support seeking by time")
                     .hint("upgrade the server")
             })?;
-            found.push(TimeOffset { vgroup: key.vgroup, offset: offset(since), is_trimmed: answer.since_is_trimmed });
+            found.push(TimeOffset {
+                vgroup: key.vgroup,
+                offset: offset(since),
+                is_trimmed: answer.since_is_trimmed,
+            });
         }
         Ok(found)
     }

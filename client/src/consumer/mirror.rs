@@ -39,7 +39,8 @@ impl Consumer {
             let mut state = self.shared.state.lock();
             let key = state.key(topic, *vgroup)?;
             let epoch = state.part(key)?.epoch;
-            commits.push(Commit { begins_snapshot: true, ..state.commit(key, epoch, Position::in_wal(0), 0) });
+            commits
+                .push(Commit { begins_snapshot: true, ..state.commit(key, epoch, Position::in_wal(0), 0) });
             if let Some(part) = state.parts.get_mut(&key) {
                 (part.committed, part.committing) = (None, None);
             }

@@ -4,8 +4,8 @@ use model::{Code, Error, Result};
 use proto::v1;
 
 use super::config::AutoOffsetReset;
-use super::message::{Message, offset};
 use super::history::TimeOffset;
+use super::message::{Message, offset};
 use super::snapshot::{Position, snapshot_error};
 use super::state::{Key, LogRange, Part, Phase, Reading, State};
 
@@ -261,7 +261,9 @@ impl State {
 
     /// The same of the vgroups that a hand-over of `topic` takes.
     pub(super) fn commit_revoked(&mut self, topic: u64) -> Vec<Commit> {
-        self.commit_where(|key, part, at| key.topic == topic && part.revoked && part.committed.as_ref() != Some(at))
+        self.commit_where(|key, part, at| {
+            key.topic == topic && part.revoked && part.committed.as_ref() != Some(at)
+        })
     }
 
     fn commit_where(&mut self, wanted: impl Fn(&Key, &Part, &Position) -> bool) -> Vec<Commit> {

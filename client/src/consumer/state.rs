@@ -781,10 +781,21 @@ impl State {
     fn hand_out(&mut self, queued: Queued) -> Option<Box<Message>> {
         let part = self.parts.get_mut(&queued.key)?;
         let topic = Arc::clone(self.topics.get(&queued.key.topic)?);
-        let Received { begin, next, kind, blocks, json, skipped, truncated, log, written_ns, records, cursor } =
-            *queued.message;
-        let snapshot =
-            (!cursor.is_empty()).then(|| SnapshotSpan { before: part.full_position(), cursor: cursor.clone() });
+        let Received {
+            begin,
+            next,
+            kind,
+            blocks,
+            json,
+            skipped,
+            truncated,
+            log,
+            written_ns,
+            records,
+            cursor,
+        } = *queued.message;
+        let snapshot = (!cursor.is_empty())
+            .then(|| SnapshotSpan { before: part.full_position(), cursor: cursor.clone() });
         part.snapshot.cursor = cursor;
         part.snapshot.latest.clone_from(&snapshot);
         let message = Message {

@@ -443,7 +443,8 @@ fn checks_come_in_their_order() {
     assert_eq!(code(&mut rig, "t", 99, -7), Some(Code::VgroupNotAssigned));
     assert_eq!(code(&mut rig, "t", 2, -7), Some(Code::NeedAssignment));
     assert_eq!(rig.state.position("t", 2).unwrap_err().code(), Code::NeedAssignment);
-    rig.state.learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
+    rig.state
+        .learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
     for (offset, expected) in [
         (2, Some(Code::OffsetOutOfRange)),
         (11, Some(Code::OffsetOutOfRange)),
@@ -465,8 +466,12 @@ fn positions_before_any_message_are_those_of_commit_or_policy() {
         let mut rig = Rig::new(Settings { reset, ..settings() });
         rig.subscribe();
         rig.assign(&[(2, 1), (4, 1)]);
-        rig.state.learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
-        rig.state.learn(key(4), &v1::Offsets { committed: Some(5), log_first: 3, log_end: 10, ..Default::default() });
+        rig.state
+            .learn(key(2), &v1::Offsets { committed: None, log_first: 3, log_end: 10, ..Default::default() });
+        rig.state.learn(
+            key(4),
+            &v1::Offsets { committed: Some(5), log_first: 3, log_end: 10, ..Default::default() },
+        );
         let current: Vec<_> = rig.state.assignment("t").unwrap().iter().map(|a| a.current).collect();
         assert_eq!(current, [expected, 5]);
         assert_eq!((rig.position(2), rig.position(4)), (expected, 5));

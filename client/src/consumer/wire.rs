@@ -165,7 +165,12 @@ pub(super) fn commits(consumer: u64, config: &ConsumerConfig, commits: &[Commit]
 }
 
 /// The stream's first request.
-pub(super) fn open(consumer: u64, config: &ConsumerConfig, settings: &Settings, excluded_mark: u32) -> v1::ConsumeRequest {
+pub(super) fn open(
+    consumer: u64,
+    config: &ConsumerConfig,
+    settings: &Settings,
+    excluded_mark: u32,
+) -> v1::ConsumeRequest {
     request(Action::Open(v1::ConsumeOpen {
         consumer,
         group: config.group.clone(),

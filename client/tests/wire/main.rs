@@ -155,7 +155,8 @@ impl Subscription for Fake {
             vgroups: vec![v1::AssignedVgroup { vgroup: VGROUP, epoch: 1, revoked: false }],
             ..Default::default()
         };
-        let first = v1::Assignment { consumer_epoch: 1, ready: true, topics: vec![topic], has_history: false };
+        let first =
+            v1::Assignment { consumer_epoch: 1, ready: true, topics: vec![topic], has_history: false };
         // The assignment, then the end of the membership.
         let gone = async move {
             while disk.lock().members.contains(&consumer) {
@@ -234,7 +235,12 @@ impl Subscription for Fake {
     async fn offsets(&self, r: Request<v1::OffsetsRequest>) -> Result<Response<v1::OffsetsResponse>, Status> {
         self.check(&r)?;
         let disk = self.disk.lock();
-        let offsets = v1::Offsets { committed: disk.committed, log_first: 1, log_end: disk.versions + 1, ..Default::default() };
+        let offsets = v1::Offsets {
+            committed: disk.committed,
+            log_first: 1,
+            log_end: disk.versions + 1,
+            ..Default::default()
+        };
         Ok(Response::new(v1::OffsetsResponse {
             offsets: r.into_inner().of.iter().map(|_| offsets).collect(),
         }))

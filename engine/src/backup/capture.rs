@@ -38,8 +38,8 @@ pub(super) async fn capture(snapshots: &Arc<dyn Snapshots>, taken_ns: i64) -> Re
     // A database that appears later has no rows yet at `taken_ns`. It is left empty, so that DDL cannot delay the backup.
     let missing = |mnode: &Arc<dyn Snapshot>, taken: &Taken| {
         let databases = mnode.contents().catalog.databases.iter();
-        let wanted =
-            databases.filter(|database| first_ids.contains(&database.id) || !database.splits.slots.is_empty());
+        let wanted = databases
+            .filter(|database| first_ids.contains(&database.id) || !database.splits.slots.is_empty());
         let keys = wanted.flat_map(|database| keys_of(database));
         Vec::from_iter(keys.filter(|key| !taken.contains_key(key)))
     };

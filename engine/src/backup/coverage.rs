@@ -101,7 +101,13 @@ mod tests {
     fn backups(all: &[(i64, i64, std::ops::Range<u64>)]) -> Vec<Listing> {
         let listing = |(taken_ns, checkpoint_ns, wal): &(i64, i64, std::ops::Range<u64>)| {
             let (first_version, next_version) = (wal.start, wal.end);
-            let group = Group { id: 1, checkpoint_ns: *checkpoint_ns, first_version, next_version, ..Group::default() };
+            let group = Group {
+                id: 1,
+                checkpoint_ns: *checkpoint_ns,
+                first_version,
+                next_version,
+                ..Group::default()
+            };
             Listing { taken_ns: *taken_ns, groups: vec![group], ..Listing::default() }
         };
         all.iter().map(listing).collect()

@@ -38,7 +38,8 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     let mut ends = BTreeMap::new();
     for (vgroup, database) in vgroups(mnode.state(), plan)? {
         let used_next = plan.groups.get(&vgroup.0).map(|group| group.used_next).unwrap_or_default();
-        let restore = VnodeRestore { vgroup, database, source: source(vgroup.0), used_next, epoch: mnode.epoch() };
+        let restore =
+            VnodeRestore { vgroup, database, source: source(vgroup.0), used_next, epoch: mnode.epoch() };
         let end = vnode::restore(&disk, &restore).map_err(|error| match error.code() {
             Code::TimeNotCovered => plan.not_covered(&format!("vgroup {vgroup} was being split")),
             _ => error,
@@ -70,13 +71,19 @@ fn vgroups(state: &MnodeState, plan: &RestorePlan) -> Result<Vec<(VgroupId, Arc<
         for vgroup in database.log_vgroups() {
             let Some(group) = plan.groups.get(&vgroup.0) else {
                 if plan.until_ns.is_none() {
-                    return Err(Error::with(Code::Damaged, format!("the backup lacks vgroup={vgroup} database={name}")));
+                    return Err(Error::with(
+                        Code::Damaged,
+                        format!("the backup lacks vgroup={vgroup} database={name}"),
+                    ));
                 }
-                let reason = format!("vgroup {vgroup} of database {name} was dropped or split before the next backup");
+                let reason =
+                    format!("vgroup {vgroup} of database {name} was dropped or split before the next backup");
                 return Err(plan.not_covered(&reason));
             };
             if group.later_keep_minutes.is_some_and(|later| later < keep_minutes(database)) {
-                return Err(plan.not_covered(&format!("KEEP of database {name} was lowered before the next backup")));
+                return Err(
+                    plan.not_covered(&format!("KEEP of database {name} was lowered before the next backup"))
+                );
             }
             vgroups.push((vgroup, Arc::clone(database)));
         }

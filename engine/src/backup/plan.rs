@@ -142,8 +142,13 @@ impl RestorePlan {
         let prefix = format!("{}/", from.display());
         for (file, listed) in listing.files.iter().enumerate() {
             let Some(rest) = listed.path.strip_prefix(&prefix) else { continue };
-            if rest.is_empty() || !Path::new(rest).components().all(|part| matches!(part, Component::Normal(_))) {
-                return Err(Error::with(Code::Damaged, format!("the backup lists an invalid path={:?}", listed.path)));
+            if rest.is_empty()
+                || !Path::new(rest).components().all(|part| matches!(part, Component::Normal(_)))
+            {
+                return Err(Error::with(
+                    Code::Damaged,
+                    format!("the backup lists an invalid path={:?}", listed.path),
+                ));
             }
             if is_wanted(Path::new(&listed.path)) {
                 self.files.push(PlannedFile { backup, file, path: to.join(rest) });
@@ -165,14 +170,17 @@ fn check_format(listing: &Listing) -> Result<()> {
         return Ok(());
     }
     let detail = format!("the backup has format={format} (this version reads formats up to {FORMAT})");
-    Err(Error::with(Code::NewerFormat, detail).hint(format!("restore it with Tidemark {release:.32} or later")))
+    Err(Error::with(Code::NewerFormat, detail)
+        .hint(format!("restore it with Tidemark {release:.32} or later")))
 }
 
 fn describe_ranges(listings: &[Listing]) -> String {
     let ranges = coverage::ranges(listings);
     let hidden = ranges.len().saturating_sub(RANGES_SHOWN_MAX);
     let shown = ranges.iter().skip(hidden);
-    let shown = Vec::from_iter(shown.map(|range| format!("{} to {}", time_text(*range.start()), time_text(*range.end()))));
+    let shown = Vec::from_iter(
+        shown.map(|range| format!("{} to {}", time_text(*range.start()), time_text(*range.end()))),
+    );
     match (shown.is_empty(), hidden) {
         (true, _) => "the backups can only be restored whole".to_owned(),
         (false, 0) => format!("the backups cover {}", shown.join(", ")),
@@ -206,7 +214,11 @@ mod tests {
     #[test]
     fn a_path_outside_the_directory_is_refused() {
         for path in ["mnode/../../outside", "mnode//outside", "mnode/"] {
-            assert_eq!(plan_restore(&listing(FORMAT, path), None).unwrap_err().code(), Code::Damaged, "{path}");
+            assert_eq!(
+                plan_restore(&listing(FORMAT, path), None).unwrap_err().code(),
+                Code::Damaged,
+                "{path}"
+            );
         }
     }
 }

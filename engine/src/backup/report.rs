@@ -16,11 +16,19 @@ pub struct RestoreReport {
 
 impl RestoreReport {
     /// `has_groups` says whether there are consumer groups.
-    pub(super) fn new(metadata: &Metadata, changes: &RestoreChanges, vgroups: usize, has_groups: bool) -> Self {
+    pub(super) fn new(
+        metadata: &Metadata,
+        changes: &RestoreChanges,
+        vgroups: usize,
+        has_groups: bool,
+    ) -> Self {
         let RestoreChanges { integrations, outbound_chains, queues, replicated_databases } = changes;
         let mut notes = Vec::new();
         for name in integrations {
-            notes.push(format!("integration {name} is disabled; to send again, run: ENABLE INTEGRATION {}", quoted(name)));
+            notes.push(format!(
+                "integration {name} is disabled; to send again, run: ENABLE INTEGRATION {}",
+                quoted(name)
+            ));
         }
         for name in outbound_chains {
             notes.push(format!("rule chain {name} calls other systems, so all queues are disabled"));
@@ -31,7 +39,9 @@ impl RestoreReport {
         }
         for name in replicated_databases {
             let statement = format!("ALTER DATABASE {} REPLICA 3", quoted(name));
-            notes.push(format!("database {name} has one replica; in a cluster of three nodes, run: {statement}"));
+            notes.push(format!(
+                "database {name} has one replica; in a cluster of three nodes, run: {statement}"
+            ));
         }
         for stream in metadata.streams() {
             notes.push(format!("stream {} recomputes its results from the restored rows", stream.name));

@@ -69,7 +69,8 @@ impl Engine {
     pub async fn begin_backup(&self, session: &Session) -> Result<Arc<Backup>> {
         self.require_backup_privilege(session)?;
         let permit = Arc::clone(&self.backups.permits).try_acquire_owned();
-        let permit = permit.map_err(|_| Error::with(Code::BackupLimit, format_args!("backups_max={BACKUPS_MAX}")))?;
+        let permit =
+            permit.map_err(|_| Error::with(Code::BackupLimit, format_args!("backups_max={BACKUPS_MAX}")))?;
         let capture = Box::pin(capture(&self.backups.snapshots, self.clock.now_ns())).await?;
         let id = u64::from_le_bytes(random_bytes().first_chunk().copied().unwrap_or_default()).max(1);
         tracing::info!(user = %session.user, files = capture.files.len(), "backup started");
@@ -121,6 +122,7 @@ impl Engine {
         if self.metadata().privileges(&session.user).is_super() {
             return Ok(());
         }
-        Err(Error::of(Code::NoPrivilege).hint("only root can take a backup, because it holds all data and secrets"))
+        Err(Error::of(Code::NoPrivilege)
+            .hint("only root can take a backup, because it holds all data and secrets"))
     }
 }

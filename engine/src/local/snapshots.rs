@@ -32,7 +32,8 @@ impl Snapshots for LocalSnapshots {
     async fn take(&self, group: u32) -> Result<Arc<dyn Snapshot>> {
         let this = self.clone();
         // Spawned, so that the directory is removed after the export even if the caller goes away.
-        let snapshot = tokio::spawn(async move { this.export(group).await }).await.map_err(raft::of_join)??;
+        let snapshot =
+            tokio::spawn(async move { this.export(group).await }).await.map_err(raft::of_join)??;
         Ok(Arc::new(snapshot))
     }
 }
@@ -79,13 +80,16 @@ fn describe(
     }
     for file in checkpoint.into_iter().flat_map(|checkpoint| checkpoint.files) {
         // Without the vgroup, because the children of a split share the files of their parent.
-        let identity = format!("{}-{}-{:08x}-{:08x}", file.name, file.bytes, file.checksum, file.footer_checksum);
+        let identity =
+            format!("{}-{}-{:08x}-{:08x}", file.name, file.bytes, file.checksum, file.footer_checksum);
         found.insert(format!("data/{}", file.name), (file.bytes, identity, Check::Crc32(file.checksum)));
     }
     for dir in ["", "wal/"] {
         let entries = disk.list(&root.join(dir)).map_err(|e| io_error("cannot list a snapshot", root, e))?;
         for entry in entries.iter().filter(|entry| !entry.is_dir && !OMITTED.contains(&entry.name.as_str())) {
-            if let std::collections::btree_map::Entry::Vacant(slot) = found.entry(format!("{dir}{}", entry.name)) {
+            if let std::collections::btree_map::Entry::Vacant(slot) =
+                found.entry(format!("{dir}{}", entry.name))
+            {
                 let identity = content_hash(&*disk, &root.join(slot.key()), entry.len)?;
                 slot.insert((entry.len, identity, Check::Done));
             }

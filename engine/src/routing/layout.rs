@@ -93,8 +93,14 @@ pub(crate) fn divide_write(
         divide_block(layout, block, &mut parts)?;
     }
     let WriteRequest { replicated, mark, as_of_ns, ref new_children, fence, .. } = *request;
-    let part =
-        |blocks| WriteRequest { blocks, replicated, mark, as_of_ns, new_children: new_children.clone(), fence };
+    let part = |blocks| WriteRequest {
+        blocks,
+        replicated,
+        mark,
+        as_of_ns,
+        new_children: new_children.clone(),
+        fence,
+    };
     Ok(parts.into_iter().map(|(vgroup, blocks)| (vgroup, Arc::new(part(blocks)))).collect())
 }
 

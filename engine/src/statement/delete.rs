@@ -66,10 +66,16 @@ impl Engine {
         self.send_deletes(session, parts.collect(), range).await
     }
 
-    async fn send_deletes(&self, session: &Session, mut parts: VecDeque<Part>, range: TimeRange) -> Result<u64> {
+    async fn send_deletes(
+        &self,
+        session: &Session,
+        mut parts: VecDeque<Part>,
+        range: TimeRange,
+    ) -> Result<u64> {
         let mut outcomes = VgroupOutcomes::default();
         while let Some(Part { layout, vgroup, target }) = parts.pop_front() {
-            let request = DeleteRequest { target: target.clone(), range, origin: session.origin, fence: session.fence };
+            let request =
+                DeleteRequest { target: target.clone(), range, origin: session.origin, fence: session.fence };
             let after = match async { self.vnode(vgroup)?.delete(request).await }.await {
                 Ok(outcome) => {
                     outcomes.record(vgroup, Ok(outcome.affected_rows));

@@ -91,8 +91,9 @@ impl Engine {
         if !create.if_not_exists {
             return Err(Error::with(Code::StreamExists, &create.name));
         }
-        let is_same = parse_create_stream(&known.sql)
-            .is_ok_and(|known| CreateStream { if_not_exists: true, sql: create.sql.clone(), ..known } == *create);
+        let is_same = parse_create_stream(&known.sql).is_ok_and(|known| {
+            CreateStream { if_not_exists: true, sql: create.sql.clone(), ..known } == *create
+        });
         let with = if is_same { "" } else { " with another definition" };
         Ok(Some(Outcome::Noted(format!("stream {} exists{with}, nothing was changed", create.name))))
     }

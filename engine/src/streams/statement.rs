@@ -78,9 +78,17 @@ impl Engine {
         }
     }
 
-    async fn resume_stream(&self, session: &Session, stream: &Stream, ignore_untreated: bool) -> Result<Outcome> {
-        let skip_to =
-            if ignore_untreated { self.source_log_ends(&stream.source_database).await? } else { BTreeMap::new() };
+    async fn resume_stream(
+        &self,
+        session: &Session,
+        stream: &Stream,
+        ignore_untreated: bool,
+    ) -> Result<Outcome> {
+        let skip_to = if ignore_untreated {
+            self.source_log_ends(&stream.source_database).await?
+        } else {
+            BTreeMap::new()
+        };
         let change = StreamChange::Resume { id: stream.id, skip_to };
         self.change_metadata(session, MetadataChange::Stream(change)).await.map(|()| Outcome::Done)
     }

@@ -80,7 +80,9 @@ pub(super) async fn fetch(
     let mut since = BTreeMap::<VgroupId, Since>::new();
     if let Some(time_ns) = request.since_ns {
         let vgroups = BTreeSet::from_iter(parts.iter().map(|&(vgroup, _)| vgroup));
-        let find = |vgroup| async move { Ok::<_, Error>((vgroup, engine.router.route(vgroup)?.since(time_ns).await?)) };
+        let find = |vgroup| async move {
+            Ok::<_, Error>((vgroup, engine.router.route(vgroup)?.since(time_ns).await?))
+        };
         since.extend(futures::future::try_join_all(vgroups.iter().copied().map(find)).await?);
         // A consumer asks about all its vgroups. It cannot read a parent that is not among them.
         let catalog = engine.cache.catalog();

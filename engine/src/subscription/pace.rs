@@ -21,7 +21,9 @@ impl Pace {
         let speed = if speed == 0.0 { 1.0 } else { speed };
         if !SPEEDS.contains(&speed) {
             let hint = format!("use a factor from {} to {}", SPEEDS.start(), SPEEDS.end());
-            return Err(Error::with(Code::BadRequest, format_args!("invalid replay speed: {speed}")).hint(hint));
+            return Err(
+                Error::with(Code::BadRequest, format_args!("invalid replay speed: {speed}")).hint(hint)
+            );
         }
         Ok(Self { speed, last: None })
     }

@@ -43,8 +43,10 @@ impl Engine {
             let of_target = |text: &str| Cell::from(sees_target.then_some(text));
             let error = stream.progress.last_error.as_ref().filter(|_| is_own);
             let options = parse_create_stream(&stream.sql).ok();
-            let precision =
-                metadata.catalog().database(&stream.source_database).map(|source| source.info.options.precision);
+            let precision = metadata
+                .catalog()
+                .database(&stream.source_database)
+                .map(|source| source.info.options.precision);
             let watermark_ticks = options.as_ref().zip(precision.ok());
             table.push([
                 stream.name.as_str().into(),
@@ -59,7 +61,9 @@ impl Engine {
                 of_source(&stream.source_database),
                 of_target(&stream.target_database),
                 of_target(&stream.target_table),
-                watermark_ticks.map(|(options, precision)| precision.ticks_from_ns(options.watermark_ns)).into(),
+                watermark_ticks
+                    .map(|(options, precision)| precision.ticks_from_ns(options.watermark_ns))
+                    .into(),
                 options.map(|options| options.trigger.to_string()).into(),
                 of_source(&stream.source_table),
                 stream.owner.as_str().into(),

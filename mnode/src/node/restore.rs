@@ -26,7 +26,8 @@ impl MnodeRestore {
     /// I/O errors, damage, and formats of a later release.
     pub fn read(disk: &Arc<dyn Disk>, source: RestoreSource) -> Result<Self> {
         let snapshot = snapshot_file::read(disk, &source.dir)?;
-        let (mut state, checkpoint) = snapshot.map_or_else(Default::default, |s| (s.state, Some(s.checkpoint)));
+        let (mut state, checkpoint) =
+            snapshot.map_or_else(Default::default, |s| (s.state, Some(s.checkpoint)));
         let log = RestoredLog::open(disk, &source, checkpoint.as_ref())?;
         log.replay(checkpoint.as_ref(), |record| {
             if record.kind == Kind::Command {

@@ -89,7 +89,8 @@ impl<'a> Privileges<'a> {
     /// A stream is visible to its owner, and to the owners of its databases because it blocks DROP DATABASE.
     #[must_use]
     pub fn sees_stream(self, stream: &Stream) -> bool {
-        let owns_database = |name| self.catalog.database(name).is_ok_and(|database| self.owns(&database.creator));
+        let owns_database =
+            |name| self.catalog.database(name).is_ok_and(|database| self.owns(&database.creator));
         self.owns(&stream.owner)
             || owns_database(stream.source_database.as_str())
             || owns_database(stream.target_database.as_str())

@@ -19,7 +19,9 @@ impl Chain {
         let Ok(document) = serde_json::from_str::<Value>(&self.document.0) else { return true };
         let nodes = document.pointer("/metadata/nodes").and_then(Value::as_array);
         nodes.into_iter().flatten().filter_map(|node| node.get("type")?.as_str()).any(|kind| {
-            OUTBOUND_NODES.iter().any(|(class, alias)| kind.ends_with(class) || kind.eq_ignore_ascii_case(alias))
+            OUTBOUND_NODES
+                .iter()
+                .any(|(class, alias)| kind.ends_with(class) || kind.eq_ignore_ascii_case(alias))
         })
     }
 }

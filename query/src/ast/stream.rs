@@ -82,9 +82,9 @@ impl CreateStream {
         let has = |test: &dyn Fn(&Expr) -> bool| expressions.iter().any(|expr| any(expr, test));
         let has_wildcard = select.items.iter().any(|item| !matches!(item, SelectItem::Expr { .. }));
         // FIRST(*) and LAST(*) read all columns, but no tags.
-        let reads_rows = has(&|expr| {
-            matches!(expr, Expr::Function { name, args, .. } if name != "count" && args.contains(&Expr::Star))
-        });
+        let reads_rows = has(
+            &|expr| matches!(expr, Expr::Function { name, args, .. } if name != "count" && args.contains(&Expr::Star)),
+        );
         let is_used = |column: &String| {
             has_wildcard
                 || self.tags.iter().any(|tag| tag.name == *column)

@@ -104,7 +104,9 @@ impl Parser<'_> {
         let sql = self.source_from(start);
         if sql.len() > SQL_BYTES_MAX {
             let detail = format!("{} bytes, at most {SQL_BYTES_MAX} are allowed for a stream", sql.len());
-            return Err(Error::with(Code::SqlTooLong, detail).hint("shorten it, or split it into several streams"));
+            return Err(
+                Error::with(Code::SqlTooLong, detail).hint("shorten it, or split it into several streams")
+            );
         }
         Ok(CreateStream {
             if_not_exists,
@@ -137,7 +139,9 @@ impl Parser<'_> {
     }
 
     fn expect_stream_word(&mut self, word: &str) -> Result<()> {
-        if self.at_word("OUTPUT_SUBTABLE") || (word == "INTO" && NEWER_CLAUSES.iter().any(|w| self.at_word(w))) {
+        if self.at_word("OUTPUT_SUBTABLE")
+            || (word == "INTO" && NEWER_CLAUSES.iter().any(|w| self.at_word(w)))
+        {
             return Err(self.unsupported("the trigger syntax of TDengine 3.4").hint(FORM));
         }
         self.expect_word(word).map_err(|error| error.hint(FORM))
@@ -259,7 +263,8 @@ impl Parser<'_> {
                 break;
             }
         }
-        self.expect(TokenKind::RightParen).map_err(|error| error.hint("list only the names of the columns"))?;
+        self.expect(TokenKind::RightParen)
+            .map_err(|error| error.hint("list only the names of the columns"))?;
         Ok((columns, has_key))
     }
 
@@ -267,7 +272,8 @@ impl Parser<'_> {
     fn stream_tag(&mut self) -> Result<StreamTag> {
         let at = self.spot(self.peek());
         let name = self.name(NameKind::Column)?;
-        let data_type = if self.at(TokenKind::Word) { Some(self.written_type(TypePlace::Tag)?) } else { None };
+        let data_type =
+            if self.at(TokenKind::Word) { Some(self.written_type(TypePlace::Tag)?) } else { None };
         if self.take_word("COMMENT") {
             self.string()?;
         }

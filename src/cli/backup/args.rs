@@ -37,7 +37,9 @@ pub struct BackupArgs {
 
 /// `tidemark restore`.
 #[derive(Debug, Args)]
-#[command(after_help = "Needs no server. Start one afterwards with `tidemark serve --data-dir DIR`. See docs/backup.md.")]
+#[command(
+    after_help = "Needs no server. Start one afterwards with `tidemark serve --data-dir DIR`. See docs/backup.md."
+)]
 pub struct RestoreArgs {
     /// Data directory to create; it must be missing or empty
     #[arg(long, value_name = "DIR")]
@@ -67,8 +69,9 @@ pub(super) struct DestinationArgs {
 
 impl DestinationArgs {
     pub(super) fn repository(&self) -> Result<Repository> {
-        let variables = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())));
+        let variables = std::env::vars_os().filter_map(|(name, value)| {
+            Some((name.into_string().ok()?, value.to_string_lossy().into_owned()))
+        });
         let options = S3Options {
             variables: variables.collect(),
             endpoint: self.s3_endpoint.clone(),

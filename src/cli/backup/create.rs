@@ -36,7 +36,9 @@ pub(super) async fn create(repository: &Repository, args: &BackupArgs) -> Result
     let printed = print_line(&summary(&created));
     let Some(keep) = args.keep else { return printed };
     match repository.prune(keep).await? {
-        None => note("note: old backups were not removed, because another backup is running or was just interrupted"),
+        None => note(
+            "note: old backups were not removed, because another backup is running or was just interrupted",
+        ),
         Some(Pruned { backups: 0, bytes: 0 }) => {}
         Some(Pruned { backups, bytes }) => {
             print_line(&format!("removed {}, {}", counted(backups, "old backup"), HumanBytes(bytes)))?;

@@ -32,8 +32,11 @@ pub(super) async fn list(repository: &Repository, format: Format) -> Result<Exit
         }
         ids => ids?,
     };
-    let columns =
-        COLUMNS.map(|(name, data_type)| Column { name: name.to_owned(), data_type, precision: Precision::Ns });
+    let columns = COLUMNS.map(|(name, data_type)| Column {
+        name: name.to_owned(),
+        data_type,
+        precision: Precision::Ns,
+    });
     let mut printer = Printer::new(io::stdout(), format, Zone::UTC);
     printer.begin(&columns).map_err(output_failed)?;
     for id in ids {

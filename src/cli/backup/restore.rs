@@ -30,7 +30,8 @@ async fn run(args: &RestoreArgs) -> Result<()> {
     let listings: Vec<_> = backups.iter().map(|backup| backup.listing().clone()).collect();
     let plan = plan_restore(&listings, args.until)?;
     let files = plan.files.iter().map(|planned| {
-        let backup = backups.get(planned.backup).ok_or_else(|| Error::internal("the plan names an unknown backup"))?;
+        let backup =
+            backups.get(planned.backup).ok_or_else(|| Error::internal("the plan names an unknown backup"))?;
         Ok(Extraction { backup, file: planned.file, path: &planned.path })
     });
     let files = files.collect::<Result<Vec<_>>>()?;
@@ -62,7 +63,9 @@ async fn load(repository: &Repository, args: &RestoreArgs) -> Result<Vec<Backup>
         let backup = repository.load(id).await?;
         if backups.last().is_some_and(|last| last.listing().server != backup.listing().server) {
             let detail = format!("it mixes the backups of two servers: path={repository} backup={id}");
-            return Err(Error::with(Code::BackupDestination, detail).hint("restore one with --backup and no --until"));
+            return Err(
+                Error::with(Code::BackupDestination, detail).hint("restore one with --backup and no --until")
+            );
         }
         backups.push(backup);
     }

@@ -74,8 +74,11 @@ impl ExportArgs {
         let by_extension = formats.find(|format| extension.eq_ignore_ascii_case(format.extension()));
         let of_stdout = (self.to.as_os_str() == "-").then_some(FileFormat::Csv);
         self.format.or(by_extension).or(of_stdout).ok_or_else(|| {
-            Error::with(Code::InvalidParameters, format!("--to {} does not tell the format", self.to.display()))
-                .hint("end the name with .parquet or .csv, or give --format")
+            Error::with(
+                Code::InvalidParameters,
+                format!("--to {} does not tell the format", self.to.display()),
+            )
+            .hint("end the name with .parquet or .csv, or give --format")
         })
     }
 }

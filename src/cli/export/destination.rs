@@ -30,8 +30,11 @@ impl Destination {
         }
         match fs::symlink_metadata(path) {
             Ok(found) if !found.is_file() => {
-                return Err(Error::with(Code::InvalidParameters, format!("{} is not a regular file", path.display()))
-                    .hint("give --to a file name, or `-` for stdout"));
+                return Err(Error::with(
+                    Code::InvalidParameters,
+                    format!("{} is not a regular file", path.display()),
+                )
+                .hint("give --to a file name, or `-` for stdout"));
             }
             Ok(_) if !overwrite => return Err(exists(path)),
             _ => {}
@@ -68,8 +71,11 @@ impl Destination {
         self.flush().map_err(&failed)?;
         let Some(temporary) = self.temporary else { return Ok(()) };
         temporary.as_file().sync_all().map_err(&failed)?;
-        let renamed =
-            if self.overwrite { temporary.persist(&self.path) } else { temporary.persist_noclobber(&self.path) };
+        let renamed = if self.overwrite {
+            temporary.persist(&self.path)
+        } else {
+            temporary.persist_noclobber(&self.path)
+        };
         renamed.map(drop).map_err(|refused| match refused.error.kind() {
             io::ErrorKind::AlreadyExists => exists(&self.path),
             _ => failed(refused.error),
@@ -93,8 +99,11 @@ impl Write for Destination {
 /// Creates the directory of a database. An earlier index is removed first, so that it cannot name a mix of two exports.
 pub(super) fn prepare_directory(dir: &Path, overwrite: bool) -> Result<()> {
     if dir == Path::new("-") || dir.is_file() {
-        return Err(Error::with(Code::InvalidParameters, format!("--to {} is not a directory", dir.display()))
-            .hint("a database is exported to a directory; for one file, name DB.TABLE"));
+        return Err(Error::with(
+            Code::InvalidParameters,
+            format!("--to {} is not a directory", dir.display()),
+        )
+        .hint("a database is exported to a directory; for one file, name DB.TABLE"));
     }
     let failed = |cause| cannot_write(dir, cause);
     fs::create_dir_all(dir).map_err(failed)?;

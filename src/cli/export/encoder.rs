@@ -35,11 +35,13 @@ impl<W: Write + Send> Encoder<W> {
             renamed.map(|(column, named)| Column { name: named.name.clone(), ..column.clone() }).collect();
         if format == FileFormat::Csv {
             let out = BufWriter::with_capacity(BUFFER_BYTES, out);
-            let mut printer = Box::new(Printer::new(out, Format::Csv, Zone::UTC).raw_text(described.raw_text));
+            let mut printer =
+                Box::new(Printer::new(out, Format::Csv, Zone::UTC).raw_text(described.raw_text));
             printer.begin(&columns)?;
             return Ok(Self::Csv { printer, columns });
         }
-        let field = |column: &Column| Field::new(&column.name, column.data_type.arrow(column.precision), true);
+        let field =
+            |column: &Column| Field::new(&column.name, column.data_type.arrow(column.precision), true);
         let schema = Arc::new(Schema::new(columns.iter().map(field).collect::<Vec<_>>()));
         let metadata = KeyValue::new(PARQUET_KEY.to_owned(), serde_json::to_string(described)?);
         // Version 1 has only the plain and dictionary encodings, which every reader knows.

@@ -75,7 +75,8 @@ async fn write_file(
 ) -> Result<u64> {
     let mut destination = Destination::create(path, args.overwrite)?;
     let has_sidecar = format == FileFormat::Csv && destination.is_file();
-    let sidecar = has_sidecar.then(|| Destination::create(&sidecar_path(path), args.overwrite)).transpose()?;
+    let sidecar =
+        has_sidecar.then(|| Destination::create(&sidecar_path(path), args.overwrite)).transpose()?;
     let mut result = connection.sql_with_dialect(selection.dialect, &selection.sql).await?;
     let schema = selection.schema(result.columns(), args.raw_text && format == FileFormat::Csv)?;
     let (progress, mut rows) = (progress_bar(path), 0);

@@ -97,7 +97,12 @@ impl Selection {
         if columns.is_empty() {
             return Err(Error::with(Code::InvalidParameters, "the statement has no result"));
         }
-        Ok(ExportSchema { columns, precision: precision.unwrap_or_default(), keep_days: self.keep_days, raw_text })
+        Ok(ExportSchema {
+            columns,
+            precision: precision.unwrap_or_default(),
+            keep_days: self.keep_days,
+            raw_text,
+        })
     }
 }
 
@@ -120,13 +125,15 @@ pub(super) async fn tables(connection: &Connection, database: &str) -> Result<Ve
         let mut result = connection.sql(&sql).await?;
         while let Some(batch) = result.next_batch().await? {
             let column = batch.columns().first().and_then(|column| column.as_string_opt::<i32>());
-            let column = column.ok_or_else(|| Error::with(Code::InvalidMessage, "a listing without names"))?;
+            let column =
+                column.ok_or_else(|| Error::with(Code::InvalidMessage, "a listing without names"))?;
             names.extend(column.iter().flatten().map(str::to_owned));
         }
         // The listing leaves out the tables of an offline vgroup, and says so in a note.
         let mut notes = result.summary().into_iter().flat_map(|summary| summary.note.lines());
         if let Some(note) = notes.find(|note| note.contains(&format!(" database={database} "))) {
-            return Err(Error::text(Code::DnodeOffline, note).hint("bring the vgroups online, or export single tables"));
+            return Err(Error::text(Code::DnodeOffline, note)
+                .hint("bring the vgroups online, or export single tables"));
         }
     }
     names.sort();
@@ -135,7 +142,10 @@ pub(super) async fn tables(connection: &Connection, database: &str) -> Result<Ve
 
 /// The database's `KEEP`, rounded up to days. `None` if the user cannot see it.
 pub(super) async fn keep_days(connection: &Connection, database: &str) -> Result<Option<u32>> {
-    let sql = format!("SELECT `keep` FROM information_schema.ins_databases WHERE name = {}", text_literal(database));
+    let sql = format!(
+        "SELECT `keep` FROM information_schema.ins_databases WHERE name = {}",
+        text_literal(database)
+    );
     let keep = rows(connection, &sql).await?.iter().next().and_then(|row| row.get::<String>(0).ok());
     Ok(keep.and_then(|keep| {
         let last = keep.rsplit(',').next()?;

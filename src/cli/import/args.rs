@@ -115,7 +115,9 @@ impl ImportArgs {
     pub(in crate::cli) fn check(&self) -> Result<(), String> {
         match (self.file.is_dir(), self.into.table.is_empty()) {
             (false, true) => Err(format!("--into: `{}` is not DB.TABLE", self.into.database)),
-            (true, false) => Err(format!("{} is a directory: give --into only a database", self.file.display())),
+            (true, false) => {
+                Err(format!("{} is a directory: give --into only a database", self.file.display()))
+            }
             _ => Ok(()),
         }
     }

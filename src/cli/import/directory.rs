@@ -19,8 +19,11 @@ pub(super) fn imports(args: &ImportArgs) -> Result<Vec<ImportArgs>> {
     }
     let path = args.file.join(INDEX_FILE);
     let damaged = |cause: &str| {
-        Error::text(Code::Io, format!("cannot read the export: path={} cause={}", path.display(), excerpt(cause)))
-            .hint("a directory must be a finished `tidemark export` of a database; import other files one by one")
+        Error::text(
+            Code::Io,
+            format!("cannot read the export: path={} cause={}", path.display(), excerpt(cause)),
+        )
+        .hint("a directory must be a finished `tidemark export` of a database; import other files one by one")
     };
     let index: ExportIndex = read_json(&path, INDEX_BYTES_MAX).map_err(|cause| damaged(&cause))?;
     let import = |IndexEntry { table, file }| {

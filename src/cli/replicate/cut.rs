@@ -19,7 +19,8 @@ pub(super) fn has_progress(offsets: &Offsets) -> bool {
 
 /// The vgroups with an unfinished snapshot. A descendant's snapshot replaces that of its ancestor.
 pub(super) fn unfinished(layout: &Layout, offsets: &Offsets) -> BTreeSet<u32> {
-    let begun: BTreeSet<u32> = offsets.iter().filter(|(_, at)| at.in_snapshot).map(|(vgroup, _)| *vgroup).collect();
+    let begun: BTreeSet<u32> =
+        offsets.iter().filter(|(_, at)| at.in_snapshot).map(|(vgroup, _)| *vgroup).collect();
     begun.difference(&layout.ancestors(&begun)).copied().collect()
 }
 

@@ -67,7 +67,9 @@ impl Source {
     /// The remedy when the target cannot be completed.
     pub(super) fn rebuild_hint(&self, consumer: &Consumer) -> String {
         let (group, topic) = (quoted(&consumer.config().group), quoted(&self.topic));
-        format!("drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again")
+        format!(
+            "drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again"
+        )
     }
 }
 
@@ -257,7 +259,8 @@ impl Replication {
 
     /// Whether the vgroups that have not reached the barrier are available and read to their end.
     async fn are_others_at_end(&self) -> bool {
-        let offsets = tokio::time::timeout(PROBE_MAX, self.source.offsets(&self.consumer, &self.layout)).await;
+        let offsets =
+            tokio::time::timeout(PROBE_MAX, self.source.offsets(&self.consumer, &self.layout)).await;
         let is_done = |vgroup: &u32| {
             self.barrier.holds(*vgroup) || self.consumer.read_end(&self.source.topic, *vgroup).is_some()
         };
@@ -377,7 +380,9 @@ impl Replication {
         // The tables may come from a replication in the other direction. Only the WAL tells which changes to skip then.
         let is_wal_complete = self.gaps(offsets, true).is_empty();
         if !is_wal_complete {
-            note("the target is not empty: stored rows are added to it, and its other rows, tables and tags stay");
+            note(
+                "the target is not empty: stored rows are added to it, and its other rows, tables and tags stay",
+            );
         }
         Ok(!is_wal_complete)
     }

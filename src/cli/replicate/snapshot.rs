@@ -109,7 +109,12 @@ impl InitialCopy<'_> {
         Ok(())
     }
 
-    async fn take(&mut self, message: Message, vgroups: &BTreeSet<u32>, progress: &mut Progress) -> Result<()> {
+    async fn take(
+        &mut self,
+        message: Message,
+        vgroups: &BTreeSet<u32>,
+        progress: &mut Progress,
+    ) -> Result<()> {
         let vgroup = message.vgroup();
         if !vgroups.contains(&vgroup) || progress.finished.contains_key(&vgroup) {
             return Err(Error::of(Code::TopicRebalancing));
@@ -181,15 +186,19 @@ impl InitialCopy<'_> {
     /// Whether retention has deleted the WAL after an unfinished snapshot, which is an error without --accept-loss.
     pub(super) fn is_overtaken(&self, offsets: &Offsets) -> Result<bool> {
         let vgroups = cut::unfinished(self.layout, offsets);
-        let overtaken =
-            offsets.iter().find(|(vgroup, at)| vgroups.contains(vgroup) && at.snapshot_version < at.log_first);
+        let overtaken = offsets
+            .iter()
+            .find(|(vgroup, at)| vgroups.contains(vgroup) && at.snapshot_version < at.log_first);
         let Some((&vgroup, at)) = overtaken else { return Ok(false) };
         let lost = Skipped { from: at.snapshot_version.cast_signed(), to: at.log_first.cast_signed() };
         let error = self.overtaken(vgroup, lost);
         if !self.source.accept_loss {
             return Err(error);
         }
-        note(&format!("{}; copying everything again, but the target keeps what was deleted since", error.message()));
+        note(&format!(
+            "{}; copying everything again, but the target keeps what was deleted since",
+            error.message()
+        ));
         Ok(true)
     }
 

@@ -16,7 +16,9 @@ pub(super) fn without_long_values(array: &ArrayRef, data_type: DataType) -> Resu
     };
     let width = usize::from(width);
     let is_long = if let Some(texts) = array.as_string_opt::<i32>() {
-        BooleanArray::from_unary(texts, |text| text.len() > width && (!in_chars || text.chars().count() > width))
+        BooleanArray::from_unary(texts, |text| {
+            text.len() > width && (!in_chars || text.chars().count() > width)
+        })
     } else if let Some(bytes) = array.as_binary_opt::<i32>() {
         BooleanArray::from_unary(bytes, |bytes| bytes.len() > width)
     } else {

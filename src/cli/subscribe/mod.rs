@@ -211,11 +211,15 @@ impl SubscribeArgs {
             return Err(Error::text(Code::InvalidParameters, text).hint("remove --commit"));
         }
         if self.speed.is_some() && !config.enable_replay {
-            return Err(Error::text(Code::InvalidParameters, "--speed applies only to a replay").hint("add --replay"));
+            return Err(
+                Error::text(Code::InvalidParameters, "--speed applies only to a replay").hint("add --replay")
+            );
         }
         if self.snapshot && config.auto_offset_reset != AutoOffsetReset::Earliest {
             let text = "--snapshot starts from the earliest data";
-            return Err(Error::text(Code::InvalidParameters, text).hint("remove --from and --set auto.offset.reset"));
+            return Err(
+                Error::text(Code::InvalidParameters, text).hint("remove --from and --set auto.offset.reset")
+            );
         }
         Ok(())
     }

@@ -54,7 +54,8 @@ pub(super) struct Since {
 impl Since {
     pub(super) fn new(time: &SinceTime, zone: Zone) -> Result<Self> {
         let time_ns = time.time_ns(zone, SystemClock::default().now_ns()).ok_or_else(|| {
-            Error::text(Code::InvalidParameters, "--since is out of range").hint("use a year from 1678 to 2261")
+            Error::text(Code::InvalidParameters, "--since is out of range")
+                .hint("use a year from 1678 to 2261")
         })?;
         Ok(Self { time_ns, sought: BTreeSet::new(), rereading: BTreeSet::new() })
     }
@@ -65,13 +66,15 @@ impl Since {
 
     /// Reports vgroups that left the assignment before they were read again. Call it after each poll.
     pub(super) fn tell_unassigned(&mut self, consumer: &Consumer, topic: &str) {
-        let assigned: BTreeSet<u32> = consumer.membership().vgroups.iter().map(|(_, vgroup)| *vgroup).collect();
+        let assigned: BTreeSet<u32> =
+            consumer.membership().vgroups.iter().map(|(_, vgroup)| *vgroup).collect();
         for vgroup in self.rereading.difference(&assigned) {
             note(&format!(
                 "vgroup {vgroup} left the assignment, so writes after --since may be missing; if it was split, use a new group"
             ));
         }
-        self.rereading.retain(|vgroup| assigned.contains(vgroup) && consumer.read_end(topic, *vgroup).is_none());
+        self.rereading
+            .retain(|vgroup| assigned.contains(vgroup) && consumer.read_end(topic, *vgroup).is_none());
     }
 
     /// Seeks in the vgroups that were assigned since the last call.

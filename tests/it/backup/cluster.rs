@@ -23,7 +23,8 @@ async fn a_cluster_is_restored_as_one_node_that_can_grow() {
     for node in cluster.up() {
         wait_for("the snapshots are removed", || async {
             let scratch = std::fs::read_dir(cluster.node(node).data_dir().join("tmp"));
-            scratch.is_ok_and(|mut entries| entries.next().is_none()) || !cluster.node(node).data_dir().join("tmp").exists()
+            scratch.is_ok_and(|mut entries| entries.next().is_none())
+                || !cluster.node(node).data_dir().join("tmp").exists()
         })
         .await;
     }

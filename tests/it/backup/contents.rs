@@ -38,7 +38,8 @@ async fn data_catalog_and_offsets_come_back_without_the_consumers() {
     write(&connection, 1_000..1_010).await;
     assert_eq!(consume(&connection).await.1, Vec::from_iter((100..200).chain(1_000..1_010)));
 
-    let identity = async |server| connect(server).await.begin_backup().await.unwrap().listing().server.clone();
+    let identity =
+        async |server| connect(server).await.begin_backup().await.unwrap().listing().server.clone();
     assert_ne!(identity(&server).await, identity(&restored).await);
     restored.kill();
     restored.start_again();
@@ -68,7 +69,10 @@ async fn nothing_is_sent_until_the_reported_statements_are_run() {
     let session = Session(connect(&restored).await);
     assert_eq!(session.column::<String>("SHOW INTEGRATIONS", "state").await, ["Disabled"]);
     wait_for("the executor has paused the queue", || async {
-        restored.sql("SHOW QUEUES").lines().any(|line| line.starts_with("alerts") && line.contains("is disabled"))
+        restored
+            .sql("SHOW QUEUES")
+            .lines()
+            .any(|line| line.starts_with("alerts") && line.contains("is disabled"))
     })
     .await;
     assert!(hook.requests().is_empty() && node.requests().is_empty());
@@ -186,7 +190,8 @@ async fn snapshots_are_for_root_and_are_released() {
     prepare(&server, "VGROUPS 1");
     server.sql("CREATE USER ann PASS 'Secret-123'");
     let host = server.address().to_owned();
-    let ann = ConnectOptions { host, user: "ann".into(), password: "Secret-123".into(), ..Default::default() };
+    let ann =
+        ConnectOptions { host, user: "ann".into(), password: "Secret-123".into(), ..Default::default() };
     let refused = Connection::connect(ann).await.unwrap().begin_backup().await.unwrap_err();
     assert_eq!(refused.code(), Code::NoPrivilege);
 
@@ -221,8 +226,10 @@ async fn damage_on_the_server_fails_the_backup() {
         prepare(&server, "VGROUPS 1");
         write(&connect(&server).await, 0..500).await;
         server.sql("FLUSH DATABASE d");
-        let files = std::fs::read_dir(server.data_dir().join(dir)).unwrap().map(|entry| entry.unwrap().path());
-        let path = files.filter(|path| path.extension().is_some_and(|found| found == extension)).min().unwrap();
+        let files =
+            std::fs::read_dir(server.data_dir().join(dir)).unwrap().map(|entry| entry.unwrap().path());
+        let path =
+            files.filter(|path| path.extension().is_some_and(|found| found == extension)).min().unwrap();
         let mut bytes = std::fs::read(&path).unwrap();
         let middle = bytes.len().min(8_000) / 2;
         bytes[middle..middle + 128].iter_mut().for_each(|byte| *byte ^= 1);

@@ -85,13 +85,17 @@ pub(super) async fn stored(connection: &Connection) -> Vec<i64> {
 
 /// Joins the group `g` on the topic `t`. Returns the consumer and the values that it has read, in ascending order.
 pub(super) async fn consume(connection: &Connection) -> (Consumer, Vec<i64>) {
-    let settings =
-        [("auto.offset.reset", "earliest"), ("enable.auto.commit", "false"), ("session.timeout.ms", "600000")];
+    let settings = [
+        ("auto.offset.reset", "earliest"),
+        ("enable.auto.commit", "false"),
+        ("session.timeout.ms", "600000"),
+    ];
     let consumer = consumer(connection, "g", &settings);
     consumer.subscribe(["t"]).await.unwrap();
     let messages = read_to_the_end(&consumer).await.unwrap();
     assert!(messages.iter().all(|message| message.skipped().is_none()));
-    let mut values = Vec::from_iter(messages.iter().flat_map(|m| m.rows().map(|row| row.get::<i64>(0).unwrap())));
+    let mut values =
+        Vec::from_iter(messages.iter().flat_map(|m| m.rows().map(|row| row.get::<i64>(0).unwrap())));
     values.sort_unstable();
     (consumer, values)
 }

@@ -41,7 +41,8 @@ impl S3 {
         command.args(["-master.volumeSizeLimitMB=64", "-volume.max=32", "-s3", "-s3.port.iceberg=0"]);
         command.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"]);
         command.arg(format!("-s3.port={}", port.address.port()));
-        let others = ["master", "volume", "filer"].map(|part| [format!("{part}.port"), format!("{part}.port.grpc")]);
+        let others =
+            ["master", "volume", "filer"].map(|part| [format!("{part}.port"), format!("{part}.port.grpc")]);
         let mut reserved = Vec::new();
         for flag in others.into_iter().flatten().chain(["s3.port.grpc".to_owned()]) {
             let port = ReservedPort::new();
@@ -70,7 +71,9 @@ impl S3 {
     fn python(&self, code: &str) -> String {
         let mut command = Command::new(&*PYTHON);
         isolate(&mut command, &self.port).env("HOME", self.dir.path());
-        succeeded(command.args(["-c", &format!("import boto3\ns3 = boto3.client('s3')\n{code}")]).output().unwrap())
+        succeeded(
+            command.args(["-c", &format!("import boto3\ns3 = boto3.client('s3')\n{code}")]).output().unwrap(),
+        )
     }
 
     fn command(&self, args: &[&str]) -> Command {
@@ -112,7 +115,9 @@ fn back_up_prune_restore_and_damage(s3: &S3) {
 
     succeeded(s3.run(&["backup", DEST, "-h", &host]));
     server.sql(MORE);
-    assert!(succeeded(s3.run(&["backup", DEST, "-h", &host, "--keep", "1"])).contains("removed 1 old backup,"));
+    assert!(
+        succeeded(s3.run(&["backup", DEST, "-h", &host, "--keep", "1"])).contains("removed 1 old backup,")
+    );
     assert_failed(s3.run(&["backup", "s3://backups", "-h", &host]), "0x6f79", "site one");
     assert_eq!(sum_after_restore(&mut server, |dir| s3.run(&["restore", DEST, "--data-dir", dir])), "6");
 
@@ -142,7 +147,8 @@ fn backups_work_in_moto() {
 fn backups_work_in_seaweedfs() {
     let s3 = S3::seaweedfs();
     back_up_prune_restore_and_damage(&s3);
-    let refused = s3.command(&["backup", DEST, "--list"]).env("AWS_SECRET_ACCESS_KEY", "wrong").output().unwrap();
+    let refused =
+        s3.command(&["backup", DEST, "--list"]).env("AWS_SECRET_ACCESS_KEY", "wrong").output().unwrap();
     assert_failed(refused, "0x6f00", "403");
 }
 

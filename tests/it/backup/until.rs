@@ -47,7 +47,10 @@ async fn an_earlier_checkpoint_is_continued_by_a_later_wal() {
     // Only what the first backup holds is deleted, so the two WALs differ and join.
     let first_segment = || {
         let files = std::fs::read_dir(server.data_dir().join("vnode/2/wal")).unwrap();
-        files.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|e| e == "log")).min()
+        files
+            .map(|entry| entry.unwrap().path())
+            .filter(|path| path.extension().is_some_and(|e| e == "log"))
+            .min()
     };
     let backed_up = first_segment();
     server.sql(

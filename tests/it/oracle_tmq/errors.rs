@@ -60,7 +60,8 @@ impl Session<'_> {
         match state {
             "polled" => drop(drain(&self.consumer).await.expect("poll")),
             "snapshot mode, before the first message" => {
-                self.consumer = self.connection.consumer(self.config("snapshot").with_snapshot()).expect("new");
+                self.consumer =
+                    self.connection.consumer(self.config("snapshot").with_snapshot()).expect("new");
                 self.consumer.subscribe(["td"]).await.expect("subscribe");
             }
             "snapshot mode, all polled" => drop(drain(&self.consumer).await.expect("poll")),

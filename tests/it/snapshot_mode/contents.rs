@@ -54,7 +54,11 @@ async fn every_kind_of_topic_shows_the_merged_rows() {
     )
     .await;
     trim(&connection).await;
-    run(&connection, "INSERT INTO d.a (ts, v) VALUES (2, 2); DELETE FROM d.a WHERE ts = 3; DROP TABLE d.gone").await;
+    run(
+        &connection,
+        "INSERT INTO d.a (ts, v) VALUES (2, 2); DELETE FROM d.a WHERE ts = 3; DROP TABLE d.gone",
+    )
+    .await;
 
     let all = read(&connection, "everything", "WITH META AS DATABASE d").await;
     assert_eq!(Vec::from_iter(all.iter().map(Message::kind)), [MessageKind::TableMeta, MessageKind::Data]);
@@ -77,7 +81,8 @@ async fn every_kind_of_topic_shows_the_merged_rows() {
         assert_eq!(values(&read(&connection, name, definition).await), expected, "{definition}");
     }
     query(&connection, "SET sql_dialect = 'standard'").await;
-    let standard = read(&connection, "in_standard", "AS SELECT ts, coalesce(w, 0) / 10 AS x FROM d.m WHERE g = 1").await;
+    let standard =
+        read(&connection, "in_standard", "AS SELECT ts, coalesce(w, 0) / 10 AS x FROM d.m WHERE g = 1").await;
     assert_eq!(values(&standard), ["1", "2"]);
 }
 

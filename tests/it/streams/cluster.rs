@@ -1,7 +1,8 @@
 //! Streams when the mnode's leader changes.
 
 use super::recovery::{
-    RESULTS, assert_up_to_date, create_databases, create_rollup, delete, has_recomputed, insert, split_first_vgroup,
+    RESULTS, assert_up_to_date, create_databases, create_rollup, delete, has_recomputed, insert,
+    split_first_vgroup,
 };
 use super::sorted_rows;
 use crate::support::{Cluster, query};

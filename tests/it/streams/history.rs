@@ -26,7 +26,8 @@ async fn insert_large_history(db: &Connection) {
 async fn a_new_state_does_not_write_the_last_window_of_the_history() {
     for trigger in ["AT_ONCE", "WINDOW_CLOSE"] {
         let (_server, db) = prepared().await;
-        let select = "SELECT _wstart AS w, tbname AS part, COUNT(*) AS n FROM m PARTITION BY tbname STATE_WINDOW(v)";
+        let select =
+            "SELECT _wstart AS w, tbname AS part, COUNT(*) AS n FROM m PARTITION BY tbname STATE_WINDOW(v)";
         let create = format!("CREATE STREAM s TRIGGER {trigger} IGNORE EXPIRED 0 INTO r AS {select}");
         run(&db, &["INSERT INTO a VALUES (0, 1) (10, 1) b VALUES (50, 1)", &create]).await;
         run(&db, &["INSERT INTO a VALUES (100, 1) (110, 2)"]).await;
@@ -76,8 +77,10 @@ async fn a_source_may_have_more_tables_than_a_query_lists() {
         let rows = (0..4_200).map(|table| format!(" t{table} USING m TAGS (1) VALUES ({time}, {table})"));
         format!("INSERT INTO{}", String::from_iter(rows))
     };
-    let select = "SELECT _wstart AS w, tbname AS part, SUM(v) AS total FROM m PARTITION BY tbname INTERVAL(1s)";
-    run(&db, &[&insert(0), &format!("CREATE STREAM s {EVERY_CHANGE} FILL_HISTORY 1 INTO r AS {select}")]).await;
+    let select =
+        "SELECT _wstart AS w, tbname AS part, SUM(v) AS total FROM m PARTITION BY tbname INTERVAL(1s)";
+    run(&db, &[&insert(0), &format!("CREATE STREAM s {EVERY_CHANGE} FILL_HISTORY 1 INTO r AS {select}")])
+        .await;
     run(&db, &[&insert(1), "DROP TABLE t7", "INSERT INTO t4199 VALUES (1000, 1)"]).await;
     let results = sorted_rows(&db, "SELECT w, part, total FROM r").await;
     assert_eq!(results.len(), 4_200);

@@ -20,7 +20,10 @@ fn queries() -> Vec<(String, &'static str)> {
         (format!("SELECT _wstart AS w, {part} AS part, {AGGREGATES} FROM d.m {rest}"), AGGREGATED)
     };
     let mut queries = vec![
-        ("SELECT ts, tbname AS part, v * 2 AS twice, s FROM d.m WHERE v > 2 PARTITION BY tbname".into(), "ts, part, twice, s"),
+        (
+            "SELECT ts, tbname AS part, v * 2 AS twice, s FROM d.m WHERE v > 2 PARTITION BY tbname".into(),
+            "ts, part, twice, s",
+        ),
         windowed("0", "INTERVAL(30s)"),
         windowed("g", "WHERE v <> 3 PARTITION BY g INTERVAL(20s, 3s) SLIDING(5s)"),
         windowed("s", "PARTITION BY s INTERVAL(15s)"),
@@ -67,7 +70,11 @@ impl Workload {
         workload.change(connection, 6).await;
         for (number, (select, _)) in queries().iter().enumerate() {
             let options = "TRIGGER AT_ONCE WATERMARK 1s IGNORE EXPIRED 0 IGNORE UPDATE 0 FILL_HISTORY 1";
-            query(connection, &format!("CREATE STREAM s{number} {options} INTO results.r{number} AS {select}")).await;
+            query(
+                connection,
+                &format!("CREATE STREAM s{number} {options} INTO results.r{number} AS {select}"),
+            )
+            .await;
         }
         workload
     }
@@ -78,7 +85,11 @@ impl Workload {
     }
 
     fn value(&mut self, below: i32) -> String {
-        if self.rng.random_bool(0.1) { "NULL".to_owned() } else { self.rng.random_range(0..below).to_string() }
+        if self.rng.random_bool(0.1) {
+            "NULL".to_owned()
+        } else {
+            self.rng.random_range(0..below).to_string()
+        }
     }
 
     fn insert(&mut self, is_late: bool) -> String {

@@ -33,7 +33,8 @@ async fn start() -> (Server, Connection) {
 pub(super) async fn insert(connection: &Connection, seconds: impl IntoIterator<Item = i64>, value: i32) {
     for second in seconds {
         let time = START_MS + second * 1_000;
-        let rows = (0..8).map(|table| format!(" d.t{table} USING d.m TAGS ({table}) VALUES ({time}, {value})"));
+        let rows =
+            (0..8).map(|table| format!(" d.t{table} USING d.m TAGS ({table}) VALUES ({time}, {value})"));
         query(connection, &format!("INSERT INTO{}", String::from_iter(rows))).await;
     }
 }
@@ -52,7 +53,8 @@ pub(super) async fn assert_up_to_date(connection: &Connection) {
 }
 
 pub(super) async fn split_first_vgroup(connection: &Connection, database: &str) {
-    let live = format!("FROM information_schema.ins_vgroups WHERE db_name = '{database}' AND `state` <> 'retired'");
+    let live =
+        format!("FROM information_schema.ins_vgroups WHERE db_name = '{database}' AND `state` <> 'retired'");
     let vgroup = number(connection, &format!("SELECT min(vgroup_id) {live}")).await;
     query(connection, &format!("SPLIT VGROUP {vgroup}")).await;
 }
@@ -124,7 +126,10 @@ async fn a_paused_stream_writes_nothing_and_resumes_where_it_stopped() {
     query(&connection, "RESUME STREAM IGNORE UNTREATED s").await;
     insert(&connection, [45], 200).await;
     caught_up(&connection).await;
-    assert_eq!(sorted_rows(&connection, "SELECT DISTINCT total FROM results.r WHERE total >= 100").await, ["200"]);
+    assert_eq!(
+        sorted_rows(&connection, "SELECT DISTINCT total FROM results.r WHERE total >= 100").await,
+        ["200"]
+    );
     assert_eq!(last_error(&connection).await, None);
 }
 
@@ -177,7 +182,8 @@ async fn a_topic_on_a_target_delivers_each_result_once() {
     let consumer = consumer(&connection, "g", &[("auto.offset.reset", "earliest")]);
     consumer.subscribe(["t"]).await.unwrap();
     let messages = read_to_the_end(&consumer).await.unwrap();
-    let totals = messages.iter().flat_map(|message| message.rows()).map(|row| row.by_name::<i64>("total").unwrap());
+    let totals =
+        messages.iter().flat_map(|message| message.rows()).map(|row| row.by_name::<i64>("total").unwrap());
     assert_eq!(Vec::from_iter(totals), [[1; 8], [2; 8]].concat());
 }
 
@@ -232,7 +238,9 @@ async fn a_stream_follows_splits_of_its_source_and_target() {
     delete(&connection, 10..20).await;
     split_first_vgroup(&connection, "results").await;
     let retired = |database: &str| {
-        let sql = format!("SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = '{database}' AND `state` = 'retired'");
+        let sql = format!(
+            "SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = '{database}' AND `state` = 'retired'"
+        );
         let connection = &connection;
         async move { sorted_rows(connection, &sql).await.len() }
     };

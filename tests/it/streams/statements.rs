@@ -47,7 +47,8 @@ async fn sums(connection: &Connection) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_is_created_listed_and_dropped() {
     let (_server, c) = prepared().await;
-    run(&c, &["INSERT INTO a (ts, v) VALUES (1000, 1)", ROLLUP, "INSERT INTO a (ts, v) VALUES (2000, 2)"]).await;
+    run(&c, &["INSERT INTO a (ts, v) VALUES (1000, 1)", ROLLUP, "INSERT INTO a (ts, v) VALUES (2000, 2)"])
+        .await;
     assert_eq!(sums(&c).await, ["2000,2"]);
     assert_eq!(sorted_rows(&c, "SHOW d.STREAMS").await, ["rollup1,ready,NULL,0,NULL"]);
     assert_eq!(query(&c, "SHOW other.STREAMS").await.iter().count(), 0);
@@ -55,7 +56,8 @@ async fn a_stream_is_created_listed_and_dropped() {
     assert_eq!(listed(&c, columns).await, [format!("d,s,d,sums,at once,0,root,{ROLLUP}")]);
 
     fails(&c, ROLLUP, Code::StreamExists).await;
-    run(&c, &["CREATE STREAM IF NOT EXISTS rollup1 INTO other AS SELECT * FROM n", "DROP STREAM rollup1"]).await;
+    run(&c, &["CREATE STREAM IF NOT EXISTS rollup1 INTO other AS SELECT * FROM n", "DROP STREAM rollup1"])
+        .await;
     for verb in ["DROP", "PAUSE", "RESUME"] {
         fails(&c, &format!("{verb} STREAM rollup1"), Code::StreamNotExist).await;
         query(&c, &format!("{verb} STREAM IF EXISTS rollup1")).await;
@@ -72,8 +74,11 @@ async fn a_stream_is_created_listed_and_dropped() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_stream_writes_nothing_and_resumes_or_skips() {
     let (mut server, c) = prepared().await;
-    run(&c, &[ROLLUP, "PAUSE STREAM rollup1", "PAUSE STREAM rollup1", "INSERT INTO a (ts, v) VALUES (1000, 1)"])
-        .await;
+    run(
+        &c,
+        &[ROLLUP, "PAUSE STREAM rollup1", "PAUSE STREAM rollup1", "INSERT INTO a (ts, v) VALUES (1000, 1)"],
+    )
+    .await;
     server.kill();
     server.start_again();
     let c = connect(&server).await;
@@ -94,7 +99,8 @@ async fn a_paused_stream_writes_nothing_and_resumes_or_skips() {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_statements_name_the_place_and_leave_nothing_behind() {
     let (_server, c) = prepared().await;
-    run(&c, &["CREATE DATABASE nanos VGROUPS 1 PRECISION 'ns'", "CREATE VIEW w AS SELECT ts, v FROM s"]).await;
+    run(&c, &["CREATE DATABASE nanos VGROUPS 1 PRECISION 'ns'", "CREATE VIEW w AS SELECT ts, v FROM s"])
+        .await;
     for (head, code, expected) in [
         ("x INTERVAL(1m) SLIDING(1m) FROM s INTO o", Code::NotSupported, "write CREATE STREAM name [TRIGGER"),
         ("x FROM s STREAM_OPTIONS(FILL_HISTORY) INTO o", Code::NotSupported, "TDengine 3.4"),
@@ -122,7 +128,12 @@ async fn invalid_statements_name_the_place_and_leave_nothing_behind() {
     }
     fails(&c, "CREATE STREAM x INTO o AS SELECT * FROM missing", Code::TableNotExist).await;
     fails(&c, "CREATE STREAM x INTO o AS SELECT * FROM w", Code::InvalidStreamQuery).await;
-    fails(&c, "CREATE STREAM x INTO o AS SELECT * FROM n NOTIFY ('x') ON ('WINDOW_OPEN')", Code::NotSupported).await;
+    fails(
+        &c,
+        "CREATE STREAM x INTO o AS SELECT * FROM n NOTIFY ('x') ON ('WINDOW_OPEN')",
+        Code::NotSupported,
+    )
+    .await;
     let long = format!("CREATE STREAM x INTO o AS SELECT * FROM s WHERE {} v > 0", " ".repeat(48 << 10));
     fails(&c, &long, Code::SqlTooLong).await;
     assert_eq!(sorted_rows(&c, "SELECT stable_name FROM information_schema.ins_stables").await, ["s"]);
@@ -135,9 +146,11 @@ async fn streams_form_chains_but_no_cycles() {
     let copy = |name: &str, from: &str, into: &str| {
         format!("CREATE STREAM {name} INTO {into} AS SELECT ts, v FROM {from}")
     };
-    run(&c, &["CREATE STABLE one (ts TIMESTAMP, v INT) TAGS (g INT)", "CREATE TABLE c1 USING one TAGS (1)"]).await;
+    run(&c, &["CREATE STABLE one (ts TIMESTAMP, v INT) TAGS (g INT)", "CREATE TABLE c1 USING one TAGS (1)"])
+        .await;
     fails(&c, &copy("x", "c1", "one"), Code::StreamCycle).await;
-    run(&c, &[&copy("s1", "one", "two"), &copy("s2", "two", "three"), "INSERT INTO c1 VALUES (1000, 7)"]).await;
+    run(&c, &[&copy("s1", "one", "two"), &copy("s2", "two", "three"), "INSERT INTO c1 VALUES (1000, 7)"])
+        .await;
     fails(&c, &copy("x", "three", "one"), Code::StreamCycle).await;
     fails(&c, &copy("x", "n", "two"), Code::StreamTargetInvalid).await;
     caught_up(&c).await;
@@ -173,7 +186,8 @@ async fn what_a_stream_needs_cannot_be_dropped() {
 
     // The mnode does not know normal tables, so the stream reports this one's loss.
     query(&c, "DROP TABLE n").await;
-    wait_for("the stream fails", || async { listed(&c, "stream_name, status").await[0] == "across,failed" }).await;
+    wait_for("the stream fails", || async { listed(&c, "stream_name, status").await[0] == "across,failed" })
+        .await;
     run(&c, &["DROP STREAM across", "DROP DATABASE d"]).await;
     assert_eq!(listed(&c, "stream_name").await, [""; 0]);
 }
@@ -182,8 +196,11 @@ async fn what_a_stream_needs_cannot_be_dropped() {
 async fn a_stream_has_its_owners_privileges() {
     let (server, root) = prepared().await;
     for user in ["ann", "bob"] {
-        run(&root, &[&format!("CREATE USER {user} PASS '{PASSWORD}'"), &format!("GRANT READ ON d.* TO {user}")])
-            .await;
+        run(
+            &root,
+            &[&format!("CREATE USER {user} PASS '{PASSWORD}'"), &format!("GRANT READ ON d.* TO {user}")],
+        )
+        .await;
     }
     let (ann, bob) = (connect_as(&server, "ann").await, connect_as(&server, "bob").await);
     fails(&ann, ROLLUP, Code::PermissionDenied).await;
@@ -195,7 +212,8 @@ async fn a_stream_has_its_owners_privileges() {
     fails(&root, "DROP USER ann", Code::StreamMustDrop).await;
 
     run(&root, &["REVOKE WRITE ON d.* FROM ann", "INSERT INTO a (ts, v) VALUES (1000, 1)"]).await;
-    wait_for("the stream fails", || async { listed(&ann, "status, `lag` > 0").await == ["failed,true"] }).await;
+    wait_for("the stream fails", || async { listed(&ann, "status, `lag` > 0").await == ["failed,true"] })
+        .await;
     assert!(listed(&ann, "last_error").await[0].contains("0x2644"));
     assert_eq!(number(&root, "SELECT COUNT(*) FROM sums").await, 0);
     query(&root, "GRANT WRITE ON d.* TO ann").await;

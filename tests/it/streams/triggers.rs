@@ -7,7 +7,8 @@ use super::windows::{prepared, run};
 use crate::support::{connect, wait_for};
 
 fn stream(options: &str, window: &str) -> String {
-    let select = format!("SELECT _wstart AS w, tbname AS part, COUNT(*) AS n FROM m PARTITION BY tbname {window}");
+    let select =
+        format!("SELECT _wstart AS w, tbname AS part, COUNT(*) AS n FROM m PARTITION BY tbname {window}");
     format!("CREATE STREAM s {options} INTO r AS {select}")
 }
 
@@ -103,7 +104,9 @@ async fn open_windows_of_the_history_close_after_a_restart() {
 #[tokio::test]
 async fn max_delay_writes_closed_windows_at_once_and_open_ones_later() {
     let (_server, db) = prepared().await;
-    let slow = stream("TRIGGER MAX_DELAY 1h", "STATE_WINDOW(v)").replace("STREAM s", "STREAM slow").replace("INTO r", "INTO later");
+    let slow = stream("TRIGGER MAX_DELAY 1h", "STATE_WINDOW(v)")
+        .replace("STREAM s", "STREAM slow")
+        .replace("INTO r", "INTO later");
     let insert = "INSERT INTO a VALUES (0, 1) (1000, 2)";
     run(&db, &[&slow, &stream("TRIGGER MAX_DELAY 5s", "INTERVAL(1s)"), insert]).await;
     wait_for("the open window", || async { results(&db).await == ["a,0,1", "a,1000,1"] }).await;

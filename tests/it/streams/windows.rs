@@ -70,7 +70,8 @@ async fn window_options_and_partitions_equal_the_batch_query() {
     for _ in 0..4 {
         let mut history = Vec::new();
         for _ in 0..10 {
-            let (table, time) = (["a", "a", "b", "c"][random.random_range(0..4)], random.random_range(0..40) * 60_000);
+            let (table, time) =
+                (["a", "a", "b", "c"][random.random_range(0..4)], random.random_range(0..40) * 60_000);
             let value = ["0", "1", "1", "2", "NULL"][random.random_range(0..5)];
             history.push(match random.random_range(0..10) {
                 0 => format!("DELETE FROM {table} WHERE ts BETWEEN {time} AND {}", time + 200_000),
@@ -106,7 +107,11 @@ async fn dropped_tables_and_changed_tags_move_their_results() {
 async fn only_changed_results_are_written() {
     let (_server, db) = prepared().await;
     let select = "SELECT _wstart, MAX(v) AS high FROM m PARTITION BY tbname INTERVAL(1s)";
-    run(&db, &[&format!("CREATE STREAM s {EVERY_CHANGE} INTO r AS {select}"), "CREATE TOPIC t AS SELECT * FROM r"]).await;
+    run(
+        &db,
+        &[&format!("CREATE STREAM s {EVERY_CHANGE} INTO r AS {select}"), "CREATE TOPIC t AS SELECT * FROM r"],
+    )
+    .await;
     run(&db, &["INSERT INTO a VALUES (0, 5) (1000, 6)"]).await;
     run(&db, &["INSERT INTO a VALUES (1, 4) (1000, NULL)"]).await;
     assert_eq!(sorted_rows(&db, "SELECT _rowts, high FROM r").await, ["0,5", "1000,NULL"]);
@@ -184,10 +189,13 @@ async fn results_outlive_source_rows_that_expire() {
     ];
     run(&db, &setup).await;
     let queries = ["INTERVAL(1h)", "COUNT_WINDOW(2)"];
-    let queries = queries.map(|window| counting("tbname", &format!("short.m WHERE g > 0 PARTITION BY tbname {window}")));
+    let queries = queries
+        .map(|window| counting("tbname", &format!("short.m WHERE g > 0 PARTITION BY tbname {window}")));
     create_streams(&db, EVERY_CHANGE, &queries).await;
     run(&db, &["INSERT INTO short.a VALUES (NOW - 50d, 1) (NOW - 2d, 1) (NOW - 1d, 1) (NOW, 1)"]).await;
-    let results = async || [sorted_rows(&db, "SELECT w, n FROM r0").await, sorted_rows(&db, "SELECT w, n FROM r1").await];
+    let results = async || {
+        [sorted_rows(&db, "SELECT w, n FROM r0").await, sorted_rows(&db, "SELECT w, n FROM r1").await]
+    };
     let before = results().await;
 
     run(&db, &["FLUSH DATABASE short", "ALTER DATABASE short KEEP 10", "TRIM DATABASE short"]).await;

@@ -108,7 +108,14 @@ impl ByHand {
     }
 
     pub async fn commit(&mut self, vgroup: u32, held: Held, offset: u64, sequence: u64) -> Result<(), Code> {
-        let offset = v1::CommitOffset { topic: held.topic, vgroup, epoch: held.epoch, offset, sequence, ..Default::default() };
+        let offset = v1::CommitOffset {
+            topic: held.topic,
+            vgroup,
+            epoch: held.epoch,
+            offset,
+            sequence,
+            ..Default::default()
+        };
         let group = self.group.clone();
         let request = v1::CommitRequest { consumer: self.id, group, offsets: vec![offset], keep: false };
         let answer = self.service.commit(self.request(request)).await.expect("answered").into_inner();

@@ -6,7 +6,8 @@ use super::{all, code_of, column, run, sorted, start, subscribed, write};
 use crate::support::next_message;
 
 async fn reading(connection: &Connection) -> Consumer {
-    subscribed(connection, "g", &["t"], &[("experimental.snapshot.enable", "true"), ("min.poll.rows", "2")]).await
+    subscribed(connection, "g", &["t"], &[("experimental.snapshot.enable", "true"), ("min.poll.rows", "2")])
+        .await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,6 @@ const FOLDERS: [&str; 6] = ["tests/it", "mnode/src", "vnode/src", "wal/tests", "
 /// Row, what it is about, and why it is not tested where it is not.
 type Row = (u32, &'static str, Option<&'static str>);
 
-
 #[rustfmt::skip]
 const ROWS: [Row; 78] = [
     (1, "query topics survive restarts", None),

@@ -55,7 +55,8 @@ fn streams_of_format_8_continue_from_their_checkpoints() {
     let mut server = Fixture::named("format-8").unpack();
     server.start_again();
     for round in ROUNDS {
-        let rows = |sql: &str| server.sql(&sql.replace('@', round)).lines().skip(1).collect::<Vec<_>>().join(" ");
+        let rows =
+            |sql: &str| server.sql(&sql.replace('@', round)).lines().skip(1).collect::<Vec<_>>().join(" ");
         rows("RESUME STREAM copy_@; INSERT INTO streams_@.d0 VALUES (1700000000001, 8)");
         let started = Instant::now();
         while rows("SELECT `lag` FROM information_schema.ins_streams WHERE db_name = 'streams_@'") != "0 0" {

@@ -66,8 +66,15 @@ impl<'a> Decoder<'a> {
         owner == self.request.relation && self.request.child.is_none_or(|child| child == table)
     }
 
-    fn add_rows(&mut self, block: &BlockHeader, body: &Bytes, gap: u64, changes: &mut Vec<Change>) -> Result<()> {
-        if block.owner != self.request.relation || !block.runs.iter().any(|run| self.follows(block.owner, run.table))
+    fn add_rows(
+        &mut self,
+        block: &BlockHeader,
+        body: &Bytes,
+        gap: u64,
+        changes: &mut Vec<Change>,
+    ) -> Result<()> {
+        if block.owner != self.request.relation
+            || !block.runs.iter().any(|run| self.follows(block.owner, run.table))
         {
             return Ok(());
         }
@@ -82,8 +89,9 @@ impl<'a> Decoder<'a> {
                 continue;
             }
             match self.name(run.table) {
-                Some(table) => changes
-                    .extend(ranges(run_times, gap).map(|time| Change::Rows { table: Arc::clone(table), time })),
+                Some(table) => changes.extend(
+                    ranges(run_times, gap).map(|time| Change::Rows { table: Arc::clone(table), time }),
+                ),
                 None => self.has_missed_table = true,
             }
         }

@@ -39,7 +39,11 @@ pub(crate) fn seek(replica: &Replica, from: Version) -> ChangeBatch {
 }
 
 /// Adds the records from `batch.next` on. Blocks.
-pub(crate) fn fill(replica: &Replica, request: &ChangesRequest, mut batch: ChangeBatch) -> Result<ChangeBatch> {
+pub(crate) fn fill(
+    replica: &Replica,
+    request: &ChangesRequest,
+    mut batch: ChangeBatch,
+) -> Result<ChangeBatch> {
     let log = replica.group.log();
     let mut reader = log.reader(batch.next);
     let mut decoder = Decoder::new(request, &replica.state);
@@ -64,7 +68,11 @@ pub(crate) fn fill(replica: &Replica, request: &ChangesRequest, mut batch: Chang
         bytes += record.body.len();
         change_count += changes.len();
         if !changes.is_empty() {
-            batch.records.push(ChangeRecord { version: record.version, received_ns: record.time_ns, changes });
+            batch.records.push(ChangeRecord {
+                version: record.version,
+                received_ns: record.time_ns,
+                changes,
+            });
         }
     }
     batch.lost |= decoder.has_missed_table();

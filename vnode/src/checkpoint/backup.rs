@@ -22,7 +22,11 @@ pub struct ExportedCheckpoint {
 }
 
 impl Checkpoints {
-    pub(crate) async fn export_for_backup(&self, replica: &Replica, into: &Path) -> Result<ExportedCheckpoint> {
+    pub(crate) async fn export_for_backup(
+        &self,
+        replica: &Replica,
+        into: &Path,
+    ) -> Result<ExportedCheckpoint> {
         // The export links closed segments and copies the open one. Rolling fsyncs while it blocks appends, so most of
         // that is done before.
         replica.group.sync().await?;

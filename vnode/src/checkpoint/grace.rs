@@ -27,7 +27,9 @@ pub(super) struct Grace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     NotStarted,
-    Running { since_ns: i64 },
+    Running {
+        since_ns: i64,
+    },
     /// Over, but the marker still exists.
     Ended,
     Absent,
@@ -70,7 +72,8 @@ impl Grace {
         }
         *self.phase.lock() = Phase::Absent;
         let (disk, marker) = (Arc::clone(disk), self.marker.clone());
-        let removed = blocking(move || disk.remove(&marker).map_err(|e| io_error("remove", &marker, e))).await;
+        let removed =
+            blocking(move || disk.remove(&marker).map_err(|e| io_error("remove", &marker, e))).await;
         if let Err(error) = removed {
             tracing::warn!(%error, "WAL retention will be suspended again after the next restart");
         }

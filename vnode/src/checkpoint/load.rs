@@ -64,8 +64,19 @@ impl Loading {
 
     fn restore(&self, contents: Contents) -> Result<Loaded> {
         self.file.sync()?;
-        let Contents { header, format, shown_end, keep, split, producers, fences, stables, tables, topics, groups } =
-            contents;
+        let Contents {
+            header,
+            format,
+            shown_end,
+            keep,
+            split,
+            producers,
+            fences,
+            stables,
+            tables,
+            topics,
+            groups,
+        } = contents;
         let store = self.store(header.manifest.clone())?;
         let (applied, checkpoint) = (header.applied(), Some(header.raft.clone()));
         let mut state =

@@ -40,12 +40,26 @@ fn contents(disk: &SimDisk) -> Contents {
 
 /// Everything but the format number, in a form that can be compared.
 fn describe(contents: &Contents) -> String {
-    let Contents { format: _, header, shown_end, keep, split, producers, fences, stables, tables, topics, groups } =
-        contents;
+    let Contents {
+        format: _,
+        header,
+        shown_end,
+        keep,
+        split,
+        producers,
+        fences,
+        stables,
+        tables,
+        topics,
+        groups,
+    } = contents;
     let schemas: Vec<_> = stables.schema_keys().map(|(uid, at)| (uid, stables.schema(uid, at))).collect();
     let stables: Vec<_> = stables.uids().map(|uid| stables.entry(uid)).collect();
     let tables: Vec<_> = tables.uids().map(|uid| tables.entry(uid)).collect();
-    format!("{:?}", (header, shown_end, keep, split, producers, fences, stables, schemas, tables, topics, groups))
+    format!(
+        "{:?}",
+        (header, shown_end, keep, split, producers, fences, stables, schemas, tables, topics, groups)
+    )
 }
 
 #[test]

@@ -4,7 +4,9 @@ use model::{Code, Error, Result, TopicId, Version};
 use wal::Kind;
 
 use super::{Checked, CommitRequest, Context, OwnerChange, SnapshotCommit, TopicDdl};
-use crate::record::{Fence, OffsetRecord, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord};
+use crate::record::{
+    Fence, OffsetRecord, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord,
+};
 use crate::state::VnodeState;
 
 pub(crate) fn topic(state: &VnodeState, ddl: TopicDdl) -> Result<Option<Checked>> {
@@ -36,7 +38,8 @@ pub(crate) fn owner(state: &VnodeState, change: OwnerChange) -> Result<Option<Ch
 /// Owners change only with nothing in flight, so the applied state says who owns. Of commits in flight the numbers
 /// decide, when they are applied.
 pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool) -> Result<Option<Checked>> {
-    let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _, snapshot: commit } = request;
+    let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _, snapshot: commit } =
+        request;
     if let Some(commit) = commit {
         let has_snapshot = state.groups.get(topic, &group).is_some_and(|held| held.snapshot.is_some());
         let step = match commit {
@@ -45,7 +48,10 @@ pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_quiet: bool)
             SnapshotCommit::Begin => SnapshotStep::Begin,
             SnapshotCommit::At(cursor) => SnapshotStep::Commit { version: offset, cursor },
         };
-        return snapshot(state, SnapshotRecord { topic, group, consumer, epoch, sequence: Some(sequence), step });
+        return snapshot(
+            state,
+            SnapshotRecord { topic, group, consumer, epoch, sequence: Some(sequence), step },
+        );
     }
     let held = state.groups.get(topic, &group).filter(|held| held.is_owned_by(consumer, epoch));
     let held = held.ok_or_else(|| Error::of(Code::ConsumerMismatch))?;

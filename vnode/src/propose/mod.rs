@@ -32,7 +32,8 @@ pub(crate) use join::Joined;
 pub(crate) use overlay::Overlay;
 pub use request::{
     CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest, DeleteTarget, DropTable,
-    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
+    NewChildren, OwnerChange, SnapshotCommit, StableDdl, TableChange, TableDdl, TopicDdl, WriteOutcome,
+    WriteRequest,
 };
 pub(crate) use rows::ticks;
 pub(crate) use shell::{Flight, Proposer};

@@ -91,7 +91,8 @@ impl Groups {
     /// Every group with its topic and name.
     pub(super) fn iter(&self) -> impl Iterator<Item = (TopicId, &str, &GroupState)> {
         let topics = self.by_topic.iter();
-        topics.flat_map(|(topic, groups)| groups.iter().map(move |(name, held)| (*topic, name.as_str(), held)))
+        topics
+            .flat_map(|(topic, groups)| groups.iter().map(move |(name, held)| (*topic, name.as_str(), held)))
     }
 
     /// Takes in a group from a checkpoint.

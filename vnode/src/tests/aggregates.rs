@@ -183,7 +183,10 @@ async fn run(seed: u64) {
                 let first = START_MS + chance.random_range(0..TICKS);
                 let range = TimeRange { first, last_inclusive: first + 10 };
                 let target = DeleteTarget::Table(table.into());
-                vnode.delete(DeleteRequest { target, range, origin: Origin::Client, fence: None }).await.unwrap();
+                vnode
+                    .delete(DeleteRequest { target, range, origin: Origin::Client, fence: None })
+                    .await
+                    .unwrap();
             }
             7 | 8 => vnode.flush().await.unwrap(),
             _ => vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap(),

@@ -105,7 +105,12 @@ async fn events_are_written_as_captured() {
     vnode.write(write).await.unwrap();
     let range = TimeRange::ALL;
     vnode
-        .delete(DeleteRequest { target: DeleteTarget::Table("a1".into()), range, origin: Origin::Client, fence: None })
+        .delete(DeleteRequest {
+            target: DeleteTarget::Table("a1".into()),
+            range,
+            origin: Origin::Client,
+            fence: None,
+        })
         .await
         .unwrap();
     vnode.drop_tables(vec![DropTable { name: "c4".into(), if_exists: false }]).await.unwrap();
@@ -173,7 +178,12 @@ async fn rule_21_only_meta_shows_tables_that_writes_make_once_and_no_rows() {
     vnode.write(rows(&[("a", 2, 2)], Some(1))).await.unwrap();
     let range = TimeRange::ALL;
     vnode
-        .delete(DeleteRequest { target: DeleteTarget::Stable(METER), range, origin: Origin::Client, fence: None })
+        .delete(DeleteRequest {
+            target: DeleteTarget::Stable(METER),
+            range,
+            origin: Origin::Client,
+            fence: None,
+        })
         .await
         .unwrap();
     let mut reader = subscribe(&vnode, OffsetReset::Earliest).await;

@@ -91,7 +91,16 @@ fn delete(table: &str, first: i64, last: i64) -> DeleteRequest {
 async fn commit(vnode: &Vnode, offset: Version, sequence: u64, keep: bool) {
     let (group, epoch) = ("g".into(), Epoch(1));
     vnode
-        .commit(CommitRequest { topic: T, group, consumer: ME, epoch, offset, sequence, keep, snapshot: None })
+        .commit(CommitRequest {
+            topic: T,
+            group,
+            consumer: ME,
+            epoch,
+            offset,
+            sequence,
+            keep,
+            snapshot: None,
+        })
         .await
         .unwrap();
 }

@@ -68,7 +68,10 @@ async fn a_record_with_very_many_ranges_is_reported_coarsely() {
 
 /// Asserts that epoch 2 of stream 1 is the lowest that may write.
 async fn assert_fenced(vnode: &Arc<Vnode>, table: &str, sequence: u64) {
-    let write = |stream, epoch| WriteRequest { fence: Some(Fence { stream, epoch }), ..rows(&[(table, 1, 1)], Some(1)) };
+    let write = |stream, epoch| WriteRequest {
+        fence: Some(Fence { stream, epoch }),
+        ..rows(&[(table, 1, 1)], Some(1))
+    };
     let old = Fence { stream: 1, epoch: 1 };
     assert_eq!(vnode.write(write(1, 1)).await.unwrap_err().code(), Code::StreamFenced);
     assert_eq!(send(vnode, sequence, &write(1, 1)).await.unwrap_err().code(), Code::StreamFenced);

@@ -27,8 +27,8 @@ use crate::blocking::uncancellable;
 use crate::checkpoint::{Checkpoints, Loading};
 use crate::options::VnodeOptions;
 use crate::propose::{
-    self, CommitRequest, SnapshotCommit, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, StableDdl, TableDdl,
-    TopicDdl, WriteOutcome, WriteRequest,
+    self, CommitRequest, DeleteOutcome, DeleteRequest, Flight, OwnerChange, Proposer, SnapshotCommit,
+    StableDdl, TableDdl, TopicDdl, WriteOutcome, WriteRequest,
 };
 use crate::record::{MetaRecord, SnapshotCursor, WriteId};
 use crate::replica::Replica;

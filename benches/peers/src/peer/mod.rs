@@ -18,7 +18,7 @@ use tempfile::TempDir;
 use crate::error::{Error, Result};
 
 /// A folder that goes with the peer.
-fn folder(peer: &str) -> Result<TempDir> {
+pub fn folder(peer: &str) -> Result<TempDir> {
     let folder = tempfile::Builder::new().prefix(&format!("peers-{peer}-")).tempdir();
     folder.map_err(Error::io("cannot make a temporary folder"))
 }

@@ -1,6 +1,6 @@
 //! A Tidemark server, as released: durability is the default, WAL_LEVEL 1.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use client::{ConnectOptions, Connection, Writer, WriterOptions};
@@ -67,10 +67,20 @@ impl Tidemark {
         Ok(Self { address: address.to_owned(), mqtt_address, process, folder })
     }
 
+    /// Its gRPC address.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Its data directory.
+    pub fn data_dir(&self) -> PathBuf {
+        self.folder.path().join("data")
+    }
+
     /// Bytes that its shards take on disk.
     pub fn disk_bytes(&self) -> Result<DiskBytes> {
         let mut bytes = DiskBytes::default();
-        bytes.add(&self.folder.path().join("data").join("vnode"))?;
+        bytes.add(&self.data_dir().join("vnode"))?;
         Ok(bytes)
     }
 

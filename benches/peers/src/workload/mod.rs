@@ -3,6 +3,7 @@
 
 pub mod acked;
 pub mod backlog;
+pub mod backup;
 pub mod cluster;
 pub mod filter;
 pub mod hanging_sink;
@@ -17,6 +18,7 @@ pub mod series;
 pub mod sinks;
 pub mod storage;
 pub mod stream;
+pub mod streams;
 
 use std::path::PathBuf;
 

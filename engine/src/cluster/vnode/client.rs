@@ -12,7 +12,9 @@ use serde::de::DeserializeOwned;
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Since, SubscribeRequest};
-use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableChange, TableDdl, WriteRequest};
+use vnode::{
+    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableChange, TableDdl, WriteRequest,
+};
 
 use super::compaction;
 use super::failover::is_leader_lost;

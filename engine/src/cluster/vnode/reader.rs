@@ -136,7 +136,12 @@ mod tests {
             truncated: false,
             written_ns: 0,
             records: vec![RecordRun { version: Version(record), rows: 1 }],
-            range: Range { position: Version(position), first: Version(0), end: Version(20), in_snapshot: false },
+            range: Range {
+                position: Version(position),
+                first: Version(0),
+                end: Version(20),
+                in_snapshot: false,
+            },
             snapshot: None,
         }))
     }

@@ -59,7 +59,8 @@ impl Pass {
         let report = worker.advance(cx, pieces).await?;
         if let Some(next) = pieces.front() {
             self.position.next_time = Some(next.range.first);
-            self.position.next_table = next.tables.iter().flatten().next().map(|(table, _)| table.to_string());
+            self.position.next_table =
+                next.tables.iter().flatten().next().map(|(table, _)| table.to_string());
         } else if let Some(start) = self.next.take() {
             *self = Self::at(start);
         }
@@ -71,13 +72,15 @@ impl Pass {
         let Backfill { since, next_time, next_table } = &self.position;
         let whole = range(since.unwrap_or(i64::MIN), i64::MAX);
         let rest = range(next_time.unwrap_or(whole.first), i64::MAX);
-        let unseen = worker.schedule.watermark().max_time().map_or(TimeRange::ALL, |seen| range(seen, i64::MAX));
+        let unseen =
+            worker.schedule.watermark().max_time().map_or(TimeRange::ALL, |seen| range(seen, i64::MAX));
         let stored = extent(cx, cx.plan().extent_query(None, unseen)).await?;
         let newest = (stored.rows > 0).then_some(stored.time.last_inclusive);
         if let Some(newest) = newest.or(worker.schedule.watermark().max_time()) {
             worker.schedule.note_stored(cx.plan(), newest);
         }
-        let windows = if worker.schedule.trigger() == Trigger::WindowClose { Windows::Closed } else { Windows::All };
+        let windows =
+            if worker.schedule.trigger() == Trigger::WindowClose { Windows::Closed } else { Windows::All };
         if cx.plan().partitioning() != Partitioning::PerTable {
             return Ok([Piece { tables: None, range: rest, windows, size: Size::Unknown }].into());
         }

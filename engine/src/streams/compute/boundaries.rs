@@ -44,7 +44,8 @@ pub(super) async fn jobs(
         let dirty = hull(pending.iter().map(|part| part.dirty.hull()));
         let probed = widen(plan, dirty, rounds.map(|round| search.distance(round)), watermark.max_time());
         let found = probe(cx, children, piece, &pending, probed).await?;
-        let mut round = Round { plan, probed, watermark: watermark.get(), is_short: [false; 2], needed_ticks };
+        let mut round =
+            Round { plan, probed, watermark: watermark.get(), is_short: [false; 2], needed_ticks };
         let mut job = Job::new(Source::Range(probed));
         pending.retain(|part| round.assign(part, &found, &mut job).is_none());
         jobs.extend((!job.is_empty()).then_some(job));
@@ -58,7 +59,12 @@ pub(super) async fn jobs(
 }
 
 /// `dirty` with the given distances before and after it.
-fn widen(plan: &StreamPlan, dirty: TimeRange, distances: [Option<i64>; 2], max_time: Option<i64>) -> TimeRange {
+fn widen(
+    plan: &StreamPlan,
+    dirty: TimeRange,
+    distances: [Option<i64>; 2],
+    max_time: Option<i64>,
+) -> TimeRange {
     let margin = match plan.window() {
         WindowKind::Session { gap_ticks } => gap_ticks.saturating_mul(2),
         _ => 0,
@@ -126,7 +132,8 @@ impl Round<'_> {
             job.add(part, self.scope(part, segments.unwrap_or_default())?);
         } else if self.plan.partitioning() == Partitioning::Single {
             let only = found.values().next();
-            let scope = self.scope(part, only.map(|partition| partition.segments.as_slice()).unwrap_or_default())?;
+            let scope =
+                self.scope(part, only.map(|partition| partition.segments.as_slice()).unwrap_or_default())?;
             if let Some(child) = only.and_then(|partition| partition.child.clone()) {
                 job.add_child(child, scope.clone());
             }
@@ -134,8 +141,10 @@ impl Round<'_> {
         } else {
             // A partition that the probe did not find may have lost its rows, and still have results.
             let unseen = self.scope(part, &[]);
-            let seen = found.values().filter_map(|partition| Some((partition.child.as_ref()?, &partition.segments)));
-            let seen = Vec::from_iter(seen.map(|(child, segments)| Some((child, self.scope(part, segments)?))));
+            let seen =
+                found.values().filter_map(|partition| Some((partition.child.as_ref()?, &partition.segments)));
+            let seen =
+                Vec::from_iter(seen.map(|(child, segments)| Some((child, self.scope(part, segments)?))));
             let seen = seen.into_iter().collect::<Option<Vec<_>>>()?;
             job.add(part, unseen?);
             for (child, scope) in seen {
@@ -161,7 +170,8 @@ impl Round<'_> {
 
     /// The earliest row that a probe must read to find the boundary at `first_key`.
     fn boundary_evidence(&self, first_key: i64, segments: &[Segment]) -> Option<i64> {
-        let (earlier, later) = segments.split_at(segments.partition_point(|at| at.time.last_inclusive < first_key));
+        let (earlier, later) =
+            segments.split_at(segments.partition_point(|at| at.time.last_inclusive < first_key));
         let previous = earlier.last().filter(|_| !matches!(self.plan.window(), WindowKind::Session { .. }));
         previous.map(|at| at.time.last_inclusive).or(later.first().map(|at| at.time.first))
     }

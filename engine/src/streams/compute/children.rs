@@ -86,7 +86,8 @@ impl Children {
     pub async fn empty_orphans(&mut self, cx: &mut Context<'_>) -> Result<()> {
         self.load_all(cx).await?;
         let mut orphans = target_children(cx).await?;
-        let current: HashSet<&str> = self.by_table.values().flatten().map(|child| child.name.as_str()).collect();
+        let current: HashSet<&str> =
+            self.by_table.values().flatten().map(|child| child.name.as_str()).collect();
         orphans.retain(|name| cx.plan().owns_child(name) && !current.contains(name.as_str()));
         let time = range(cx.source_kept_from, i64::MAX);
         for names in orphans.chunks(NAMES_MAX) {

@@ -79,7 +79,11 @@ pub(super) struct Budget {
 
 impl Budget {
     pub fn of(piece: &Piece) -> Self {
-        Self { divisible: (piece.size != Size::Indivisible).then_some(piece.range), divisible_bytes: 0, bytes: 0 }
+        Self {
+            divisible: (piece.size != Size::Indivisible).then_some(piece.range),
+            divisible_bytes: 0,
+            bytes: 0,
+        }
     }
 
     /// Counts a row with the timestamp `ticks`.

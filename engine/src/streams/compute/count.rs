@@ -35,13 +35,17 @@ pub(super) async fn starts(
         let is_first = part.first_intact_key.is_some() || part.dirty.hull().first == i64::MIN;
         is_first || cx.plan().partitioning() == Partitioning::Other
     };
-    starts.extend(pending.extract_if(.., is_known).map(|part| (part.first_intact_key.unwrap_or(i64::MIN), part)));
+    starts.extend(
+        pending.extract_if(.., is_known).map(|part| (part.first_intact_key.unwrap_or(i64::MIN), part)),
+    );
     let mut round = 0;
     while !pending.is_empty() {
         let distance = search.distance(round);
-        let changed = hull(pending.iter().map(|part| part.dirty.hull().first).map(|first| range(first, first)));
+        let changed =
+            hull(pending.iter().map(|part| part.dirty.hull().first).map(|first| range(first, first)));
         let first = distance.map_or(i64::MIN, |ticks| changed.first.saturating_sub(ticks));
-        let keys = stored_keys(cx, children, piece, &pending, range(first, changed.last_inclusive - 1)).await?;
+        let keys =
+            stored_keys(cx, children, piece, &pending, range(first, changed.last_inclusive - 1)).await?;
         for part in std::mem::take(&mut pending) {
             let changed = part.dirty.hull().first;
             let keys = keys.get(part.child_name().unwrap_or_default()).map(Vec::as_slice).unwrap_or_default();
@@ -70,7 +74,8 @@ async fn stored_keys(
     time: TimeRange,
 ) -> Result<HashMap<String, Vec<i64>>> {
     let (plan, mut budget) = (cx.plan(), Budget::of(piece));
-    let mut keys: HashMap<_, _> = parts.iter().map(|part| (part.child_name().unwrap_or_default().to_owned(), Vec::new())).collect();
+    let mut keys: HashMap<_, _> =
+        parts.iter().map(|part| (part.child_name().unwrap_or_default().to_owned(), Vec::new())).collect();
     let names = children.restrict(parts.iter().filter_map(Part::child_name));
     let mut result = cx.query(plan.target_query(names.as_deref(), time)).await?;
     while let Some(batch) = result.query.next().await.transpose()? {

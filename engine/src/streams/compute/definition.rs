@@ -60,10 +60,12 @@ pub(super) fn find_target(engine: &Engine, stream: &Stream) -> Result<(Arc<Datab
     let catalog = engine.cache.catalog();
     let database = catalog.database(&stream.target_database)?;
     let stable = database.stable_by_uid(stream.target_uid);
-    let stable = stable.ok_or_else(|| dropped(&ObjectName::new(Some(&stream.target_database), &stream.target_table)))?;
+    let stable = stable
+        .ok_or_else(|| dropped(&ObjectName::new(Some(&stream.target_database), &stream.target_table)))?;
     Ok((Arc::clone(&database.info), Arc::clone(stable)))
 }
 
 fn dropped(table: &ObjectName) -> Error {
-    Error::with(Code::TableNotExist, format_args!("{table} was dropped")).hint("drop the stream and create it again")
+    Error::with(Code::TableNotExist, format_args!("{table} was dropped"))
+        .hint("drop the stream and create it again")
 }

@@ -61,7 +61,9 @@ pub(super) fn compare(
         let is_stale = stored.iter().any(|row| find(expected, row).is_none());
         match difference.deletes.last_mut() {
             _ if !is_stale => {}
-            Some((of, times)) if follows_delete && *of == child && may_delete(child, range(times.first, ticks)) => {
+            Some((of, times))
+                if follows_delete && *of == child && may_delete(child, range(times.first, ticks)) =>
+            {
                 times.last_inclusive = ticks;
             }
             _ => difference.deletes.push((child, range(ticks, ticks))),
@@ -158,7 +160,10 @@ mod tests {
     fn rows(rows: &[(usize, i64, Option<i64>)]) -> ChildRows {
         let times = TimestampMillisecondArray::from_iter_values(rows.iter().map(|row| row.1));
         let values = Int64Array::from_iter(rows.iter().map(|row| row.2));
-        ChildRows { children: rows.iter().map(|row| row.0).collect(), columns: vec![Arc::new(times), Arc::new(values)] }
+        ChildRows {
+            children: rows.iter().map(|row| row.0).collect(),
+            columns: vec![Arc::new(times), Arc::new(values)],
+        }
     }
 
     #[test]

@@ -20,7 +20,12 @@ pub(super) struct Gathered<'a> {
 
 impl<'a> Gathered<'a> {
     pub fn new(plan: &'a FittedPlan) -> Self {
-        Self { plan, selected: Vec::new(), children: Vec::new(), chunks: vec![Vec::new(); plan.columns().len()] }
+        Self {
+            plan,
+            selected: Vec::new(),
+            children: Vec::new(),
+            chunks: vec![Vec::new(); plan.columns().len()],
+        }
     }
 
     pub fn select(&mut self, row: usize, child: usize) {
@@ -47,9 +52,13 @@ impl<'a> Gathered<'a> {
         }
         let rows = UInt64Array::from_iter_values(self.selected.iter().map(|&(row, _)| row as u64));
         self.children.extend(self.selected.drain(..).map(|(_, child)| child));
-        for ((column, values), chunks) in self.plan.columns().iter().zip(batch.columns()).zip(&mut self.chunks) {
+        for ((column, values), chunks) in
+            self.plan.columns().iter().zip(batch.columns()).zip(&mut self.chunks)
+        {
             let values = take(values, &rows, None).map_err(Error::internal)?;
-            chunks.push(cast(&values, &column.data_type.arrow(self.plan.precision())).map_err(Error::internal)?);
+            chunks.push(
+                cast(&values, &column.data_type.arrow(self.plan.precision())).map_err(Error::internal)?,
+            );
         }
         Ok(())
     }
@@ -69,11 +78,14 @@ fn check(column: &ColumnDef, values: &dyn Array) -> Result<()> {
     if column.is_key && values.logical_null_count() > 0 {
         return Err(Error::with(Code::KeyNull, &column.name).hint("exclude NULL keys in the stream's WHERE"));
     }
-    let (data_type, texts, blobs) = (column.data_type, values.as_string_opt::<i32>(), values.as_binary_opt::<i32>());
+    let (data_type, texts, blobs) =
+        (column.data_type, values.as_string_opt::<i32>(), values.as_binary_opt::<i32>());
     if texts.is_some_and(|texts| !texts.iter().flatten().all(|text| data_type.fits(text)))
         || blobs.is_some_and(|blobs| !blobs.iter().flatten().all(|bytes| data_type.fits_bytes(bytes)))
     {
-        return Err(Error::with(Code::ValueTooLong, &column.name).hint("widen the column of the stream's target"));
+        return Err(
+            Error::with(Code::ValueTooLong, &column.name).hint("widen the column of the stream's target")
+        );
     }
     check_precision(&column.name, data_type, values)
 }

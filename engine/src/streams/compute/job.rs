@@ -26,7 +26,10 @@ use super::write::{delete, upsert};
 pub(super) enum Source {
     Range(TimeRange),
     /// Each table from its own time.
-    From { starts: Vec<(String, i64)>, last_inclusive: i64 },
+    From {
+        starts: Vec<(String, i64)>,
+        last_inclusive: i64,
+    },
 }
 
 #[derive(Debug)]
@@ -63,7 +66,13 @@ pub(super) struct Report {
 
 impl Job {
     pub fn new(source: Source) -> Self {
-        Self { source, partitions: Vec::new(), by_table: HashMap::new(), by_child: HashMap::new(), others: None }
+        Self {
+            source,
+            partitions: Vec::new(),
+            by_table: HashMap::new(),
+            by_child: HashMap::new(),
+            others: None,
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -111,7 +120,8 @@ impl Job {
         report: &mut Report,
     ) -> Result<()> {
         let probed = self.partitions.iter_mut().filter(|partition| partition.scope.first_window.is_some());
-        let probed = Vec::from_iter(probed.map(|partition| (partition.child.name.as_str(), &mut partition.scope)));
+        let probed =
+            Vec::from_iter(probed.map(|partition| (partition.child.name.as_str(), &mut partition.scope)));
         remainder::exclude(cx, children, open, probed).await?;
         let scopes = self.partitions.iter_mut().map(|partition| &mut partition.scope);
         scopes.chain(&mut self.others).for_each(|scope| scope.keys.clip(cx.storable));
@@ -122,12 +132,16 @@ impl Job {
         let stored = self.read_target(cx, children, &mut budget).await?;
 
         let has_composite_key = cx.plan().columns().iter().any(|column| column.is_key);
-        let may_delete = |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
+        let may_delete =
+            |index: usize, time| self.partitions.get(index).is_some_and(|of| of.scope.keys.covers(time));
         let difference = compare(&expected, &stored, has_composite_key, cx.source_kept_from, may_delete)?;
         report.has_frozen_change |= difference.has_frozen_change;
 
         let names = Vec::from_iter(self.partitions.into_iter().map(|partition| partition.child));
-        let deletes = difference.deletes.iter().filter_map(|&(index, time)| Some((names.get(index)?.name.as_str(), time)));
+        let deletes = difference
+            .deletes
+            .iter()
+            .filter_map(|&(index, time)| Some((names.get(index)?.name.as_str(), time)));
         delete(cx, deletes.collect()).await?;
         report.written_rows += upsert(cx, &names, &expected, difference.writes).await?;
         Ok(())
@@ -144,7 +158,9 @@ impl Job {
     ) -> Result<ChildRows> {
         let plan = cx.plan();
         let (query, last_inclusive) = match &self.source {
-            Source::From { starts, last_inclusive } => (plan.query_from(starts, *last_inclusive), *last_inclusive),
+            Source::From { starts, last_inclusive } => {
+                (plan.query_from(starts, *last_inclusive), *last_inclusive)
+            }
             Source::Range(time) => {
                 let tables = children.restrict(self.partitions.iter().filter_map(|of| of.table.as_deref()));
                 (plan.query(tables.as_deref(), *time), time.last_inclusive)
@@ -187,17 +203,29 @@ impl Job {
     }
 
     /// The index of a result row's partition, or `None` if the job leaves it alone.
-    fn partition_of(&mut self, cx: &mut Context<'_>, batch: &RecordBatch, row: usize) -> Result<Option<usize>> {
+    fn partition_of(
+        &mut self,
+        cx: &mut Context<'_>,
+        batch: &RecordBatch,
+        row: usize,
+    ) -> Result<Option<usize>> {
         if let Some(table) = cx.plan().source_table(batch, row)? {
             return Ok(self.by_table.get(table.as_str()).copied());
         }
         if let Some(&index) = self.by_child.get(&cx.plan().child_name(batch, row)?) {
             return Ok(Some(index));
         }
-        Ok(child_of(cx, batch, row).zip(self.others.clone()).map(|(child, scope)| self.add_child(child, scope)))
+        Ok(child_of(cx, batch, row)
+            .zip(self.others.clone())
+            .map(|(child, scope)| self.add_child(child, scope)))
     }
 
-    async fn read_target(&mut self, cx: &Context<'_>, children: &Children, budget: &mut Budget) -> Result<ChildRows> {
+    async fn read_target(
+        &mut self,
+        cx: &Context<'_>,
+        children: &Children,
+        budget: &mut Budget,
+    ) -> Result<ChildRows> {
         let (plan, keys) = (cx.plan(), hull(self.scopes().map(|scope| scope.keys.hull())));
         let mut gathered = Gathered::new(plan);
         if keys.is_empty() {
@@ -212,8 +240,10 @@ impl Job {
             for (row, (name, &key)) in names.iter().zip(keys.iter()).enumerate() {
                 let name = name.unwrap_or_default();
                 let known = current.filter(|(known, _)| *known == name);
-                let (_, index) = *current.insert(known.unwrap_or_else(|| (name, self.stored_partition(plan, name))));
-                let is_in_scope = |index: &usize| self.partitions.get(*index).is_some_and(|of| of.scope.keys.contains(key));
+                let (_, index) =
+                    *current.insert(known.unwrap_or_else(|| (name, self.stored_partition(plan, name))));
+                let is_in_scope =
+                    |index: &usize| self.partitions.get(*index).is_some_and(|of| of.scope.keys.contains(key));
                 if let Some(index) = index.filter(is_in_scope) {
                     budget.charge(key, row_bytes)?;
                     gathered.select(row, index);

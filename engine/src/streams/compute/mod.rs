@@ -98,7 +98,11 @@ pub(crate) struct Step {
 
 impl Computation {
     /// Continues from the stream's checkpoint.
-    pub(crate) fn open<'a>(engine: &'a Arc<Engine>, stream: &'a Stream, fence: Fence) -> BoxFuture<'a, Result<Self>> {
+    pub(crate) fn open<'a>(
+        engine: &'a Arc<Engine>,
+        stream: &'a Stream,
+        fence: Fence,
+    ) -> BoxFuture<'a, Result<Self>> {
         Box::pin(async move {
             let (create, zone) = (Arc::new(parse_create_stream(&stream.sql)?), stream.time_zone()?);
             let session = engine.stream_session(&stream.owner, fence)?;
@@ -141,7 +145,12 @@ impl Computation {
             match change {
                 Change::Rows { .. } => {}
                 Change::Deleted { table, time } => {
-                    self.worker.schedule.invalidate(&self.definition.plan, table.as_ref(), *time, record.received_ns);
+                    self.worker.schedule.invalidate(
+                        &self.definition.plan,
+                        table.as_ref(),
+                        *time,
+                        record.received_ns,
+                    );
                 }
                 Change::Table { name, dropped } => self.note_table(name, *dropped, record.received_ns),
                 Change::Schema => self.needs_reload = true,
@@ -183,7 +192,11 @@ impl Computation {
 
     /// When [`Self::step`] has work without further changes. It is 0 if there is work now.
     pub(crate) fn next_due_ns(&self) -> Option<i64> {
-        if self.backfill.is_some() || !self.is_settled() { Some(0) } else { self.worker.schedule.delayed_until_ns() }
+        if self.backfill.is_some() || !self.is_settled() {
+            Some(0)
+        } else {
+            self.worker.schedule.delayed_until_ns()
+        }
     }
 
     /// Whether every noted change is in the target, or is found again by [`Self::open`] after [`Self::save`].
@@ -221,13 +234,15 @@ impl Computation {
             self.recompute_results();
         }
         if self.needs_reload || is_target_altered {
-            let definition = Definition::load(&engine, &session, &statement, &self.stream, &self.create).await?;
+            let definition =
+                Definition::load(&engine, &session, &statement, &self.stream, &self.create).await?;
             self.definition = Arc::new(definition);
             self.worker.children = Children::default();
             self.needs_reload = false;
             self.is_source_dropped = false;
         }
-        let source_database = Arc::clone(&engine.cache.catalog().database(&self.stream.source_database)?.info);
+        let source_database =
+            Arc::clone(&engine.cache.catalog().database(&self.stream.source_database)?.info);
         let storable = target_database.options.accepted_ticks(statement.now_ns);
         let definition = Arc::clone(&self.definition);
         let mut cx = Context {

@@ -70,7 +70,8 @@ pub(super) async fn skip_expired(cx: &Context<'_>, children: &Children, parts: &
     let mut intact = first_keys(cx, names.as_deref(), range(kept_from, i64::MAX)).await?;
     intact.retain(|child, _| expired.contains_key(child) && cx.plan().owns_child(child));
     for part in parts.iter_mut().filter(|part| reaches_expired(part)) {
-        part.first_intact_key = part.child_name().map_or_else(|| intact.values().min(), |name| intact.get(name)).copied();
+        part.first_intact_key =
+            part.child_name().map_or_else(|| intact.values().min(), |name| intact.get(name)).copied();
         part.dirty.clip(range(part.first_intact_key.unwrap_or(i64::MIN), i64::MAX));
     }
     parts.retain(|part| !part.dirty.ranges().is_empty());

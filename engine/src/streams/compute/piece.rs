@@ -81,7 +81,9 @@ impl Piece {
         let count = count.max(2);
         if let Some(tables) = self.tables.as_ref().filter(|tables| tables.len() > 1) {
             let chunks = tables.chunks(tables.len().div_ceil(count));
-            return chunks.map(|chunk| Self::of_tables(chunk.to_vec(), self.windows, Size::Unknown)).collect();
+            return chunks
+                .map(|chunk| Self::of_tables(chunk.to_vec(), self.windows, Size::Unknown))
+                .collect();
         }
         let occupied = occupied.intersect(self.range);
         if occupied.first >= occupied.last_inclusive {
@@ -99,7 +101,8 @@ impl Piece {
     }
 
     fn during(&self, range: TimeRange) -> Self {
-        let tables = self.tables.as_ref().map(|tables| tables.iter().map(|(name, _)| (Arc::clone(name), range)));
+        let tables =
+            self.tables.as_ref().map(|tables| tables.iter().map(|(name, _)| (Arc::clone(name), range)));
         Self { tables: tables.map(Iterator::collect), range, windows: self.windows, size: Size::Unknown }
     }
 

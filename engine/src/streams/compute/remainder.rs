@@ -44,7 +44,9 @@ pub(super) async fn exclude(
 
 /// Whether the run would write the partition's first window, and expired rows may have belonged to it.
 fn may_be_cut(kind: WindowKind, scope: &Scope, kept_from: i64) -> bool {
-    let Some(window) = scope.first_window.filter(|window| scope.keys.contains(window.first)) else { return false };
+    let Some(window) = scope.first_window.filter(|window| scope.keys.contains(window.first)) else {
+        return false;
+    };
     let has_no_boundary = match kind {
         WindowKind::Session { gap_ticks } => window.first.saturating_sub(gap_ticks) < kept_from,
         WindowKind::State => true,

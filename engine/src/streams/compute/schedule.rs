@@ -105,7 +105,8 @@ impl Schedule {
     /// Notes the written rows of a record, and then advances the watermark.
     pub fn note_rows(&mut self, plan: &StreamPlan, record: &ChangeRecord, vgroup: VgroupId) {
         let watermark = self.watermark.before_record(vgroup, record.received_ns);
-        let first_live = watermark.filter(|_| self.ignores_expired).map_or(i64::MIN, |at| first_live(plan, at));
+        let first_live =
+            watermark.filter(|_| self.ignores_expired).map_or(i64::MIN, |at| first_live(plan, at));
         let mut newest = None;
         // The tables of one write often have the same timestamps.
         let mut previous: Option<(TimeRange, TimeRange)> = None;

@@ -76,7 +76,8 @@ mod tests {
 
     #[test]
     fn unchanged_and_delayed_count_windows_leave_the_scope() {
-        let mut scope = Scope { keys: RangeSet::of(range(0, 100)), dirty_from: 15, open_from: 100, first_window: None };
+        let mut scope =
+            Scope { keys: RangeSet::of(range(0, 100)), dirty_from: 15, open_from: 100, first_window: None };
         let verdicts = [(0, 9, true), (10, 19, true), (20, 22, false)].map(|(start, end, is_full)| {
             scope.judge(Window { start, end, is_full: Some(is_full) }, OpenWindows::Keep, true)
         });

@@ -91,7 +91,8 @@ impl Worker {
         let children = self.children.restrict(parts.iter().filter_map(Part::child_name));
         let source = extent(cx, plan.extent_query(tables.as_deref(), cover.source)).await?;
         let target = extent(cx, plan.target_extent_query(children.as_deref(), cover.keys)).await?;
-        let source_rows_max = if plan.window() == WindowKind::Rows { RESULT_ROWS_MAX } else { SOURCE_ROWS_MAX };
+        let source_rows_max =
+            if plan.window() == WindowKind::Rows { RESULT_ROWS_MAX } else { SOURCE_ROWS_MAX };
         // Twice as many as necessary, so that uneven parts need not be divided again.
         let count = (2 * (source.rows / source_rows_max).max(target.rows / RESULT_ROWS_MAX)).max(parts_min);
         let occupied = hull([plan.starts(source.time), target.time]).intersect(cover.keys);

@@ -56,9 +56,14 @@ pub(super) async fn upsert(
     // A table that is not the target's child has one of the names.
     let names = Vec::from_iter(children.iter().map(|child| (cx.target_database.id, child.name.as_str())));
     let tables = cx.engine.lookup_tables(&names).await?;
-    let is_child = |kind: &TableKind| matches!(kind, TableKind::Child { stable, .. } if *stable == cx.target_uid);
-    let taken: BTreeSet<&str> =
-        tables.iter().flatten().filter(|table| !is_child(&table.kind)).map(|table| table.name.as_str()).collect();
+    let is_child =
+        |kind: &TableKind| matches!(kind, TableKind::Child { stable, .. } if *stable == cx.target_uid);
+    let taken: BTreeSet<&str> = tables
+        .iter()
+        .flatten()
+        .filter(|table| !is_child(&table.kind))
+        .map(|table| table.name.as_str())
+        .collect();
     selected.retain(|(child, _)| !taken.contains(child.name.as_str()));
     cx.skip(error.hint("drop the table that has the name of the stream's child table"));
     write(cx, &rows.columns, &selected).await
@@ -95,7 +100,12 @@ fn route(cx: &Context<'_>, columns: &[ArrayRef], rows: &[Selected<'_>]) -> Resul
     Ok(writes)
 }
 
-fn block(cx: &Context<'_>, columns: &[ArrayRef], rows: &[Selected<'_>], part: Range<usize>) -> Result<WriteBlock> {
+fn block(
+    cx: &Context<'_>,
+    columns: &[ArrayRef],
+    rows: &[Selected<'_>],
+    part: Range<usize>,
+) -> Result<WriteBlock> {
     let ids = cx.plan().columns().iter().map(|column| column.id);
     let columns = ids.zip(columns.iter().map(|column| column.slice(part.start, part.len()))).collect();
     let (mut runs, mut end) = (Vec::new(), 0);

@@ -34,7 +34,11 @@ pub(super) struct Checkpointer<'a> {
 }
 
 impl<'a> Checkpointer<'a> {
-    pub(super) const fn new(engine: &'a Engine, stream: &'a mut Stream, updates: watch::Receiver<Settled>) -> Self {
+    pub(super) const fn new(
+        engine: &'a Engine,
+        stream: &'a mut Stream,
+        updates: watch::Receiver<Settled>,
+    ) -> Self {
         Self { engine, stream, updates, durable_steps: 0 }
     }
 

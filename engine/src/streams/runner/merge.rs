@@ -133,7 +133,8 @@ impl Merge {
     }
 
     pub(super) fn offsets(&self) -> BTreeMap<VgroupId, Version> {
-        let offset = |cursor: &Cursor| cursor.records.front().map_or(cursor.next, |(_, record)| record.version);
+        let offset =
+            |cursor: &Cursor| cursor.records.front().map_or(cursor.next, |(_, record)| record.version);
         self.cursors.iter().map(|(vgroup, cursor)| (*vgroup, offset(cursor))).collect()
     }
 
@@ -187,7 +188,10 @@ mod tests {
     #[test]
     fn a_vgroup_with_a_backlog_holds_back_the_others() {
         let mut merge = Merge::new(&[(A, Version(0)), (B, Version(0))].into());
-        assert_eq!(round(&mut merge, batch(&[(0, 10), (1, 30)], 2, 9), batch(&[(0, 20), (1, 50)], 2, 2)), [10, 20, 30]);
+        assert_eq!(
+            round(&mut merge, batch(&[(0, 10), (1, 30)], 2, 9), batch(&[(0, 20), (1, 50)], 2, 2)),
+            [10, 20, 30]
+        );
         assert_eq!(round(&mut merge, batch(&[(2, 40)], 3, 9), batch(&[], 2, 2)), [40]);
         assert_eq!(round(&mut merge, batch(&[], 9, 9), batch(&[], 2, 2)), [50]);
         assert!(merge.is_caught_up() && !merge.has_records());

@@ -28,7 +28,8 @@ pub(super) async fn run(engine: Arc<Engine>, id: StreamId, mut stopping: watch::
     loop {
         let started = Instant::now();
         let attempt = AssertUnwindSafe(Box::pin(runner.attempt(&mut stopping))).catch_unwind().await;
-        let Err(error) = attempt.unwrap_or_else(|_| Err(Error::internal("the stream's task panicked"))) else {
+        let Err(error) = attempt.unwrap_or_else(|_| Err(Error::internal("the stream's task panicked")))
+        else {
             return;
         };
         if *stopping.borrow() {
@@ -87,7 +88,8 @@ impl Runner {
         };
         let text = error.to_string();
         stream.progress.last_error = Some((self.engine.clock.now_ns(), text.clone()));
-        let stored = self.engine.mnode.checkpoint_stream(stream.id, stream.epoch, stream.progress.clone()).await;
+        let stored =
+            self.engine.mnode.checkpoint_stream(stream.id, stream.epoch, stream.progress.clone()).await;
         if stored.is_ok() {
             metrics::counter!("tidemark_stream_errors_total").increment(1);
             if self.logged.as_ref() != Some(&text) {

@@ -17,7 +17,8 @@ pub(super) const fn fence_of(stream: &Stream) -> Fence {
 impl Engine {
     /// After this, no write or delete of an epoch below `stream.epoch` reaches the target.
     pub(crate) async fn fence_stream(&self, stream: &Stream) -> Result<()> {
-        let unless_fenced = |error: Error| if error.code() == Code::StreamFenced { Ok(()) } else { Err(error) };
+        let unless_fenced =
+            |error: Error| if error.code() == Code::StreamFenced { Ok(()) } else { Err(error) };
         match self.fence_vgroups(stream, unless_fenced).await {
             Err(_) if self.cache.catalog().database(&stream.target_database).is_err() => Ok(()),
             fenced => fenced,
@@ -34,7 +35,8 @@ impl Engine {
         let mut layout = Arc::clone(&self.cache.catalog().database(&stream.target_database)?.info);
         loop {
             let vgroups = layout.vgroups.iter().copied();
-            let fenced = vgroups.map(|vgroup| async move { self.vnode(vgroup)?.fence(fence).await.or_else(on_error) });
+            let fenced =
+                vgroups.map(|vgroup| async move { self.vnode(vgroup)?.fence(fence).await.or_else(on_error) });
             match try_join_all(Vec::from_iter(fenced)).await {
                 Ok(_) => return Ok(()),
                 Err(error) => layout = self.await_new_layout(&layout, error).await?,
@@ -48,7 +50,8 @@ impl Engine {
         let offsets = &stream.progress.offsets;
         let layout = Arc::clone(&self.cache.catalog().database(&stream.source_database)?.info);
         // The stream has yet to reach a live vgroup without an offset, and has finished a retired one.
-        let start = |vgroup| offsets.get(&vgroup).copied().or((!layout.is_retired(vgroup)).then_some(Version::ZERO));
+        let start =
+            |vgroup| offsets.get(&vgroup).copied().or((!layout.is_retired(vgroup)).then_some(Version::ZERO));
         let starts = layout.log_vgroups().into_iter().filter_map(|vgroup| Some((vgroup, start(vgroup)?)));
         let lags = starts.map(|(vgroup, from)| async move { self.vnode(vgroup)?.change_lag(from).await });
         let lags = Vec::from_iter(lags);

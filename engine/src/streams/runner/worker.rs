@@ -80,7 +80,10 @@ impl<'a> Worker<'a> {
             }
             self.feed.follow_layout()?;
             if self.feed.take_loss() {
-                tracing::warn!(stream = self.name, "source records were lost, recomputing the stream from storage");
+                tracing::warn!(
+                    stream = self.name,
+                    "source records were lost, recomputing the stream from storage"
+                );
                 metrics::counter!("tidemark_stream_recomputes_total").increment(1);
                 self.computation.recompute();
             }

@@ -93,7 +93,8 @@ impl Subscribe {
     }
 
     pub fn replay_speed(&self) -> Result<Option<f64>> {
-        let Some((_, text)) = self.settings().find(|(key, _)| key.eq_ignore_ascii_case(REPLAY_SPEED_KEY)) else {
+        let Some((_, text)) = self.settings().find(|(key, _)| key.eq_ignore_ascii_case(REPLAY_SPEED_KEY))
+        else {
             return Ok(None);
         };
         text.trim().parse().map(Some).map_err(|_| {

@@ -20,7 +20,9 @@ impl MnodeState {
     }
 
     pub(in crate::state) fn check_stable_has_no_stream(&self, by: &str, stable: TableUid) -> Result<()> {
-        self.refuse_for_streams(by, |stream| stream.source_relation() == stable || stream.target_uid == stable)
+        self.refuse_for_streams(by, |stream| {
+            stream.source_relation() == stable || stream.target_uid == stable
+        })
     }
 
     /// Refuses to drop or rename a column or tag of a stream's target, or one of its source that it reads.
@@ -30,8 +32,9 @@ impl MnodeState {
         stable: TableUid,
         change: &StableChange,
     ) -> Result<()> {
-        let (StableChange::DropColumn(name) | StableChange::DropTag(name) | StableChange::RenameTag { name, .. }) =
-            change
+        let (StableChange::DropColumn(name)
+        | StableChange::DropTag(name)
+        | StableChange::RenameTag { name, .. }) = change
         else {
             return Ok(());
         };
@@ -56,7 +59,9 @@ impl MnodeState {
         match hidden.len() {
             0 if seen.is_empty() => Ok(()),
             0 => Err(error()),
-            count => Err(error().about(format_args!("({count} not visible to you: ask their owners or root)"))),
+            count => {
+                Err(error().about(format_args!("({count} not visible to you: ask their owners or root)")))
+            }
         }
     }
 }

@@ -72,7 +72,8 @@ fn create(state: &mut MnodeState, source: usize, target: usize) -> Result<(), Co
 }
 
 fn checkpoint(id: StreamId, epoch: u64, next: u64) -> Command {
-    let progress = StreamProgress { offsets: [(VgroupId(2), Version(next))].into(), ..StreamProgress::default() };
+    let progress =
+        StreamProgress { offsets: [(VgroupId(2), Version(next))].into(), ..StreamProgress::default() };
     Command::CheckpointStream { id, epoch, progress }
 }
 
@@ -94,8 +95,16 @@ fn a_table_that_was_dropped_during_create_is_noticed() {
     for (name, code) in [("t0", Code::TableNotExist), ("t1", Code::StableNotExist)] {
         let state = &mut with_tables(2);
         let checked = definition(state, 0, 1);
-        run(state, Command::DropStable { by: ROOT.into(), database: "d".into(), name: name.into(), if_exists: false })
-            .unwrap();
+        run(
+            state,
+            Command::DropStable {
+                by: ROOT.into(),
+                database: "d".into(),
+                name: name.into(),
+                if_exists: false,
+            },
+        )
+        .unwrap();
         assert_eq!(change(state, checked), Err(code));
     }
 }
@@ -137,7 +146,8 @@ fn restored_streams_recompute_under_new_ids() {
     create(&mut state, 0, 1).unwrap();
     state.recompute_streams();
     create(&mut state, 1, 2).unwrap();
-    let streams = Vec::from_iter(state.streams().map(|stream| (stream.id.0, stream.progress.backfill.is_some())));
+    let streams =
+        Vec::from_iter(state.streams().map(|stream| (stream.id.0, stream.progress.backfill.is_some())));
     assert_eq!(streams, [(RESTORE_ID_GAP + 2, true), (RESTORE_ID_GAP + 3, false)]);
     let snapshot = Snapshot { checkpoint: raft::Checkpoint::default(), state };
     assert_eq!(Snapshot::decode(&snapshot.encode()).unwrap().state, snapshot.state);

@@ -17,7 +17,10 @@ fn options_have_defaults_and_any_order() {
     assert_eq!(options(create("INTO o")), (Trigger::WindowClose, 0, true, true, false));
     let all = "FILL_HISTORY 1 ASYNC IGNORE UPDATE 0 DELETE_MARK 1d WATERMARK 2a IGNORE EXPIRED 0 \
         TRIGGER MAX_DELAY 5s INTO o";
-    assert_eq!(options(create(all)), (Trigger::MaxDelay { ns: 5_000_000_000 }, 2_000_000, false, false, true));
+    assert_eq!(
+        options(create(all)),
+        (Trigger::MaxDelay { ns: 5_000_000_000 }, 2_000_000, false, false, true)
+    );
     let projection = parse_create_stream("CREATE STREAM s TRIGGER WINDOW_CLOSE INTO o AS SELECT * FROM t");
     assert_eq!(projection.unwrap().trigger, Trigger::AtOnce);
 }
@@ -35,7 +38,10 @@ fn the_target_has_columns_tags_and_a_subtable() {
 #[test]
 fn resume_has_two_modifiers() {
     let resume = StreamStatement::Resume { if_exists: true, ignore_untreated: true, name: "s".into() };
-    assert_eq!(parse("resume stream if exists ignore untreated S;").unwrap(), Statement::Stream(Box::new(resume)));
+    assert_eq!(
+        parse("resume stream if exists ignore untreated S;").unwrap(),
+        Statement::Stream(Box::new(resume))
+    );
 }
 
 #[test]

@@ -47,7 +47,11 @@ fn of_parquet(source: &Source) -> Result<Option<(Format, ExportSchema)>> {
     Ok(reader.exported.map(|schema| (Format::Parquet(types), schema)))
 }
 
-fn of_csv(source: &Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result<Option<(Format, ExportSchema)>> {
+fn of_csv(
+    source: &Source,
+    args: &ImportArgs,
+    notes: &mut Vec<String>,
+) -> Result<Option<(Format, ExportSchema)>> {
     let is_described = args.delimiter.is_some()
         || args.header_line.is_some()
         || args.encoding.is_some()
@@ -65,21 +69,24 @@ fn of_csv(source: &Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result
     let dialect = Dialect { delimiter: b',', quote: b'"', is_padded: false };
     let mut first = Record::default();
     let next = CsvReader::new(Lines::open(source, encoding_rs::UTF_8), dialect).next(&mut first)?;
-    let header = first.cells().map(|cell| if schema.raw_text { cell.text } else { formula::unescape(cell.text) });
+    let header =
+        first.cells().map(|cell| if schema.raw_text { cell.text } else { formula::unescape(cell.text) });
     // The first name may start with a byte order mark, which the reader removes.
     let names = schema.columns.iter().map(|column| column.name.trim_start_matches('\u{feff}'));
     if !matches!(next, Next::Row) || !header.map(|name| name.trim_start_matches('\u{feff}')).eq(names) {
         notes.push(ignored_note(&schema, args, "the file has other columns or another layout"));
         return Ok(None);
     }
-    let (width, time_column) = (first.len(), schema.columns.iter().position(|column| column.role == Role::Time));
+    let (width, time_column) =
+        (first.len(), schema.columns.iter().position(|column| column.role == Role::Time));
     let layout = CsvLayout { dialect, first, has_header: true, unit_lines: Vec::new(), width, time_column };
     Ok(Some((Format::Csv(layout), schema)))
 }
 
 /// Without its tags, the rows of all child tables would go to one table.
 fn ignored_note(schema: &ExportSchema, args: &ImportArgs, reason: &str) -> String {
-    let (note, tags) = (format!("ignored {}: {reason}", sidecar_path(&args.file).display()), schema.names(Role::Tag));
+    let (note, tags) =
+        (format!("ignored {}: {reason}", sidecar_path(&args.file).display()), schema.names(Role::Tag));
     if tags.is_empty() || !args.tags.is_empty() {
         return note;
     }
@@ -93,7 +100,10 @@ fn read_sidecar(args: &ImportArgs) -> Result<Option<ExportSchema>> {
     }
     read_json(&path, SIDECAR_BYTES_MAX).map(Some).map_err(|cause| {
         let cause = excerpt(&cause);
-        Error::text(Code::Io, format!("cannot read the export's schema: path={} cause={cause}", path.display()))
-            .hint("export the table again, or delete that file to detect the types")
+        Error::text(
+            Code::Io,
+            format!("cannot read the export's schema: path={} cause={cause}", path.display()),
+        )
+        .hint("export the table again, or delete that file to detect the types")
     })
 }

@@ -28,8 +28,7 @@ impl ChildName {
         let child_column = names::child_column(input);
         let is_stored =
             table.tags.is_empty() || table.columns.iter().any(|column| column.name == child_column);
-        let tbname =
-            detected.values.iter().find(|column| !is_stored && input.name(**column) == child_column);
+        let tbname = detected.values.iter().find(|column| !is_stored && input.name(**column) == child_column);
         let parts = match (&args.name, tbname) {
             (Some(template), _) => parse(template, &input.names)?,
             (None, Some(column)) => vec![Part::Column(*column)],

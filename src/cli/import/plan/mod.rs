@@ -53,7 +53,8 @@ impl Plan {
                         .hint("two columns of the file differ only in case; rename one"));
                 }
                 Some(column) => values.push(readings.field(source, column)?),
-                None if name.uses(source) || (label == names::child_column(&detected.input) && !tags.is_empty()) => {}
+                None if name.uses(source)
+                    || (label == names::child_column(&detected.input) && !tags.is_empty()) => {}
                 None => {
                     return Err(Error::with(
                         Code::InvalidColumn,

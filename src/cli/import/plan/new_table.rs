@@ -43,10 +43,13 @@ pub fn database(detected: &Detected, args: &ImportArgs, now_s: i64) -> Result<Da
 /// A table whose types hold the file's values. It is checked here, so that a dry run finds what CREATE would refuse.
 pub fn table(detected: &Detected, args: &ImportArgs, database: Database, now_s: i64) -> Result<Table> {
     let readings = Readings::new(detected, args);
-    let is_stored =
-        |column: &&usize| detected.tags.is_empty() || detected.input.name(**column) != names::child_column(&detected.input);
+    let is_stored = |column: &&usize| {
+        detected.tags.is_empty() || detected.input.name(**column) != names::child_column(&detected.input)
+    };
     let exported = detected.input.exported.as_ref();
-    let key = exported.filter(|schema| args.ts == schema.names(Role::Time)).and_then(|schema| schema.names(Role::Key).pop());
+    let key = exported
+        .filter(|schema| args.ts == schema.names(Role::Time))
+        .and_then(|schema| schema.names(Role::Key).pop());
     let build = |lengths: Lengths| {
         let define = |source: &usize| column(&readings, *source, database.precision, lengths);
         let sources = [&detected.time].into_iter().chain(detected.values.iter().filter(is_stored));
@@ -67,12 +70,7 @@ enum Lengths {
     Tight,
 }
 
-fn column(
-    readings: &Readings<'_>,
-    source: usize,
-    precision: Precision,
-    lengths: Lengths,
-) -> Result<Column> {
+fn column(readings: &Readings<'_>, source: usize, precision: Precision, lengths: Lengths) -> Result<Column> {
     let detected = readings.detected;
     let (stats, is_tag) = (detected.profile.column(source)?, detected.tags.contains(&source));
     let max = if is_tag { VARCHAR_TAG_BYTES_MAX } else { VARCHAR_BYTES_MAX };
@@ -83,7 +81,11 @@ fn column(
     let length = |bytes| u16::try_from(width(bytes)).unwrap_or(max).min(max);
     let data_type = match detected.input.declared_type(source) {
         _ if source == detected.time => DataType::Timestamp,
-        Some(exact) if detected.input.exported.is_some() && lengths == Lengths::Roomy && exact.length() > 0 => exact,
+        Some(exact)
+            if detected.input.exported.is_some() && lengths == Lengths::Roomy && exact.length() > 0 =>
+        {
+            exact
+        }
         Some(DataType::Varchar(_)) => DataType::Varchar(length(stats.bytes_max)),
         Some(DataType::NChar(_)) => DataType::NChar(length(stats.bytes_max)),
         Some(DataType::Varbinary(_)) => DataType::Varbinary(length(stats.bytes_max.saturating_sub(2) / 2)),

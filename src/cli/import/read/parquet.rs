@@ -49,7 +49,8 @@ impl ParquetReader {
             return Err(too_many_cells(name, 1));
         }
         let exported = exported_schema(&builder);
-        let has_blob = exported.iter().flat_map(|schema| &schema.columns).any(|column| column.data_type.is_blob());
+        let has_blob =
+            exported.iter().flat_map(|schema| &schema.columns).any(|column| column.data_type.is_blob());
         let (batch_rows, line_bytes_max) =
             if has_blob { (BLOB_BATCH_ROWS, BLOB_LINE_BYTES_MAX) } else { (BATCH_ROWS, LINE_BYTES_MAX) };
         let batches = decode(name, || builder.with_batch_size(batch_rows).build())?;
@@ -79,7 +80,9 @@ impl ParquetReader {
                 }
                 _ => Arc::clone(array),
             };
-            if let Some(line) = decode(&self.file, || append_column(&array, &mut self.rows, self.line_bytes_max))? {
+            if let Some(line) =
+                decode(&self.file, || append_column(&array, &mut self.rows, self.line_bytes_max))?
+            {
                 return Err(line_too_long(&self.file, line));
             }
         }
@@ -108,7 +111,8 @@ fn exported_schema(builder: &ParquetRecordBatchReaderBuilder<std::fs::File>) -> 
     let text = entries.iter().find(|entry| entry.key == PARQUET_KEY)?.value.as_deref()?;
     let schema: ExportSchema = serde_json::from_str(text).ok()?;
     // Other programs keep the metadata when they change a file.
-    let described = schema.columns.iter().map(|column| (&column.name, column.data_type.arrow(schema.precision)));
+    let described =
+        schema.columns.iter().map(|column| (&column.name, column.data_type.arrow(schema.precision)));
     let actual = builder.schema().fields().iter().map(|field| (field.name(), field.data_type().clone()));
     described.eq(actual).then_some(schema)
 }
@@ -120,11 +124,17 @@ fn exact_times(array: &dyn Array, precision: Precision) -> Result<ArrayRef, Arro
         false => ticks.to_string(),
     };
     let ticks = arrow::compute::cast(array, &Arrow::Int64)?;
-    Ok(Arc::new(ticks.as_primitive::<Int64Type>().iter().map(|ticks| ticks.map(text)).collect::<StringArray>()))
+    Ok(Arc::new(
+        ticks.as_primitive::<Int64Type>().iter().map(|ticks| ticks.map(text)).collect::<StringArray>(),
+    ))
 }
 
 /// Appends a cell to each row. Stops at a row that gets too long and returns its number.
-fn append_column(array: &dyn Array, rows: &mut [Record], bytes_max: usize) -> Result<Option<u64>, ArrowError> {
+fn append_column(
+    array: &dyn Array,
+    rows: &mut [Record],
+    bytes_max: usize,
+) -> Result<Option<u64>, ArrowError> {
     let formatter = ArrayFormatter::try_new(array, &FormatOptions::new())?;
     let nulls = array.logical_nulls();
     let (kind, prefix) = match array.data_type() {

@@ -40,7 +40,8 @@ message!(state::Fences = pb::Fences { fences });
 message!(record::Fence = pb::Fence { stream, epoch });
 message!(state::AppliedWrite = pb::AppliedWrite { sequence, version });
 message!(
-    state::GroupState = pb::GroupState { owner, epoch, committed, start, snapshot, hold_ns, was_new_at_split }
+    state::GroupState =
+        pb::GroupState { owner, epoch, committed, start, snapshot, hold_ns, was_new_at_split }
 );
 message!(state::SnapshotState = pb::SnapshotState { version, cursor, schemas });
 message!(state::Committed = pb::Committed { offset, consumer, sequence });

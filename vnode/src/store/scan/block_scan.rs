@@ -56,7 +56,8 @@ impl BlockScan {
     pub(crate) fn next_block(&mut self) -> Result<Option<RowBlock>> {
         let Some(merged) = self.scan.next_rows()? else { return Ok(None) };
         let runs = merged.runs.iter();
-        let runs = runs.map(|run| BlockRun { table: run.table, end: u32::try_from(run.end).unwrap_or(u32::MAX) });
+        let runs =
+            runs.map(|run| BlockRun { table: run.table, end: u32::try_from(run.end).unwrap_or(u32::MAX) });
         Ok(Some(RowBlock {
             owner: self.owner,
             schema_version: self.schema_version,

@@ -22,7 +22,8 @@ pub(super) struct Events {
 impl Events {
     /// `None` if no event follows `cursor`.
     pub(super) fn after(view: &View, cursor: &SnapshotCursor) -> Option<Self> {
-        let has_events = view.topic.meta != TopicMeta::Without && !matches!(view.topic.source, Source::Query(_));
+        let has_events =
+            view.topic.meta != TopicMeta::Without && !matches!(view.topic.source, Source::Query(_));
         let is_ahead = !matches!(cursor, SnapshotCursor::Row(_) | SnapshotCursor::End);
         (has_events && is_ahead).then(|| Self { cursor: cursor.clone(), events: Vec::new(), bytes: 0 })
     }
@@ -58,7 +59,8 @@ impl Events {
     fn add_stables(&mut self, view: &View, first: TableUid) -> bool {
         let state = view.state().read();
         let Some(snapshot) = view.snapshot(&state) else { return false };
-        let is_shown = |uid: TableUid| !matches!(view.topic.source, Source::Stable { stable, .. } if stable != uid);
+        let is_shown =
+            |uid: TableUid| !matches!(view.topic.source, Source::Stable { stable, .. } if stable != uid);
         let mut has_any = false;
         for stable in state.stables_in(snapshot, first).filter(|stable| is_shown(stable.uid)) {
             has_any = true;
@@ -85,7 +87,10 @@ impl Events {
         let Some(snapshot) = view.snapshot(&state) else { return Ok(false) };
         for (uid, is_shown) in uids.iter().zip(shown) {
             let table = is_shown.then(|| table_in(&state, snapshot, *uid)).flatten();
-            self.add(SnapshotCursor::Table(*uid), table.and_then(|table| meta::create_tables(&state, &[table])));
+            self.add(
+                SnapshotCursor::Table(*uid),
+                table.and_then(|table| meta::create_tables(&state, &[table])),
+            );
             if self.is_full(view) {
                 break;
             }

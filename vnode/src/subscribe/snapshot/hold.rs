@@ -54,7 +54,9 @@ impl Hold {
         let (replica, record) = (Arc::clone(replica), record_of(&self.request, SnapshotStep::ReleaseHold));
         // In the background, so that it cannot delay or fail a message. After an error the next read tries again.
         self.releasing = Some(tokio::spawn(async move {
-            if let Err(error) = replica.proposer.pipelined(|state, _, _| control::snapshot(state, record)).await {
+            if let Err(error) =
+                replica.proposer.pipelined(|state, _, _| control::snapshot(state, record)).await
+            {
                 tracing::debug!(vgroup = %replica.vgroup, %error, "cannot release a snapshot's hold on the WAL");
             }
         }));

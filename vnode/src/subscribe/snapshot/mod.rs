@@ -147,7 +147,8 @@ async fn begin(replica: &Replica, request: &SubscribeRequest) -> Result<Option<(
     let version = logged.await?;
     let state = replica.state.read();
     check_owner(&state, request)?;
-    let has_begun = state.groups.get(request.topic, &request.group).is_some_and(|held| held.snapshot.is_some());
+    let has_begun =
+        state.groups.get(request.topic, &request.group).is_some_and(|held| held.snapshot.is_some());
     Ok(version.zip(store).filter(|_| has_begun))
 }
 

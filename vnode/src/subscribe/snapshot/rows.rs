@@ -100,7 +100,9 @@ impl Rows {
 
     pub(super) fn is_full(&self, view: &View) -> bool {
         let Draft { rows, bytes, scanned, .. } = self.draft;
-        rows >= view.message_items() || bytes >= MESSAGE_BYTES_MAX || (rows > 0 && scanned >= SCANNED_ROWS_MAX)
+        rows >= view.message_items()
+            || bytes >= MESSAGE_BYTES_MAX
+            || (rows > 0 && scanned >= SCANNED_ROWS_MAX)
     }
 
     /// Takes the rows so far as a message, unless there are none.
@@ -109,7 +111,8 @@ impl Rows {
         if gather.is_empty() {
             return Ok(None);
         }
-        let batch = gather.finish(&view.topic, view.request.options, view.state(), view.version, view.range())?;
+        let batch =
+            gather.finish(&view.topic, view.request.options, view.state(), view.version, view.range())?;
         Ok(Some(Batch { snapshot: self.last.clone().map(SnapshotCursor::Row), ..batch }))
     }
 
@@ -119,7 +122,8 @@ impl Rows {
         let Some(owner) = owner_from(view, &state, self.next.0) else { return Ok(false) };
         let first = if owner == self.next.0 { self.next.1 } else { TableUid(0) };
         let mut uids = tables_from(view, &state, owner, first);
-        let mut time = view.shared.replica.clamp_to_keep(TimeRange { first: i64::MIN, last_inclusive: i64::MAX });
+        let mut time =
+            view.shared.replica.clamp_to_keep(TimeRange { first: i64::MIN, last_inclusive: i64::MAX });
         // A table that is resumed in the middle needs its own time range.
         if let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table)) {
             uids.truncate(1);
@@ -229,7 +233,11 @@ fn slice(block: &RowBlock, rows: Range<usize>) -> RowBlock {
     };
     RowBlock {
         runs: block.runs.get(first..=last).unwrap_or_default().iter().map(cut).collect(),
-        columns: block.columns.iter().map(|(id, column)| (*id, column.slice(rows.start, rows.len()))).collect(),
+        columns: block
+            .columns
+            .iter()
+            .map(|(id, column)| (*id, column.slice(rows.start, rows.len())))
+            .collect(),
         ..*block
     }
 }

@@ -13,8 +13,14 @@ pub(super) enum Start {
     Wal,
     /// Discard an unread snapshot, and then read the WAL as a new group.
     Forget,
-    Begin { lost_from: Option<Version> },
-    Resume { version: Version, cursor: SnapshotCursor, lost_from: Option<Version> },
+    Begin {
+        lost_from: Option<Version>,
+    },
+    Resume {
+        version: Version,
+        cursor: SnapshotCursor,
+        lost_from: Option<Version>,
+    },
 }
 
 /// `retained` is the first version of the WAL.

@@ -83,7 +83,10 @@ impl Fixture {
                     let first = rng.random_range(0..HOURS);
                     let range = TimeRange { first: time(first), last_inclusive: time(first + 40) };
                     let target = DeleteTarget::Table(table.into());
-                    vnode.delete(DeleteRequest { target, range, origin: Origin::Client, fence: None }).await.unwrap();
+                    vnode
+                        .delete(DeleteRequest { target, range, origin: Origin::Client, fence: None })
+                        .await
+                        .unwrap();
                 }
                 2..=4 => vnode.flush().await.unwrap(),
                 5 => vnode.compact(TimeRange::ALL, &Arc::default()).await.unwrap(),
