@@ -518,6 +518,25 @@ pub struct TableFilter {
     pub schema: SchemaRef,
 }
 
+impl TableFilter {
+    /// Narrows `filter` to the children called `names`.
+    pub(crate) fn among(filter: Option<Self>, names: &[String]) -> Self {
+        let Some(filter) = filter else {
+            let (names, schema) = (Some(names.to_vec()), Arc::new(arrow_schema::Schema::empty()));
+            return Self {
+                names,
+                tags: Vec::new(),
+                tags_suffice: false,
+                predicate: None,
+                columns: Vec::new(),
+                schema,
+            };
+        };
+        // The predicate still checks the filter's own names.
+        Self { names: Some(names.to_vec()), ..filter }
+    }
+}
+
 /// A condition on one tag.
 #[derive(Clone, Debug)]
 pub struct TagCondition {

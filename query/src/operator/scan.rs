@@ -299,17 +299,19 @@ impl TableProvider for VnodeTable {
 }
 
 /// The values that differ between executions of a cached plan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ScanParameters {
     /// The child table to read.
     pub(crate) child: Option<TableUid>,
+    /// The children of a super table that WHERE names.
+    pub(crate) names: Option<Vec<String>>,
     /// The time range that WHERE selects.
     pub(crate) time: TimeRange,
 }
 
 impl ScanParameters {
     /// Leaves a scan as it was planned.
-    pub(crate) const NONE: Self = Self { child: None, time: TimeRange::ALL };
+    pub(crate) const NONE: Self = Self { child: None, names: None, time: TimeRange::ALL };
 }
 
 /// A [`VnodeScan`] without its vnodes.
@@ -405,6 +407,9 @@ impl VnodeScan {
     pub(crate) fn bind(&self, parameters: &ScanParameters, relations: &Relations) -> Self {
         let mut request = self.request.clone();
         request.child = parameters.child.or(request.child);
+        if let Some(names) = &parameters.names {
+            request.table_filter = Some(TableFilter::among(request.table_filter, names));
+        }
         if self.gives_rows() {
             request.time = request.time.intersect(parameters.time);
         }

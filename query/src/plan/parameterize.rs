@@ -1,12 +1,12 @@
 //! Query parameterization for the plan cache.
 //!
-//! Applications repeat one query for many devices and time ranges. The child table and the time range are taken out
+//! Applications repeat one query for many devices and time ranges. The child tables and the time range are taken out
 //! before planning and bound to the scans of the cached plan afterwards.
 
 use std::sync::Arc;
 
 use datafusion::common::Column;
-use model::{ColumnId, DataType, TableInfo, TableKind, TableUid, Version};
+use model::{ColumnId, DataType, TableInfo, TableKind, TableUid, Value, Version};
 
 use crate::ast::{
     At, BinaryOp, Expr, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr, TableRef, Window,
@@ -42,7 +42,43 @@ pub(crate) fn parameterize(
         let mut binder = Binder::rows(&cx, &times, Clause::Where);
         select.filter = extract_time_range(filter, &mut binder, &mut time);
     }
-    ScanParameters { child: extract_child(select, order_by, relations), time }
+    let mut names = None;
+    if matches!(relation.kind, RelationKind::Stable(_)) {
+        select.filter = select.filter.take().and_then(|filter| extract_names(filter, &mut names));
+    }
+    ScanParameters { child: extract_child(select, order_by, relations), names, time }
+}
+
+/// Moves the first `tbname = '..'` or `tbname IN ('..', ..)` that `condition` requires into `names`, and returns the rest.
+fn extract_names(condition: Expr, names: &mut Option<Vec<String>>) -> Option<Expr> {
+    if names.is_some() {
+        return Some(condition);
+    }
+    let (column, values) = match &condition {
+        Expr::Binary { left, op: BinaryOp::Eq, right } => (left, std::slice::from_ref(&**right)),
+        Expr::InList { expr, negated: false, list } => (expr, list.as_slice()),
+        _ => {
+            let Expr::Binary { left, op: BinaryOp::And, right } = condition else { return Some(condition) };
+            return both(extract_names(*left, names), extract_names(*right, names));
+        }
+    };
+    if matches!(&**column, Expr::Column { qualifier: None, name, quoted: false, .. } if name == "tbname") {
+        let text = |value: &Expr| match value {
+            Expr::Literal(Value::Text(name)) => Some(name.clone()),
+            _ => None,
+        };
+        *names = values.iter().map(text).collect();
+    }
+    names.is_none().then_some(condition)
+}
+
+fn both(left: Option<Expr>, right: Option<Expr>) -> Option<Expr> {
+    match (left, right) {
+        (Some(left), Some(right)) => {
+            Some(Expr::Binary { left: Box::new(left), op: BinaryOp::And, right: Box::new(right) })
+        }
+        (left, right) => left.or(right),
+    }
 }
 
 /// Whether the time range affects more of the plan than its scans.
@@ -91,14 +127,7 @@ fn timestamp_scope(relation: &Relation, select: &Select) -> Option<Scope> {
 /// Moves the time bounds of `condition` into `time` and returns the rest.
 fn extract_time_range(condition: Expr, binder: &mut Binder<'_, '_>, time: &mut TimeRange) -> Option<Expr> {
     if let Expr::Binary { left, op: BinaryOp::And, right } = condition {
-        let (left, right) =
-            (extract_time_range(*left, binder, time), extract_time_range(*right, binder, time));
-        return match (left, right) {
-            (Some(left), Some(right)) => {
-                Some(Expr::Binary { left: Box::new(left), op: BinaryOp::And, right: Box::new(right) })
-            }
-            (left, right) => left.or(right),
-        };
+        return both(extract_time_range(*left, binder, time), extract_time_range(*right, binder, time));
     }
     let is_simple = match &condition {
         Expr::Binary { left, right, .. } => {

@@ -79,6 +79,32 @@ fn a_plan_that_is_kept_answers_each_question_as_its_own_would() {
 }
 
 #[test]
+fn queries_that_name_different_children_share_a_plan() {
+    let store = fixture();
+    let sql = |question: &str, names: &str| question.replace("{names}", names);
+    for question in [
+        "SELECT tbname, COUNT(*) FROM m WHERE {names} GROUP BY tbname ORDER BY tbname",
+        "SELECT tbname, LAST(i) FROM m WHERE i > 3 AND {names} AND g < 3 PARTITION BY tbname INTERVAL(30m) ORDER BY 1, 2",
+        "SELECT COUNT(*), SUM(i) FROM m WHERE {names} AND tbname IN ('b', 'empty')",
+        "SELECT i FROM m WHERE {names} ORDER BY i DESC LIMIT 2",
+    ] {
+        store.query(&sql(question, "tbname = 'a'")).unwrap();
+        for names in ["tbname = 'b'", "tbname IN ('b', 'a', 'b')", "tbname IN ('empty', 'n', 'A', '')"] {
+            let (sql, hits) = (sql(question, names), store.engine.plan_cache_hits());
+            let cached = shown(store.query(&sql));
+            assert!(store.engine.plan_cache_hits() >= hits + 2, "the store runs each query twice: {sql}");
+            assert_eq!(cached, shown(store.query_anew(&sql)), "{sql}");
+        }
+        for names in
+            ["tbname NOT IN ('a')", "tbname IN ('a', NULL)", "(tbname = 'a' OR g = 2)", "'b' = tbname"]
+        {
+            let sql = sql(question, names);
+            assert_eq!(shown(store.query(&sql)), shown(store.query_anew(&sql)), "{sql}");
+        }
+    }
+}
+
+#[test]
 fn a_plan_that_is_kept_does_not_keep_the_time() {
     let mut store = fixture();
     let start_ns = store.session.now_ns;
