@@ -14,9 +14,9 @@ use crate::format::Object;
 use crate::repository::{Progress, Repository, if_intact};
 
 /// Each reader and each writer holds one piece, which bounds the memory.
-const READERS: usize = 4;
+const READERS: usize = 2;
 /// Enough to overlap fsyncs and S3 requests with reading.
-const WRITERS: usize = 8;
+const WRITERS: usize = 4;
 
 /// The files of a server, which stay unchanged while this exists.
 #[async_trait]

@@ -144,6 +144,9 @@ pub fn main() -> ExitCode {
         }
         _ => common::log_to_stderr(if cli.verbose { "info" } else { "warn" }),
     }
+    if matches!(cli.command, Command::Backup(_)) {
+        lower_priority();
+    }
     descriptors::raise_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .max_blocking_threads(descriptors::blocking_threads())
@@ -166,6 +169,13 @@ pub fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Lets a server on the same machine have the CPU first. Threads inherit this, so it must precede the runtime.
+fn lower_priority() {
+    const NICENESS: i32 = 15;
+    // Without it, the command only competes as usual.
+    let _ = rustix::process::nice(NICENESS);
 }
 
 async fn run(command: Command) -> model::Result<ExitCode> {

@@ -4,7 +4,7 @@
 //! the usual umask, and it hides the temporary files that a killed process leaves.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Code, Error, Result};
 
+use super::direct_io::write_uncached;
 use super::{Entry, Lock, LockMode, Store, random};
 use crate::files::{blocking, clear_dir, create_dir, create_file, failed, if_found, is_locked, sync_dir};
 
@@ -131,15 +132,9 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 }
 
 fn write(partial: &Path, path: &Path, parts: Vec<Bytes>) -> Result<()> {
-    let mut file = create_file(partial)?;
-    // Each part is freed once it is written, and none waits for the fsync.
-    for part in parts {
-        file.write_all(&part).map_err(failed("write", path))?;
-    }
+    let file = create_file(partial)?;
+    write_uncached(&file, parts).map_err(failed("write", path))?;
     file.sync_data().map_err(failed("fsync", path))?;
-    // A backup must not push the server's files out of the page cache. This is only advice.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
     if let Some(parent) = path.parent() {
         create_dir(parent)?;
     }

@@ -1,6 +1,7 @@
 //! Stores named, immutable byte strings in a directory or a bucket.
 
 pub(crate) mod bucket;
+mod direct_io;
 pub(crate) mod directory;
 
 use async_trait::async_trait;

@@ -24,7 +24,7 @@ const PERIOD: Duration = Duration::from_millis(50);
 const WINDOWS: [&str; 5] = [
     "INTERVAL(120s)",
     "SESSION(ts, 10s)",
-    "STATE_WINDOW(voltage >= 100)",
+    "STATE_WINDOW((voltage >= 100))",
     "EVENT_WINDOW START WITH voltage % 100 = 0 END WITH voltage % 100 = 99",
     "COUNT_WINDOW(100)",
 ];
