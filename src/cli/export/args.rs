@@ -31,7 +31,7 @@ pub struct ExportArgs {
     /// File, or directory for a database; `-` is stdout
     #[arg(long, value_name = "PATH")]
     pub(super) to: PathBuf,
-    /// File format [default: by the extension, or else parquet for a database and csv for stdout]
+    /// File format [default: by the extension]
     #[arg(long, value_enum)]
     pub(super) format: Option<FileFormat>,
     /// Replace existing files

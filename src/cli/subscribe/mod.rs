@@ -83,8 +83,7 @@ pub struct SubscribeArgs {
     /// Start a vgroup at this version instead of its committed offset; repeatable
     #[arg(long = "seek", value_name = "VGROUP:VERSION", value_parser = parse_seek)]
     pub seeks: Vec<Seek>,
-    /// Start at the first write that the server received at or after this time, instead of the committed offsets:
-    /// '2026-01-31 12:00:00' (in --tz unless it has an offset), or a duration ago such as 15m
+    /// Start at this write time, ignoring commits: '2026-01-31 12:00:00' in --tz, or an age such as 15m
     #[arg(long, value_name = "TIME", value_parser = SinceTime::parse, conflicts_with_all = ["seeks", "snapshot"])]
     pub since: Option<SinceTime>,
     /// Where the group has no committed offset, deliver all stored rows before following the WAL
