@@ -103,7 +103,8 @@ impl Relation {
     }
 
     /// Its columns and tags; `None` of a system table or view.
-    pub(crate) fn schema(&self) -> Option<&TableSchema> {
+    #[must_use]
+    pub fn schema(&self) -> Option<&TableSchema> {
         match &self.kind {
             RelationKind::Stable(stable) | RelationKind::Child { stable, .. } => Some(&stable.schema),
             RelationKind::Normal(table) => match &table.kind {
@@ -515,6 +516,25 @@ pub struct TableFilter {
     pub columns: Vec<ScanColumn>,
     /// Their names and types.
     pub schema: SchemaRef,
+}
+
+impl TableFilter {
+    /// Narrows `filter` to the children called `names`.
+    pub(crate) fn among(filter: Option<Self>, names: &[String]) -> Self {
+        let Some(filter) = filter else {
+            let (names, schema) = (Some(names.to_vec()), Arc::new(arrow_schema::Schema::empty()));
+            return Self {
+                names,
+                tags: Vec::new(),
+                tags_suffice: false,
+                predicate: None,
+                columns: Vec::new(),
+                schema,
+            };
+        };
+        // The predicate still checks the filter's own names.
+        Self { names: Some(names.to_vec()), ..filter }
+    }
 }
 
 /// A condition on one tag.

@@ -24,9 +24,11 @@ use super::permissions;
 use super::scratch::Scratch;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
-const FORMAT: u32 = 7;
+pub(crate) const FORMAT: u32 = 8;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
+/// Where `tidemark restore` prepares its files in an existing directory.
+const RESTORE_DIR: &str = ".restoring";
 const SCRATCH_DIR: &str = "tmp";
 const SCRATCH_PREFIX: &str = "replica-";
 
@@ -327,6 +329,11 @@ fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
     let file = dir.join("FORMAT");
     let bytes = wal::read_file(disk, &file).map_err(|e| io("cannot read the format file", &file, e))?;
     let Some(bytes) = bytes else {
+        if dir.join(RESTORE_DIR).exists() {
+            let text = format!("a restore into this directory was interrupted: path={}", dir.display());
+            return Err(Error::text(Code::Damaged, text)
+                .hint(format!("run tidemark restore again, or delete {RESTORE_DIR} in it to start empty")));
+        }
         if dir.join("mnode").exists() || dir.join("vnode").exists() {
             return Err(Error::with(Code::Damaged, format!("path={} is missing", file.display()))
                 .hint("restore it from a backup"));
@@ -358,7 +365,14 @@ fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
         Some(from) => tracing::info!(from, to = FORMAT, "upgrading the data directory"),
         None => {}
     }
-    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{FORMAT}\n").as_bytes()).map_err(failed)
+    write_format(disk, dir)
+}
+
+/// Durably marks `dir` with the current format.
+pub(crate) fn write_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
+    let file = dir.join("FORMAT");
+    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{FORMAT}\n").as_bytes())
+        .map_err(|e| io("cannot write the format file", &file, e))
 }
 
 #[cfg(test)]

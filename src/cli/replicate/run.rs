@@ -4,6 +4,8 @@
 //! event both happen at once: everything before it is written and committed, the event applied, and its own offset
 //! committed. So a crash repeats rows back to the last event, or that event alone, and never rows across an event.
 //!
+//! A new group first copies a snapshot of every vgroup (see `snapshot`), and reads the WALs from there.
+//!
 //! After SPLIT VGROUP, the group is assigned the retired parent and its children until it has committed all of the parent.
 //! The children stay paused until then, so the vgroups that are being read always hold each table once. When that set
 //! changes, the replication resumes from its committed offsets, as it does after a crash.
@@ -19,19 +21,23 @@ use tokio::time::Instant;
 
 use super::barrier::{Around, Arrival, Barrier, unfinished};
 use super::copy::Copy;
+use super::cut::{self, Offsets};
 use super::event::{self, Event};
 use super::layout::Layout;
-use crate::cli::common::{Signals, note};
+use super::snapshot::InitialCopy;
+use crate::cli::common::{Signals, note, quoted};
 
 /// How long one look for a message lasts.
-const LOOK: Duration = Duration::from_millis(200);
+pub(super) const LOOK: Duration = Duration::from_millis(200);
 /// Rows, and time, after which what was written is committed.
 const ROWS_MAX: u64 = 50_000;
-const UNCOMMITTED_MAX: Duration = Duration::from_secs(1);
+pub(super) const UNCOMMITTED_MAX: Duration = Duration::from_secs(1);
 /// Longer than it takes a group to notice that a member has gone.
 const MEMBERS_MAX: Duration = Duration::from_secs(30);
 /// How long vgroups wait at a change of a super table while the others have nothing left to read.
 const BARRIER_MAX: Duration = Duration::from_secs(60);
+/// A vgroup that takes longer to answer may be without a leader, and deliver the change later.
+const PROBE_MAX: Duration = Duration::from_secs(2);
 /// Rebalances in a row that may interrupt the replication before it has applied a message.
 const INTERRUPTIONS_MAX: u32 = 10;
 
@@ -48,6 +54,23 @@ pub(super) struct Source {
     /// A group without offsets begins with what comes.
     pub(super) is_from_latest: bool,
     pub(super) accept_loss: bool,
+}
+
+impl Source {
+    /// The group's offsets in all vgroups of `layout`.
+    pub(super) async fn offsets(&self, consumer: &Consumer, layout: &Layout) -> Result<Offsets> {
+        let vgroups = layout.all();
+        let offsets = consumer.group_offsets(&self.topic, &vgroups).await?;
+        Ok(vgroups.into_iter().zip(offsets).collect())
+    }
+
+    /// The remedy when the target cannot be completed.
+    pub(super) fn rebuild_hint(&self, consumer: &Consumer) -> String {
+        let (group, topic) = (quoted(&consumer.config().group), quoted(&self.topic));
+        format!(
+            "drop the target database, run DROP CONSUMER GROUP {group} ON {topic} on the source, and start again"
+        )
+    }
 }
 
 /// A replication under way.
@@ -67,6 +90,8 @@ pub(super) struct Replication {
     /// Where the first message of each vgroup began. A vgroup without a committed offset resumes there.
     first_read: BTreeMap<u32, i64>,
     interruptions: u32,
+    /// Snapshots were requested and do not form a cut yet, so the group's offsets are no progress.
+    is_beginning: bool,
     barrier: Barrier,
     /// When a vgroup last had something to read, or none was waiting at the barrier.
     progressed: Instant,
@@ -89,6 +114,7 @@ impl Replication {
             commit_at_end: BTreeSet::new(),
             first_read: BTreeMap::new(),
             interruptions: 0,
+            is_beginning: false,
             barrier: Barrier::new(0),
             progressed: Instant::now(),
             consumer,
@@ -133,7 +159,7 @@ impl Replication {
         let may_be_split = match error.code() {
             _ if self.interruptions >= INTERRUPTIONS_MAX => false,
             Code::TopicRebalancing | Code::NeedAssignment => return Ok(true),
-            code => matches!(code, Code::VgroupNotAssigned | Code::ConsumerMismatch),
+            code => matches!(code, Code::VgroupNotAssigned | Code::ConsumerMismatch | Code::InvalidVgroup),
         };
         Ok(may_be_split && self.fetch_layout().await?.was_split())
     }
@@ -169,7 +195,7 @@ impl Replication {
                     self.check_online()?;
                 }
             }
-            self.check_barrier()?;
+            self.check_barrier().await?;
             let is_due = self.uncommitted_rows >= ROWS_MAX || self.committed.elapsed() >= UNCOMMITTED_MAX;
             if is_due {
                 self.settle().await?;
@@ -210,9 +236,10 @@ impl Replication {
     }
 
     /// A crash during a change of a super table leaves some vgroups past it. If those are split and drained before the next
-    /// run, [`Self::recover`] cannot see that, and the others would wait for them forever.
-    fn check_barrier(&mut self) -> Result<()> {
-        let is_stuck = self.layout.was_split()
+    /// run, [`Self::recover`] cannot see that, and the others would wait for them forever. So would they if a super table
+    /// was both created and dropped between the starts of two snapshots.
+    async fn check_barrier(&mut self) -> Result<()> {
+        let is_stuck = (self.layout.was_split() || self.consumer.has_history())
             && self.barrier.is_waiting()
             && !self.consumer.is_reading()
             && self.consumer.membership().lost.is_none()
@@ -220,10 +247,24 @@ impl Replication {
         if !is_stuck {
             self.progressed = Instant::now();
         } else if self.progressed.elapsed() >= BARRIER_MAX {
-            return Err(Error::text(Code::Internal, "only some vgroups deliver a change of a super table")
-                .hint("rebuild the target database from the beginning with a new --group"));
+            if self.are_others_at_end().await {
+                let text = "only some vgroups deliver a change of a super table";
+                let hint = format!("if this repeats, {}", self.source.rebuild_hint(&self.consumer));
+                return Err(Error::text(Code::OffsetOutOfRange, text).hint(hint));
+            }
+            self.progressed = Instant::now();
         }
         Ok(())
+    }
+
+    /// Whether the vgroups that have not reached the barrier are available and read to their end.
+    async fn are_others_at_end(&self) -> bool {
+        let offsets =
+            tokio::time::timeout(PROBE_MAX, self.source.offsets(&self.consumer, &self.layout)).await;
+        let is_done = |vgroup: &u32| {
+            self.barrier.holds(*vgroup) || self.consumer.read_end(&self.source.topic, *vgroup).is_some()
+        };
+        matches!(offsets, Ok(Ok(_))) && self.reading.iter().all(is_done)
     }
 
     /// With --until-end, a vgroup that cannot be read would be waited for forever.
@@ -241,14 +282,22 @@ impl Replication {
 
     // ---------------------------------------------------------------------------------------------------- beginning
 
-    /// Waits until the consumer has every vgroup, and completes what a crash left half done.
+    /// Waits until the consumer has every vgroup, copies unfinished snapshots, and completes what a crash left half done.
     async fn prepare(&mut self) -> Result<()> {
         let is_first = self.assigned.is_empty();
+        // Reading the WAL of a vgroup would discard its unread snapshot.
+        self.consumer.pause_new_vgroups(true);
         self.await_vgroups().await?;
+        let has_copied = Box::pin(self.copy_snapshots()).await?;
+        if has_copied {
+            // Retired vgroups may have been drained and removed meanwhile.
+            self.await_vgroups().await?;
+        }
         self.reading = self.layout.oldest(&self.assigned);
         self.barrier = Barrier::new(self.reading.len());
-        self.check_retention(is_first).await?;
+        self.check_retention(is_first && !has_copied).await?;
         self.recover().await?;
+        self.consumer.pause_new_vgroups(false);
         self.reading.iter().try_for_each(|vgroup| self.consumer.resume(&self.source.topic, *vgroup))
     }
 
@@ -279,23 +328,95 @@ impl Replication {
                 note(&format!("waiting for the group's other member to leave: assigned {text}"));
                 is_told = true;
             }
-            // A message is neither applied nor committed here, so it comes again.
+            // No message can come. The poll waits, and reports a removal from the group.
             self.poll().await?;
         }
     }
 
+    /// Begins the snapshots of a new group, and copies those that are unfinished. Returns whether there were any.
+    async fn copy_snapshots(&mut self) -> Result<bool> {
+        let mut offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        if !self.is_beginning && self.needs_snapshots(&offsets).await? {
+            self.is_beginning = true;
+        }
+        let mut initial = InitialCopy {
+            consumer: &self.consumer,
+            source: &self.source,
+            layout: &self.layout,
+            copy: &mut self.copy,
+            events: &mut self.events,
+            progress: &self.progress,
+        };
+        self.is_beginning = self.is_beginning || initial.is_overtaken(&offsets)?;
+        if self.is_beginning {
+            offsets = initial.begin().await?;
+            self.is_beginning = false;
+        }
+        if !offsets.values().any(|at| at.in_snapshot) {
+            return Ok(false);
+        }
+        let rows = initial.copy.rows;
+        let copied = initial.run(&offsets, &self.assigned).await;
+        if self.copy.rows > rows {
+            self.interruptions = 0;
+        }
+        copied.map(|()| true)
+    }
+
+    /// Whether the group is new and has to begin snapshots.
+    async fn needs_snapshots(&self, offsets: &Offsets) -> Result<bool> {
+        if cut::has_progress(offsets) || !self.consumer.has_history() {
+            return Ok(false);
+        }
+        if offsets.values().any(|at| at.in_snapshot) {
+            return Ok(!cut::is_consistent(&self.layout, offsets));
+        }
+        if self.source.is_from_latest {
+            return Ok(false);
+        }
+        if self.copy.is_empty().await? {
+            return Ok(true);
+        }
+        // The tables may come from a replication in the other direction. Only the WAL tells which changes to skip then.
+        let is_wal_complete = self.gaps(offsets, true).is_empty();
+        if !is_wal_complete {
+            note(
+                "the target is not empty: stored rows are added to it, and its other rows, tables and tags stay",
+            );
+        }
+        Ok(!is_wal_complete)
+    }
+
     /// Reports records that retention has deleted before the group read them. Where nothing more comes, no message would.
     async fn check_retention(&mut self, is_first: bool) -> Result<()> {
-        let vgroups = self.layout.all();
-        let offsets = self.consumer.group_offsets(&self.source.topic, &vgroups).await?;
-        let offsets: BTreeMap<_, _> = vgroups.into_iter().zip(offsets).collect();
-        // Such a group must have passed the parent of each vgroup, even if it once started at the end.
-        let is_established = self.layout.was_split() && offsets.values().any(|at| at.committed.is_some());
+        let offsets = self.source.offsets(&self.consumer, &self.layout).await?;
+        for (vgroup, lost) in self.gaps(&offsets, is_first) {
+            self.lost(vgroup, lost)?;
+        }
         self.commit_at_end.clear();
         for (&vgroup, at) in &offsets {
+            let needs_commit =
+                self.layout.is_retired(vgroup) || (self.layout.was_split() && at.committed.is_none());
+            if needs_commit && self.reading.contains(&vgroup) {
+                self.commit_at_end.insert(vgroup);
+            }
+        }
+        Ok(())
+    }
+
+    /// The records that the group has yet to read and that are no longer in the WAL.
+    fn gaps(&self, offsets: &Offsets, is_first: bool) -> Vec<(u32, client::Skipped)> {
+        // Such a group must have passed the parent of each vgroup, even if it once started at the end.
+        let is_established = self.layout.was_split() && offsets.values().any(|at| at.committed.is_some());
+        let committed = offsets.iter().filter(|(_, at)| at.committed.is_some()).map(|(vgroup, _)| *vgroup);
+        // A child is committed only after its ancestors were read, or replaced by its snapshot.
+        let passed = self.layout.ancestors(&committed.collect());
+        let mut gaps = Vec::new();
+        for (&vgroup, at) in offsets {
             let parent = self.layout.parent(vgroup).and_then(|parent| offsets.get(&parent));
             let expected = match (at.committed, parent) {
                 (Some(committed), _) => self.assigned.contains(&vgroup).then_some(committed.cast_signed()),
+                (None, _) if passed.contains(&vgroup) => None,
                 // The child's WAL began at the split, and the parent's has only grown since.
                 (None, Some(parent)) => Some(parent.log_end.cast_signed()),
                 (None, None) => {
@@ -304,15 +425,10 @@ impl Replication {
             };
             let to = at.log_first.cast_signed();
             if let Some(from) = expected.filter(|from| *from < to) {
-                self.lost(vgroup, client::Skipped { from, to })?;
-            }
-            let needs_commit =
-                self.layout.is_retired(vgroup) || (self.layout.was_split() && at.committed.is_none());
-            if needs_commit && self.reading.contains(&vgroup) {
-                self.commit_at_end.insert(vgroup);
+                gaps.push((vgroup, client::Skipped { from, to }));
             }
         }
-        Ok(())
+        gaps
     }
 
     fn not_all(&self, text: &str) -> Error {
@@ -466,6 +582,11 @@ impl Replication {
             note(&format!("{text}; the target will not have them"));
             return Ok(());
         }
+        if lost.from == FIRST_OFFSET && !self.consumer.has_history() {
+            return Err(Error::text(Code::OffsetOutOfRange, text).hint(
+                "upgrade the source so that its stored rows can be copied, or pass --accept-loss to continue without them",
+            ));
+        }
         Err(Error::text(Code::OffsetOutOfRange, text).hint(
             "pass --accept-loss to continue without them; raise WAL_RETENTION_PERIOD to keep records \
                  longer",
@@ -478,7 +599,9 @@ impl Replication {
         self.commit(vgroup, version).await?;
         if let Some(json) = is_aligned(message)? {
             self.consumer.pause(&self.source.topic, vgroup)?;
-            let Some(all) = self.barrier.arrive(vgroup, Arrival { version, json })? else { return Ok(()) };
+            let arrived = self.barrier.arrive(vgroup, Arrival { version, json });
+            let arrived = arrived.map_err(|error| error.hint(self.source.rebuild_hint(&self.consumer)))?;
+            let Some(all) = arrived else { return Ok(()) };
             self.change(&all).await?;
             for vgroup in all.keys() {
                 self.consumer.resume(&self.source.topic, *vgroup)?;
