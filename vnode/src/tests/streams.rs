@@ -28,7 +28,7 @@ async fn the_feed_names_the_tables_and_times_that_changed() {
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;
     let from = vnode.shown_end();
-    vnode.write(rows(&[("a", 22, 0), ("a", 1, 0), ("a", 11, 0), ("b", 5, 0)], Some(1))).await.unwrap();
+    vnode.write(rows(&[("a", 1, 0), ("a", 11, 0), ("a", 22, 0), ("b", 5, 0)], Some(1))).await.unwrap();
     vnode.delete(delete(DeleteTarget::Table("a".into()), None)).await.unwrap();
     vnode.delete(delete(DeleteTarget::Stable(METER), None)).await.unwrap();
     vnode.alter_table("b", TableChange::SetTags(vec![("zone".into(), Value::Int(2))])).await.unwrap();
