@@ -6,12 +6,13 @@
 //! Each layer imports only those below it:
 //!
 //! 1. `routes`: the route table of the HTTP port.
-//! 2. One module for each protocol. Those of metric agents share `ingest`.
+//! 2. One module for each protocol, and the web `console`. Those of metric agents share `ingest`.
 //! 3. `http`: connections, limits, credentials and the origin check.
 //! 4. `batch`, `state`: what the protocols share.
 
 mod api;
 mod batch;
+mod console;
 mod flight;
 mod http;
 mod influxdb;

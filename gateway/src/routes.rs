@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::get;
+use axum::{Extension, Router};
 use engine::Engine;
 use futures::Stream;
 use model::{Code, Error};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
+use crate::console::History;
 use crate::state::{Gateway, Settings};
 use crate::{http, monitoring};
 
@@ -24,8 +25,10 @@ pub async fn serve(
     connections: impl Stream<Item = TcpStream>,
 ) {
     let gateway = Gateway { engine, settings: Arc::new(settings) };
+    let history = Arc::new(History::default());
     let router = Router::new()
         .merge(monitoring::routes())
+        .merge(crate::console::routes().layer(Extension(Arc::clone(&history))))
         .merge(crate::influxdb::routes())
         .merge(crate::integrations::routes())
         .merge(crate::opentsdb::routes())
@@ -39,7 +42,8 @@ pub async fn serve(
         .layer(from_fn(monitoring::record_request))
         .with_state(gateway.clone());
     tokio::select! {
-        () = http::server::serve(&gateway.settings, Some(gateway.engine), router, tls, connections) => {}
+        () = http::server::serve(&gateway.settings, Some(Arc::clone(&gateway.engine)), router, tls, connections) => {}
+        () = history.record(&gateway.engine) => {}
         () = monitoring::upkeep() => {}
     }
 }

@@ -17,7 +17,7 @@ use crate::state::Settings;
 
 /// Refuses requests of foreign pages, and adds CORS headers for the allowed ones.
 pub(crate) async fn guard(State(settings): State<Arc<Settings>>, request: Request, next: Next) -> Response {
-    let origin = match check(&settings, request.headers()) {
+    let origin = match check(&settings, request.headers(), is_console_link(&request)) {
         Ok(None) => return next.run(request).await,
         Ok(Some(origin)) => origin.clone(),
         Err(error) => return refusal(StatusCode::FORBIDDEN, &error),
@@ -37,7 +37,7 @@ pub(crate) async fn guard(State(settings): State<Arc<Settings>>, request: Reques
 }
 
 /// Returns the request's origin if the settings list it.
-fn check<'a>(settings: &Settings, headers: &'a HeaderMap) -> Result<Option<&'a HeaderValue>> {
+fn check<'a>(settings: &Settings, headers: &'a HeaderMap, is_link: bool) -> Result<Option<&'a HeaderValue>> {
     let text =
         |name| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).to_ascii_lowercase());
     let (origin, host) = (text("origin"), text("host").unwrap_or_default());
@@ -57,12 +57,21 @@ fn check<'a>(settings: &Settings, headers: &'a HeaderMap) -> Result<Option<&'a H
     match origin {
         Some(origin) if authority(&origin) == Some(&host) => Ok(None),
         Some(origin) => Err(Error::with(Code::ForeignOrigin, format!("origin={origin}"))),
+        None if is_link => Ok(None),
         // Browsers send no origin for images, scripts and links.
         None => match text("sec-fetch-site").as_deref() {
             None | Some("none" | "same-origin") => Ok(None),
             Some(site) => Err(Error::with(Code::ForeignOrigin, format!("Sec-Fetch-Site={site}"))),
         },
     }
+}
+
+/// Whether the user follows a link to the console. The linking page cannot read the result, and a GET changes nothing.
+fn is_console_link(request: &Request) -> bool {
+    let path = request.uri().path();
+    request.method() == Method::GET
+        && (path == "/" || path == "/console" || path.starts_with("/console/"))
+        && request.headers().get("sec-fetch-dest").is_some_and(|destination| destination == "document")
 }
 
 fn authority(origin: &str) -> Option<&str> {

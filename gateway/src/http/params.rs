@@ -1,7 +1,10 @@
-//! The parameters of a query string.
+//! The parameters of a query string or a form.
 
 use axum::http::Uri;
 use model::{Code, Error, Result, Zone};
+
+/// An empty field takes far more memory than its one byte of the body.
+const FIELDS_MAX: usize = 10_000;
 
 /// Decoded parameters. It has no `Debug`, because they can hold a password.
 pub(crate) struct Params(Vec<(String, String)>);
@@ -9,6 +12,19 @@ pub(crate) struct Params(Vec<(String, String)>);
 impl Params {
     pub fn of(uri: &Uri) -> Self {
         Self(form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned().collect())
+    }
+
+    /// The fields of a URL-encoded body.
+    pub fn of_form(body: &[u8]) -> Result<Self> {
+        let fields: Vec<_> = form_urlencoded::parse(body).into_owned().take(FIELDS_MAX + 1).collect();
+        if fields.len() > FIELDS_MAX {
+            return Err(Error::with(
+                Code::RequestTooLarge,
+                format!("a form has at most {FIELDS_MAX} fields"),
+            )
+            .hint("send fewer fields"));
+        }
+        Ok(Self(fields))
     }
 
     /// Like [`Self::of`], but fails for a parameter that is not one of `known`.
@@ -25,6 +41,18 @@ impl Params {
     /// The first value of a parameter. An empty value counts as absent.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(key, value)| key == name && !value.is_empty()).map(|(_, value)| value.as_str())
+    }
+
+    /// As [`Self::get`], for a parameter that must be present.
+    pub fn required(&self, name: &str) -> Result<&str> {
+        self.get(name).ok_or_else(|| {
+            Error::with(Code::InvalidParameters, format!("{name} is missing")).hint(format!("give a {name}"))
+        })
+    }
+
+    /// All names and values in their order, empty values included.
+    pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     /// Parses a parameter if it is present. `expected` completes the hint "write ...".

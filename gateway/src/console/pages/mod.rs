@@ -1,0 +1,21 @@
+//! The pages and their actions.
+
+mod integrations;
+mod login;
+mod overview;
+mod query;
+mod rules;
+mod topics;
+
+use axum::Router;
+
+use crate::state::Gateway;
+
+pub(super) fn routes() -> Router<Gateway> {
+    login::routes()
+        .merge(overview::routes())
+        .merge(query::routes())
+        .merge(topics::routes())
+        .merge(integrations::routes())
+        .merge(rules::routes())
+}

@@ -1,0 +1,18 @@
+//! The Topics page.
+
+use axum::Router;
+use axum::response::Response;
+use axum::routing::get;
+use maud::html;
+
+use crate::console::ui::Section;
+use crate::console::web::Operator;
+use crate::state::Gateway;
+
+pub(super) fn routes() -> Router<Gateway> {
+    Router::new().route(Section::Topics.path(), get(page))
+}
+
+async fn page(operator: Operator) -> Response {
+    operator.page(Section::Topics, "Topics", Ok(html! { h1 { "Topics" } }))
+}

@@ -1,0 +1,1 @@
+//! Time charts as SVG.

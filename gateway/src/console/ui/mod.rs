@@ -1,0 +1,12 @@
+//! Markup. maud escapes every value, so names and values stay text.
+
+pub(super) mod chart;
+pub(super) mod format;
+mod frame;
+pub(super) mod graph;
+mod pager;
+mod widgets;
+
+pub(super) use self::frame::{Frame, Section, document};
+pub(super) use self::pager::Pager;
+pub(super) use self::widgets::{Action, Tone, badge, empty, error, failed_page, href, notice, stat, table};

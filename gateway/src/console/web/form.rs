@@ -1,0 +1,29 @@
+//! The fields of a submitted form.
+
+use std::ops::Deref;
+
+use axum::extract::{FromRequest, Request};
+
+use super::Failure;
+use crate::http::{self, Params};
+use crate::state::Gateway;
+
+/// A URL-encoded body. It is extracted after the [`super::Operator`], so anonymous clients use no request memory.
+pub(in crate::console) struct Form(Params);
+
+impl FromRequest<Gateway> for Form {
+    type Rejection = Failure;
+
+    async fn from_request(request: Request, gateway: &Gateway) -> Result<Self, Failure> {
+        let (head, body) = request.into_parts();
+        Ok(Self(Params::of_form(&http::read_body(gateway, &head.headers, body).await?)?))
+    }
+}
+
+impl Deref for Form {
+    type Target = Params;
+
+    fn deref(&self) -> &Params {
+        &self.0
+    }
+}

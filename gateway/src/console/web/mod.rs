@@ -1,0 +1,33 @@
+//! What all pages need from HTTP.
+
+pub(super) mod assets;
+pub(super) mod cookies;
+mod form;
+mod operator;
+mod reply;
+
+use axum::http::{HeaderValue, header};
+use axum::response::Response;
+
+pub(super) use self::form::Form;
+pub(super) use self::operator::{CSRF_HEADER, Operator};
+pub(super) use self::reply::{Failure, Reply, fragment, navigate};
+
+/// Only the console's own files run. There are no inline scripts or styles.
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+/// Adds the security headers to a response of the console.
+pub(super) async fn secure(mut response: Response) -> Response {
+    let defaults = [
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::X_FRAME_OPTIONS, "DENY"),
+        (header::REFERRER_POLICY, "same-origin"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    for (name, value) in defaults {
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
