@@ -14,6 +14,7 @@ mod blob;
 mod cluster;
 mod command_line;
 mod composite;
+mod console;
 mod crash;
 mod damage;
 mod decimal;

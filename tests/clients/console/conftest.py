@@ -1,0 +1,78 @@
+"""Drives the console in headless Chromium. A test fails on any script error, CSP violation or request to another host."""
+
+import os
+import platform
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import expect, sync_playwright
+
+TIMEOUT_MS = 45_000
+expect.set_options(timeout=TIMEOUT_MS)
+
+
+@pytest.fixture(scope="session")
+def browser(tmp_path_factory):
+    root = Path(os.environ["TIDEMARK_TEST_CHROMIUM"])
+    triplet = f"{platform.machine()}-linux-gnu"
+    libraries = [root / "usr/lib" / triplet, root / "lib" / triplet, root / "usr/lib" / triplet / "pulseaudio"]
+    home = tmp_path_factory.mktemp("browser")
+    fonts = home / "fonts.conf"
+    fonts.write_text(f"<fontconfig><dir>{root}/usr/share/fonts</dir><cachedir>{home}</cachedir></fontconfig>")
+    environment = {"LD_LIBRARY_PATH": ":".join(map(str, libraries)), "FONTCONFIG_FILE": str(fonts), "HOME": str(home)}
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(
+            executable_path=root / "usr/lib/chromium/chromium",
+            env=environment,
+            args=["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+        )
+
+
+@pytest.fixture
+def open_console(browser, http):
+    """Opens the console in a new profile, and logs in unless `user` is None. `page.goto` takes paths."""
+    contexts, problems = [], []
+
+    def note_message(message):
+        # Chromium logs every status from 400 on, and the tests provoke those.
+        if message.type == "error" and "Failed to load resource" not in message.text:
+            problems.append(message.text)
+
+    def open_(user="root", password="taosdata", address=http, **options):
+        base = f"http://{address}"
+        options = {"viewport": {"width": 1360, "height": 900}, "timezone_id": "UTC", "locale": "en-US"} | options
+        context = browser.new_context(base_url=base, **options)
+        contexts.append(context)
+        context.set_default_timeout(TIMEOUT_MS)
+        context.on("weberror", lambda error: problems.append(str(error.error)))
+        context.on("console", note_message)
+        context.on("request", lambda sent: sent.url.removeprefix("blob:").startswith(base) or problems.append(sent.url))
+        page = context.new_page()
+        if user is not None:
+            page.goto("/")
+            page.get_by_label("User").fill(user)
+            page.get_by_label("Password").fill(password)
+            page.get_by_role("button", name="Log in").click()
+            page.wait_for_url("**/console/")
+        return page
+
+    yield open_
+    for context in contexts:
+        context.close()
+    assert problems == []
+
+
+@pytest.fixture
+def page(open_console):
+    """The Overview, logged in as root."""
+    return open_console()
+
+
+@pytest.fixture
+def screenshot():
+    """Saves a picture of the whole page for people to look at."""
+
+    def save(page, name):
+        page.screenshot(path=Path(os.environ["TIDEMARK_TEST_SCREENSHOTS"]) / f"{name}.png", full_page=True)
+
+    return save
