@@ -19,7 +19,10 @@ def log_in(http, user="root", password="taosdata", headers=None, **params):
 def test_login_leads_to_the_requested_page_and_logout_ends_the_session(open_console, http, screenshot):
     page = open_console(None)
     page.goto("/console/topics")
-    page.keyboard.type("root\twrong\n")
+    expect(page.get_by_label("User")).to_be_focused()
+    page.keyboard.type("root")
+    page.keyboard.press("Tab")
+    page.keyboard.type("wrong\n")
     expect(page.get_by_role("alert")).to_contain_text("0x0357")
     screenshot(page, "login")
     page.get_by_label("Password").fill("taosdata")
