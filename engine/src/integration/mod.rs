@@ -53,7 +53,11 @@ impl Engine {
         metadata.integrations().filter_map(|found| require_owner(&metadata, session, found).ok()).collect()
     }
 
-    pub(crate) fn require_create_integration(&self, session: &Session) -> Result<()> {
+    /// Checks that the user may create integrations, change their configuration and check their connections.
+    ///
+    /// # Errors
+    /// If the user lacks CREATE INTEGRATION.
+    pub fn require_create_integration(&self, session: &Session) -> Result<()> {
         if self.cache.metadata().privileges(&session.user).may_create_integrations() {
             return Ok(());
         }

@@ -81,8 +81,37 @@ impl Engine {
         Ok(page)
     }
 
+    /// The number of an integration's dead letters.
+    ///
+    /// # Errors
+    /// If it is missing or another user's.
+    pub async fn count_dead_letters(&self, session: &Session, id: IntegrationId) -> Result<u64> {
+        session.check_open()?;
+        self.own_integration_by_id(session, id)?;
+        self.count_rows(DEAD_LETTERS, id, &EventFilter::default()).await
+    }
+
+    /// A page of the rows of SHOW DEAD LETTERS.
+    ///
+    /// # Errors
+    /// If the integration is missing or another user's.
+    pub async fn dead_letters(&self, session: &Session, id: IntegrationId, page: Limit) -> Result<Outcome> {
+        session.check_open()?;
+        self.own_integration_by_id(session, id)?;
+        if !self.has_event_tables()? {
+            return Ok(Outcome::Done);
+        }
+        let query = Box::new(Query { limit: Some(page), ..dead_letters_query(id)? });
+        let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
+        Box::pin(self.execute_parsed(&session, &cx, Statement::Query(query))).await
+    }
+
     async fn count_events(&self, id: IntegrationId, filter: &EventFilter) -> Result<u64> {
-        let query = select(&format!("COUNT(*) FROM {DATABASE}.{EVENTS}"), id, filter, "")?;
+        self.count_rows(EVENTS, id, filter).await
+    }
+
+    async fn count_rows(&self, table: &str, id: IntegrationId, filter: &EventFilter) -> Result<u64> {
+        let query = select(&format!("COUNT(*) FROM {DATABASE}.{table}"), id, filter, "")?;
         if !self.has_event_tables()? {
             return Ok(0);
         }
