@@ -31,6 +31,15 @@ pub(crate) const fn remedy(topic: &TopicInfo) -> &'static str {
     }
 }
 
+/// A warning for a topic whose table has changed since it was defined.
+pub(crate) fn note(topic: &TopicInfo, source: &SourceStatus) -> Option<String> {
+    if source.is_dropped() {
+        return Some("its table was dropped, so it delivers nothing more".to_owned());
+    }
+    let columns = Vec::from_iter(source.dropped_columns.iter().map(String::as_str)).join(", ");
+    (!columns.is_empty()).then(|| format!("dropped columns read as NULL: {columns}; {}", remedy(topic)))
+}
+
 impl Engine {
     /// The status of each topic's table. Topics that no longer exist are left out.
     pub(crate) async fn source_statuses(&self, topics: Vec<TopicId>) -> BTreeMap<TopicId, SourceStatus> {

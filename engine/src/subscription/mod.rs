@@ -3,16 +3,24 @@
 //! The mnode decides who owns a vgroup, and the vnode fences everyone else. This module authorizes the calls and runs the
 //! consume streams: `stream` handles a client's requests, and one `reader` for each topic and vgroup pushes messages
 //! into the stream's `outbox`, as far as the client's credit allows. `split_order` holds back the children of a split vgroup.
+//!
+//! `status`, `tail` and `reset` serve operators, who inspect topics and groups without being consumers.
 
 mod membership;
 mod offsets;
 mod outbox;
 mod pace;
 mod reader;
+mod reset;
 mod schemas;
 mod service;
 mod split_order;
+mod status;
 mod stream;
+mod tail;
 mod wire;
 
+pub use reset::{ResetOffset, ResetTarget};
 pub use service::Subscriptions;
+pub use status::{GroupManager, GroupStatus, GroupVgroup, TopicStatus, VgroupProgress};
+pub use tail::{TailStart, TopicTail};

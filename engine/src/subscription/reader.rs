@@ -198,6 +198,10 @@ impl Reader<'_> {
             },
             options: self.stream.options,
         };
+        // An empty group name must not get a consumer past the vnode's ownership check.
+        if request.group.is_empty() {
+            return Err(Error::of(Code::ConsumerMismatch));
+        }
         self.stream.engine.router.route(VgroupId(self.start.vgroup))?.subscribe(request).await
     }
 

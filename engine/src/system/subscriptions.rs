@@ -1,12 +1,11 @@
 //! `ins_topics`, `ins_subscriptions` and `perf_consumers`.
 
-use mnode::TopicInfo;
 use model::Result;
 
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::topic_status::{SourceStatus, remedy};
+use crate::topic_status::note;
 
 impl Engine {
     pub(super) async fn ins_topics(&self, session: &Session) -> SystemTable {
@@ -110,13 +109,4 @@ impl Engine {
         }
         Ok(table)
     }
-}
-
-/// A warning for a topic whose table has changed since it was defined.
-fn note(topic: &TopicInfo, source: &SourceStatus) -> Option<String> {
-    if source.is_dropped() {
-        return Some("its table was dropped, so it delivers nothing more".to_owned());
-    }
-    let columns = Vec::from_iter(source.dropped_columns.iter().map(String::as_str)).join(", ");
-    (!columns.is_empty()).then(|| format!("dropped columns read as NULL: {columns}; {}", remedy(topic)))
 }

@@ -347,13 +347,13 @@ pub(super) fn no_topic(request: &SubscribeRequest) -> Error {
     Error::with(Code::TopicNotExist, format_args!("id={}", request.topic))
 }
 
-/// Whether the consumer owns the vgroup for its (topic, group).
+/// Whether the consumer owns the vgroup for its (topic, group), or reads without a group.
 pub(super) fn check_owner(state: &VnodeState, request: &SubscribeRequest) -> Result<()> {
     if !state.has_topic(request.topic) {
         return Err(no_topic(request));
     }
     let held = state.groups.get(request.topic, &request.group);
-    if held.is_some_and(|held| held.is_owned_by(request.consumer, request.epoch)) {
+    if request.is_groupless() || held.is_some_and(|held| held.is_owned_by(request.consumer, request.epoch)) {
         Ok(())
     } else {
         Err(Error::of(Code::ConsumerMismatch))

@@ -93,7 +93,11 @@ impl Findings {
         self.together.counts()
     }
 
-    fn change<T>(&self, key: &GroupKey, change: impl FnOnce(&mut Reach) -> T) -> T {
+    /// Records nothing for a reader without a group.
+    fn change<T: Default>(&self, key: &GroupKey, change: impl FnOnce(&mut Reach) -> T) -> T {
+        if key.1.is_empty() {
+            return T::default();
+        }
         let mut groups = self.groups.lock();
         match groups.get_mut(key) {
             Some(reach) => change(reach),

@@ -33,6 +33,29 @@ pub struct SubscribeRequest {
     pub options: ReadOptions,
 }
 
+impl SubscribeRequest {
+    /// Reads the WAL from `position` outside any group. Such a reader needs no ownership and leaves no state.
+    #[must_use]
+    pub const fn groupless(topic: TopicId, position: Version, options: ReadOptions) -> Self {
+        Self {
+            topic,
+            group: String::new(),
+            consumer: ConsumerId(0),
+            epoch: Epoch(0),
+            position: Some(position),
+            snapshot: None,
+            reset: OffsetReset::None,
+            options,
+        }
+    }
+
+    /// Whether this is a [`Self::groupless`] request. No consumer group has an empty name.
+    #[must_use]
+    pub const fn is_groupless(&self) -> bool {
+        self.group.is_empty() && self.position.is_some() && self.snapshot.is_none()
+    }
+}
+
 /// Where a group without a committed offset starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OffsetReset {
