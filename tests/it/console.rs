@@ -36,6 +36,11 @@ fn query() {
 }
 
 #[test]
+fn chart() {
+    browse("chart");
+}
+
+#[test]
 fn topics() {
     browse("topics");
 }
