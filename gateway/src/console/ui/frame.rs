@@ -41,7 +41,7 @@ impl Section {
             Self::Query => &["chart.css", "chart.js", "query.css", "query.js"],
             Self::Topics => &["chart.css", "chart.js", "topics.css", "topics.js"],
             Self::Integrations => &["chart.css", "chart.js", "integrations.css", "integrations.js"],
-            Self::Rules => &["chart.css", "chart.js", "graph.css", "rules.css", "rules.js"],
+            Self::Rules => &["chart.css", "chart.js", "graph.css", "graph.js", "rules.css", "rules.js"],
         }
     }
 }

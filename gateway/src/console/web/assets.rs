@@ -15,6 +15,7 @@ macro_rules! assets {
 }
 
 const ASSETS: &[(&str, &str)] = assets![
+    "chart-cursor.js",
     "chart.css",
     "chart.js",
     "console.css",
@@ -22,16 +23,22 @@ const ASSETS: &[(&str, &str)] = assets![
     "dom.js",
     "forms.js",
     "graph.css",
+    "graph.js",
     "icon.svg",
     "integrations.css",
     "integrations.js",
     "live.js",
     "overview.css",
+    "query-editor.js",
+    "query-history.js",
+    "query-result.js",
+    "query-tree.js",
     "query.css",
     "query.js",
     "request.js",
     "rules.css",
     "rules.js",
+    "topic-tail.js",
     "topics.css",
     "topics.js",
 ];
