@@ -36,6 +36,7 @@ const COUNTERS: &[&str] = &[
     "tidemark_query_failures_total",
     "tidemark_query_retries_total",
     "tidemark_rebalances_total",
+    "tidemark_stream_errors_total",
     "tidemark_subscribe_gaps_total",
     "tidemark_subscribe_skipped_versions_total",
     "tidemark_vgroup_moves_total",

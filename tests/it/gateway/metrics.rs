@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use crate::support::Server;
+use crate::support::{Server, fetch, pytest_with};
 
 fn get(server: &Server, path: &str) -> String {
     let mut socket = TcpStream::connect(server.http_address()).unwrap();
@@ -16,6 +16,12 @@ fn get(server: &Server, path: &str) -> String {
 fn sample(scrape: &str, series: &str) -> Option<f64> {
     let line = scrape.lines().find(|line| line.starts_with(&format!("tidemark_{series}")))?;
     line.rsplit(' ').next()?.parse().ok()
+}
+
+#[test]
+fn alert_rules() {
+    let promtool = fetch(&["debian", "prometheus"]).join("usr/bin/promtool");
+    pytest_with(&Server::start(), "test_alerts.py", &[("TIDEMARK_TEST_PROMTOOL", promtool.as_os_str())]);
 }
 
 #[test]

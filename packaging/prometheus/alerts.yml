@@ -1,0 +1,153 @@
+# Alert rules for Tidemark. Scrape every node, with one job for each cluster and a job name that starts with "tidemark".
+# docs/operations.md describes the metrics. Adjust the thresholds for lag and age to your load and WAL retention.
+groups:
+  - name: tidemark-nodes
+    rules:
+      - alert: TidemarkDown
+        expr: up{job=~"tidemark.*"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus cannot scrape {{ $labels.instance }}.
+          description: Check that the server runs and that the scrape's credentials are valid.
+
+      - alert: TidemarkDnodeOffline
+        expr: max by (job) (tidemark_dnodes{state="offline"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nodes that are offline: {{ $value }}."
+          description: SHOW DNODES names them. Another failure may stop the cluster.
+
+      - alert: TidemarkNoMnodeLeader
+        expr: max by (job) (tidemark_mnode_leader) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No scraped node leads the mnode.
+          description: Consumers and schema changes wait. Start a majority of the nodes in SHOW MNODES.
+
+      - alert: TidemarkReplicaBehind
+        expr: tidemark_replication_lag_versions > 10000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The replica of vgroup {{ $labels.vgroup }} on {{ $labels.instance }} is behind.
+          description: See SHOW VNODES, and check that node's disk and network.
+
+      - alert: TidemarkLoginFailures
+        expr: rate(tidemark_auth_failures_total[5m]) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: More than one login a second fails on {{ $labels.instance }}.
+          description: The server's log has the users and addresses.
+
+      - alert: TidemarkConnectionsRefused
+        expr: increase(tidemark_http_refused_connections_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses HTTP connections."
+          description: Find the client that leaks connections, or raise http_connections_max.
+
+  - name: tidemark-storage
+    rules:
+      - alert: TidemarkVgroupOffline
+        expr: tidemark_vgroups{state="offline"} > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Vgroups that are offline on {{ $labels.instance }}: {{ $value }}."
+          description: SHOW VGROUPS gives the reason. See docs/recovery.md.
+
+      - alert: TidemarkWalFsyncFailed
+        expr: increase(tidemark_wal_fsync_failures_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A WAL fsync failed on {{ $labels.instance }}.
+          description: A failed fsync makes the vgroup read-only. Check the disk and SHOW VGROUPS.
+
+      - alert: TidemarkWalFsyncSlow
+        expr: histogram_quantile(0.9, rate(tidemark_wal_fsync_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A tenth of the WAL fsyncs on {{ $labels.instance }} take more than 0.5 s.
+          description: The disk is overloaded or failing.
+
+      - alert: TidemarkFlushFailed
+        expr: increase(tidemark_flush_failures_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A flush failed on {{ $labels.instance }}.
+          description: Writes stop when the memtables are full. Check the free disk space and the server's log.
+
+      - alert: TidemarkCompactionFailed
+        expr: increase(tidemark_compaction_failures_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A compaction failed on {{ $labels.instance }}.
+          description: Check the free disk space and the server's log.
+
+  - name: tidemark-delivery
+    rules:
+      - alert: TidemarkUnreadDataLost
+        expr: increase(tidemark_subscribe_skipped_versions_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A consumer on {{ $labels.instance }} skipped records that had left the WAL.
+          description: SHOW SUBSCRIPTIONS has the group, with a nonzero skipped. Raise WAL_RETENTION_PERIOD.
+
+      # A group that is catching up does not fire. Each node reports only the vgroups that it leads.
+      - alert: TidemarkConsumerGroupBehind
+        expr: >-
+          sum by (job, topic, group) (tidemark_consumer_lag_versions) > 10000
+          unless sum by (job, topic, group) (tidemark_consumer_lag_versions)
+          < sum by (job, topic, group) (tidemark_consumer_lag_versions offset 10m)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.group }} is behind on topic {{ $labels.topic }} and is not catching up.
+          description: See SHOW CONSUMERS. Start more consumers, or drop the group if it is no longer used.
+
+      - alert: TidemarkIntegrationFailed
+        expr: sum by (job, type) (tidemark_integration_state{state="failed"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Failed integrations of type {{ $labels.type }}: {{ $value }}."
+          description: SHOW INTEGRATIONS names them and gives the error.
+
+      - alert: TidemarkIntegrationDeadLetters
+        expr: >-
+          sum by (job, integration)
+          (increase(tidemark_integration_messages_total{outcome=~"failed|timeout"}[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Integration {{ $labels.integration }} gave up on messages.
+          description: Its dead letters have the errors.
+
+      # Half of the default WAL_RETENTION_PERIOD.
+      - alert: TidemarkIntegrationBacklogOld
+        expr: max by (job, integration) (tidemark_integration_oldest_seconds) > 1800
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Integration {{ $labels.integration }} has unsent records older than 30 minutes.
+          description: WAL retention can delete them. See SHOW INTEGRATIONS.
+
+      - alert: TidemarkQueueStuck
+        expr: sum by (job, queue) (tidemark_queue_stuck) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A message blocks a partition of queue {{ $labels.queue }}.
+          description: SHOW QUEUES gives the error. Correct the rule chain or skip the message.
+
+      - alert: TidemarkStreamFailing
+        expr: increase(tidemark_stream_errors_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A stream keeps failing on {{ $labels.instance }}.
+          description: SHOW STREAMS names it and gives the error.

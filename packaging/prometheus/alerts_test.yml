@@ -1,0 +1,136 @@
+# promtool test rules alerts_test.yml
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: short failures, retries and a group that catches up fire nothing
+    interval: 1m
+    input_series:
+      - series: up{job="tidemark", instance="a"}
+        values: 1x5 0 1x30
+      - series: tidemark_dnodes{job="tidemark", instance="a", state="offline"}
+        values: 0x5 1 0x30
+      - series: tidemark_mnode_leader{job="tidemark", instance="a"}
+        values: 1x5 0 1x30
+      - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
+        values: 50x30
+      - series: tidemark_auth_failures_total{job="tidemark", instance="a"}
+        values: 0+5x30
+      - series: tidemark_http_refused_connections_total{job="tidemark", instance="a"}
+        values: 3x30
+      - series: tidemark_vgroups{job="tidemark", instance="a", state="offline"}
+        values: 0x30
+      - series: tidemark_wal_fsync_failures_total{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="0.5"}
+        values: 0+99x30
+      - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="2.5"}
+        values: 0+100x30
+      - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="+Inf"}
+        values: 0+100x30
+      - series: tidemark_flush_failures_total{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_compaction_failures_total{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_subscribe_skipped_versions_total{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_consumer_lag_versions{job="tidemark", instance="a", topic="t", group="g", vgroup="2"}
+        values: 50000-1000x30
+      - series: tidemark_consumer_lag_versions{job="tidemark", instance="a", topic="t", group="g", vgroup="3"}
+        values: 0x30
+      - series: tidemark_integration_state{job="tidemark", instance="a", type="HTTP", state="failed"}
+        values: 0x30
+      - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="tmp_failed"}
+        values: 0+9x30
+      - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="timeout"}
+        values: 0x30
+      - series: tidemark_integration_oldest_seconds{job="tidemark", instance="a", integration="hook", vgroup="2"}
+        values: 20x30
+      - series: tidemark_queue_stuck{job="tidemark", instance="a", queue="Main"}
+        values: 0x30
+      - series: tidemark_stream_errors_total{job="tidemark", instance="a"}
+        values: 0x15 1x15
+      - series: tidemark_mnode_leader{job="tidemark", instance="b"}
+        values: 0x30
+      - series: up{job="other", instance="c"}
+        values: 0x30
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
+        eval_time: 30m
+        exp_samples: []
+
+  - name: each failure fires its alert
+    interval: 1m
+    input_series:
+      - series: up{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_dnodes{job="tidemark", instance="a", state="offline"}
+        values: 1x30
+      - series: tidemark_mnode_leader{job="tidemark", instance="a"}
+        values: 0x30
+      - series: tidemark_replication_lag_versions{job="tidemark", instance="a", vgroup="2"}
+        values: 20000x30
+      - series: tidemark_auth_failures_total{job="tidemark", instance="a"}
+        values: 0+120x30
+      - series: tidemark_http_refused_connections_total{job="tidemark", instance="a"}
+        values: 0x24 1x5
+      - series: tidemark_vgroups{job="tidemark", instance="a", state="offline"}
+        values: 1x30
+      - series: tidemark_wal_fsync_failures_total{job="tidemark", instance="a"}
+        values: 0x24 1x5
+      - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="0.5"}
+        values: 0+50x30
+      - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="2.5"}
+        values: 0+100x30
+      - series: tidemark_wal_fsync_duration_seconds_bucket{job="tidemark", instance="a", le="+Inf"}
+        values: 0+100x30
+      - series: tidemark_flush_failures_total{job="tidemark", instance="a"}
+        values: 0x24 1x5
+      - series: tidemark_compaction_failures_total{job="tidemark", instance="a"}
+        values: 0x24 1x5
+      - series: tidemark_subscribe_skipped_versions_total{job="tidemark", instance="a"}
+        values: 0x24 9x5
+      - series: tidemark_consumer_lag_versions{job="tidemark", instance="a", topic="t", group="g", vgroup="2"}
+        values: 6000x30
+      - series: tidemark_consumer_lag_versions{job="tidemark", instance="a", topic="t", group="g", vgroup="3"}
+        values: 6000x30
+      - series: tidemark_integration_state{job="tidemark", instance="a", type="HTTP", state="failed"}
+        values: 1x30
+      - series: tidemark_integration_messages_total{job="tidemark", instance="a", integration="hook", outcome="timeout"}
+        values: 0x24 1x5
+      - series: tidemark_integration_oldest_seconds{job="tidemark", instance="a", integration="hook", vgroup="2"}
+        values: 1000+60x30
+      - series: tidemark_queue_stuck{job="tidemark", instance="a", queue="Main"}
+        values: 1x30
+      - series: tidemark_stream_errors_total{job="tidemark", instance="a"}
+        values: 0+12x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="TidemarkDown"}', value: 1 }
+          - { labels: '{alertname="TidemarkDnodeOffline"}', value: 1 }
+          - { labels: '{alertname="TidemarkNoMnodeLeader"}', value: 1 }
+          - { labels: '{alertname="TidemarkReplicaBehind"}', value: 1 }
+          - { labels: '{alertname="TidemarkLoginFailures"}', value: 1 }
+          - { labels: '{alertname="TidemarkConnectionsRefused"}', value: 1 }
+          - { labels: '{alertname="TidemarkVgroupOffline"}', value: 1 }
+          - { labels: '{alertname="TidemarkWalFsyncFailed"}', value: 1 }
+          - { labels: '{alertname="TidemarkWalFsyncSlow"}', value: 1 }
+          - { labels: '{alertname="TidemarkFlushFailed"}', value: 1 }
+          - { labels: '{alertname="TidemarkCompactionFailed"}', value: 1 }
+          - { labels: '{alertname="TidemarkUnreadDataLost"}', value: 1 }
+          - { labels: '{alertname="TidemarkConsumerGroupBehind"}', value: 1 }
+          - { labels: '{alertname="TidemarkIntegrationFailed"}', value: 1 }
+          - { labels: '{alertname="TidemarkIntegrationDeadLetters"}', value: 1 }
+          - { labels: '{alertname="TidemarkIntegrationBacklogOld"}', value: 1 }
+          - { labels: '{alertname="TidemarkQueueStuck"}', value: 1 }
+          - { labels: '{alertname="TidemarkStreamFailing"}', value: 1 }
+    alert_rule_test:
+      - alertname: TidemarkConsumerGroupBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: tidemark, topic: t, group: g, severity: warning }
+            exp_annotations:
+              summary: Group g is behind on topic t and is not catching up.
+              description: See SHOW CONSUMERS. Start more consumers, or drop the group if it is no longer used.

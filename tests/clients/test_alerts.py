@@ -1,0 +1,55 @@
+"""The alert rules in packaging/prometheus are valid, fire when they should, and use metrics that exist."""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import requests
+
+from own_server import OwnServer, eventually
+
+DIRECTORY = Path(__file__).parent / "../../packaging/prometheus"
+RULES = (DIRECTORY / "alerts.yml").read_text()
+CASES = (DIRECTORY / "alerts_test.yml").read_text()
+
+
+def promtool(*arguments):
+    subprocess.run([os.environ["TIDEMARK_TEST_PROMTOOL"], *arguments], cwd=DIRECTORY, check=True)
+
+
+def test_each_rule_is_valid_and_fires():
+    promtool("check", "rules", "--lint-fatal", "alerts.yml")
+    promtool("test", "rules", "alerts_test.yml")
+    assert set(re.findall(r"alert: (\w+)", RULES)) == set(re.findall(r'alertname="(\w+)"', CASES))
+
+
+def series(text):
+    """Each metric with its labels. Only labels from a fixed set keep their value."""
+    for name, labels in re.findall(r"\b(tidemark_\w+)(\{.*\})?", text):
+        yield name, None, None
+        for label, value in re.findall(r'(\w+)="([^"]*)"', labels):
+            if label not in ("job", "instance"):
+                yield name, label, value if label in ("state", "outcome", "le") else None
+
+
+def test_the_server_exports_every_metric_and_label(tmp_path, monkeypatch, http):
+    monkeypatch.setenv("TIDEMARK_CLUSTER_SECRET", "0123456789abcdef")
+    with OwnServer(tmp_path / "data") as server:
+        for statement in [
+            "CREATE DATABASE d VGROUPS 1",
+            "CREATE TABLE d.t (ts TIMESTAMP, v INT)",
+            "CREATE TOPIC p AS SELECT * FROM d.t",
+            f"CREATE INTEGRATION hook TYPE HTTP FROM TOPIC p WITH ('restEndpointUrl' = 'http://{http}/ping')",
+            "ALTER QUEUE Main BIND TOPIC p",
+            "INSERT INTO d.t VALUES (now, 1)",
+        ]:
+            result = requests.post(f"http://{server.http}/rest/sql", statement, auth=("root", "taosdata")).json()
+            assert result["code"] == 0, result
+
+        def exports_all():
+            missing = set(series(RULES + CASES)) - set(series(requests.get(f"http://{server.http}/metrics").text))
+            print("missing:", missing)
+            return not missing
+
+        eventually(exports_all)
