@@ -58,6 +58,19 @@ pub struct RuleReport {
     pub queues: Vec<QueueStatus>,
     /// The chains that failed to initialize.
     pub chains: Vec<(Uuid, Error)>,
+    /// For each chain, the nodes that have processed a message.
+    pub nodes: Vec<(Uuid, Vec<NodeCounters>)>,
+}
+
+/// The executions of a node since the executor started. They outlast a change of its chain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeCounters {
+    /// The [`NodeId::node`](crate::rules::NodeId::node).
+    pub node: u64,
+    /// Messages that it has processed, including retries.
+    pub messages: u64,
+    /// Those of them for which it has failed.
+    pub errors: u64,
 }
 
 /// A queue on one executor.

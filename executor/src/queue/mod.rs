@@ -186,6 +186,7 @@ impl Queues {
             revision: self.catalog.as_ref().map_or(0, |catalog| catalog.revision),
             queues: self.entries.iter().map(status).collect(),
             chains: chains.filter(|_| self.catalog.is_some()).map(rules::Chains::failed).unwrap_or_default(),
+            nodes: chains.map(rules::Chains::counters).unwrap_or_default(),
         }
     }
 

@@ -54,8 +54,8 @@ impl Link {
 }
 
 impl Graph {
-    /// Unsupported nodes become stubs, because the import has accepted them.
-    pub(crate) fn compile(chain: &Chain, types: &NodeTypes) -> Result<Self> {
+    /// Unsupported nodes become stubs, because the import has accepted them. A node keeps its counters from `previous`.
+    pub(crate) fn compile(chain: &Chain, previous: Option<&Self>, types: &NodeTypes) -> Result<Self> {
         let definition = Definition::of_stored(chain)?;
         let ids = definition.node_ids(chain.id, types);
         let mut vertices = Vec::new();
@@ -68,7 +68,8 @@ impl Graph {
             };
             // Background nodes keep their messages on the server, so it does not matter which executor takes them in.
             let is_singleton = node.is_singleton && built.background().is_none();
-            let stats = NodeStats::default();
+            let earlier = previous.and_then(|previous| previous.find(id));
+            let stats = earlier.map(|vertex| vertex.stats.successor()).unwrap_or_default();
             vertices.push(Vertex {
                 info,
                 node: built,

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::Error;
+use model::executor::NodeCounters;
 use model::rules::{Chain, NodeId, Queue, RuleCatalog, Uuid};
 
 pub(crate) use self::debug::{DebugLimit, DebugSettings};
@@ -49,10 +50,11 @@ impl Chains {
     ) -> Self {
         let compile = |chain: &Arc<Chain>| {
             let old = previous.and_then(|previous| previous.chains.get(&chain.id));
+            let old_graph = old.and_then(|old| old.graph.as_deref().ok());
             let old =
                 old.filter(|old| old.source.name == chain.name && old.source.document == chain.document);
             let kept = old.and_then(|old| old.graph.as_ref().ok()).cloned();
-            let graph = kept.map_or_else(|| Graph::compile(chain, types).map(Arc::new), Ok);
+            let graph = kept.map_or_else(|| Graph::compile(chain, old_graph, types).map(Arc::new), Ok);
             (chain.id, Compiled { source: Arc::clone(chain), graph })
         };
         Self {
@@ -75,6 +77,17 @@ impl Chains {
             .iter()
             .filter_map(|(id, chain)| Some((*id, chain.graph.as_ref().err()?.clone())))
             .collect()
+    }
+
+    /// For each chain, the counters of the nodes that have processed a message.
+    #[must_use]
+    pub fn counters(&self) -> Vec<(Uuid, Vec<NodeCounters>)> {
+        let of_chain = |(id, chain): (&Uuid, &Compiled)| {
+            let vertices = chain.graph.as_ref().ok()?.vertices.iter();
+            let nodes = Vec::from_iter(vertices.filter_map(|vertex| vertex.stats.counters(vertex.info.id)));
+            (!nodes.is_empty()).then_some((*id, nodes))
+        };
+        self.chains.iter().filter_map(of_chain).collect()
     }
 
     /// The nodes that make messages by themselves.

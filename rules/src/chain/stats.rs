@@ -1,11 +1,12 @@
 //! The metrics of nodes. Every execution is counted, and a sample of them is timed.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use metrics::{Counter, Histogram};
+use model::executor::NodeCounters;
 use model::rules::{NodeId, Uuid};
 use parking_lot::Mutex;
 
@@ -20,9 +21,29 @@ pub(crate) struct NodeStats {
     executions: AtomicU64,
     success: OnceLock<(Counter, Histogram)>,
     failure: OnceLock<(Counter, Histogram)>,
+    totals: Arc<Totals>,
+}
+
+/// The executions of a node in all versions of its chain.
+#[derive(Default)]
+struct Totals {
+    successes: AtomicU64,
+    failures: AtomicU64,
 }
 
 impl NodeStats {
+    /// The metrics of this node in the next version of its chain.
+    pub(super) fn successor(&self) -> Self {
+        Self { totals: Arc::clone(&self.totals), ..Self::default() }
+    }
+
+    /// `None` before the first execution.
+    pub(super) fn counters(&self, id: NodeId) -> Option<NodeCounters> {
+        let errors = self.totals.failures.load(Ordering::Relaxed);
+        let messages = errors.saturating_add(self.totals.successes.load(Ordering::Relaxed));
+        (messages > 0).then_some(NodeCounters { node: id.node, messages, errors })
+    }
+
     /// Whether to time the execution that starts now.
     pub(crate) fn is_sampled(&self) -> bool {
         let earlier = self.executions.fetch_add(1, Ordering::Relaxed);
@@ -44,6 +65,8 @@ impl NodeStats {
             )
         });
         executions.increment(1);
+        let total = if has_failed { &self.totals.failures } else { &self.totals.successes };
+        total.fetch_add(1, Ordering::Relaxed);
         if let Some(elapsed) = elapsed {
             seconds.record(elapsed);
         }
