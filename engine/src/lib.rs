@@ -52,12 +52,14 @@ pub use clock::SystemClock;
 pub use config::{Components, IntegrationLimits, Limits};
 pub use engine::Engine;
 pub use execution::outcome::{Outcome, ResultStream};
+pub use execution::query_text::calls_secret_function;
 pub use execution::result_memory::{MESSAGE_BYTES, ResultMemory};
 pub use execution::result_queue::{ResultReceiver, ResultSender};
 pub use execution::runtime::STACK_BYTES;
+pub use execution::secret_text::holds_credentials;
 pub use ingest::{IfExists, Ingest, IngestRequest};
 pub use integration::{Backlog, EventFilter, EventPage, IntegrationStatistics};
-pub use mnode::MqttDevice;
+pub use mnode::{ConsumerRow, ConsumerState, MqttDevice, TopicKind, TopicMeta};
 pub use mqtt::groups::{AcknowledgedRows, GroupPartition, MqttGroups};
 pub use mqtt::relay::rpc::DeviceSender;
 pub use mqtt::relay::{MqttRelay, RelayReceiver, Relayed};
@@ -66,13 +68,21 @@ pub use mqtt::{
 };
 pub use prepared::PreparedStatement;
 pub use request_memory::RequestMemory;
-pub use rules::{ImportOptions, ImportedChain, history_sql};
+pub use rules::{
+    AlarmCount, AlarmFilter, ChainSnapshot, ImportOptions, ImportedChain, ListedAlarm, NodeEdit, history_sql,
+};
 pub use session::{Session, StatementContext};
 pub use statistics::{ConsumerLag, Statistics};
 pub use streams::StreamSupervisor;
-pub use subscription::Subscriptions;
-pub use system::ClusterStatistics;
-pub use system::{TableDescription, TableType};
+pub use subscription::{
+    GroupManager, GroupStatus, GroupVgroup, ResetOffset, ResetTarget, Subscriptions, TailStart, TopicStatus,
+    TopicTail, VgroupProgress,
+};
+pub use system::{
+    ClusterOverview, ClusterStatistics, GroupBacklog, NodeOverview, ReplicaOverview, VgroupOverview,
+};
+pub use system::{TableDescription, TablePage, TableSearch, TableSet, TableType};
+pub use vnode::subscribe::{Batch as TopicBatch, Block as TopicBlock, Read as TopicRead};
 pub use write::{
     LoadProgress, PointOptions, SchemalessOutcome, SchemalessProtocol, SchemalessWrite, StartedWrite,
     WriteTarget,

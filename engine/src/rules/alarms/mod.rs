@@ -1,6 +1,7 @@
 //! Alarms: the calls of nodes, the statements, and the deletion of old ones.
 
 mod events;
+mod listing;
 mod row;
 mod table;
 
@@ -11,6 +12,7 @@ use model::rules::{ALARM_ACK, AlarmAction, Call, Reply, Request, Uuid};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
 
 pub(super) use self::events::Outbox;
+pub use self::listing::{AlarmCount, AlarmFilter, ListedAlarm};
 use self::row::{ALARMS, NAME_BYTES_MAX, NS_PER_MS};
 pub(super) use self::table::Alarms;
 use self::table::{Answer, Mark, Operation};

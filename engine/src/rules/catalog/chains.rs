@@ -127,7 +127,7 @@ impl Engine {
     }
 
     /// Returns once the live executors have the change, so that a message that is written next meets the new chains.
-    async fn save_chains(&self, session: &Session, change: RuleChange) -> Result<()> {
+    pub(super) async fn save_chains(&self, session: &Session, change: RuleChange) -> Result<()> {
         self.change_rules(session, change).await?;
         let revision = self.metadata().rules().revision;
         let arrival = async {
@@ -223,7 +223,7 @@ fn no_root() -> Error {
 }
 
 /// One error with the code of the first problem, and a line for each.
-fn join_problems(problems: Vec<Error>) -> Error {
+pub(super) fn join_problems(problems: Vec<Error>) -> Error {
     let first = match problems.as_slice() {
         [] => return Error::of(Code::ChainFile),
         [only] => return only.clone(),

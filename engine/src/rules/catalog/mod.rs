@@ -2,6 +2,7 @@
 
 mod chains;
 mod entities;
+mod nodes;
 mod partitions;
 mod properties;
 mod queues;
@@ -16,6 +17,7 @@ use query::ast::{AlterQueue, IntegrationSetting, RuleStatement};
 use serde_json::{Map, Value};
 
 pub use self::chains::{ImportOptions, ImportedChain};
+pub use self::nodes::{ChainSnapshot, NodeEdit};
 pub(crate) use self::properties::to_properties;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;

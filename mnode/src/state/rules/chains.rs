@@ -26,6 +26,7 @@ impl MnodeState {
         for chain in saved {
             self.privileges(by).require_owner(owner(chain))?;
             check_size(chain)?;
+            check_revision(chain, stored.chain(chain.id))?;
             after.insert(chain.id, chain);
         }
         check_all(&after)?;
@@ -105,6 +106,17 @@ fn check_size(chain: &Chain) -> Result<()> {
         return Err(Error::with(Code::RuleLimit, detail).hint("divide it into several chains"));
     }
     Ok(())
+}
+
+/// An equal document passes, so that a change can be repeated after a lost reply.
+fn check_revision(chain: &Chain, stored: Option<&Arc<Chain>>) -> Result<()> {
+    let is_expected =
+        |stored: &Arc<Chain>| stored.revision == chain.revision || stored.document == chain.document;
+    if chain.revision == 0 || stored.is_some_and(is_expected) {
+        return Ok(());
+    }
+    Err(Error::text(Code::Conflict, format!("rule chain {} has changed since it was read", chain.name))
+        .hint("nothing was stored: read it again and repeat the change"))
 }
 
 fn check_all(chains: &BTreeMap<Uuid, &Chain>) -> Result<()> {

@@ -39,7 +39,8 @@ pub enum RuleChange {
     /// Changes or removes a queue. It takes a super user.
     AlterQueue { id: Uuid, change: QueueChange },
     /// Adds chains or replaces those with their ids, and sets a root chain. The mnode sets `owner`, `created_ms` and
-    /// `revision`. Chains take CREATE INTEGRATION, and `root` takes a super user.
+    /// `revision`. Chains take CREATE INTEGRATION, and `root` takes a super user. A chain whose `revision` is not 0
+    /// replaces only that revision, and otherwise fails with [`Code::Conflict`].
     SaveChains { chains: Vec<Chain>, root: Option<RootChain> },
     /// Removes a chain that is neither a root chain nor entered by another. It takes its owner.
     DropChain { id: Uuid },

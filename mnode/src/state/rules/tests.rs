@@ -232,3 +232,17 @@ fn the_remedy_for_dropping_a_log_is_to_drop_its_queue() {
     fixture.run(bind("t")).unwrap();
     assert!(fixture.run(drop_topic("t")).unwrap_err().help().contains("UNBIND TOPIC"));
 }
+
+#[test]
+fn a_chain_with_a_revision_replaces_only_that_revision() {
+    let mut fixture = fixture();
+    fixture.run(save(ROOT, [chain(1, &[])])).unwrap();
+    let revision = fixture.0.rules().revision;
+    let edit = |number, text: &str| {
+        save(ROOT, [Chain { revision, document: SecretJson(text.into()), ..chain(number, &[]) }])
+    };
+    fixture.run(edit(1, "[1]")).unwrap();
+    fixture.run(edit(1, "[1]")).unwrap();
+    assert_eq!(refused(&mut fixture, edit(1, "[2]")), Code::Conflict);
+    assert_eq!(refused(&mut fixture, edit(2, "[2]")), Code::Conflict);
+}
