@@ -1,0 +1,29 @@
+//! What an integration reads.
+
+use serde_json::Value;
+
+/// The name of the control that chooses between topics and MQTT filters. Its value is one of [`Source::KEYS`].
+pub(super) const SOURCE: &str = "source";
+pub(super) const TOPICS: &str = "topics";
+pub(super) const FILTERS: &str = "topicFilters";
+
+pub(in super::super) struct Source<'a> {
+    pub is_mqtt: bool,
+    /// The topics or the filters.
+    pub names: Vec<&'a str>,
+}
+
+impl<'a> Source<'a> {
+    /// The members of a configuration that can hold the source.
+    pub const KEYS: [&'static str; 2] = [TOPICS, FILTERS];
+
+    pub fn of(entity: &'a Value) -> Self {
+        let list = |key: &str| entity.get("configuration")?.get(key)?.as_array();
+        let names = list(FILTERS).or_else(|| list(TOPICS)).into_iter().flatten().filter_map(Value::as_str);
+        Self { is_mqtt: list(FILTERS).is_some(), names: names.collect() }
+    }
+
+    pub const fn key(&self) -> &'static str {
+        if self.is_mqtt { FILTERS } else { TOPICS }
+    }
+}
