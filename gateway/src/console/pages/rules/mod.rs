@@ -1,18 +1,42 @@
-//! The Rules page.
+//! The pages of rule chains, queues, alarms and streams.
+
+mod alarms;
+mod catalog;
+mod chain;
+mod chains;
+mod document;
+mod editor;
+mod import;
+mod input;
+mod layout;
+mod queue;
+mod queues;
+mod streams;
 
 use axum::Router;
-use axum::response::Response;
-use axum::routing::get;
-use maud::html;
+use axum::routing::{get, post};
 
-use crate::console::ui::Section;
-use crate::console::web::Operator;
+use self::layout::Tab;
 use crate::state::Gateway;
 
 pub(super) fn routes() -> Router<Gateway> {
-    Router::new().route(Section::Rules.path(), get(page))
-}
-
-async fn page(operator: Operator) -> Response {
-    operator.page(Section::Rules, "Rules", Ok(html! { h1 { "Rules" } }))
+    Router::new()
+        .route(Tab::Chains.path(), get(chains::page))
+        .route(import::PATH, post(import::import))
+        .route(layout::CHAIN, get(chain::page))
+        .route(chain::EXPORT, get(chain::export))
+        .route(chain::DELETE, post(chain::delete))
+        .route(editor::PATH, post(editor::save))
+        .route(input::SET_ROOT, post(input::set_root))
+        .route(input::BIND, post(input::bind))
+        .route(input::UNBIND, post(input::unbind))
+        .route(Tab::Queues.path(), get(queues::page))
+        .route(layout::QUEUE, get(queue::page))
+        .route(Tab::Alarms.path(), get(alarms::page))
+        .route(alarms::ACKNOWLEDGE, post(alarms::acknowledge))
+        .route(alarms::CLEAR, post(alarms::clear))
+        .route(Tab::Streams.path(), get(streams::page))
+        .route(streams::PAUSE, post(streams::pause))
+        .route(streams::RESUME, post(streams::resume))
+        .route(streams::DROP, post(streams::drop))
 }
