@@ -1,18 +1,31 @@
-//! The Topics page.
+//! Topics and consumer groups: the lists, a page for each, and the forms that change them.
+
+mod create;
+mod definition;
+mod group;
+mod group_table;
+mod lag;
+mod links;
+mod list;
+mod removal;
+mod reset;
+mod tail;
+mod topic;
 
 use axum::Router;
-use axum::response::Response;
-use axum::routing::get;
-use maud::html;
+use axum::routing::{get, post};
 
 use crate::console::ui::Section;
-use crate::console::web::Operator;
 use crate::state::Gateway;
 
 pub(super) fn routes() -> Router<Gateway> {
-    Router::new().route(Section::Topics.path(), get(page))
-}
-
-async fn page(operator: Operator) -> Response {
-    operator.page(Section::Topics, "Topics", Ok(html! { h1 { "Topics" } }))
+    Router::new()
+        .route(Section::Topics.path(), get(list::page))
+        .route(links::CREATE, get(create::page).post(create::submit))
+        .route(links::TOPIC, get(topic::page))
+        .route(links::TAIL, get(tail::poll))
+        .route(links::DROP_TOPIC, post(removal::drop_topic))
+        .route(links::GROUP, get(group::page))
+        .route(links::RESET, post(reset::submit))
+        .route(links::DROP_GROUP, post(removal::drop_group))
 }
