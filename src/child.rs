@@ -8,6 +8,7 @@ use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use model::{Code, Error, Result};
+use rustix::process::{Pid, Signal, kill_process};
 
 /// How long a server may take to its ready line.
 const START: Duration = Duration::from_secs(20);
@@ -36,6 +37,18 @@ impl Process {
     pub(crate) fn kill(&mut self) -> Result<()> {
         self.0.kill().map_err(|e| io_error("cannot kill a process", e))?;
         self.0.wait().map(|_| ()).map_err(|e| io_error("cannot wait for a process", e))
+    }
+
+    /// Sends SIGTERM, without waiting for the exit.
+    pub(crate) fn terminate(&mut self) {
+        // Once the exit has been seen, the id may belong to another process.
+        if !self.has_exited() {
+            let _ = kill_process(Pid::from_child(&self.0), Signal::TERM);
+        }
+    }
+
+    pub(crate) fn has_exited(&mut self) -> bool {
+        !matches!(self.0.try_wait(), Ok(None))
     }
 
     /// Calls `line` for each line that the process prints, on a thread of its own.
@@ -84,6 +97,8 @@ pub(crate) struct ServerProcess {
     pub(crate) process: Process,
     /// `127.0.0.1:PORT`.
     pub(crate) address: String,
+    /// Likewise, or `-` without HTTP.
+    pub(crate) http_address: String,
 }
 
 impl ServerProcess {
@@ -92,19 +107,22 @@ impl ServerProcess {
         Self::start_with(data_dir, address, log, |_| {})
     }
 
-    /// Like [`Self::start`], with further arguments or variables.
+    /// Like [`Self::start`], with further arguments or variables. HTTP is off unless they include `--http`.
     pub(crate) fn start_with(
         data_dir: &Path,
         address: &str,
-        log: &Path,
+        log_path: &Path,
         configure: impl FnOnce(&mut Command),
     ) -> Result<Self> {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(log);
+        let log = std::fs::OpenOptions::new().create(true).append(true).open(log_path);
         let log = log.map_err(|e| io_error("cannot open the server's log", e))?;
         let mut command = tidemark()?;
-        command.args(["serve", "--grpc", address, "--http", "off", "--data-dir"]).arg(data_dir);
+        command.args(["serve", "--grpc", address, "--stop-with-parent", "--data-dir"]).arg(data_dir);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
         configure(&mut command);
+        if !command.get_args().any(|arg| arg == "--http") {
+            command.args(["--http", "off"]);
+        }
         let mut process = Process::spawn(&mut command)?;
         let (ready, wait) = sync_channel(1);
         process.each_line(move |line| {
@@ -112,10 +130,18 @@ impl ServerProcess {
             let _ = ready.try_send(line);
         })?;
         let line = wait.recv_timeout(START).unwrap_or_default();
-        let address = line.strip_prefix("ready grpc=").and_then(|rest| rest.split(' ').next());
-        let address = address
-            .ok_or_else(|| Error::with(Code::Unreachable, "the server did not become ready"))?
-            .to_owned();
-        Ok(Self { process, address })
+        let field = |name| line.strip_prefix("ready ")?.split(' ').find_map(|field| field.strip_prefix(name));
+        let (address, http_address) =
+            field("grpc=").zip(field("http=")).ok_or_else(|| not_ready(log_path))?;
+        Ok(Self { process, address: address.to_owned(), http_address: http_address.to_owned() })
+    }
+}
+
+/// Quotes the error with which the server exited, if there is one.
+fn not_ready(log_path: &Path) -> Error {
+    let log = std::fs::read_to_string(log_path).unwrap_or_default();
+    match log.lines().next_back().filter(|line| line.starts_with("error[")) {
+        Some(line) => Error::text(Code::Unreachable, format!("the server did not start: {line}")).hint(""),
+        None => Error::with(Code::Unreachable, "the server did not become ready"),
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn output_failed(error: io::Error) -> Error {
 }
 
 /// Returns once nobody reads our stdout any more, as after `| head`; never where that cannot be told, as of a file.
-pub(super) async fn stdout_abandoned() {
+pub(crate) async fn stdout_abandoned() {
     // Unchecked: a check would make the pipe, which is also our stdout, non-blocking. Nothing is written to this end.
     let watched = io::stdout().as_fd().try_clone_to_owned().and_then(pipe::Sender::from_owned_fd_unchecked);
     if let Ok(stdout) = watched

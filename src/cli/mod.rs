@@ -8,7 +8,7 @@ pub(crate) mod common;
 pub(crate) mod connect;
 mod export;
 mod export_schema;
-mod formula;
+mod generate;
 mod import;
 mod integration;
 mod output;
@@ -24,7 +24,7 @@ mod wal;
 
 use std::process::ExitCode;
 
-use clap::{ArgAction, Parser, Subcommand};
+use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
 use model::Error;
 
 use crate::server::descriptors;
@@ -120,6 +120,12 @@ enum Command {
     /// Verify the checksums of the WAL and data files in a data directory
     #[command(disable_help_flag = true)]
     Verify(VerifyArgs),
+    /// Print a completion script for a shell
+    #[command(disable_help_flag = true)]
+    Completions(generate::CompletionsArgs),
+    /// Write the man pages to a directory
+    #[command(disable_help_flag = true)]
+    Man(generate::ManArgs),
 }
 
 /// Runs the command that the process was started with.
@@ -194,13 +200,15 @@ async fn run(command: Command) -> model::Result<ExitCode> {
         Command::Bench(args) => crate::bench::run(args).await.map(|()| ExitCode::SUCCESS),
         Command::Wal(args) => wal::run(&args),
         Command::Verify(args) => verify::run(&args),
+        Command::Completions(args) => {
+            generate::print_completions(&args, Cli::command()).map(|()| ExitCode::SUCCESS)
+        }
+        Command::Man(args) => generate::write_man_pages(&args, Cli::command()).map(|()| ExitCode::SUCCESS),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     fn parse(line: &str) -> Result<Cli, clap::Error> {
@@ -245,6 +253,8 @@ mod tests {
             "wal dump",
             "wal repair",
             "verify",
+            "completions",
+            "man",
         ] {
             let error = parse(&format!("tidemark {command} --help")).unwrap_err();
             assert_eq!(error.exit_code(), 0, "{command}: {error}");
@@ -273,6 +283,7 @@ mod tests {
             "export db.t --to f --format csv --overwrite --raw-text",
             "export -q select -d db --dialect standard --to -",
             "demo",
+            "demo --keep --cluster --grpc 127.0.0.1:0 --http 127.0.0.1:0 --insecure",
             "bench write --tables 10 --rows 10 --batch 5 --clients 2 --mode sql --order time -o json",
             "bench consume --kind stable --consumers 3 --embedded",
             "bench latency --rate 1000 --seconds 5 --kind query -h x:1",
@@ -313,6 +324,11 @@ mod tests {
             "backup d --list --keep 1",
             "restore d",
             "restore d --data-dir x --until yesterday",
+            "demo --http 127.0.0.1:0",
+            "demo --keep --http off",
+            "completions",
+            "completions cmd",
+            "man",
             "wal",
             "nonsense",
         ] {

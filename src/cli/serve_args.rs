@@ -1,5 +1,6 @@
 //! What `serve`, `demo` and `bench` take; what they do is elsewhere.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -16,7 +17,7 @@ use crate::server::config::Role;
                   is a setting has a variable, such as TIDEMARK_DATA_DIR for --data-dir. TIDEMARK_LOG sets the log filter.\n\
                   The output of --print-config is a valid configuration file. See docs/configuration.md.\n\n\
                   Example:\n\
-                  tidemark serve --data-dir /var/lib/tidemark --config /etc/tidemark.toml"
+                  tidemark serve --config /etc/tidemark/tidemark.toml"
 )]
 pub struct ServeArgs {
     /// Data directory [default: tidemark-data]
@@ -91,6 +92,9 @@ pub struct ServeArgs {
     /// Advance the clock only by the milliseconds read from stdin (for tests)
     #[arg(long, hide = true)]
     pub held_clock: bool,
+    /// Shut down when stdout is a pipe that has lost its reader (for a server that must not outlive its parent)
+    #[arg(long, hide = true)]
+    pub stop_with_parent: bool,
     /// Print the effective settings with their sources and exit
     #[arg(long)]
     pub print_config: bool,
@@ -108,15 +112,26 @@ fn parse_bytes(text: &str) -> Result<usize, String> {
 #[derive(Debug, Default, Args)]
 #[command(
     after_help = "Starts its own server on a free port with a temporary data directory, and removes both on exit.\n\
-                  It kills that server and one consumer on purpose to show recovery."
+                  It kills that server and one consumer on purpose to show recovery.\n\n\
+                  With --keep it skips that tour. The server stays up with simulated devices, consumers, an integration,\n\
+                  a rule chain and a stream until Ctrl-C, and the command prints the address of the web console."
 )]
 pub struct DemoArgs {
-    /// Keep the data directory and print its path
+    /// Stay up with live data for the web console, and keep the data directory afterwards
     #[arg(long)]
     pub keep: bool,
-    /// Start three nodes instead, and kill a leader under load
+    /// Start three nodes instead; the tour then kills a leader under load
     #[arg(long)]
     pub cluster: bool,
+    /// With --keep: gRPC listen address [default: 127.0.0.1:6030, or a free port if that is taken]
+    #[arg(long, value_name = "ADDR", requires = "keep")]
+    pub grpc: Option<SocketAddr>,
+    /// With --keep: the console's listen address [default: 127.0.0.1:6041, or a free port if that is taken]
+    #[arg(long, value_name = "ADDR", requires = "keep")]
+    pub http: Option<SocketAddr>,
+    /// With --keep: allow a non-loopback address, although root has the default password
+    #[arg(long, requires = "keep")]
+    pub insecure: bool,
 }
 
 /// `tidemark bench`.

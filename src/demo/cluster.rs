@@ -12,7 +12,7 @@ use super::meters::Meters;
 use super::process::ConsumerProcess;
 use super::screen::Screen;
 use super::tally::Tally;
-use super::{CREATE_TOPIC, METERS, WRITE_PAUSE, wait_for, wrong};
+use super::{CREATE_TOPIC, METERS, WRITE_PAUSE, ignore_user_settings, wait_for, wrong};
 use crate::child::ServerProcess;
 
 const NODES: u32 = 3;
@@ -73,6 +73,7 @@ impl Demo {
             let (data, log) = (dir.join(format!("node{dnode}")), dir.join(format!("node{dnode}.log")));
             let join: Vec<&str> = nodes.get(&1).map_or_else(Vec::new, |first| vec!["--join", &first.address]);
             let node = ServerProcess::start_with(&data, "127.0.0.1:0", &log, |command| {
+                ignore_user_settings(command);
                 command.env("TIDEMARK_CLUSTER_SECRET", &secret).args(&join);
             })?;
             let line =

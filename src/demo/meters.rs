@@ -86,7 +86,7 @@ impl Meters {
     }
 }
 
-fn location(meter: u32) -> &'static str {
+pub(super) fn location(meter: u32) -> &'static str {
     ["Rotterdam", "Hamburg", "Bergen", "Gdansk"].get((meter % 4) as usize).copied().unwrap_or_default()
 }
 

@@ -4,9 +4,12 @@
 //!
 //! Server and consumers are processes of their own, started from this very binary, so that a kill is a kill. Every count
 //! is taken from what the consumers printed, and the exit status is 1 if one of them is not what it must be.
+//!
+//! `--keep` runs the `live` demo instead of this tour.
 
 mod alarm;
 mod cluster;
+mod live;
 mod meters;
 mod process;
 mod screen;
@@ -15,6 +18,7 @@ mod webhook;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -26,7 +30,7 @@ use self::meters::Meters;
 use self::process::ConsumerProcess;
 use self::screen::Screen;
 use self::tally::{Tally, Totals};
-use self::webhook::Webhook;
+use self::webhook::RecoveringWebhook;
 use crate::child::ServerProcess;
 use crate::cli::DemoArgs;
 use crate::cli::common::Signals;
@@ -57,9 +61,17 @@ const LOOK_AGAIN: Duration = Duration::from_millis(50);
 pub async fn run(args: DemoArgs) -> Result<()> {
     let dir = tempfile::Builder::new().prefix("tidemark-demo-").tempdir();
     let dir = dir.map_err(|e| {
-        Error::text(Code::Io, format!("cannot create a temporary directory: {e}")).caused_by(e)
+        Error::text(Code::Io, format!("cannot create a temporary directory: {e}"))
+            .hint("set TMPDIR to a directory that you may write to")
+            .caused_by(e)
     })?;
     let mut signals = Signals::new()?;
+    if args.keep {
+        let path = dir.keep();
+        let outcome = live::run(&args, &path, &mut signals).await;
+        print_kept(&path);
+        return outcome;
+    }
     let story = async {
         match args.cluster {
             true => cluster::run(dir.path()).await,
@@ -71,11 +83,30 @@ pub async fn run(args: DemoArgs) -> Result<()> {
         // Dropping the story kills its processes.
         () = signals.next() => return Err(Error::text(Code::Terminated, "the demo was interrupted").hint("")),
     };
-    if args.keep || told.is_err() {
-        let path = dir.keep();
-        Screen::new().print(format_args!("\nThe data is kept in {}", path.display()));
+    match told {
+        Ok(()) => {
+            Screen::new().print("\nTo explore live data in the web console, run `tidemark demo --keep`.")
+        }
+        Err(_) => print_kept(&dir.keep()),
     }
     told
+}
+
+fn print_kept(dir: &Path) {
+    Screen::new().print(format_args!("\nThe data is kept in {}", dir.display()));
+}
+
+/// Removes the variables that are meant for the user's own server, such as its password, ports and cluster.
+fn ignore_user_settings(command: &mut Command) {
+    for (name, _) in std::env::vars_os() {
+        if name.as_encoded_bytes().starts_with(b"TIDEMARK_") && name != "TIDEMARK_LOG" {
+            command.env_remove(name);
+        }
+    }
+}
+
+fn start_server(dir: &Path, address: &str) -> Result<ServerProcess> {
+    ServerProcess::start_with(&dir.join("data"), address, &dir.join("server.log"), ignore_user_settings)
 }
 
 struct Story<'a> {
@@ -92,7 +123,7 @@ impl<'a> Story<'a> {
         let mut screen = Screen::new();
         screen.print("Tidemark demo: write rows once, then query them and consume them from the WAL.");
         screen.step("Start a server in a temporary directory");
-        let server = ServerProcess::start(&dir.join("data"), "127.0.0.1:0", &dir.join("server.log"))?;
+        let server = start_server(dir, "127.0.0.1:0")?;
         screen.say(format_args!(
             "tidemark serve --data-dir {}/data --grpc {}",
             dir.display(),
@@ -229,7 +260,7 @@ impl<'a> Story<'a> {
         self.server.process.kill()?;
         let started = self.screen.seconds();
         let address = self.server.address.clone();
-        self.server = ServerProcess::start(&self.dir.join("data"), &address, &self.dir.join("server.log"))?;
+        self.server = start_server(self.dir, &address)?;
         self.screen.say(format_args!("ready again after {:.2} s", self.screen.seconds() - started));
         self.settle(&[2, 2]).await?;
         self.caught_up().await
@@ -304,13 +335,13 @@ impl<'a> Story<'a> {
     /// Forwards the tape to a webhook that fails at first.
     async fn forward(&mut self) -> Result<()> {
         self.screen.step("Forward the ten rows to a webhook that is down at first");
-        let webhook = Webhook::start().await?;
+        let webhook = RecoveringWebhook::start().await?;
         let create = "CREATE INTEGRATION hook TYPE HTTP FROM TOPIC tape";
         let keys =
             "'from' = 'earliest', 'ackStrategy' = 'RETRY_ALL', 'retries' = 0, 'sendOnlyMsgPayload' = true";
-        self.screen.say(format_args!("{create} WITH ('restEndpointUrl' = '{}',", webhook.url));
+        self.screen.say(format_args!("{create} WITH ('restEndpointUrl' = '{}',", webhook.url()));
         self.screen.say(format_args!("  {keys})"));
-        self.sql(&format!("{create} WITH ('restEndpointUrl' = '{}', {keys})", webhook.url)).await?;
+        self.sql(&format!("{create} WITH ('restEndpointUrl' = '{}', {keys})", webhook.url())).await?;
         if !wait_for(|| async { Ok(webhook.refused() > 0) }).await? {
             return Err(wrong("the webhook received no request".to_owned()));
         }

@@ -27,6 +27,7 @@ impl ConsumerProcess {
     ) -> Result<Self> {
         let client_id = format!("client.id={name}");
         let mut command = tidemark()?;
+        super::ignore_user_settings(&mut command);
         command
             .args(["subscribe", topic, "-g", group, "--from", "earliest", "-o", "json", "-h", server])
             .args([

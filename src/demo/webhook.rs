@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use model::Result;
 use parking_lot::Mutex;
@@ -14,12 +15,48 @@ use crate::child::io_error;
 
 /// Longer requests are cut off.
 const REQUEST_BYTES_MAX: u64 = 64 << 10;
+/// A client that stalls must not block the others for longer.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Answers 503 until [`Self::recover`]. Dropping it closes the port.
+/// Dropping it closes the port.
 pub(super) struct Webhook {
     pub(super) url: String,
-    state: Arc<State>,
     _task: JoinSet<()>,
+}
+
+pub(super) struct Response {
+    pub(super) status: &'static str,
+    pub(super) body: &'static str,
+}
+
+impl Response {
+    pub(super) const OK: Self = Self { status: "200 OK", body: "" };
+}
+
+impl Webhook {
+    /// Listens on a free port. `respond` gets the body of each request.
+    pub(super) async fn start(
+        path: &str,
+        respond: impl Fn(String) -> Response + Send + Sync + 'static,
+    ) -> Result<Self> {
+        let failed = |error| io_error("cannot start the webhook", error);
+        let listener = TcpListener::bind("127.0.0.1:0").await.map_err(failed)?;
+        let url = format!("http://{}/{path}", listener.local_addr().map_err(failed)?);
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                // The integration sends a failed request again.
+                let _ = tokio::time::timeout(REQUEST_TIMEOUT, answer(stream, &respond)).await;
+            }
+        });
+        Ok(Self { url, _task: task })
+    }
+}
+
+/// Answers 503 until [`Self::recover`].
+pub(super) struct RecoveringWebhook {
+    webhook: Webhook,
+    state: Arc<State>,
 }
 
 #[derive(Default)]
@@ -29,20 +66,27 @@ struct State {
     accepted: Mutex<BTreeSet<String>>,
 }
 
-impl Webhook {
+impl State {
+    fn respond(&self, body: String) -> Response {
+        if self.is_up.load(Ordering::Relaxed) {
+            self.accepted.lock().insert(body);
+            Response::OK
+        } else {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+            Response { status: "503 Service Unavailable", body: "" }
+        }
+    }
+}
+
+impl RecoveringWebhook {
     pub(super) async fn start() -> Result<Self> {
-        let failed = |error| io_error("cannot start the webhook", error);
-        let listener = TcpListener::bind("127.0.0.1:0").await.map_err(failed)?;
-        let url = format!("http://{}/tape", listener.local_addr().map_err(failed)?);
-        let (state, mut task) = (Arc::<State>::default(), JoinSet::new());
+        let state = Arc::<State>::default();
         let shared = Arc::clone(&state);
-        task.spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                // The integration sends a failed request again.
-                let _ = answer(stream, &shared).await;
-            }
-        });
-        Ok(Self { url, state, _task: task })
+        Ok(Self { webhook: Webhook::start("tape", move |body| shared.respond(body)).await?, state })
+    }
+
+    pub(super) fn url(&self) -> &str {
+        &self.webhook.url
     }
 
     /// Answers 200 from now on.
@@ -62,7 +106,7 @@ impl Webhook {
 }
 
 /// Answers one request and closes the connection.
-async fn answer(mut stream: TcpStream, state: &State) -> Option<()> {
+async fn answer(mut stream: TcpStream, respond: &impl Fn(String) -> Response) -> Option<()> {
     let mut lines = BufReader::new((&mut stream).take(REQUEST_BYTES_MAX)).lines();
     let mut length = 0;
     while let Some(line) = lines.next_line().await.ok()?.filter(|line| !line.is_empty()) {
@@ -72,13 +116,8 @@ async fn answer(mut stream: TcpStream, state: &State) -> Option<()> {
     }
     let mut body = String::new();
     lines.into_inner().take(length).read_to_string(&mut body).await.ok()?;
-    let status = if state.is_up.load(Ordering::Relaxed) {
-        state.accepted.lock().insert(body);
-        "200 OK"
-    } else {
-        state.refused.fetch_add(1, Ordering::Relaxed);
-        "503 Service Unavailable"
-    };
-    let response = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+    let Response { status, body } = respond(body);
+    let response =
+        format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len());
     stream.write_all(response.as_bytes()).await.ok()
 }

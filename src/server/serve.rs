@@ -15,6 +15,7 @@ use super::Server;
 use super::config::{Config, Layer, Origin, Roles};
 use super::held_clock::HeldClock;
 use crate::cli::ServeArgs;
+use crate::cli::common::stdout_abandoned;
 
 /// Runs a server until SIGTERM or SIGINT.
 ///
@@ -74,6 +75,7 @@ pub async fn run(args: ServeArgs) -> Result<()> {
             failed = server.failed() => break failed,
             _ = terminate.recv() => break Ok(()),
             _ = interrupt.recv() => break Ok(()),
+            () = stdout_abandoned(), if args.stop_with_parent => break Ok(()),
             by = asked(&mut held) => if let Some(held) = &mut held
                 && let Err(error) = held.advance(server.engine().clock(), &server.mnode()?, by).await
             {

@@ -18,6 +18,8 @@ mod console;
 mod crash;
 mod damage;
 mod decimal;
+#[cfg(target_os = "linux")]
+mod demo;
 mod differential;
 mod effectively_once;
 mod examples;
@@ -30,6 +32,7 @@ mod field_topics;
 #[cfg(target_os = "linux")]
 mod full_disk;
 mod gateway;
+mod generated_files;
 mod hand_over;
 mod import;
 mod insert_sources;

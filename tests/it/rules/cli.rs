@@ -116,11 +116,15 @@ fn a_script_runs_on_a_sample() {
 #[test]
 fn the_demo_raises_and_clears_an_alarm() {
     let (_turn, scratch) = (Turn::wait(), tempfile::tempdir().unwrap());
-    let output = tidemark().arg("demo").env("TMPDIR", scratch.path()).output().unwrap();
+    let mut demo = tidemark();
+    // It needs no checkout and no home, and the user's settings are for another server.
+    demo.arg("demo").current_dir("/").env("HOME", "/nonexistent").env("TIDEMARK_PASSWORD", "other");
+    let output = demo.env("TMPDIR", scratch.path()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
     assert!(
         text.contains("the webhook recovers") && text.contains("SHOW ALARMS CLEARED lists its alarm"),
         "{text}"
     );
+    assert!(text.ends_with("run `tidemark demo --keep`.\n"), "{text}");
 }
