@@ -22,7 +22,9 @@ use crate::mqtt::SharedStore;
 use crate::mqtt::groups::MqttGroups;
 use crate::mqtt::relay::MqttRelay;
 use crate::request_memory::{RequestBudget, RequestMemory};
-use crate::routing::{CatalogCache, ClusterView, MetadataChange, MnodeClient, VnodeRouter};
+use crate::routing::{
+    CatalogCache, ClusterView, MemoryMeter, MemoryUse, MetadataChange, MnodeClient, VnodeRouter,
+};
 use crate::rules::{RuleCalls, RuleState};
 use crate::schemaless_state::SchemalessState;
 use crate::session::{Session, StatementContext};
@@ -80,7 +82,7 @@ impl Engine {
         if let Some(dnodes) = dnodes {
             queries = queries.in_cluster(dnodes);
         }
-        Ok(Arc::new_cyclic(|engine| Self {
+        let engine = Arc::new_cyclic(|engine| Self {
             endpoint,
             started_ns: clock.now_ns(),
             running_queries: Arc::new(RunningQueries::new(clock.now_ns())),
@@ -106,7 +108,9 @@ impl Engine {
             rule_state: RuleState::new(leaders, engine),
             mqtt_relay,
             shutdown: watch::Sender::new(false),
-        }))
+        });
+        engine.cluster.set_memory_meter(Arc::<Self>::downgrade(&engine));
+        Ok(engine)
     }
 
     /// Verifies a password, opens a session and returns its token. With an empty `user`, `password` is an API token.
@@ -230,5 +234,19 @@ impl Engine {
     /// The current limit on a statement's length.
     pub(crate) fn sql_bytes_max(&self) -> usize {
         usize::try_from(self.cache.metadata().setting(mnode::settings::SQL_BYTES_MAX)).unwrap_or(usize::MAX)
+    }
+}
+
+impl MemoryMeter for Engine {
+    fn memory_use(&self) -> MemoryUse {
+        let (storage, query_bytes_max) = (&self.storage_memory, self.limits.queries.memory_bytes);
+        let storage_bytes =
+            storage.memtable_bytes() + storage.last_cache_bytes() + storage.page_cache_bytes();
+        MemoryUse {
+            storage_bytes: storage_bytes as u64,
+            storage_bytes_max: self.limits.memory_bytes.saturating_sub(query_bytes_max) as u64,
+            query_bytes: self.queries.memory_used_bytes() as u64,
+            query_bytes_max: query_bytes_max as u64,
+        }
     }
 }

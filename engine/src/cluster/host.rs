@@ -1,6 +1,6 @@
 //! Requests to one particular node: create or fork a replica, report, and send a snapshot.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,7 +20,7 @@ use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
-use crate::routing::{ClusterView, DnodeReport, MNODE_GROUP};
+use crate::routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Each holds a blocking thread, and pins files that compaction has replaced.
@@ -42,6 +42,7 @@ pub(super) enum HostRequest {
         children: [VgroupId; 2],
         voters: Vec<DnodeId>,
     },
+    Load,
 }
 
 /// The node that hosts replicas.
@@ -77,6 +78,7 @@ impl Host {
         let serving = tokio::spawn(async move {
             match request {
                 HostRequest::Report => return encode(&host.report()),
+                HostRequest::Load => return encode(&host.reporter.load().await?),
                 HostRequest::Create { database, vgroup, voters } => {
                     if host.is_creating(vgroup) {
                         host.vnodes.create_vnode(&database, vgroup, &voters).await?;
@@ -182,5 +184,24 @@ impl ClusterView for Host {
         let mut reports = Vec::from_iter(others.into_iter().flatten().chain([self.report()]));
         reports.sort_by_key(|report| report.dnode);
         reports
+    }
+
+    async fn loads(&self) -> Vec<DnodeLoad> {
+        let ask = |dnode| async move {
+            if dnode == self.id() {
+                return self.reporter.load().await;
+            }
+            decode(&self.peers.call(dnode, Service::Host, encode(&HostRequest::Load)?).await?)
+        };
+        let peers = self.peers.links.identity().peers.into_keys();
+        let mut dnodes = Vec::from_iter(peers.filter(|&dnode| self.is_online(dnode)).chain([self.id()]));
+        dnodes.sort_unstable();
+        dnodes.dedup();
+        let replies = join_all(Vec::from_iter(dnodes.into_iter().map(|id| timeout(REPORT_TIMEOUT, ask(id)))));
+        replies.await.into_iter().flatten().flatten().collect()
+    }
+
+    fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {
+        self.reporter.set_memory_meter(meter);
     }
 }

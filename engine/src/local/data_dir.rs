@@ -22,6 +22,7 @@ use wal::{Disk, StdDisk};
 use super::identity::Identity;
 use super::permissions;
 use super::scratch::Scratch;
+use crate::routing::DiskSpace;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
 pub(crate) const FORMAT: u32 = 8;
@@ -58,6 +59,15 @@ impl DataDir {
         }
         remove_scratch(&path.join(SCRATCH_DIR))?;
         Ok(Self { path: path.to_owned(), _lock: lock, next_scratch: AtomicU64::new(0) })
+    }
+
+    /// The size of its file system. Blocks.
+    pub(crate) fn space(&self) -> Option<DiskSpace> {
+        let stat = rustix::fs::statvfs(&self.path).ok().filter(|stat| stat.f_blocks > 0)?;
+        Some(DiskSpace {
+            free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
+            total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
+        })
     }
 
     /// The file that names the node's cluster.

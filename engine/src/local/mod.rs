@@ -14,5 +14,6 @@ mod snapshot;
 pub(crate) mod snapshots;
 pub(crate) mod vnode_client;
 pub(crate) mod vnodes;
+mod write_meter;
 
 pub use node::LocalNode;

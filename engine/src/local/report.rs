@@ -1,17 +1,20 @@
-//! Describes the replicas of this node, for SHOW VNODES and SHOW MNODES.
+//! Describes the replicas of this node, for SHOW VNODES, SHOW MNODES and the console.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use mnode::Mnode;
-use model::{Clock, DnodeId, Error, VgroupId};
+use model::{Clock, DnodeId, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use raft::Role;
 use vnode::Vnode;
 
+use super::scratch::blocking;
 use super::vnodes::{Slot, Vnodes};
-use crate::routing::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
+use crate::routing::{
+    ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport,
+};
 
 #[derive(Debug)]
 pub(crate) struct Reporter {
@@ -22,11 +25,28 @@ pub(crate) struct Reporter {
     roles: Mutex<BTreeMap<u32, (Option<Role>, i64)>>,
     /// Damage that the check of a snapshot found, by group. The replica itself may never read those bytes.
     damage: Mutex<BTreeMap<u32, Error>>,
+    memory_meter: Mutex<Option<Weak<dyn MemoryMeter>>>,
 }
 
 impl Reporter {
     pub fn new(vnodes: Arc<Vnodes>, clock: Arc<dyn Clock>) -> Self {
-        Self { vnodes, started_ns: clock.now_ns(), clock, roles: Mutex::default(), damage: Mutex::default() }
+        let (roles, damage, memory_meter) = Default::default();
+        Self { vnodes, started_ns: clock.now_ns(), clock, roles, damage, memory_meter }
+    }
+
+    pub fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {
+        *self.memory_meter.lock() = Some(meter);
+    }
+
+    pub async fn load(&self) -> Result<DnodeLoad> {
+        let meter = self.memory_meter.lock().as_ref().and_then(Weak::upgrade);
+        let memory = meter.map(|meter| meter.memory_use()).unwrap_or_default();
+        let vnodes = Arc::clone(&self.vnodes);
+        let disk = blocking(move || Ok(vnodes.data_dir().space())).await?;
+        let replicas =
+            self.vnodes.slots().into_iter().filter_map(|(vgroup, slot)| replica_load(vgroup, &slot));
+        let replicas = replicas.collect();
+        Ok(DnodeLoad { dnode: self.vnodes.dnode(), time_ns: self.clock.now_ns(), disk, memory, replicas })
     }
 
     pub fn set_damage(&self, group: u32, damage: Option<Error>) {
@@ -88,6 +108,19 @@ fn vnode_report(reporter: &Reporter, vgroup: VgroupId, slot: &Slot) -> ReplicaRe
     }
 }
 
+fn replica_load(vgroup: VgroupId, slot: &Slot) -> Option<ReplicaLoad> {
+    let Slot::Online(client) = slot else { return None };
+    let (counts, writes) = (client.0.counts(), &client.1);
+    Some(ReplicaLoad {
+        vgroup,
+        opened_ns: writes.opened_ns,
+        written_rows: writes.rows(),
+        write_error: writes.error(),
+        wal_bytes: counts.wal_bytes,
+        data_bytes: counts.file_bytes,
+    })
+}
+
 /// The view of a node without a cluster.
 #[derive(Debug)]
 pub(super) struct SingleNode {
@@ -114,5 +147,13 @@ impl ClusterView for SingleNode {
         // Roles never change.
         report.replicas.iter_mut().for_each(|replica| replica.role_since_ns = report.started_ns);
         vec![report]
+    }
+
+    async fn loads(&self) -> Vec<DnodeLoad> {
+        Vec::from_iter(self.reporter.load().await)
+    }
+
+    fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>) {
+        self.reporter.set_memory_meter(meter);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::TryFutureExt as _;
+use futures::FutureExt as _;
 use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use vnode::changes::{ChangeBatch, ChangesRequest};
@@ -13,6 +13,7 @@ use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
+use super::write_meter::WriteMeter;
 use crate::routing::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
     VnodeClient, VnodeStatus,
@@ -20,7 +21,7 @@ use crate::routing::{
 
 /// A follower answers every request with `NotLeader`, except those for maintenance.
 #[derive(Debug)]
-pub(crate) struct LocalVnode(pub Arc<Vnode>);
+pub(crate) struct LocalVnode(pub Arc<Vnode>, pub(super) Arc<WriteMeter>);
 
 impl LocalVnode {
     /// Queues a write only if this replica leads in `term`, and only once for each `id`.
@@ -30,7 +31,15 @@ impl LocalVnode {
         id: WriteId,
         request: &WriteRequest,
     ) -> Result<PendingWrite> {
-        self.0.begin_write_in(term, id, request).await.map(counted)
+        self.metered(self.0.begin_write_in(term, id, request).await)
+    }
+
+    fn metered(&self, write: Result<vnode::PendingWrite>) -> Result<PendingWrite> {
+        let (write, meter) = (write.inspect_err(|error| self.1.record_error(error))?, Arc::clone(&self.1));
+        Ok(Box::pin(write.finish().inspect(move |result| match result {
+            Ok(outcome) => meter.record_rows(outcome.affected_rows),
+            Err(error) => meter.record_error(error),
+        })))
     }
 
     /// The vnode, once it has applied every acknowledged change.
@@ -55,16 +64,10 @@ impl LocalVnode {
     }
 }
 
-fn counted(write: vnode::PendingWrite) -> PendingWrite {
-    Box::pin(write.finish().inspect_ok(|outcome| {
-        metrics::counter!("tidemark_written_rows_total").increment(outcome.affected_rows)
-    }))
-}
-
 #[async_trait]
 impl VnodeClient for LocalVnode {
     async fn begin_write(&self, request: Arc<WriteRequest>) -> Result<PendingWrite> {
-        self.0.begin_write(request).await.map(counted)
+        self.metered(self.0.begin_write(request).await)
     }
 
     async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<()> {

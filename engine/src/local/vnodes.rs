@@ -14,6 +14,7 @@ use wal::Disk;
 use super::data_dir::{DataDir, unknown_vgroup};
 use super::scratch::{Scratch, blocking};
 use super::vnode_client::LocalVnode;
+use super::write_meter::WriteMeter;
 use crate::config::Limits;
 use crate::routing::{VnodeClient, VnodeRouter};
 
@@ -145,7 +146,8 @@ impl Vnodes {
     }
 
     pub fn publish(&self, vnode: Arc<Vnode>) {
-        self.slots.write().insert(vnode.vgroup(), Slot::Online(Arc::new(LocalVnode(vnode))));
+        let meter = Arc::new(WriteMeter::new(self.clock.now_ns()));
+        self.slots.write().insert(vnode.vgroup(), Slot::Online(Arc::new(LocalVnode(vnode, meter))));
     }
 
     pub fn set_lost(&self, vgroup: VgroupId, error: Error) {

@@ -1,10 +1,13 @@
 //! What this node knows about the nodes of its cluster.
 
 use std::fmt;
+use std::sync::Weak;
 
 use async_trait::async_trait;
 use model::{DnodeId, Version};
 use serde::{Deserialize, Serialize};
+
+use super::load::{DnodeLoad, MemoryMeter};
 
 /// The Raft group of the mnode. Vgroups are 2 and up.
 pub const MNODE_GROUP: u32 = 1;
@@ -23,6 +26,12 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// The reports of the nodes that answer within two seconds, in id order.
     async fn reports(&self) -> Vec<DnodeReport>;
+
+    /// The load of the nodes that answer within two seconds, in id order. It covers all databases.
+    async fn loads(&self) -> Vec<DnodeLoad>;
+
+    /// Sets who measures this node's memory for [`Self::loads`].
+    fn set_memory_meter(&self, meter: Weak<dyn MemoryMeter>);
 }
 
 /// What a node says about itself.

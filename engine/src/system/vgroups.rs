@@ -20,11 +20,11 @@ const REPLICA_COLUMNS: [[&str; 3]; 4] = [
     ["v4_dnode", "v4_status", "v4_applied/committed"],
 ];
 
-struct Vgroup {
-    id: VgroupId,
-    database: Arc<DatabaseInfo>,
+pub(super) struct Vgroup {
+    pub id: VgroupId,
+    pub database: Arc<DatabaseInfo>,
     /// As its leader reports it.
-    status: Result<VnodeStatus>,
+    pub status: Result<VnodeStatus>,
 }
 
 impl Engine {
@@ -131,7 +131,7 @@ impl Engine {
         table
     }
 
-    async fn visible_vgroups(&self, session: &Session) -> Vec<Vgroup> {
+    pub(super) async fn visible_vgroups(&self, session: &Session) -> Vec<Vgroup> {
         let (mut ids, mut databases) = (Vec::new(), Vec::new());
         for database in self.visible_databases(session, Access::any) {
             ids.extend(database.info.log_vgroups());
@@ -144,7 +144,7 @@ impl Engine {
 }
 
 impl Vgroup {
-    fn replicas<'a>(&'a self, topology: &'a Topology) -> Vec<Replica<'a>> {
+    pub(super) fn replicas<'a>(&'a self, topology: &'a Topology) -> Vec<Replica<'a>> {
         let mut replicas = topology.replicas(self.id);
         if topology.metadata.cluster_id().is_some() {
             return replicas;
