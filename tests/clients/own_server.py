@@ -12,7 +12,7 @@ from pathlib import Path
 class OwnServer:
     """Runs the binary of the shared test server. `settings` are those of the configuration file."""
 
-    def __init__(self, data_dir: Path, **settings: int) -> None:
+    def __init__(self, data_dir: Path, **settings: int | str) -> None:
         self.data_dir = data_dir
         self.environment = os.environ | {f"TIDEMARK_{name.upper()}": str(value) for name, value in settings.items()}
         self.http = "127.0.0.1:0"
@@ -32,7 +32,8 @@ class OwnServer:
         command = ["setpriv", "--pdeathsig", "KILL", *command]
         self.process = subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
-        self.http = re.findall(r"http=(\S+)", self.process.stdout.readline())[0]
+        ready = self.process.stdout.readline()
+        self.http, self.grpc = (re.findall(rf"{name}=(\S+)", ready)[0] for name in ["http", "grpc"])
 
     def stop(self, how: signal.Signals) -> int:
         self.process.send_signal(how)
