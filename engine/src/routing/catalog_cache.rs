@@ -34,10 +34,8 @@ impl CatalogCache {
         self.0.borrow_and_update().has_changed()
     }
 
-    /// Waits until [`Self::take_change`] would return true.
+    /// Waits for an update and takes it, as [`Self::take_change`] does.
     pub(crate) async fn changed(&mut self) -> Result<()> {
-        self.0.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
-        self.0.mark_changed();
-        Ok(())
+        self.0.changed().await.map_err(|_| Error::of(Code::ShuttingDown))
     }
 }

@@ -93,3 +93,15 @@ async fn an_insert_confirms_a_leaders_answers_only_if_the_write_would_not_check_
     let outdated = db.try_sql(&db.root, "INSERT INTO n VALUES (2, 2)").await;
     assert_eq!(outdated.unwrap_err().code(), Code::InsertSyntax);
 }
+
+/// A loop around `changed` would otherwise spin.
+#[tokio::test]
+async fn a_catalog_change_ends_only_one_wait() {
+    use futures::FutureExt as _;
+
+    let f = Fixture::new().await;
+    let mut cache = f.engine.cache.clone();
+    f.sql("CREATE DATABASE other VGROUPS 1").await;
+    cache.changed().await.unwrap();
+    assert!(cache.changed().now_or_never().is_none());
+}
