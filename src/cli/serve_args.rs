@@ -126,7 +126,7 @@ pub struct DemoArgs {
     /// With --keep: gRPC listen address [default: 127.0.0.1:6030, or a free port if that is taken]
     #[arg(long, value_name = "ADDR", requires = "keep")]
     pub grpc: Option<SocketAddr>,
-    /// With --keep: the console's listen address [default: 127.0.0.1:6041, or a free port if that is taken]
+    /// With --keep: HTTP listen address [default: 127.0.0.1:6041, or a free port if that is taken]
     #[arg(long, value_name = "ADDR", requires = "keep")]
     pub http: Option<SocketAddr>,
     /// With --keep: allow a non-loopback address, although root has the default password
