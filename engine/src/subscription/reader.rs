@@ -108,12 +108,13 @@ impl Reader<'_> {
         // Opened before its turn, so that `latest` means now.
         let mut source = self.open().await?;
         self.check_retired().await?;
+        let mut has_changed = false;
         loop {
             self.stream.split_order.wait_for_turn((topic, vgroup), Epoch(self.start.epoch), &ancestors).await;
             // Nothing is read ahead of the client's credit.
             let permit = credit.acquire().await.map_err(Error::internal)?;
             // REVOKE applies to running consumers. The mnode is asked only after a change, not for each message.
-            if cache.take_change() {
+            if std::mem::take(&mut has_changed) | cache.take_change() {
                 self.authorize().await?;
                 self.check_retired().await?;
             }
@@ -140,7 +141,10 @@ impl Reader<'_> {
                     self.report(range, if is_dropped { Idle::TableDropped } else { Idle::CaughtUp }).await?;
                     tokio::select! {
                         () = source.ready() => {}
-                        changed = cache.changed() => changed?,
+                        changed = cache.changed() => {
+                            changed?;
+                            has_changed = true;
+                        }
                     }
                 }
             }
