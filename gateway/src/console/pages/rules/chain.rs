@@ -55,7 +55,7 @@ fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) 
     let wanted = operator.params.get("node");
     let selected = wanted.and_then(|id| document.nodes.iter().find(|node| node.id.to_string() == id));
     Ok(html! {
-        (Tab::Chains.breadcrumb())
+        (Tab::Chains.breadcrumb(&chain.name))
         div #chain-status data-live data-revision=(snapshot.revision) {
             (heading(&catalog, chain, states))
             @match reports {

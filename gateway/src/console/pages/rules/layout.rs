@@ -55,8 +55,8 @@ impl Tab {
     }
 
     /// Leads from the page of one entry back to this tab.
-    pub fn breadcrumb(self) -> Markup {
-        html! { nav.breadcrumb aria-label="Breadcrumb" { a href=(self.path()) { (self.label()) } " /" } }
+    pub fn breadcrumb(self, name: &str) -> Markup {
+        html! { nav.breadcrumb aria-label="Breadcrumb" { a href=(self.path()) { (self.label()) } " / " (name) } }
     }
 }
 

@@ -51,7 +51,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
     let status = Status::find(queue, queues.as_deref().unwrap_or_default());
     let or_error = |content: Result<Markup>| content.unwrap_or_else(|error| ui::error(&error));
     Ok(html! {
-        (Tab::Queues.breadcrumb())
+        (Tab::Queues.breadcrumb(&queue.name))
         div #queue-status data-live {
             (summary(&catalog, &status))
             @if let Err(error) = &queues { (ui::error(error)) }
@@ -191,7 +191,7 @@ fn error_table(errors: &[Row]) -> Markup {
         @for row in errors {
             tr data-key=(row.text("ts")) {
                 td.nowrap { (format::short_time(row.text("ts"))) }
-                td { (row.text("server")) }
+                td.nowrap { (row.text("server")) }
                 td.rules-long { (row.text("error")) }
             }
         }
