@@ -443,6 +443,23 @@ async fn a_copy_of_what_the_log_has_lost_is_refused_or_lacks_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_target_needs_a_new_group() {
+    let (a, from) = source(1).await;
+    let b = Server::start();
+    let to = connect(&b).await;
+    run(&from, &["CREATE TABLE d.n (ts TIMESTAMP, v INT)", "INSERT INTO d.n VALUES (now, 1)"]).await;
+    replicate(&a, &b, &["--topic", "t"]);
+
+    // The refusal creates nothing, so a retry is refused too.
+    for _ in 0..2 {
+        let output = command(&a, &b, &["--topic", "t", "--into", "e", "--until-end"]).output().unwrap();
+        assert!(!output.status.success() && text(&output).contains("--group"), "{}", text(&output));
+    }
+    replicate(&a, &b, &["--topic", "t", "--into", "e", "--group", "second"]);
+    assert_eq!(everything(&to, "e").await, everything(&from, "d").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn wrong_calls_are_told() {
     let (a, from) = source(1).await;
     let b = Server::start();

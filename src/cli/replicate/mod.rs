@@ -165,6 +165,7 @@ pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
         return Err(Error::text(Code::InvalidParameters, format!("cannot replicate {database} into itself"))
             .hint("name another server with --to, or another database with --into"));
     }
+    check_group_fits_target(&args, &from, &to, into).await?;
     make_database(&from, &database, &to, into).await?;
     if has_views(&from, &database).await {
         note(&format!("the views of {database} are not replicated: copy them with SHOW CREATE VIEW"));
@@ -225,6 +226,38 @@ async fn database_of(from: &Connection, topic: &str) -> Result<String> {
         format!("topic={topic} is not a database topic with metadata events: {sql}"),
     )
     .hint(format!("CREATE TOPIC name WITH META AS DATABASE {database}")))
+}
+
+/// A group that has committed offsets would give a new target only the later changes.
+async fn check_group_fits_target(
+    args: &ReplicateArgs,
+    from: &Connection,
+    to: &Connection,
+    into: &str,
+) -> Result<()> {
+    let is_new = create_text(to, into).await.is_err_and(|error| error.code() == Code::DatabaseNotExist);
+    if !is_new || args.start == Start::Latest {
+        return Ok(());
+    }
+    let ReplicateArgs { topic, group, .. } = args;
+    let sql = format!(
+        "SELECT vgroup_id FROM information_schema.ins_subscriptions \
+         WHERE topic_name = {} AND consumer_group = {} AND `committed` IS NOT NULL LIMIT 1",
+        text_literal(topic),
+        text_literal(group)
+    );
+    if from.sql(&sql).await?.rows().await?.iter().next().is_none() {
+        return Ok(());
+    }
+    Err(Error::text(
+        Code::InvalidParameters,
+        format!("group {group} has already read topic {topic}, but the target has no database {into}"),
+    )
+    .hint(format!(
+        "use another --group for each target, or run DROP CONSUMER GROUP {} ON {} to copy again",
+        quoted(group),
+        quoted(topic)
+    )))
 }
 
 /// False if the source cannot tell.
