@@ -59,7 +59,7 @@ impl Layer {
                     "the line has the character U+{:04X}: TOML takes only plain spaces and straight quotes",
                     u32::from(c)
                 ),
-                None => "write `name = value` with quotes around text but not numbers, as tidemark serve --print-config does"
+                None => "write `name = value` with quotes around text but not numbers, and lists as [\"a\"], as tidemark serve --print-config does"
                     .to_owned(),
             };
             Error::with(Code::InvalidConfig, detail).hint(hint)
