@@ -123,13 +123,18 @@ fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) 
     let topics = if source.is_mqtt { vec![MESSAGES_TOPIC] } else { source.names.clone() };
     let series = |topic: &&str| Series { name: (*topic).to_owned(), points: history.lag(topic, &group) };
     let series: Vec<_> = topics.iter().take(SERIES_MAX).map(series).collect();
+    // The consumer group exists once the integration has run.
+    let has_group = matches!(State::of(row), State::Active | State::Degraded)
+        || series.iter().any(|series| !series.points.is_empty());
     html! {
         div #overview data-live {
             div.columns {
-                section.card { h2 { "Details" } (details(operator, stored, row, &source)) }
+                section.card { h2 { "Details" } (details(operator, stored, row, has_group)) }
                 section.card {
                     h2 { "Lag in WAL versions" }
-                    (Chart::new("Lag in WAL versions", &series, operator.zone))
+                    @if has_group { (Chart::new("Lag in WAL versions", &series, operator.zone)) } @else {
+                        (ui::empty("No samples", "The chart starts once the integration is active."))
+                    }
                     @if topics.len() > SERIES_MAX { p.muted { "The chart shows the first " (SERIES_MAX) " topics." } }
                 }
             }
@@ -139,7 +144,8 @@ fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) 
     }
 }
 
-fn details(operator: &Operator, stored: &Stored, row: &Row, source: &Source<'_>) -> Markup {
+fn details(operator: &Operator, stored: &Stored, row: &Row, has_group: bool) -> Markup {
+    let source = Source::of(&stored.entity);
     let (executors, group) = (row.text("executors"), stored.id.group());
     let created_ms = stored.entity.get("createdTime").and_then(Value::as_i64);
     html! {
@@ -150,8 +156,11 @@ fn details(operator: &Operator, stored: &Stored, row: &Row, source: &Source<'_>)
                 @for &name in &source.names {
                     div {
                         @if source.is_mqtt { code { (name) } } @else {
-                            a href=(ui::href("/console/topic", &[("name", name)])) { (name) } " · "
-                            a href=(ui::href("/console/group", &[("topic", name), ("name", &group)])) { "offsets" }
+                            a href=(ui::href("/console/topic", &[("name", name)])) { (name) }
+                            @if has_group {
+                                " · "
+                                a href=(ui::href("/console/group", &[("topic", name), ("name", &group)])) { "offsets" }
+                            }
                         }
                     }
                 }

@@ -145,7 +145,9 @@ impl Controls<'_> {
             },
         };
         html! {
-            label { @if field.kind == Kind::Flag { (control) (field.label) } @else { span { (field.label) } (control) } }
+            label {
+                @if field.kind == Kind::Flag { (control) (field.label) } @else { span { (field.label) } (control) }
+            }
             small.muted id=(help_id) { (help) }
         }
     }
@@ -158,9 +160,8 @@ impl Controls<'_> {
                 div.row {
                     input name={ (list) ":name" } value=(single_line(name)) placeholder="Name"
                         aria-label={ "Name of the " (noun) };
-                    textarea name={ (list) ":value" } rows="1" placeholder="Value" aria-label={ "Value of the " (noun) } {
-                        "\n" (multiline(value))
-                    }
+                    textarea name={ (list) ":value" } rows="1" placeholder="Value"
+                        aria-label={ "Value of the " (noun) } { "\n" (multiline(value)) }
                     (remove_button(noun))
                 }
             }

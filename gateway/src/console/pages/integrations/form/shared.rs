@@ -1,4 +1,4 @@
-//! The fields that several types of integration have. `executor/src/config.rs` and `executor/src/sink/` read their keys.
+//! The fields that several types of integration have. The executor's `config` and `sink` modules read their keys.
 
 use super::field::Kind::{Choice, Flag, Integer, Pairs, Password, Pem, Text};
 use super::field::{Field, Group};
