@@ -7,3 +7,4 @@ pub(crate) mod result_memory;
 pub(crate) mod result_queue;
 pub(crate) mod running_queries;
 pub(crate) mod runtime;
+pub(crate) mod secret_text;

@@ -5,6 +5,8 @@ use std::fmt;
 use model::SqlDialect;
 use query::lexer::{Lexer, Token, TokenKind};
 
+use super::secret_text::has_word;
+
 /// The width of the `sql` column.
 const BYTES_MAX: usize = 2048;
 /// Functions whose arguments may be keys or passwords.
@@ -12,6 +14,12 @@ const SECRET_FUNCTIONS: &[&str] =
     &["aes_decrypt", "aes_encrypt", "md5", "sha", "sha1", "sha2", "sm4_decrypt", "sm4_encrypt"];
 /// Those that only standard SQL has.
 const STANDARD_SECRET_FUNCTIONS: &[&str] = &["digest", "sha224", "sha256", "sha384", "sha512"];
+
+/// Whether `sql` names a cipher or a hash function of either SQL mode.
+#[must_use]
+pub fn calls_secret_function(sql: &str) -> bool {
+    SECRET_FUNCTIONS.iter().chain(STANDARD_SECRET_FUNCTIONS).any(|name| has_word(sql, name))
+}
 
 /// The start of a query's text. It is redacted only when it is displayed, so starting a query costs one short copy.
 pub(crate) struct QueryText {
@@ -35,15 +43,8 @@ impl QueryText {
 
     /// Standard SQL has several kinds of strings, but each has a `'` or a `$` before its content.
     fn up_to_first_string(&self) -> String {
-        let is_secret_function = |word: &str| {
-            SECRET_FUNCTIONS
-                .iter()
-                .chain(STANDARD_SECRET_FUNCTIONS)
-                .any(|name| name.eq_ignore_ascii_case(word))
-        };
-        let mut words = self.sql.split(|c: char| !c.is_alphanumeric() && c != '_');
         match self.sql.split_once(['\'', '$']) {
-            Some((start, _)) if words.any(is_secret_function) => format!("{start}? ..."),
+            Some((start, _)) if calls_secret_function(&self.sql) => format!("{start}? ..."),
             _ => self.sql.to_string(),
         }
     }

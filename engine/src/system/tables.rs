@@ -13,7 +13,7 @@ use crate::engine::Engine;
 use crate::session::Session;
 
 /// Tables fetched from a vgroup in one request.
-const PAGE_TABLES: usize = 4_096;
+pub(super) const PAGE_TABLES: usize = 4_096;
 
 /// Whether `relation` is a system table that is collected from the vgroups' tables.
 pub(crate) fn lists_tables(relation: &Relation) -> bool {

@@ -196,22 +196,9 @@ fn history_file() -> Option<PathBuf> {
 /// Whether the line may contain a password, a device's token, an integration's settings or a rule chain, also if it is
 /// mistyped.
 fn holds_secret(line: &str) -> bool {
-    let has = |text: &str, wanted: &str| {
-        text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case(wanted))
-    };
-    let is_secret = |text: &str| {
-        let is_integration = has(text, "integration") || (has(text, "type") && has(text, "from"));
-        let has_settings = is_integration && ["with", "set", "json"].iter().any(|word| has(text, word));
-        let has_token = has(text, "token") && (has(text, "mqtt") || has(text, "device"));
-        let has_chain =
-            (has(text, "rule") || has(text, "chain")) && (has(text, "json") || text.contains('{'));
-        has_settings || has_token || has_chain || (has(text, "set") && has(text, "password"))
-    };
-    has(line, "pass")
-        || [SqlDialect::Tdengine, SqlDialect::Standard]
-            .into_iter()
-            .flat_map(|dialect| statements(line, dialect))
-            .any(|statement| !only_reads(&statement.text) && is_secret(&statement.text))
+    let dialects = [SqlDialect::Tdengine, SqlDialect::Standard].into_iter();
+    let texts = dialects.flat_map(|dialect| statements(line, dialect)).map(|statement| statement.text);
+    engine::holds_credentials(line, texts.filter(|text| !only_reads(text)))
 }
 
 /// Names may be others after anything else.
