@@ -8,7 +8,7 @@
 //! 1. `routes`: the route table of the HTTP port.
 //! 2. One module for each protocol, and the web `console`. Those of metric agents share `ingest`.
 //! 3. `http`: connections, limits, credentials and the origin check.
-//! 4. `batch`, `state`: what the protocols share.
+//! 4. `batch`, `state`, [`text`]: what the protocols share.
 
 mod api;
 mod batch;
@@ -26,6 +26,7 @@ mod rest;
 mod routes;
 mod rules;
 mod state;
+pub mod text;
 mod ws;
 
 pub use flight::FlightSqlServer;

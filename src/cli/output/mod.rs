@@ -1,19 +1,19 @@
 //! Rows as text: aligned tables, CSV, JSON lines, one value a line.
 
-mod csv;
 mod json;
 mod table;
-mod text;
+mod width;
 
 use std::io::{self, Write};
 
 use arrow::array::RecordBatch;
 use client::{Column, value_at};
+use gateway::text::{Style, cell, csv};
 use model::Zone;
 
 pub use json::{json_row, json_string, unique_names};
 use table::Table;
-pub use text::{Style, cell};
+use width::width;
 
 /// How rows are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -154,10 +154,10 @@ impl<W: Write> Printer<W> {
     }
 
     fn vertical(&mut self, columns: &[Column], cells: &[String]) -> io::Result<()> {
-        let width = columns.iter().map(|column| text::width(&column.name)).max().unwrap_or(0);
+        let widest = columns.iter().map(|column| width(&column.name)).max().unwrap_or(0);
         writeln!(self.out, "*************************** {}. row ***************************", self.row)?;
         for (column, cell) in columns.iter().zip(cells) {
-            let pad = width.saturating_sub(text::width(&column.name));
+            let pad = widest.saturating_sub(width(&column.name));
             writeln!(self.out, "{}{}: {cell}", table::spaces(pad), column.name)?;
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use client::Column;
 use model::DataType;
 
-use super::text::width;
+use super::width::width;
 
 /// Rows looked at before the first is printed.
 const LOOK_AHEAD: usize = 1_000;

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 
 use clap::ValueEnum;
 use client::{Block, Column, Message};
+use gateway::text::formula;
 use model::Zone;
 
-use crate::cli::formula;
 use crate::cli::output::{Format, Printer, json_row, json_string, unique_names};
 
 /// How rows are printed.

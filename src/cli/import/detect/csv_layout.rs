@@ -1,11 +1,11 @@
 //! Detects delimiter, quote and padding by splitting the start of the file in each dialect and comparing the results.
 
 use encoding_rs::Encoding;
+use gateway::text::formula;
 use model::{Code, Error, Result};
 
 use super::header::{Sample, is_all_quoted};
 use super::header_shape;
-use crate::cli::formula;
 use crate::cli::import::args::ImportArgs;
 use crate::cli::import::read::csv::{CsvReader, Dialect};
 use crate::cli::import::read::csv_table::{CsvLayout, is_border};

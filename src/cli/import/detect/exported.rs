@@ -1,10 +1,10 @@
 //! Opens a file of `tidemark export`, whose stored schema replaces detection.
 
+use gateway::text::formula;
 use model::{Code, Error, Result};
 
 use super::format::is_parquet;
 use crate::cli::export_schema::{ExportSchema, Role, read_json, sidecar_path};
-use crate::cli::formula;
 use crate::cli::import::args::ImportArgs;
 use crate::cli::import::message::{excerpt, list};
 use crate::cli::import::read::csv::{CsvReader, Dialect};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use gateway::text::formula;
 use model::{DataType, DecimalText, Value, Zone};
 use query::literal::{self, LiteralContext, Raw};
 
-use crate::cli::formula;
 use crate::cli::import::args::{ImportArgs, Occurrence};
 use crate::cli::import::detect::times::TimeReading;
 use crate::cli::import::parse::calendar::{self, Calendar, DateOrder};

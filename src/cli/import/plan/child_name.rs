@@ -1,8 +1,8 @@
 //! The name of the table that a record goes to.
 
+use gateway::text::formula;
 use model::{Code, Error, Result};
 
-use crate::cli::formula;
 use crate::cli::import::args::ImportArgs;
 use crate::cli::import::detect::{Detected, names};
 use crate::cli::import::message::excerpt;

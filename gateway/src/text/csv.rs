@@ -5,11 +5,11 @@ use std::io::{self, Write};
 use client::Column;
 use model::{DataType, Value, Zone};
 
-use super::text::{Style, cell};
-use crate::cli::formula;
+use super::{Style, cell, formula};
 
 /// One value as a field. NULL is empty.
-pub(super) fn field(value: &Value, column: &Column, zone: Zone, raw_text: bool) -> String {
+#[must_use]
+pub fn field(value: &Value, column: &Column, zone: Zone, raw_text: bool) -> String {
     match value {
         Value::Text(number) if column.data_type.is_decimal() => number.clone(),
         // JSON that starts with a minus sign is a number.
@@ -19,16 +19,22 @@ pub(super) fn field(value: &Value, column: &Column, zone: Zone, raw_text: bool) 
 }
 
 /// Text as a field. Empty text is quoted to tell it from NULL.
-pub(super) fn text_field(text: &str, raw_text: bool) -> String {
+#[must_use]
+pub fn text_field(text: &str, raw_text: bool) -> String {
     let escape = if !raw_text && formula::needs_escape(text) { "'" } else { "" };
-    if text.is_empty() || text.contains(['"', ',', '\n', '\r']) {
+    // A search for one character uses memchr, and a search for a set does not.
+    if text.is_empty() || ['"', ',', '\n', '\r'].into_iter().any(|c| text.contains(c)) {
         format!("\"{escape}{}\"", text.replace('"', "\"\""))
     } else {
         [escape, text].concat()
     }
 }
 
-pub(super) fn write_line(out: &mut impl Write, fields: impl Iterator<Item = String>) -> io::Result<()> {
+/// Writes one line.
+///
+/// # Errors
+/// Those of `out`.
+pub fn write_line(out: &mut impl Write, fields: impl Iterator<Item = String>) -> io::Result<()> {
     for (index, field) in fields.enumerate() {
         if index > 0 {
             out.write_all(b",")?;

@@ -1,17 +1,20 @@
 //! Keeps spreadsheets from running CSV text as a formula. The output adds an apostrophe and the import removes it.
 
 /// Whether `text` gets an apostrophe. Text that already looks escaped gets one too, so that the import can undo it.
-pub(super) fn needs_escape(text: &str) -> bool {
+#[must_use]
+pub fn needs_escape(text: &str) -> bool {
     text.trim_start_matches('\'').trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r'])
 }
 
 /// The original of a text that may be escaped.
-pub(super) fn unescape(text: &str) -> &str {
+#[must_use]
+pub fn unescape(text: &str) -> &str {
     text.strip_prefix('\'').filter(|rest| needs_escape(rest)).unwrap_or(text)
 }
 
 /// Equivalent JSON for a line among CSV rows: no string in it can end a cell, open a quote or start a formula.
-pub(super) fn escape_json(json: &str) -> String {
+#[must_use]
+pub fn escape_json(json: &str) -> String {
     let (mut out, mut in_string, mut chars) = (String::new(), false, json.chars());
     while let Some(c) = chars.next() {
         let starts_formula = out.ends_with('"') && matches!(c, '=' | '+' | '-' | '@');
