@@ -107,6 +107,11 @@ impl Operator {
         self.rows(query::parser::parse(sql)?).await
     }
 
+    /// Identifies the session among those of this node. It must stay secret.
+    pub fn session_key(&self) -> &str {
+        &self.csrf_token
+    }
+
     pub fn now_ms(&self) -> i64 {
         self.context().now_ns / 1_000_000
     }

@@ -1,0 +1,217 @@
+//! Which statements ask first, and what they say.
+
+use model::DatabaseChange;
+use query::ast::{
+    AlterIntegration, AlterQueue, AlterTable, ClusterStatement, DnodeName, DropMode, IntegrationStatement,
+    MqttStatement, ObjectName, RuleStatement, Statement, StreamStatement, TableOptions,
+};
+
+/// The most tables that one sentence names.
+const NAMES_MAX: usize = 5;
+
+/// What a statement destroys, as a sentence. `database` is the current one.
+///
+/// The matches name every variant, so that a new statement needs a decision here.
+pub(super) fn of(statement: &Statement, database: Option<&str>) -> Option<String> {
+    let full =
+        |name: &ObjectName| ObjectName::new(name.database.as_deref().or(database), &*name.name).to_string();
+    Some(match statement {
+        Statement::DropDatabase { name, .. } => {
+            format!("Drop the database {name} with all its tables and rows.")
+        }
+        Statement::DropStable { name, .. } => {
+            format!("Drop the super table {} with all its child tables and rows.", full(name))
+        }
+        Statement::DropTables(tables) => {
+            let mut names = Vec::from_iter(tables.iter().take(NAMES_MAX).map(|table| full(&table.name)));
+            if tables.len() > NAMES_MAX {
+                names.push(format!("and {} more", tables.len() - NAMES_MAX));
+            }
+            let noun = if tables.len() == 1 { "table" } else { "tables" };
+            format!("Drop the {noun} {} with all rows.", names.join(", "))
+        }
+        Statement::Delete { table, filter: None } => format!("Delete all rows of {}.", full(table)),
+        Statement::Delete { table, .. } => format!("Delete the matching rows of {}.", full(table)),
+        Statement::TrimDatabase(name) => format!("Delete the expired data of the database {name}."),
+        Statement::TrimDatabaseWal(name) => {
+            format!("Trim the WAL of the database {name}. Consumers cannot read what it removes.")
+        }
+        Statement::AlterDatabase { name, changes } => return changes.iter().find_map(|c| of_option(name, c)),
+        Statement::AlterTable { name, change, .. } => return of_table_change(&full(name), change),
+        Statement::DropView { name, .. } => format!("Drop the view {}.", full(name)),
+        Statement::CreateView { or_replace: true, name, .. } => {
+            format!("Replace the view {}, if it exists.", full(name))
+        }
+        Statement::DropTopic { name, .. } => {
+            format!("Drop the topic {name} with its groups and their offsets.")
+        }
+        Statement::DropConsumerGroup { group, topic, .. } => {
+            format!("Drop the consumer group {group} of the topic {topic} with its offsets.")
+        }
+        Statement::ReloadTopic(topic) => format!("Replace the query of the topic {}.", topic.name),
+        Statement::DropUser { name, .. } => format!("Drop the user {name} with their privileges and tokens."),
+        Statement::AlterUserEnable { name, enable: false } => {
+            format!("Disable the user {name} and end their sessions.")
+        }
+        Statement::DropToken { name, .. } => format!("Drop the token {name}. Its clients lose access."),
+        Statement::Grant { give: false, user, .. } => format!("Revoke a privilege from the user {user}."),
+        Statement::KillQuery(id) => format!("End the query {id}."),
+        Statement::KillCompact(id) => format!("Stop the compaction {id}."),
+        Statement::Cluster(statement) => return of_cluster(statement),
+        Statement::Integration(statement) => return of_integration(statement),
+        Statement::Mqtt(statement) => return of_mqtt(statement),
+        Statement::Rules(statement) => return of_rules(statement),
+        Statement::Stream(statement) => return of_stream(statement),
+        Statement::CreateDatabase { .. }
+        | Statement::Use(_)
+        | Statement::SetDialect(_)
+        | Statement::FlushDatabase(_)
+        | Statement::Compact(_)
+        | Statement::CreateStable { .. }
+        | Statement::CreateTable { .. }
+        | Statement::CreateChildren(_)
+        | Statement::Describe(_)
+        | Statement::Query(_)
+        | Statement::Explain { .. }
+        | Statement::CreateView { .. }
+        | Statement::CreateTopic(_)
+        | Statement::Show(_)
+        | Statement::CreateUser { .. }
+        | Statement::AlterUserPassword { .. }
+        | Statement::AlterUserEnable { .. }
+        | Statement::CreateToken { .. }
+        | Statement::AlterToken { .. }
+        | Statement::Grant { .. }
+        | Statement::ResetQueryCache
+        | Statement::AlterConfig { .. } => return None,
+    })
+}
+
+fn of_option(database: &str, change: &DatabaseChange) -> Option<String> {
+    match change {
+        DatabaseChange::KeepMinutes(_) => {
+            Some(format!("Change KEEP of the database {database}. Rows that are older will be deleted."))
+        }
+        DatabaseChange::WalRetentionPeriodS(_) | DatabaseChange::WalRetentionSizeKib(_) => Some(format!(
+            "Change the WAL retention of the database {database}. Consumers lose the messages beyond it."
+        )),
+        _ => None,
+    }
+}
+
+fn of_table_change(table: &str, change: &AlterTable) -> Option<String> {
+    match change {
+        AlterTable::DropColumn(name) => Some(format!("Drop the column {name} of {table} with its values.")),
+        AlterTable::DropTag(name) => Some(format!("Drop the tag {name} of {table} with its values.")),
+        AlterTable::Options(TableOptions { ttl_days: Some(1..), .. }) => {
+            Some(format!("Set a TTL, after which the table {table} is dropped."))
+        }
+        AlterTable::AddColumn(_)
+        | AlterTable::ModifyColumn { .. }
+        | AlterTable::ModifyStorage { .. }
+        | AlterTable::RenameColumn { .. }
+        | AlterTable::AddTag(_)
+        | AlterTable::ModifyTag { .. }
+        | AlterTable::RenameTag { .. }
+        | AlterTable::SetTags(_)
+        | AlterTable::Options(_) => None,
+    }
+}
+
+fn of_cluster(statement: &ClusterStatement) -> Option<String> {
+    match statement {
+        ClusterStatement::DropDnode(dnode, mode) => {
+            let dnode = match dnode {
+                DnodeName::Id(id) => id.to_string(),
+                DnodeName::Endpoint(endpoint) => endpoint.clone(),
+            };
+            let loss =
+                if *mode == DropMode::Unsafe { ", and give up data that has no other replica" } else { "" };
+            Some(format!("Remove dnode {dnode} from the cluster{loss}."))
+        }
+        ClusterStatement::DropMnode(dnode) => Some(format!("Remove the mnode on dnode {dnode}.")),
+        ClusterStatement::SplitVgroup(id) => Some(format!("Split vgroup {id}. This cannot be undone.")),
+        ClusterStatement::CreateDnode(_)
+        | ClusterStatement::CreateMnode(_)
+        | ClusterStatement::Redistribute(..)
+        | ClusterStatement::BalanceVgroups
+        | ClusterStatement::BalanceLeaders { .. } => None,
+    }
+}
+
+fn of_integration(statement: &IntegrationStatement) -> Option<String> {
+    match statement {
+        IntegrationStatement::Drop { name, .. } => {
+            Some(format!("Drop the integration {name}. Its backlog is never delivered."))
+        }
+        IntegrationStatement::Skip { name, .. } => {
+            Some(format!("Skip messages of the integration {name}. They are never delivered."))
+        }
+        IntegrationStatement::Alter { name, change: AlterIntegration::Source(_), .. } => Some(format!(
+            "Replace the source of the integration {name}. Removed topics are no longer delivered."
+        )),
+        IntegrationStatement::Create(_)
+        | IntegrationStatement::SaveJson { .. }
+        | IntegrationStatement::CheckJson(_)
+        | IntegrationStatement::Alter { .. }
+        | IntegrationStatement::Enable(_)
+        | IntegrationStatement::Disable(_)
+        | IntegrationStatement::Restart(_)
+        | IntegrationStatement::Check(_) => None,
+    }
+}
+
+fn of_mqtt(statement: &MqttStatement) -> Option<String> {
+    match statement {
+        MqttStatement::DropDevice { name, .. } => {
+            Some(format!("Drop the MQTT device {name}. It loses access."))
+        }
+        MqttStatement::DropMapping { name, .. } => {
+            Some(format!("Drop the MQTT mapping {name}. It stores no more messages."))
+        }
+        MqttStatement::Grant { give: false, name, .. } => {
+            Some(format!("Revoke an MQTT privilege from {name}."))
+        }
+        MqttStatement::CreateDevice(_)
+        | MqttStatement::SetToken { .. }
+        | MqttStatement::CreateMapping(_)
+        | MqttStatement::Grant { .. } => None,
+    }
+}
+
+fn of_rules(statement: &RuleStatement) -> Option<String> {
+    match statement {
+        RuleStatement::DropQueue { name, .. } => {
+            Some(format!("Drop the queue {name}. Its backlog is never processed."))
+        }
+        RuleStatement::AlterQueue { name, change: AlterQueue::Unbind(topic) } => {
+            Some(format!("Unbind the topic {topic} from the queue {name}. Its backlog is never processed."))
+        }
+        RuleStatement::AlterQueue { name, change: AlterQueue::Skip { .. } } => {
+            Some(format!("Skip messages of the queue {name}. They are never processed."))
+        }
+        RuleStatement::DropChain { name, .. } => Some(format!("Drop the rule chain {name}.")),
+        RuleStatement::CreateChain { or_replace: true, name, .. } => Some(match name {
+            Some(name) => format!("Replace the rule chain {name}, if it exists."),
+            None => "Replace the rule chains that the file names, if they exist.".to_owned(),
+        }),
+        RuleStatement::ClearAlarm(id) => Some(format!("Clear the alarm {id}. This cannot be undone.")),
+        RuleStatement::CreateQueue { .. }
+        | RuleStatement::AlterQueue { .. }
+        | RuleStatement::CreateChain { .. }
+        | RuleStatement::SetRoot { .. }
+        | RuleStatement::AckAlarm(_) => None,
+    }
+}
+
+fn of_stream(statement: &StreamStatement) -> Option<String> {
+    match statement {
+        StreamStatement::Drop { name, .. } => {
+            Some(format!("Drop the stream {name}. Its target is no longer updated."))
+        }
+        StreamStatement::Resume { name, ignore_untreated: true, .. } => {
+            Some(format!("Resume the stream {name} and skip the changes that it has not processed."))
+        }
+        StreamStatement::Create(_) | StreamStatement::Pause { .. } | StreamStatement::Resume { .. } => None,
+    }
+}
