@@ -90,11 +90,13 @@ impl History {
     }
 
     async fn repeat<F: Future<Output = ()>>(&self, sample: impl Fn() -> F) {
-        let mut reads = self.last_read.subscribe();
+        let (mut reads, start) = (self.last_read.subscribe(), Instant::now());
         loop {
             let last_read = *reads.borrow_and_update();
             if last_read.is_none_or(|time| time.elapsed() > WATCH_TIMEOUT) {
-                let _ = timeout(IDLE_PERIOD - WATCHED_PERIOD, reads.changed()).await;
+                // The period grows with the uptime, so that the charts of a new server have enough points.
+                let wait = (start.elapsed() / 10).clamp(WATCHED_PERIOD, IDLE_PERIOD - WATCHED_PERIOD);
+                let _ = timeout(wait, reads.changed()).await;
             }
             let started = Instant::now();
             sample().await;

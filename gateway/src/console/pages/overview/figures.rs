@@ -65,7 +65,8 @@ fn memory_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Markup {
     let used = loads.iter().map(|load| Usage::of(load).memory_bytes).sum();
     let budgets = loads.iter().flat_map(|load| [load.memory.storage_bytes_max, load.memory.query_bytes_max]);
     let detail = html! {
-        "Of a budget of " (format::bytes(budgets.fold(0, u64::saturating_add)))
+        "Memtables, caches and queries" br;
+        (format::bytes(budgets.fold(0, u64::saturating_add))) " budget"
         (coverage(loads.len(), facts.cluster.nodes.len(), "node"))
     };
     ui::stat("Memory", bytes_if_any(loads.len(), used), detail)

@@ -140,7 +140,8 @@ fn row(verdict: Verdict, group: &Group, history: &History) -> Markup {
                 }
             }
             td.number { (backlog.oldest_ms.map_or_else(|| "–".to_owned(), format::duration)) }
-            td { (sparkline(&history.lag(&backlog.topic, &backlog.group))) }
+            // A sparkline has its own scale, on which a small, harmless lag would look alarming.
+            td { @if verdict < Verdict::Active { (sparkline(&history.lag(&backlog.topic, &backlog.group))) } }
         }
     }
 }
