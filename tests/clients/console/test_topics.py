@@ -247,6 +247,22 @@ def test_the_tail_shows_metadata_events(page, sql, database, write, screenshot):
     screenshot(page, "topics-narrow")
 
 
+def test_standard_sql_and_database_topics(http, database, write):
+    console = Console(http)
+
+    def create(name, **fields):
+        return console.post("topics/new", name=name, database=database, **fields)
+
+    standard = {"source": "query", "dialect": "standard"}
+    assert "line 1, column 12" in create("std", query="SELECT ts, nope FROM m", **standard).text
+    assert create("std", query="SELECT v::text || 'x' AS label FROM m", **standard).ok
+    assert create("whole", source="database").ok
+    assert "already exists" in create("whole", source="database").text
+    write(7)
+    assert ">7x<" in console.tail("std", back=3600)[2]
+    assert console.tail("whole", back=3600)[0] == [7]
+
+
 def test_privileges_and_internal_groups(page, http, sql, database, write, consume):
     write(1)
     consume(database, "g", 1)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::response::Response;
-use engine::{ConsumerRow, ConsumerState, GroupStatus, GroupVgroup};
+use engine::{ConsumerRow, ConsumerState, GroupStatus, GroupVgroup, TopicStatus};
 use maud::{Markup, html};
 use model::{Result, Version};
 
@@ -17,6 +17,7 @@ use crate::console::web::Operator;
 
 /// More vgroups than this are ordered by lag. Fewer keep their places while the lag changes.
 const UNSORTED_VGROUPS_MAX: usize = 16;
+const CHART_SPAN_MS_MIN: i64 = 60_000;
 
 pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<History>>) -> Response {
     let content = Box::pin(content(&operator, &history)).await;
@@ -28,8 +29,9 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
     let topic = engine.topic(session, params.required("topic")?)?;
     let group = engine.consumer_group(session, &topic.info.name, params.required("name")?).await?;
     let lag = Lag::of(&group.vgroups);
-    let series =
-        [Series { name: "Lag (versions)".to_owned(), points: history.lag(&group.topic, &group.name) }];
+    let (points, now_ms) = (history.lag(&group.topic, &group.name), operator.now_ms());
+    let first_ms = points.first().map_or(now_ms, |&(time_ms, _)| time_ms).min(now_ms - CHART_SPAN_MS_MIN);
+    let series = [Series { name: "Lag (versions)".to_owned(), points }];
     Ok(html! {
         (links::breadcrumb(Some(&group.topic)))
         div #group data-live {
@@ -42,9 +44,10 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
             (stats(&group, lag))
             section.card {
                 h2 { "Lag over time" }
-                (Chart { size: Size::Wide, ..Chart::new("Lag over time", &series, *zone) })
+                @let chart = Chart::new("Lag over time", &series, *zone);
+                (Chart { size: Size::Wide, range: Some((first_ms, now_ms)), ..chart })
             }
-            section.card { h2 { "Vgroups" } (vgroups(operator, &group)) }
+            section.card { h2 { "Vgroups" } (vgroups(operator, &topic, &group)) }
             section.card { h2 { "Members" } (members(operator, &group)) }
         }
         @if group.manager.is_none() { (reset::panel(&topic, &group)) }
@@ -85,7 +88,7 @@ fn stats(group: &GroupStatus, lag: Lag) -> Markup {
     }
 }
 
-fn vgroups(operator: &Operator, group: &GroupStatus) -> Markup {
+fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Markup {
     let mut parts = Vec::from_iter(&group.vgroups);
     if parts.len() > UNSORTED_VGROUPS_MAX {
         parts.sort_by_key(|part| Lag::of(std::slice::from_ref(*part)).rank());
@@ -93,17 +96,20 @@ fn vgroups(operator: &Operator, group: &GroupStatus) -> Markup {
     let pager = Pager::new(&operator.params, "vgroups", parts.len());
     let headings =
         ["Vgroup", "Member", "#Log start", "#Committed", "#Position", "#Log end", "#Lag", "#Oldest unread"];
-    let rows = html! { @for part in pager.select(&parts) { (vgroup_row(group, part)) } };
+    let rows = html! { @for part in pager.select(&parts) { (vgroup_row(topic, group, part)) } };
     html! { (table("Vgroups", &headings, rows)) (pager.links()) }
 }
 
-fn vgroup_row(group: &GroupStatus, part: &GroupVgroup) -> Markup {
+fn vgroup_row(topic: &TopicStatus, group: &GroupStatus, part: &GroupVgroup) -> Markup {
     let member = group.members.iter().find(|member| Some(member.id) == part.consumer);
     // Versions have no separators, so that they can be copied into a reset.
     let version = |version: Option<Version>| cell(version.map(|version| version.to_string()));
     html! {
         tr data-key=(part.vgroup.0) {
-            td { (part.vgroup.0) }
+            td.nowrap {
+                (part.vgroup.0)
+                @if topic.database.is_retired(part.vgroup) { " " (badge(Tone::Neutral, "Split")) }
+            }
             td { @if let Some(member) = member { (member_name(member)) } @else { span.muted { "unassigned" } } }
             @match &part.progress {
                 Ok(progress) => {

@@ -8,7 +8,7 @@ use super::cursor::Cursor;
 use super::entry::{Columns, Content, Entries, Entry};
 use crate::console::pages::topics::lag::counted;
 use crate::console::pages::topics::links;
-use crate::console::ui::{Tone, badge, empty, format, href, notice};
+use crate::console::ui::{Tone, badge, empty, href, notice};
 
 const STARTS: [(u32, &str); 5] =
     [(0, "Now"), (60, "1 minute ago"), (900, "15 minutes ago"), (3_600, "1 hour ago"), (86_400, "1 day ago")];
@@ -78,7 +78,8 @@ impl Update {
                     thead { @if !kept.is_empty() { (headings(fixed)) } }
                     tbody {
                         @if self.jumped_versions > 0 {
-                            (note(format!("Skipped {} WAL versions to keep up.", format::count(self.jumped_versions))))
+                            @let count = usize::try_from(self.jumped_versions).unwrap_or(usize::MAX);
+                            (note(format!("Skipped {} to keep up.", counted(count, "WAL version"))))
                         }
                         @for entry in kept.iter().rev() { (row(entry, fixed, width, zone)) }
                         @if *omitted > 0 { (note(format!("Skipped {} to keep up.", counted(*omitted, "older row")))) }
