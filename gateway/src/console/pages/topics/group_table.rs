@@ -18,7 +18,7 @@ pub(super) fn render(
     params: &Params,
 ) -> Markup {
     let mut groups = Vec::from_iter(groups.iter().map(|&group| (Lag::of(&group.vgroups), group)));
-    groups.sort_by_key(|(lag, _)| lag.rank());
+    groups.sort_by_key(|(lag, group)| (lag.rank(), group.manager.is_some()));
     let pager = Pager::new(params, "groups", groups.len());
     let mut headings = vec!["Group", "Topic", "State", "#Members", "#Lag (versions)", "Recent lag"];
     headings.retain(|heading| shows_topic || *heading != "Topic");

@@ -86,7 +86,8 @@ fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[Gr
         let lags = lags.remove(topic.info.name.as_str()).unwrap_or_default();
         (&topic.info, lags.len(), lags.into_iter().min_by_key(|lag| lag.rank()))
     }));
-    topics.sort_by_key(|(_, _, worst)| worst.unwrap_or_default().rank());
+    // The names of internal topics start with an underscore.
+    topics.sort_by_key(|(topic, _, worst)| (worst.unwrap_or_default().rank(), topic.name.starts_with('_')));
     let pager = Pager::new(&operator.params, "page", topics.len());
     let rows = html! {
         @for (topic, count, worst) in pager.select(&topics) {
