@@ -120,6 +120,9 @@ pub struct DemoArgs {
     /// Stay up with live data for the web console, and keep the data directory afterwards
     #[arg(long)]
     pub keep: bool,
+    /// Run the tour, and keep its data directory afterwards
+    #[arg(long, conflicts_with = "keep")]
+    pub keep_data: bool,
     /// Start three nodes instead; the tour then kills a leader under load
     #[arg(long)]
     pub cluster: bool,

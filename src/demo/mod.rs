@@ -83,11 +83,10 @@ pub async fn run(args: DemoArgs) -> Result<()> {
         // Dropping the story kills its processes.
         () = signals.next() => return Err(Error::text(Code::Terminated, "the demo was interrupted").hint("")),
     };
-    match told {
-        Ok(()) => {
-            Screen::new().print("\nTo explore live data in the web console, run `tidemark demo --keep`.")
-        }
-        Err(_) => print_kept(&dir.keep()),
+    if args.keep_data || told.is_err() {
+        print_kept(&dir.keep());
+    } else {
+        Screen::new().print("\nTo explore live data in the web console, run `tidemark demo --keep`.");
     }
     told
 }
