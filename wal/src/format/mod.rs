@@ -32,6 +32,9 @@ pub(crate) fn crc(seed: u32, bytes: &[u8]) -> u32 {
     hasher.finalize()
 }
 
+/// No release will use a higher format number, so one is damage.
+const FORMAT_MAX: u32 = 255;
+
 /// Why bytes are not what their place demands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BadHeader {
@@ -48,7 +51,7 @@ fn check_format<const N: usize>(bytes: &[u8; N], at_format: usize, at_crc: usize
     let matches = f.u32(at_crc) == crc(0, &f.0[..at_crc]);
     match (format == FORMAT_VERSION, matches) {
         (true, true) => Ok(()),
-        (false, false) if format > FORMAT_VERSION => Err(BadHeader::Newer(format)),
+        (false, false) if format > FORMAT_VERSION && format <= FORMAT_MAX => Err(BadHeader::Newer(format)),
         _ => Err(BadHeader::Damaged),
     }
 }

@@ -199,6 +199,13 @@ mod tests {
     }
 
     #[test]
+    fn garbage_over_the_format_number_is_damage() {
+        let mut bytes = sample().encode();
+        bytes[AT_FORMAT + 2..][..4].copy_from_slice(b"XXXX");
+        assert_eq!(SegmentHeader::decode(&bytes), Err(BadHeader::Damaged));
+    }
+
+    #[test]
     fn names() {
         assert_eq!(file_name(Version(42)), "00000000000000000042.log");
         assert_eq!(parse_file_name("00000000000000000042.log"), Some(Version(42)));
