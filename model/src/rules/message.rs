@@ -153,7 +153,7 @@ pub struct Message {
     pub data: Arc<str>,
     /// Its key-value pairs.
     pub metadata: Metadata,
-    /// Whether `data` is the row of the originator's table at `ts_ns`, so that saving it would change nothing.
+    /// Whether a topic has read `data` from the originator's table, so that it must not be saved there again.
     pub is_stored: bool,
 }
 

@@ -37,7 +37,7 @@ pub(super) struct Entry {
 #[derive(Clone)]
 enum Form {
     Logged,
-    Reading { kind: Arc<str>, is_stored: bool },
+    Reading { kind: Arc<str>, is_query: bool },
     Event(Arc<Message>),
 }
 
@@ -58,9 +58,9 @@ pub(super) fn entries_of(splitter: &Splitter, message: &client::Message, source:
     let form = match source {
         Source::Log => Form::Logged,
         Source::Topic(kind) => {
-            // Only the blocks of a query topic name no table. Its rows may be computed.
-            let is_stored = message.blocks().iter().all(|block| block.table().is_some());
-            Form::Reading { kind: Arc::clone(kind), is_stored }
+            // Only the blocks of a query topic name no table.
+            let is_query = message.blocks().iter().any(|block| block.table().is_none());
+            Form::Reading { kind: Arc::clone(kind), is_query }
         }
     };
     let Items { runs, mut bytes } = splitter.split(message);
@@ -92,8 +92,8 @@ impl Entry {
     pub(super) fn queued(&self) -> Result<Queued> {
         let message = match (&self.form, self.item.content()) {
             (Form::Event(message), _) => Message::clone(message),
-            (Form::Reading { kind, is_stored }, Content::Row(row)) => {
-                reading(&self.item, row, kind, *is_stored)
+            (Form::Reading { kind, is_query }, Content::Row(row)) => {
+                reading(&self.item, row, kind, *is_query)
             }
             (Form::Logged, Content::Row(row)) => return logged(row),
             _ => return Err(Error::internal("a queue entry is not a row")),
@@ -169,10 +169,10 @@ fn logged(row: Row<'_>) -> Result<Queued> {
 }
 
 /// The first timestamp column gives the time, and `tbname` the originator. The other values are the data.
-fn reading(item: &Item, row: Row<'_>, kind: &Arc<str>, is_stored: bool) -> Message {
+fn reading(item: &Item, row: Row<'_>, kind: &Arc<str>, is_query: bool) -> Message {
     let columns = row.columns();
     let time = columns.iter().position(|column| column.data_type == DataType::Timestamp);
-    let table = columns.iter().position(|column| !is_stored && column.name == TABLE_COLUMN);
+    let table = columns.iter().position(|column| is_query && column.name == TABLE_COLUMN);
     let mut data = Vec::with_capacity(128);
     write_columns(row, |column| ![time, table].contains(&Some(column)) && !row.is_null(column), &mut data);
     let ticks = match time.map(|column| row.value(column)) {
@@ -191,7 +191,8 @@ fn reading(item: &Item, row: Row<'_>, kind: &Arc<str>, is_stored: bool) -> Messa
     };
     let ts_ns = ticks.map(|ticks| ticks.saturating_mul(item.precision().ns_per_tick()));
     let message = message(item, 0, ts_ns, Arc::clone(kind), originator, &String::from_utf8_lossy(&data));
-    Message { is_stored, ..message }
+    // Also for a query topic, whose computed columns must not be saved over the row that they come from.
+    Message { is_stored: item.table().is_some(), ..message }
 }
 
 /// A message of a topic. `event` is 0 for a row, and otherwise counts the events of `item` from 1.

@@ -4,8 +4,8 @@ use serde_json::json;
 use super::*;
 use crate::item::testing;
 
-fn entry(item: Item, is_stored: bool) -> Entry {
-    Entry { item, form: Form::Reading { kind: "KIND".into(), is_stored } }
+fn entry(item: Item, is_query: bool) -> Entry {
+    Entry { item, form: Form::Reading { kind: "KIND".into(), is_query } }
 }
 
 #[test]
@@ -17,7 +17,7 @@ fn a_row_becomes_a_message_without_its_time_table_and_nulls() {
         ("volts", DataType::Double, Arc::new(Float64Array::from(vec![1.5]))),
         ("since", DataType::Timestamp, Arc::new(TimestampMillisecondArray::from(vec![7]))),
     ]);
-    let entry = entry(item, false);
+    let entry = entry(item, true);
     let Queued { message, route } = entry.queued().unwrap();
     assert_eq!(
         (&*message.data, message.ts_ns, &*message.kind),
@@ -25,7 +25,8 @@ fn a_row_becomes_a_message_without_its_time_table_and_nulls() {
     );
     assert_eq!(
         (message.originator.entity, route, message.is_stored),
-        (EntityType::Device, Route::default(), false)
+        (EntityType::Device, Route::default(), true),
+        "saving the row would overwrite its source"
     );
     let expected = json!({"db": "power", "deviceName": "d1", "deviceType": "", "tm_topic": "readings",
         "tm_version": "7", "tm_vgroup": "2", "ts": "1500"});
