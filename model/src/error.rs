@@ -375,7 +375,7 @@ codes! {
     InvalidPlacement = 0x6F32, Invalid, false, "invalid placement", "SHOW VGROUPS and SHOW DNODES show the current placement";
     // integrations
     NoExecutor = 0x7101, Unavailable, true, "no executor answered", "start one with tidemark serve --roles executor";
-    IntegrationConfig = 0x7102, Invalid, false, "invalid integration configuration", "docs/integrations.md lists the keys";
+    IntegrationConfig = 0x7102, Invalid, false, "invalid integration configuration", "docs/integrations.md and docs/sinks list the keys";
     ConnectionCheck = 0x7103, Unavailable, false, "connection check failed", "check the address and the credentials";
     IntegrationExists = 0x7104, Exists, false, "integration already exists", "choose another name, or use ALTER INTEGRATION";
     IntegrationNotExist = 0x7105, NotFound, false, "integration does not exist", "SHOW INTEGRATIONS lists them";
@@ -404,8 +404,8 @@ codes! {
     DeviceUnreachable = 0x712F, Unavailable, false, "the device did not answer the RPC", "check that it is connected and subscribed to v1/devices/me/rpc/request/+";
     MqttDenied = 0x7140, Denied, false, "MQTT client is not authorized", "check its token, or run GRANT MQTT";
     MqttTopic = 0x7141, Invalid, false, "invalid MQTT topic or filter", "docs/mqtt.md has the rules";
-    MqttPayload = 0x7142, Invalid, false, "malformed MQTT payload", "docs/mqtt.md lists the payload formats";
-    MqttTooLarge = 0x7143, Limit, false, "MQTT message is too large", "docs/mqtt.md lists the limits";
+    MqttPayload = 0x7142, Invalid, false, "malformed MQTT payload", "docs/mqtt-tables.md lists the payload formats";
+    MqttTooLarge = 0x7143, Limit, false, "MQTT message is too large", "docs/mqtt.md and docs/mqtt-tables.md list the limits";
     MqttExists = 0x7144, Exists, false, "MQTT device, token or mapping already exists", "choose another, or drop it first";
     MqttNotExist = 0x7145, NotFound, false, "MQTT device or mapping does not exist", "SHOW MQTT DEVICES and SHOW MQTT MAPPINGS list them";
     MqttDefinition = 0x7146, Invalid, false, "invalid MQTT device or mapping", "docs/mqtt.md has the syntax";

@@ -129,7 +129,8 @@ pub(crate) fn rescaled(value: Typed, to: Precision) -> Result<Typed> {
 
 fn not_castable() -> Error {
     Error::of(Code::ParameterType)
-        .hint("GEOMETRY and JSON have no casts; VARBINARY and BLOB need an explicit CAST, from VARCHAR or each other")
+        .hint("GEOMETRY and JSON have no casts; VARBINARY and BLOB need an explicit CAST, from VARCHAR or each other; \
+               for the text of a VARBINARY, write CAST(CAST(x AS BLOB) AS VARCHAR(n))")
 }
 
 fn text_length(from: Ty) -> u16 {
