@@ -6,9 +6,10 @@
 //!
 //! 1. `pages`: one module for each entry of the navigation, and the login.
 //! 2. `web`: the session cookie, the CSRF check, forms, assets and security headers.
-//! 3. `history`, `rows`: what pages read from the engine.
+//! 3. `health`, `history`, `rows`: what pages read from the engine.
 //! 4. `ui`: markup, charts and graphs, as pure functions.
 
+mod health;
 mod history;
 mod pages;
 mod rows;

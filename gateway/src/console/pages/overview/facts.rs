@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use engine::routing::MNODE_GROUP;
-use engine::{AlarmCount, ClusterOverview, GroupBacklog, VgroupOverview};
+use engine::{AlarmCount, ClusterOverview, VgroupOverview};
 use model::{Code, Error, Result};
 use tokio::time::timeout;
 
+use crate::console::health::Group;
 use crate::console::history::History;
 use crate::console::rows::Row;
 use crate::console::ui::format;
@@ -14,10 +15,6 @@ use crate::console::web::Operator;
 
 /// The page does not wait longer for one of its sources.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time over which a lag counts as growing or falling.
-const TREND_WINDOW_MS: i64 = 60_000;
-/// Members report their positions every 3 s, so a shorter time shows only that rhythm.
-const TREND_SPAN_MIN_MS: i64 = 6_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Facts {
@@ -33,12 +30,6 @@ pub(super) struct Facts {
     pub alarms: Vec<AlarmCount>,
     /// What could not be read, and why.
     pub unknown: Vec<(&'static str, Error)>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Group {
-    pub backlog: GroupBacklog,
-    pub trend: Trend,
 }
 
 /// An integration, a rule chain or a stream, in the words of its SHOW statement.
@@ -61,16 +52,6 @@ pub(super) struct Queue {
     pub successful: u64,
     /// Messages that were given up.
     pub failed: u64,
-}
-
-/// Where a group's lag is heading.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Trend {
-    #[default]
-    Unknown,
-    Growing,
-    Steady,
-    Falling,
 }
 
 impl Facts {
@@ -112,36 +93,6 @@ impl Facts {
             ),
             alarms: known(&mut unknown, "alarms", alarms).unwrap_or_default(),
             unknown,
-        }
-    }
-}
-
-impl Group {
-    fn with_trend(backlog: GroupBacklog, history: &History) -> Self {
-        let points = (backlog.versions > 0).then(|| history.lag(&backlog.topic, &backlog.group));
-        Self { trend: Trend::of(&points.unwrap_or_default()), backlog }
-    }
-}
-
-impl Trend {
-    /// Compares the first and the last third of the recent samples, so that a lag that only oscillates is steady.
-    fn of(points: &[(i64, f64)]) -> Self {
-        let last_ms = points.last().map_or(0, |(time, _)| *time);
-        let is_recent = |(time, lag): &&(i64, f64)| last_ms - time <= TREND_WINDOW_MS && !lag.is_nan();
-        let newest_first = Vec::from_iter(points.iter().rev().take_while(is_recent));
-        if newest_first.last().is_none_or(|(first_ms, _)| last_ms - first_ms < TREND_SPAN_MIN_MS) {
-            return Self::Unknown;
-        }
-        let third = newest_first.len().div_ceil(3);
-        let widen = |(min, max): (f64, f64), (_, lag): &&(i64, f64)| (lag.min(min), lag.max(max));
-        let (late_min, late_max) = newest_first.iter().take(third).fold((f64::MAX, 0.0), widen);
-        let (early_min, early_max) = newest_first.iter().rev().take(third).fold((f64::MAX, 0.0), widen);
-        if late_min > early_max {
-            Self::Growing
-        } else if late_max < early_min {
-            Self::Falling
-        } else {
-            Self::Steady
         }
     }
 }
@@ -198,24 +149,5 @@ fn queue(row: &Row) -> Queue {
         oldest_ms: count("oldest_ms"),
         successful: count("successful"),
         failed: count("failed").saturating_add(count("timeout")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn trend(lags: &[f64]) -> Trend {
-        Trend::of(&Vec::from_iter((0..).step_by(2_000).zip(lags.iter().copied())))
-    }
-
-    #[test]
-    fn a_trend_needs_some_seconds_and_ignores_oscillation() {
-        assert_eq!(trend(&[]), Trend::Unknown);
-        assert_eq!(trend(&[1.0, 2.0, 3.0]), Trend::Unknown);
-        assert_eq!(trend(&[1.0, 2.0, 3.0, f64::NAN, 5.0]), Trend::Unknown);
-        assert_eq!(trend(&[10.0, 30.0, 25.0, 45.0, 40.0, 60.0]), Trend::Growing);
-        assert_eq!(trend(&[0.0, 20.0, 10.0, 0.0, 10.0, 30.0]), Trend::Steady);
-        assert_eq!(trend(&[90.0, 95.0, 60.0, 65.0, 30.0, 35.0]), Trend::Falling);
     }
 }

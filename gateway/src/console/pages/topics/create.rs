@@ -113,6 +113,10 @@ impl Draft {
     /// Names are quoted, and the parsed statement must have exactly the form's names and kind of source.
     fn of(form: &Params) -> Result<Self> {
         let name = form.required("name")?;
+        if name.trim().is_empty() || name.contains(char::is_control) {
+            return Err(Error::with(Code::InvalidParameters, "the name is blank or has a control character")
+                .hint("give a name of visible characters"));
+        }
         let meta = form.parse("meta", "without, with or only", |meta| match meta {
             "without" => Some(""),
             "with" => Some(" WITH META"),
@@ -194,7 +198,7 @@ mod tests {
 
     #[test]
     fn errors_point_into_the_typed_text() {
-        let error = |query| draft(&[("name", "电\n力"), ("source", "query"), ("query", query)]).unwrap_err();
+        let error = |query| draft(&[("name", "电力"), ("source", "query"), ("query", query)]).unwrap_err();
         assert_eq!(error("SELECT ) FROM t").place(), Some(Place { line: 1, column: 8 }));
         assert_eq!(error("SELECT v\r\nFROM )").place(), Some(Place { line: 2, column: 6 }));
         assert_eq!(error("DATABASE power").code(), Code::InvalidParameters);

@@ -8,7 +8,8 @@ use engine::{ConsumerRow, ConsumerState, GroupStatus, GroupVgroup, TopicStatus};
 use maud::{Markup, html};
 use model::{Result, Version};
 
-use super::lag::{Lag, counted, state};
+use super::lag::{Lag, counted};
+use super::state::Judged;
 use super::{links, removal, reset};
 use crate::console::history::History;
 use crate::console::ui::chart::{Chart, Series, Size};
@@ -28,7 +29,8 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
     let Operator { engine, session, params, zone, .. } = operator;
     let topic = engine.topic(session, params.required("topic")?)?;
     let group = engine.consumer_group(session, &topic.info.name, params.required("name")?).await?;
-    let lag = Lag::of(&group.vgroups);
+    let judged = Judged::new(&topic, group, None, history);
+    let group = &judged.group;
     let (points, now_ms) = (history.lag(&group.topic, &group.name), operator.now_ms());
     let first_ms = points.first().map_or(now_ms, |&(time_ms, _)| time_ms).min(now_ms - CHART_SPAN_MS_MIN);
     let series = [Series { name: "Lag (versions)".to_owned(), points }];
@@ -37,24 +39,24 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
         div #group data-live {
             div.heading {
                 h1 { (group.name) }
-                span { (state(&group, lag)) }
-                @if topic.may_drop && group.manager.is_none() { div.actions { (removal::group_button(&group)) } }
+                span { (judged) }
+                @if topic.may_drop && group.manager.is_none() { div.actions { (removal::group_button(group)) } }
             }
-            div { (notices(&group, lag)) }
-            (stats(&group, lag))
+            div { (notices(&judged)) }
+            (stats(&judged))
             section.card {
                 h2 { "Lag over time" }
                 @let chart = Chart::new("Lag over time", &series, *zone);
                 (Chart { size: Size::Wide, range: Some((first_ms, now_ms)), ..chart })
             }
-            section.card { h2 { "Vgroups" } (vgroups(operator, &topic, &group)) }
-            section.card { h2 { "Members" } (members(operator, &group)) }
+            section.card { h2 { "Vgroups" } (vgroups(operator, &topic, group)) }
+            section.card { h2 { "Members" } (members(operator, group)) }
         }
-        @if group.manager.is_none() { (reset::panel(&topic, &group)) }
+        @if group.manager.is_none() { (reset::panel(&topic, group)) }
     })
 }
 
-fn notices(group: &GroupStatus, lag: Lag) -> Markup {
+fn notices(Judged { group, lag, verdict, .. }: &Judged) -> Markup {
     html! {
         @if let Some(manager) = &group.manager {
             (notice(Tone::Neutral, html! {
@@ -62,7 +64,7 @@ fn notices(group: &GroupStatus, lag: Lag) -> Markup {
             }))
         }
         @if lag.lost > 0 {
-            (notice(Tone::Bad, html! {
+            (notice(verdict.tone(), html! {
                 "Retention or a truncation took " (format::count(lag.lost)) " versions from this group. "
                 "Raise the database's WAL_RETENTION_PERIOD above the longest consumer outage."
             }))
@@ -70,9 +72,8 @@ fn notices(group: &GroupStatus, lag: Lag) -> Markup {
     }
 }
 
-fn stats(group: &GroupStatus, lag: Lag) -> Markup {
-    let oldest_ms = group.vgroups.iter().filter_map(|part| part.progress.as_ref().ok()?.oldest_ms).max();
-    let oldest = match oldest_ms {
+fn stats(Judged { group, lag, oldest_ms, .. }: &Judged) -> Markup {
+    let oldest = match *oldest_ms {
         Some(age_ms) => format::duration(age_ms),
         None if lag.versions == Some(0) && lag.caveat().is_none() => "none".to_owned(),
         None => "unknown".to_owned(),
@@ -97,7 +98,14 @@ fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Mar
     let headings =
         ["Vgroup", "Member", "#Log start", "#Committed", "#Position", "#Log end", "#Lag", "#Oldest unread"];
     let rows = html! { @for part in pager.select(&parts) { (vgroup_row(topic, group, part)) } };
-    html! { (table("Vgroups", &headings, rows)) (pager.links()) }
+    html! {
+        (table("Vgroups", &headings, rows))
+        (pager.links())
+        p.muted.footnote {
+            "Lag can be less than the distance to the log end. It leaves out versions that are known to hold nothing "
+            "for the group, such as the latest offset commits."
+        }
+    }
 }
 
 fn vgroup_row(topic: &TopicStatus, group: &GroupStatus, part: &GroupVgroup) -> Markup {

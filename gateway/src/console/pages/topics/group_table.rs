@@ -1,29 +1,31 @@
 //! The table of consumer groups, worst first.
 
-use engine::GroupStatus;
 use maud::{Markup, html};
 
-use super::lag::{Lag, state};
 use super::links;
+use super::state::Judged;
 use crate::console::history::History;
-use crate::console::ui::chart::sparkline;
-use crate::console::ui::{Pager, Tone, badge, table};
+use crate::console::ui::chart::sparklines;
+use crate::console::ui::{Pager, Tone, badge, format, table};
 use crate::http::Params;
 
 /// One page of `groups`. The URL parameter `groups` selects it.
 pub(super) fn render(
-    groups: &[&GroupStatus],
+    mut groups: Vec<&Judged>,
     shows_topic: bool,
     history: &History,
     params: &Params,
 ) -> Markup {
-    let mut groups = Vec::from_iter(groups.iter().map(|&group| (Lag::of(&group.vgroups), group)));
-    groups.sort_by_key(|(lag, group)| (lag.rank(), group.manager.is_some()));
+    groups.sort_by_key(|judged| judged.rank());
     let pager = Pager::new(params, "groups", groups.len());
-    let mut headings = vec!["Group", "Topic", "State", "#Members", "#Lag (versions)", "Recent lag"];
+    let shown = pager.select(&groups);
+    let trends = sparklines(shown.iter().map(|of| history.lag(&of.group.topic, &of.group.name)));
+    let mut headings =
+        vec!["Group", "Topic", "State", "#Lag (versions)", "#Oldest unread", "#Members", "Recent lag"];
     headings.retain(|heading| shows_topic || *heading != "Topic");
     let rows = html! {
-        @for (lag, group) in pager.select(&groups) {
+        @for (judged, trend) in shown.iter().zip(trends) {
+            @let group = &judged.group;
             @let link = links::group(&group.topic, &group.name);
             tr data-key=(link) {
                 td {
@@ -33,12 +35,13 @@ pub(super) fn render(
                     }
                 }
                 @if shows_topic { td { a href=(links::topic(&group.topic)) { (group.topic) } } }
-                td { (state(group, *lag)) }
+                td { (judged) }
+                td.number { (judged.lag) }
+                td.number { (judged.oldest_ms.map_or_else(|| "–".to_owned(), format::duration)) }
                 td.number { (group.members.len()) }
-                td.number { (lag) }
-                td { (sparkline(&history.lag(&group.topic, &group.name))) }
+                td { (trend) }
             }
         }
     };
-    html! { (table("Consumer groups", &headings, rows)) (pager.links()) }
+    html! { div.group-table { (table("Consumer groups", &headings, rows)) } (pager.links()) }
 }

@@ -1,11 +1,11 @@
-//! A group's lag and state, summarized over its vgroups.
+//! A group's lag, summarized over its vgroups.
 
 use std::cmp::Reverse;
 
-use engine::{ConsumerState, GroupStatus, GroupVgroup};
+use engine::GroupVgroup;
 use maud::{Markup, Render, html};
 
-use crate::console::ui::{Tone, badge, format};
+use crate::console::ui::format;
 
 /// The lag in the vgroups that know it, and how many do not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,22 +63,6 @@ impl Lag {
 impl Render for Lag {
     fn render(&self) -> Markup {
         html! { span title=[self.caveat()] { (self.text()) } }
-    }
-}
-
-/// Whether the group has members, and what is wrong with it.
-pub(super) fn state(group: &GroupStatus, lag: Lag) -> Markup {
-    let is_rebalancing = group.members.iter().any(|member| member.state == ConsumerState::Rebalancing);
-    let (tone, text) = match group.members.is_empty() {
-        true if lag.versions > Some(0) => (Tone::Warning, "Idle"),
-        true => (Tone::Neutral, "Idle"),
-        false if is_rebalancing => (Tone::Warning, "Rebalancing"),
-        false => (Tone::Good, "Active"),
-    };
-    html! {
-        (badge(tone, text))
-        @if lag.offline > 0 { " " (badge(Tone::Bad, &format!("{} offline", counted(lag.offline, "vgroup")))) }
-        @if lag.lost > 0 { " " (badge(Tone::Bad, "Lost records")) }
     }
 }
 

@@ -1,14 +1,15 @@
 //! The lists of topics and of consumer groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::Extension;
 use axum::response::Response;
-use engine::{GroupStatus, TopicStatus};
+use engine::TopicStatus;
 use maud::{Markup, html};
 
 use super::lag::Lag;
+use super::state::{self, Judged};
 use super::{definition, group_table, links};
 use crate::console::history::History;
 use crate::console::ui::{self, Pager, Section, Tone, empty, notice, table};
@@ -17,15 +18,16 @@ use crate::console::web::Operator;
 const DEFINITION_CHARS_MAX: usize = 160;
 
 pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<History>>) -> Response {
-    let groups = Box::pin(operator.engine.consumer_groups(&operator.session, None)).await;
+    let groups = state::list(&operator, None, &history).await;
     let topics = operator.engine.topics(&operator.session);
     let filter = operator.params.get("filter").unwrap_or_default();
     let wanted = filter.trim().to_lowercase();
-    let matches = |names: [&str; 2]| names.iter().any(|name| name.to_lowercase().contains(&wanted));
-    let shown_topics = topics.iter().filter(|topic| matches([&topic.info.name, &topic.info.database_name]));
+    let matches = |name: &str| name.to_lowercase().contains(&wanted);
+    let shown_topics = topics.iter().filter(|of| matches(&of.info.name) || matches(&of.info.database_name));
     let shown_topics = Vec::from_iter(shown_topics);
-    let shown_groups = groups.iter().flatten().filter(|group| matches([&group.name, &group.topic]));
-    let shown_groups = Vec::from_iter(shown_groups);
+    let topic_names = BTreeSet::from_iter(shown_topics.iter().map(|topic| &topic.info.name));
+    let is_shown = |of: &&Judged| matches(&of.group.name) || topic_names.contains(&of.group.topic);
+    let shown_groups = Vec::from_iter(groups.iter().flatten().filter(is_shown));
     let content = html! {
         div.heading {
             h1 { "Topics" }
@@ -65,7 +67,7 @@ pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<H
                     }))
                 }
                 Ok(_) if shown_groups.is_empty() => { (no_match("No group matches the filter")) }
-                Ok(_) => { (group_table::render(&shown_groups, true, &history, &operator.params)) }
+                Ok(_) => { (group_table::render(shown_groups, true, &history, &operator.params)) }
             }
         }
     };
@@ -77,10 +79,10 @@ fn no_match(title: &str) -> Markup {
 }
 
 /// `groups` is `None` if they are unknown.
-fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[GroupStatus]>) -> Markup {
+fn topic_table(operator: &Operator, topics: &[&TopicStatus], groups: Option<&[Judged]>) -> Markup {
     let mut lags = BTreeMap::<&str, Vec<Lag>>::new();
-    for group in groups.unwrap_or_default() {
-        lags.entry(&group.topic).or_default().push(Lag::of(&group.vgroups));
+    for Judged { group, lag, .. } in groups.unwrap_or_default() {
+        lags.entry(&group.topic).or_default().push(*lag);
     }
     let mut topics = Vec::from_iter(topics.iter().map(|topic| {
         let lags = lags.remove(topic.info.name.as_str()).unwrap_or_default();

@@ -9,6 +9,7 @@ mod links;
 mod list;
 mod removal;
 mod reset;
+mod state;
 mod tail;
 mod topic;
 

@@ -7,17 +7,18 @@ use query::ast::Statement;
 
 use super::lag::counted;
 use super::links;
+use super::state::Judged;
 use crate::console::ui::{Action, Section};
 use crate::console::web::{Form, Operator, Reply, navigate};
 
 const NAMED_GROUPS_MAX: usize = 10;
 
 /// The button uses FORCE only if its question names consumers, so one that subscribes later makes the drop fail.
-pub(super) fn topic_button(name: &str, groups: &[GroupStatus]) -> Markup {
-    let members = groups.iter().map(|group| group.members.len()).sum();
+pub(super) fn topic_button(name: &str, groups: &[Judged]) -> Markup {
+    let members = groups.iter().map(|of| of.group.members.len()).sum();
     let mut question = format!("Drop the topic {name}? The database keeps its rows.");
     if !groups.is_empty() {
-        let names = Vec::from_iter(groups.iter().take(NAMED_GROUPS_MAX).map(|group| group.name.as_str()));
+        let names = Vec::from_iter(groups.iter().take(NAMED_GROUPS_MAX).map(|of| of.group.name.as_str()));
         let more = if groups.len() > names.len() { ", …" } else { "" };
         let count = counted(groups.len(), "consumer group");
         question += &format!(" This deletes the committed offsets of {count}: {}{more}.", names.join(", "));

@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use model::Result;
 
 use super::lag::counted;
-use super::{definition, group_table, links, removal, tail};
+use super::{definition, group_table, links, removal, state, tail};
 use crate::console::history::History;
 use crate::console::ui::{self, Section, Tone, badge, empty, format, notice};
 use crate::console::web::Operator;
@@ -26,7 +26,7 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
     let name = params.required("name")?;
     let topic = engine.topic(session, name)?;
     let (groups, warning) =
-        tokio::join!(engine.consumer_groups(session, Some(name)), engine.topic_warning(&topic));
+        tokio::join!(state::list(operator, Some(name), history), engine.topic_warning(&topic));
     let readers = engine.topic_readers(session, &topic);
     Ok(html! {
         (links::breadcrumb(None))
@@ -51,7 +51,7 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
                         pre { "tidemark subscribe " (shell_word(name)) " --group NAME" }
                     }))
                 }
-                Ok(groups) => { (group_table::render(&Vec::from_iter(groups), false, history, params)) }
+                Ok(groups) => { (group_table::render(Vec::from_iter(groups), false, history, params)) }
             }
         }
         (tail::panel(&topic))

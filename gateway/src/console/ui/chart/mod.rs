@@ -174,13 +174,24 @@ fn time_labels(axis: &TimeAxis) -> Markup {
     }
 }
 
-/// A line without axes, for a table cell. It is decoration: the cell must also give the current value.
-pub(in crate::console) fn sparkline(points: &[(i64, f64)]) -> Markup {
-    let series = [Series { name: String::new(), points: points.to_vec() }];
-    let plot = Plot::with_buckets(&Chart::new("", &series, Zone::UTC), 24);
-    html! {
-        svg.sparkline.colour-0 aria-hidden="true" {
-            @for trace in &plot.traces { (lines::series(&plot.runs(trace), Some(plot.value.position(0.0)))) }
+/// A line without axes for each row of a table. They share one scale, so that a small count does not look like a large
+/// one. They are decoration: each row must also give the current value.
+pub(in crate::console) fn sparklines(rows: impl IntoIterator<Item = Vec<(i64, f64)>>) -> Vec<Markup> {
+    /// The scale reaches at least this count, so that rows which are all small stay flat.
+    const TOP_MIN: f64 = 100.0;
+    let rows = Vec::from_iter(rows);
+    let values = rows.iter().flatten().map(|&(_, value)| value).filter(|value| value.is_finite());
+    let top = values.fold(TOP_MIN, f64::max);
+    let draw = |points| {
+        let series = [Series { name: String::new(), points }];
+        let chart = Chart::new("", &series, Zone::UTC);
+        let value = value_axis::ValueAxis::new(&[top], chart.unit, true, chart.size);
+        let plot = Plot { value, ..Plot::with_buckets(&chart, 24) };
+        html! {
+            svg.sparkline.colour-0 aria-hidden="true" {
+                @for trace in &plot.traces { (lines::series(&plot.runs(trace), Some(0.0))) }
+            }
         }
-    }
+    };
+    rows.into_iter().map(draw).collect()
 }

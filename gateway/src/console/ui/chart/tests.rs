@@ -142,7 +142,7 @@ proptest! {
         }
         let labels = plot.value.labels();
         prop_assert!(labels.is_sorted_by(|a, b| a != b) && labels.iter().all(|text| text.len() < 28), "{labels:?}");
-        let markup = chart.render().into_string() + &sparkline(&points).into_string();
+        let markup = chart.render().into_string() + &sparklines([points])[0].0;
         prop_assert!(["NaN", "inf", "style"].iter().all(|word| !markup.contains(word)), "{markup}");
     }
 
@@ -180,4 +180,13 @@ proptest! {
             prop_assert_eq!(extreme(&kept), extreme(&points));
         }
     }
+}
+
+#[test]
+fn sparklines_share_a_scale() {
+    let peak = |value| vec![(0, 0.0), (1_000, value)];
+    let lines = sparklines([peak(10.0), peak(1_000.0)]);
+    assert!(lines[0].0.contains(r#"cy="99.00%""#));
+    assert!(lines[1].0.contains(r#"cy="0.00%""#));
+    assert!(sparklines([peak(10.0)])[0].0.contains(r#"cy="90.00%""#));
 }

@@ -3,9 +3,10 @@
 use engine::AlarmCount;
 use model::rules::{Alarm, Severity};
 
-use super::super::facts::{Facts, Group, Queue, Task, counted};
-use super::super::groups::{self, Verdict};
+use super::super::facts::{Facts, Queue, Task, counted};
+use super::super::groups;
 use super::Problem;
+use crate::console::health::{Group, Verdict};
 use crate::console::ui::{self, Tone, format};
 
 /// An integration or a queue is behind once a record has waited this long.

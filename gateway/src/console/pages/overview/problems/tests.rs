@@ -3,8 +3,9 @@ use engine::{AlarmCount, ClusterOverview, GroupBacklog, NodeOverview, ReplicaOve
 use model::rules::Severity;
 use model::{Code, DnodeId, Error, VgroupId};
 
-use super::super::facts::{Group, Queue, Task};
+use super::super::facts::{Queue, Task};
 use super::*;
+use crate::console::health::Group;
 
 const GIB: u64 = 1 << 30;
 

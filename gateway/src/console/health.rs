@@ -1,0 +1,215 @@
+//! Judges consumer groups, so that every page says the same about a group.
+
+use engine::GroupBacklog;
+use maud::{Markup, Render};
+
+use super::history::History;
+use super::ui::{Tone, badge};
+
+/// A healthy group stays below this age of unread records, although members report their positions only every 3 s.
+const HEALTHY_AGE_MS: u64 = 10_000;
+/// From this age on, a lag that does not fall is a problem.
+const BEHIND_AGE_MS: u64 = 60_000;
+/// The share of the retention period from which unread records are at risk.
+const AT_RISK_PERCENT: u64 = 80;
+/// The time over which a lag counts as growing or falling.
+const TREND_WINDOW_MS: i64 = 60_000;
+/// Members report their positions every 3 s, so a shorter time shows only that rhythm.
+const TREND_SPAN_MIN_MS: i64 = 6_000;
+
+/// What a verdict is based on.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    pub backlog: GroupBacklog,
+    pub trend: Trend,
+}
+
+/// Where a group's lag is heading.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Trend {
+    #[default]
+    Unknown,
+    Growing,
+    Steady,
+    Falling,
+}
+
+/// How a group is doing, worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verdict {
+    LostRecords,
+    AtRisk,
+    FallingBehind,
+    Behind,
+    NoMembers,
+    /// It has lost records, and has kept up since.
+    HadGap,
+    CatchingUp,
+    Unknown,
+    Active,
+    Idle,
+}
+
+impl Verdict {
+    pub fn of(Group { backlog, trend }: &Group) -> Self {
+        let has_members = !backlog.owners.is_empty();
+        // Ages are looked up only for the largest lags.
+        let is_older = |ms| backlog.versions > 0 && backlog.oldest_ms.map_or(!has_members, |age| age >= ms);
+        let is_late = is_older(HEALTHY_AGE_MS);
+        // A new group that reads from the earliest record is behind, but needs no attention while it gains.
+        let is_stalled = !has_members || matches!(trend, Trend::Growing | Trend::Steady);
+        let is_expiring = (backlog.oldest_ms.zip(backlog.retention_ms))
+            .is_some_and(|(age, retention)| age >= retention / 100 * AT_RISK_PERCENT);
+        match trend {
+            _ if backlog.skipped > 0 && (!has_members || is_late && is_stalled) => Self::LostRecords,
+            _ if is_late && is_stalled && is_expiring => Self::AtRisk,
+            _ if is_late && !has_members => Self::NoMembers,
+            Trend::Growing if is_late => Self::FallingBehind,
+            Trend::Steady if is_older(BEHIND_AGE_MS) => Self::Behind,
+            _ if backlog.skipped > 0 => Self::HadGap,
+            Trend::Falling if is_late => Self::CatchingUp,
+            _ if backlog.vgroups_unknown > 0 => Self::Unknown,
+            _ if has_members => Self::Active,
+            _ => Self::Idle,
+        }
+    }
+
+    pub const fn tone(self) -> Tone {
+        match self {
+            Self::LostRecords | Self::AtRisk => Tone::Bad,
+            Self::FallingBehind | Self::Behind | Self::NoMembers => Tone::Warning,
+            Self::HadGap | Self::CatchingUp | Self::Unknown | Self::Idle => Tone::Neutral,
+            Self::Active => Tone::Good,
+        }
+    }
+
+    const fn label(self) -> &'static str {
+        match self {
+            Self::LostRecords => "Lost records",
+            Self::AtRisk => "At risk",
+            Self::FallingBehind => "Falling behind",
+            Self::Behind => "Behind",
+            Self::NoMembers => "No members",
+            Self::HadGap => "Had a gap",
+            Self::CatchingUp => "Catching up",
+            Self::Unknown => "Unknown",
+            Self::Active => "Active",
+            Self::Idle => "Idle",
+        }
+    }
+}
+
+impl Render for Verdict {
+    fn render(&self) -> Markup {
+        badge(self.tone(), self.label())
+    }
+}
+
+impl Group {
+    pub fn with_trend(backlog: GroupBacklog, history: &History) -> Self {
+        let points = (backlog.versions > 0).then(|| history.lag(&backlog.topic, &backlog.group));
+        Self { trend: Trend::of(&points.unwrap_or_default()), backlog }
+    }
+}
+
+impl Trend {
+    /// Compares the first and the last third of the recent samples, so that a lag that only oscillates is steady.
+    fn of(points: &[(i64, f64)]) -> Self {
+        let last_ms = points.last().map_or(0, |(time, _)| *time);
+        let is_recent = |(time, lag): &&(i64, f64)| last_ms - time <= TREND_WINDOW_MS && !lag.is_nan();
+        let newest_first = Vec::from_iter(points.iter().rev().take_while(is_recent));
+        if newest_first.last().is_none_or(|(first_ms, _)| last_ms - first_ms < TREND_SPAN_MIN_MS) {
+            return Self::Unknown;
+        }
+        let third = newest_first.len().div_ceil(3);
+        let widen = |(min, max): (f64, f64), (_, lag): &&(i64, f64)| (lag.min(min), lag.max(max));
+        let (late_min, late_max) = newest_first.iter().take(third).fold((f64::MAX, 0.0), widen);
+        let (early_min, early_max) = newest_first.iter().rev().take(third).fold((f64::MAX, 0.0), widen);
+        if late_min > early_max {
+            Self::Growing
+        } else if late_max < early_min {
+            Self::Falling
+        } else {
+            Self::Steady
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::ConsumerId;
+
+    use super::Trend::{Falling, Growing, Steady, Unknown};
+    use super::*;
+
+    fn backlog(members: u64, versions: u64, age_s: u64) -> GroupBacklog {
+        GroupBacklog {
+            owners: (0..members).map(ConsumerId).collect(),
+            versions,
+            has_position: true,
+            oldest_ms: (versions > 0).then_some(age_s * 1_000),
+            retention_ms: Some(3_600_000),
+            ..GroupBacklog::default()
+        }
+    }
+
+    fn verdict(backlog: GroupBacklog, trend: Trend) -> Verdict {
+        Verdict::of(&Group { backlog, trend })
+    }
+
+    #[test]
+    fn a_healthy_group_raises_no_alarm() {
+        assert_eq!(verdict(backlog(1, 90_000, 4), Growing), Verdict::Active);
+        assert_eq!(verdict(backlog(1, 50, 30), Steady), Verdict::Active);
+        assert_eq!(verdict(backlog(0, 0, 0), Steady), Verdict::Idle);
+        // Its only member is restarting.
+        assert_eq!(verdict(backlog(0, 20, 5), Growing), Verdict::Idle);
+        // It has just started at the earliest record.
+        assert_eq!(verdict(backlog(1, 90_000, 3_700), Unknown), Verdict::Active);
+        assert_eq!(verdict(backlog(1, 80_000, 3_500), Falling), Verdict::CatchingUp);
+        assert_eq!(
+            verdict(GroupBacklog { retention_ms: Some(1_000), ..backlog(1, 9, 3) }, Steady),
+            Verdict::Active
+        );
+    }
+
+    #[test]
+    fn a_group_is_behind_when_its_unread_records_age() {
+        assert_eq!(verdict(backlog(0, 1, 10), Unknown), Verdict::NoMembers);
+        assert_eq!(
+            verdict(GroupBacklog { oldest_ms: None, ..backlog(0, 1, 0) }, Unknown),
+            Verdict::NoMembers
+        );
+        assert_eq!(verdict(backlog(2, 500, 10), Growing), Verdict::FallingBehind);
+        assert_eq!(verdict(backlog(2, 500, 60), Steady), Verdict::Behind);
+        assert_eq!(verdict(backlog(2, 500, 2_880), Steady), Verdict::AtRisk);
+        assert_eq!(
+            verdict(GroupBacklog { retention_ms: None, ..backlog(0, 5, 9_999) }, Steady),
+            Verdict::NoMembers
+        );
+    }
+
+    #[test]
+    fn gaps_and_offline_vgroups_are_not_hidden_by_a_lag_of_zero() {
+        assert_eq!(verdict(GroupBacklog { skipped: 3, ..backlog(0, 0, 0) }, Steady), Verdict::LostRecords);
+        assert_eq!(verdict(GroupBacklog { skipped: 3, ..backlog(1, 0, 0) }, Steady), Verdict::HadGap);
+        assert_eq!(
+            verdict(GroupBacklog { vgroups_unknown: 1, ..backlog(1, 0, 0) }, Steady),
+            Verdict::Unknown
+        );
+    }
+
+    fn trend(lags: &[f64]) -> Trend {
+        Trend::of(&Vec::from_iter((0..).step_by(2_000).zip(lags.iter().copied())))
+    }
+
+    #[test]
+    fn a_trend_needs_some_seconds_and_ignores_oscillation() {
+        assert_eq!(trend(&[]), Trend::Unknown);
+        assert_eq!(trend(&[1.0, 2.0, 3.0]), Trend::Unknown);
+        assert_eq!(trend(&[1.0, 2.0, 3.0, f64::NAN, 5.0]), Trend::Unknown);
+        assert_eq!(trend(&[10.0, 30.0, 25.0, 45.0, 40.0, 60.0]), Trend::Growing);
+        assert_eq!(trend(&[0.0, 20.0, 10.0, 0.0, 10.0, 30.0]), Trend::Steady);
+        assert_eq!(trend(&[90.0, 95.0, 60.0, 65.0, 30.0, 35.0]), Trend::Falling);
+    }
+}
