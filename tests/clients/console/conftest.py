@@ -69,6 +69,14 @@ def page(open_console):
 
 
 @pytest.fixture
+def blank_page(open_console):
+    """Logged in as root, with nothing loaded. It is quicker than `page`."""
+    page, login = open_console(user=None), {"user": "root", "password": "taosdata"}
+    assert page.request.post("/console/login", form=login, headers={"x-csrf-token": "none"}).ok
+    return page
+
+
+@pytest.fixture
 def screenshot():
     """Saves a picture of the whole page for people to look at."""
 

@@ -75,6 +75,11 @@ def api(http):
     return call
 
 
+@pytest.fixture
+def page(blank_page):
+    return blank_page
+
+
 def quoted(text):
     return "'" + text.replace("'", "''") + "'"
 
