@@ -23,6 +23,7 @@ function detectEncoding(bytes) {
  * @returns {Promise<string>}
  */
 async function readText(file, bytesMax) {
+  if (file.size === 0) throw new Error("it is empty");
   if (file.size > 2 * bytesMax + 2) throw new Error(`it is larger than ${bytesMax >> 20} MiB; import fewer chains`);
   const bytes = new Uint8Array(await file.arrayBuffer());
   const encoding = detectEncoding(bytes);

@@ -5,6 +5,7 @@ import json
 import re
 from pathlib import Path
 
+import pytest
 import requests
 from playwright.sync_api import expect
 
@@ -34,6 +35,11 @@ class Client:
         revision = re.search(r'data-revision="(\d+)', self.get("chain", name=name).text)[1]
         fields = {"revision": revision, "node": node, "configuration": json.dumps(configuration)} | fields
         return self.post("chain/node", name=name, index=index, **fields)
+
+
+@pytest.fixture
+def page(blank_page):
+    return blank_page
 
 
 def chain_file(name, *nodes):
@@ -74,6 +80,8 @@ def test_a_chain_is_imported_fed_and_edited(page, sql, new_database, screenshot)
     page.goto("/console/rules")
     choose(b'{\r\n"a\xff')
     expect(page.get_by_role("alert")).to_contain_text("not valid UTF-8 at line 2, column 3")
+    choose(b"")
+    expect(page.get_by_role("alert")).to_contain_text("it is empty")
     for mark, encoding in [(codecs.BOM_UTF8, "utf-8"), (b"", "utf-16-be"), (codecs.BOM_UTF16_LE, "utf-16-le")]:
         choose(mark + (EXAMPLE + encoding).replace("\n", "\r\n").encode(encoding))
         expect(page.get_by_label("Or paste")).to_have_value(EXAMPLE + encoding)
@@ -218,6 +226,11 @@ def test_alarms_are_filtered_acknowledged_and_cleared(page, http, sql, new_datab
     expect(page.locator(".pager")).to_contain_text("of 52")
     page.get_by_role("link", name="Next").click()
     expect(row_of(page, "Alarms", HOSTILE)).to_have_count(2)
+    page.get_by_role("link", name="Previous").click()
+    expect(row_of(page, "Alarms", HOSTILE)).to_have_count(50)
+    page.get_by_role("button", name="Acknowledge this page").click()
+    confirm(page, "Acknowledge 50 alarms")
+    expect(page.locator("#alarm-counts")).to_contain_text("52active, 2 not acknowledged")
     page.get_by_label("Severity").select_option("Major")
     page.get_by_role("button", name="Filter").click()
     major = row_of(page, "Alarms", "pump0")
@@ -231,6 +244,8 @@ def test_alarms_are_filtered_acknowledged_and_cleared(page, http, sql, new_datab
     sql(f"GRANT READ ON {db}.* TO watcher")
     assert "Needs WRITE" in watcher.get("alarms").text
     assert not watcher.post("alarms/clear", id=major.get_attribute("data-key")).ok
+    assert "0 of 1 alarms" in watcher.post("alarms/acknowledge-page", id=major.get_attribute("data-key")).text
+    assert "1 to 50" in root.post("alarms/acknowledge-page", id=[major.get_attribute("data-key")] * 51).text
 
     major.get_by_role("button", name="Acknowledge").click()
     expect(major).to_contain_text("Active, acknowledged")
@@ -239,6 +254,36 @@ def test_alarms_are_filtered_acknowledged_and_cleared(page, http, sql, new_datab
     expect(page.locator("#alarms")).to_contain_text("No alarm matches")
     assert sql("SELECT `status` FROM _executor.alarms WHERE originator = 'pump0'") == [["CLEARED_ACK"]]
     assert "pump0" in root.get("alarms", status="cleared").text
+
+
+def test_a_stuck_partition_is_skipped(page, http, sql, new_database, screenshot):
+    """It uses up the rate limit of error events, so tests that read those come before it."""
+    db = new_database("VGROUPS 1")
+    sql(f"CREATE TABLE {db}.meter (ts TIMESTAMP, volts INT)")
+    sql(f"CREATE TOPIC strict AS SELECT ts, volts FROM {db}.meter")
+    retries = "'retries' = 0, 'pauseBetweenRetries' = 0, 'maxPauseBetweenRetries' = 0"
+    sql(f"CREATE QUEUE strict WITH ('processingStrategy.type' = 'RETRY_FAILED', {retries})")
+    script = {"scriptLang": "JS", "jsScript": "if (msg.volts < 0) throw new Error('negative'); return true;"}
+    root = Client(http)
+    root.post("rules/import", text=chain_file("strict", ("filter.TbJsFilterNode", script)))
+    root.post("chain/root", name="strict", queue="strict")
+    root.post("queue/bind", queue="strict", topic="strict")
+    sql(f"INSERT INTO {db}.meter VALUES (now, -1)")
+
+    page.goto("/console/queue?name=strict")
+    expect(row_of(page, "Partitions", "strict")).to_contain_text("Stuck")
+    assert "enabled" not in page.get_by_role("link", name="ALTER QUEUE").get_attribute("href")
+    assert "nothing was changed" in root.post("queue/skip", queue="strict", partition=0, version=1).text
+    assert "no partition=9" in root.post("queue/skip", queue="strict", partition=9).text
+    version = int(re.search(r"version=(\d+)", page.locator("#queue-status").inner_text())[1])
+    page.get_by_text("Skip messages").click()
+    page.get_by_label("Partition", exact=True).fill("0")
+    page.get_by_label("Continue at version").fill(str(version + 1))
+    screenshot(page, "rules-queue-stuck")
+    page.keyboard.press("Enter")
+    confirm(page, "never processed")
+    expect(page.locator("#queue-status .badge")).to_have_text("Running")
+    expect(page.locator("#queue-status .value").first).to_have_text("0")
 
 
 def test_a_stream_shows_its_lag_and_is_paused_resumed_and_dropped(page, sql, new_database, screenshot):
@@ -260,6 +305,17 @@ def test_a_stream_shows_its_lag_and_is_paused_resumed_and_dropped(page, sql, new
     stream.get_by_role("button", name="Resume", exact=True).click()
     expect(lag).to_have_text("0")
     assert sql(f"SELECT volts FROM {db}.peaks") == [[230]]
+
+    stream.get_by_role("button", name="Pause").click()
+    expect(stream).to_contain_text("Paused")
+    sql(f"INSERT INTO {db}.meter VALUES (now - 1h, 111)")
+    stream.get_by_role("button", name="Skip and resume").click()
+    confirm(page, "skip its backlog")
+    expect(stream).to_contain_text("Ready")
+    sql(f"INSERT INTO {db}.meter VALUES (now + 1h, 240)")
+    page.reload()
+    expect(lag).to_have_text("0")
+    assert sql(f"SELECT volts FROM {db}.peaks ORDER BY ts") == [[230], [240]]
     stream.get_by_role("button", name="Drop").click()
     confirm(page, "Drop the stream peaks")
     expect(page.get_by_text("No streams")).to_be_visible()

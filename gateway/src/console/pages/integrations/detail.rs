@@ -87,7 +87,9 @@ fn notices(row: &Row) -> Markup {
             @if !reason.is_empty() {
                 (ui::notice(state.tone().min(Tone::Warning), html! {
                     (reason)
-                    @if state == State::Failed { div.muted { "Correct the cause, then restart the integration." } }
+                    @if state == State::Failed {
+                        div.muted { "The executor tries again within 5 minutes. Restart tries at once." }
+                    }
                 }))
             }
             @if state == State::Disabled {

@@ -9,7 +9,7 @@ use crate::console::ui::{self, Action, Tone, format};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum State {
     Failed,
-    /// Active, but its sink fails or is unreachable.
+    /// Active, but its sink fails or a vgroup of its source is offline.
     Degraded,
     Pending,
     Active,

@@ -2,20 +2,24 @@
 
 use axum::response::Response;
 use engine::{AlarmCount, AlarmFilter, ListedAlarm};
+use futures::future::join_all;
 use maud::{Markup, html};
 use model::rules::{Alarm, Severity};
-use model::{Result, Zone};
+use model::{Code, Error, Result, Zone};
 use query::ast::{RuleStatement, Statement};
 use serde_json::Value;
 
 use super::catalog::{change, in_time};
-use super::layout::Tab;
+use super::layout::{Tab, query_href};
 use crate::console::ui::{self, Action, Pager, Tone, format};
 use crate::console::web::{Form, Operator, Reply, navigate};
 
 pub(super) const ACKNOWLEDGE: &str = "/console/alarms/acknowledge";
+pub(super) const ACKNOWLEDGE_PAGE: &str = "/console/alarms/acknowledge-page";
 pub(super) const CLEAR: &str = "/console/alarms/clear";
 
+/// The alarms that one request can acknowledge, which is a page of the list.
+const ACKNOWLEDGED_MAX: usize = 50;
 const ACTIVE: &[&str] = &["ACTIVE_UNACK", "ACTIVE_ACK"];
 /// The value, label and statuses of each choice of the filter. The first is the default.
 const STATUS_CHOICES: [(&str, &str, &[&str]); 5] = [
@@ -111,7 +115,26 @@ async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
     }
     let rows = html! { @for alarm in &alarms { (row(alarm, operator.zone)) } };
     let headings = ["Severity", "Type", "Originator", "Status", "Started", "Updated", "#Actions"];
-    Ok(html! { (ui::table("Alarms", &headings, rows)) (pager.links()) })
+    Ok(html! { (ui::table("Alarms", &headings, rows)) (pager.links()) (page_actions(&alarms)) })
+}
+
+fn page_actions(alarms: &[ListedAlarm]) -> Markup {
+    let open = alarms.iter().filter(|listed| listed.may_change && listed.alarm.ack_ms.is_none());
+    let ids = Vec::from_iter(open.take(ACKNOWLEDGED_MAX).map(|listed| listed.alarm.id.to_string()));
+    let fields = Vec::from_iter(ids.iter().map(|id| ("id", id.as_str())));
+    let question = format!("Acknowledge {} alarms of this page? This cannot be undone.", ids.len());
+    let acknowledge = Action {
+        label: "Acknowledge this page",
+        path: ACKNOWLEDGE_PAGE,
+        fields: &fields,
+        confirm: Some(&question),
+    };
+    html! {
+        div.actions.rules-footer data-key="page-actions" {
+            @if ids.len() > 1 { (acknowledge) }
+            a href=(query_href("SHOW ALARMS ACTIVE LIKE '%'")) { "Search by type or download with SQL" }
+        }
+    }
 }
 
 fn row(ListedAlarm { alarm, may_change }: &ListedAlarm, zone: Zone) -> Markup {
@@ -164,6 +187,24 @@ fn details(alarm: &Alarm, zone: Zone) -> Markup {
 pub(super) async fn acknowledge(operator: Operator, form: Form) -> Reply {
     let statement = Statement::Rules(RuleStatement::AckAlarm(form.required("id")?.parse()?));
     Ok(navigate(None, &change(&operator, statement, "The alarm is acknowledged.").await?))
+}
+
+pub(super) async fn acknowledge_page(operator: Operator, form: Form) -> Reply {
+    let mut statements = Vec::new();
+    for (_, id) in form.pairs().filter(|(name, _)| *name == "id").take(ACKNOWLEDGED_MAX + 1) {
+        statements.push(Statement::Rules(RuleStatement::AckAlarm(id.parse()?)));
+    }
+    let count = statements.len();
+    if !(1..=ACKNOWLEDGED_MAX).contains(&count) {
+        let text = format!("a request acknowledges 1 to {ACKNOWLEDGED_MAX} alarms");
+        return Err(Error::with(Code::InvalidParameters, text).into());
+    }
+    let outcomes = join_all(statements.into_iter().map(|statement| change(&operator, statement, ""))).await;
+    let done = outcomes.iter().flatten().count();
+    match outcomes.into_iter().find_map(Result::err) {
+        Some(error) => Err(error.about(format!("({done} of {count} alarms are acknowledged)")).into()),
+        None => Ok(navigate(None, &format!("Acknowledged {count} alarms."))),
+    }
 }
 
 pub(super) async fn clear(operator: Operator, form: Form) -> Reply {

@@ -11,6 +11,7 @@ mod input;
 mod layout;
 mod queue;
 mod queues;
+mod skip;
 mod streams;
 
 use axum::Router;
@@ -32,8 +33,10 @@ pub(super) fn routes() -> Router<Gateway> {
         .route(input::UNBIND, post(input::unbind))
         .route(Tab::Queues.path(), get(queues::page))
         .route(layout::QUEUE, get(queue::page))
+        .route(skip::PATH, post(skip::skip))
         .route(Tab::Alarms.path(), get(alarms::page))
         .route(alarms::ACKNOWLEDGE, post(alarms::acknowledge))
+        .route(alarms::ACKNOWLEDGE_PAGE, post(alarms::acknowledge_page))
         .route(alarms::CLEAR, post(alarms::clear))
         .route(Tab::Streams.path(), get(streams::page))
         .route(streams::PAUSE, post(streams::pause))

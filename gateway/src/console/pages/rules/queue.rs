@@ -9,9 +9,9 @@ use query::ast::ShowRules;
 use serde_json::Value;
 
 use super::catalog::{Catalog, show};
-use super::input;
 use super::layout::{self, Tab, UNKNOWN, expandable, number, query_href};
 use super::queues::Status;
+use super::{input, skip};
 use crate::console::rows::{Row, Rows};
 use crate::console::ui::{self, Pager, Section, Tone, format};
 use crate::console::web::Operator;
@@ -67,8 +67,12 @@ async fn content(operator: &Operator) -> Result<Markup> {
             }
         }
         @if catalog.is_admin {
+            section.card {
+                h2 { "Partitions" }
+                div #queue-partitions data-live { (or_error(partitions.map(|rows| partition_table(operator, rows)))) }
+                @if !queue.topics().is_empty() { (skip::form(&queue.name)) }
+            }
             div #queue-details data-live {
-                section.card { h2 { "Partitions" } (or_error(partitions.map(|rows| partition_table(operator, rows)))) }
                 section.card {
                     (heading("Newest errors", &format!("SHOW QUEUE `{}` EVENTS", queue.name)))
                     (or_error(errors.map(|rows| error_table(&rows))))
@@ -95,8 +99,11 @@ fn heading(title: &str, sql: &str) -> Markup {
 fn summary(catalog: &Catalog, status: &Status<'_>) -> Markup {
     let ((tone, state), error) = (status.state(), status.text("last_error"));
     let counter = |columns: &[&str]| number(status.counters(columns));
-    let oldest =
-        status.oldest().map_or_else(|| "versions".to_owned(), |age| format!("versions, oldest {age}"));
+    let backlog = match (status.count("lag_versions"), status.oldest()) {
+        (None, _) => "unknown: a vgroup or the mnode does not answer".to_owned(),
+        (_, Some(age)) => format!("versions, oldest {age}"),
+        (_, None) => "versions".to_owned(),
+    };
     let timeouts = |column| format!("{} after a timeout", counter(&[column]));
     html! {
         div.heading {
@@ -106,7 +113,7 @@ fn summary(catalog: &Catalog, status: &Status<'_>) -> Markup {
         }
         @if !error.is_empty() { (ui::notice(tone.min(Tone::Warning), html! { strong { "Last error: " } (error) })) }
         div.stats {
-            (ui::stat("Lag", number(status.count("lag_versions")), oldest))
+            (ui::stat("Lag", number(status.count("lag_versions")), backlog))
             (ui::stat("Attempts", counter(&["total"]), "since the executors started"))
             (ui::stat("Succeeded", counter(&["successful"]), format!("{} without a chain", counter(&["unrouted"]))))
             (ui::stat("Retried", counter(&["tmp_failed", "tmp_timeout"]), timeouts("tmp_timeout")))
@@ -128,7 +135,13 @@ fn properties(catalog: &Catalog, status: &Status<'_>) -> Markup {
         ("Executors (partitions)", status.text("executors")),
         ("Slowest node", status.text("slowest_node")),
     ];
-    let sql = format!("ALTER QUEUE `{}` SET ('enabled' = {})", status.queue.name, settings.is_disabled);
+    // Running the example as it is must not stop the queue.
+    let example = if settings.is_disabled {
+        "'enabled' = true".to_owned()
+    } else {
+        format!("'packProcessingTimeout' = {}", settings.pack_timeout_ms)
+    };
+    let sql = format!("ALTER QUEUE `{}` SET ({example})", status.queue.name);
     html! {
         dl.rules-facts {
             @for (name, value) in entries { @if !value.is_empty() { dt { (name) } dd { (value) } } }
@@ -152,7 +165,7 @@ fn partition_table(operator: &Operator, mut partitions: Vec<Row>) -> Markup {
                 td.number { (number(row.count("partition"))) }
                 td {
                     (row.text("topic")) " "
-                    @if is_stuck(row) { (ui::badge(Tone::Bad, "Stuck")) }
+                    @if is_stuck(row) { (ui::badge(Tone::Bad, "Stuck")) " " }
                     @if lag.is_none() { (ui::badge(Tone::Bad, "Offline")) }
                 }
                 td.number { (number(row.count("vgroup"))) }
@@ -176,7 +189,7 @@ fn partition_table(operator: &Operator, mut partitions: Vec<Row>) -> Markup {
     ];
     html! {
         @if partitions.iter().any(is_stuck) {
-            (ui::notice(Tone::Bad, "A message keeps failing. Correct the chain, or run ALTER QUEUE .. SKIP PARTITION."))
+            (ui::notice(Tone::Bad, "A message keeps failing. Correct the chain, or skip the message below."))
         }
         (ui::table("Partitions", &headings, rows))
         (pager.links())
