@@ -1,4 +1,4 @@
-"""Drives the console in headless Chromium. A test fails on any script error, CSP violation or request to another host."""
+"""Drives the console in headless Chromium. A script error, CSP violation or request to another host fails a test."""
 
 import os
 import platform
