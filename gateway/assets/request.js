@@ -9,10 +9,9 @@ const LOGIN = "/console/login";
  * @returns {Promise<Response>} Rejects if the server cannot be reached, or if `signal` aborts the request.
  */
 export async function request(url, { fields, signal } = {}) {
-  const token = document.querySelector("meta[name=csrf-token]")?.getAttribute("content") ?? "none";
   const response = await fetch(url, {
     method: fields ? "POST" : "GET",
-    headers: { "x-csrf-token": token },
+    headers: { "x-csrf-token": csrfToken(document) ?? "none" },
     body: fields ?? null,
     signal: signal ?? null,
   });
@@ -20,6 +19,14 @@ export async function request(url, { fields, signal } = {}) {
     location.assign(`${LOGIN}?${new URLSearchParams({ next: location.pathname + location.search })}`);
   }
   return response;
+}
+
+/**
+ * @param {Document} page
+ * @returns {string | null} Only the pages of a logged-in user have one.
+ */
+export function csrfToken(page) {
+  return page.querySelector("meta[name=csrf-token]")?.getAttribute("content") ?? null;
 }
 
 /**

@@ -44,6 +44,13 @@ def test_an_api_token_logs_in_and_disabling_its_user_ends_the_session(open_conso
     page.wait_for_url("**/console/login*")
 
 
+def test_a_page_follows_a_login_in_another_tab(page, sql):
+    sql(f"CREATE USER colleague PASS '{PASSWORD}'")
+    fields = {"user": "colleague", "password": PASSWORD}
+    assert page.request.post("/console/login", form=fields, headers={"x-csrf-token": "none"}).ok
+    expect(page.get_by_role("banner")).to_contain_text("colleague")
+
+
 def test_a_change_needs_the_sessions_csrf_token(http):
     def open_session():
         cookies = log_in(http).cookies
@@ -122,6 +129,20 @@ def test_the_keyboard_reaches_the_navigation(page):
     for key in ["Tab", "Tab", "Tab", "Enter"]:
         page.keyboard.press(key)
     page.wait_for_url("**/console/query")
+
+
+def test_a_wrong_address_leads_back_to_the_console(page):
+    assert page.goto("/console/query/").status == 404
+    page.get_by_role("main").get_by_role("link", name="Overview").click()
+    page.wait_for_url("**/console/")
+
+
+def test_a_page_says_when_its_server_hangs(page):
+    page.clock.install()
+    page.reload()
+    page.evaluate("() => { window.fetch = () => new Promise(() => {}); }")
+    page.clock.run_for(10_000)
+    expect(page.locator("#connection")).to_contain_text("The server is slow to answer")
 
 
 def test_a_page_says_when_it_is_out_of_date(page):

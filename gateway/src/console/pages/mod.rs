@@ -2,6 +2,7 @@
 
 mod integrations;
 mod login;
+mod not_found;
 mod overview;
 mod query;
 mod rules;
@@ -18,4 +19,5 @@ pub(super) fn routes() -> Router<Gateway> {
         .merge(topics::routes())
         .merge(integrations::routes())
         .merge(rules::routes())
+        .merge(not_found::routes())
 }
