@@ -179,5 +179,6 @@ def test_a_cluster_is_shown_from_any_node_while_another_is_dead(open_console, tm
         first.stop(signal.SIGKILL)
         expect(page.get_by_role("link", name="The mnode has no leader")).to_be_visible()
         page.get_by_role("link", name="Show all").click()
+        expect(problem(page, "Database single has offline vgroups")).to_contain_text(re.compile("dnode 1.*dnode 3"))
         expect(problem(page, "Could not check")).to_contain_text("queues")
         page.close()

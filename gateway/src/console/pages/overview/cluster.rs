@@ -130,9 +130,9 @@ fn vgroup_row(vgroup: &VgroupOverview) -> Markup {
     let others = vgroup.replicas.iter().filter(|replica| Some(replica.dnode) != vgroup.leader);
     let others = Vec::from_iter(others.map(|replica| match replica.lag {
         Some(lag) if lag > REPLICA_LAG_MAX => {
-            format!("{} ({} behind)", replica.dnode, counted(lag, "version"))
+            format!("dnode {} ({} behind)", replica.dnode, counted(lag, "version"))
         }
-        _ => format!("{} ({})", replica.dnode, replica.status),
+        _ => format!("dnode {} ({})", replica.dnode, replica.status),
     }));
     let tables = vgroup.counts.filter(|_| !vgroup.is_retired).map(|counts| counts.tables as u64);
     html! {

@@ -1,6 +1,6 @@
 //! Problems of nodes, disks, memory and vgroups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engine::routing::{DiskSpace, MemoryUse};
 use engine::{ClusterOverview, NodeOverview, VgroupOverview};
@@ -178,9 +178,11 @@ fn describe(fault: Fault, database: &str, vgroups: &[(&VgroupOverview, String)])
     if vgroups.len() > IDS_SHOWN {
         ids += &format!(" and {} more", vgroups.len() - IDS_SHOWN);
     }
-    let reason = vgroups.first().map_or("", |(_, reason)| reason);
+    let reasons = BTreeSet::from_iter(vgroups.iter().map(|(_, reason)| reason.trim_end_matches('.')));
+    let reasons = reasons.into_iter().filter(|reason| !reason.is_empty());
+    let reasons = Vec::from_iter(reasons.map(|reason| format!(" {reason}."))).concat();
     let href = ui::href(Section::Overview.path(), &[("database", database)]) + "#vgroups";
     let noun = if vgroups.len() == 1 { "Vgroup" } else { "Vgroups" };
     Problem::new(tone, format!("Database {database} has {what}"), href, remedy)
-        .detail(format!("{noun} {ids}. {reason}"))
+        .detail(format!("{noun} {ids}.{reasons}"))
 }
