@@ -1,4 +1,4 @@
-// The scripts that a user has run, newest first, in the browser's local storage.
+// The scripts that a user has run, newest first, in the browser's local storage, and the draft of this tab.
 
 import { find } from "./dom.js";
 import { confirmAction } from "./forms.js";
@@ -7,7 +7,11 @@ import { confirmAction } from "./forms.js";
 
 const ENTRIES_MAX = 100;
 const SCRIPT_LENGTH_MAX = 10000;
-const KEY = `tidemark.history.${find(".workbench", HTMLElement).dataset["user"]}`;
+const USER = find(".workbench", HTMLElement).dataset["user"];
+const KEY = `tidemark.history.${USER}`;
+const DRAFT_KEY = `tidemark.draft.${USER}`;
+/** The server has not seen a draft, so this is a coarser form of its test for secrets. */
+const SECRET_HINT = /pass|token|crypt|integration|chain|[{]|\b(md5|sha\d*|digest)\b|\bwith\s*[(]/i;
 
 const panel = find("#history", HTMLElement);
 const toggle = find("#show-history", HTMLButtonElement);
@@ -46,6 +50,29 @@ function store(entries) {
  */
 export function remember(entry) {
   if (entry.sql.length <= SCRIPT_LENGTH_MAX) store([entry, ...readHistory().filter(({ sql }) => sql !== entry.sql)]);
+}
+
+/**
+ * Keeps the editor's text for the next visit in this tab, unless it may hold a secret.
+ * @param {Entry} draft
+ * @returns {void}
+ */
+export function saveDraft(draft) {
+  try {
+    sessionStorage.removeItem(DRAFT_KEY);
+    if (!SECRET_HINT.test(draft.sql)) sessionStorage.setItem(DRAFT_KEY, JSON.stringify(draft));
+  } catch {
+    // The storage is full or disabled.
+  }
+}
+
+/** @returns {Entry | null} */
+export function readDraft() {
+  try {
+    return JSON.parse(sessionStorage.getItem(DRAFT_KEY) ?? "null");
+  } catch {
+    return null;
+  }
 }
 
 /** @returns {void} */

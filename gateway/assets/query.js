@@ -3,7 +3,7 @@
 import { errorNotice, find, parse } from "./dom.js";
 import { confirmAction } from "./forms.js";
 import { append, editor, moveCursor, numberLines, textToRun } from "./query-editor.js";
-import { readHistory, remember } from "./query-history.js";
+import { readDraft, readHistory, remember, saveDraft } from "./query-history.js";
 import { contentOf, showReport } from "./query-result.js";
 import { reloadTree } from "./query-tree.js";
 import { request } from "./request.js";
@@ -155,9 +155,13 @@ document.addEventListener("recall", (event) => {
   restoreSettings(event.detail);
   append(event.detail.sql);
 });
+addEventListener("pagehide", () => {
+  saveDraft({ sql: editor.value, database: database.value, dialect: dialect.value, time: Date.now() });
+});
 
-// Continue with the last script, unless a link has filled the editor.
-const [last] = readHistory();
+// A link fills the editor once, so that a reload does not undo later edits.
+history.replaceState(null, "", location.pathname);
+const last = readDraft() ?? readHistory()[0];
 if (last && !editor.value) {
   restoreSettings(last);
   editor.value = last.sql;

@@ -164,6 +164,29 @@ def test_a_script_asks_first_stops_at_its_error_and_enters_the_history(page, sql
     expect(page.get_by_label("SQL mode")).to_have_value("tdengine")
 
 
+def test_a_draft_survives_leaving_the_page_unless_it_may_hold_a_secret(page, power):
+    page.goto("/console/query?sql=SELECT+1")
+    page.get_by_label("Database", exact=True).select_option("power")
+    editor(page).fill("SELECT unfinished")
+    page.reload()
+    expect(editor(page)).to_have_value("SELECT unfinished")
+    page.get_by_role("link", name="Topics").click()
+    page.get_by_role("link", name="Query").click()
+    expect(editor(page)).to_have_value("SELECT unfinished")
+    expect(page.get_by_label("Database", exact=True)).to_have_value("power")
+
+    editor(page).fill("ALTER USER ann PASS 'Secret-pass-1'")
+    page.reload()
+    expect(editor(page)).to_have_value("")
+    assert "Secret" not in page.evaluate("JSON.stringify([localStorage, sessionStorage])")
+
+
+def test_a_plan_is_not_folded(http, power):
+    client = Client(http)
+    plan = client.get("/table", result=client.result("EXPLAIN SELECT avg(current) FROM power.meters")).text
+    assert "Exec" in plan and "<details>" not in plan
+
+
 def test_cancel_ends_a_query_and_lets_a_write_finish(page, power, sql):
     page.goto("/console/query")
     page.get_by_label("SQL mode").select_option("standard")
@@ -234,6 +257,8 @@ def test_a_result_belongs_to_its_session_until_the_next_run(http, power):
     assert "first 12 series" in client.get("/chart", result=result, time=0, value=[1, 2], split=2).text
     assert "cannot be charted" in client.get("/chart", result=client.result("SELECT 1", tab="a")).text
     assert "no longer kept" in client.get("/table", result=result).text
+    assert "column 1" not in client.run("KILL QUERY '1:1'", confirmed="true").json()["markup"]
+    assert "line 2, column 1" in client.run("SELECT 1;\nKILL QUERY '1:1'", confirmed="true").json()["markup"]
     assert "at most 1000 statements" in client.run("SELECT 1;" * 1001).text
     assert 'data-line="3" data-column="2"' in client.run("SELECT 1;\r\nSELECT\r\n nope FROM power.d0").json()["markup"]
 

@@ -128,7 +128,7 @@ impl History {
 }
 
 /// The server's own events and the messages of queues must not look like arriving data.
-fn is_internal(database: &str) -> bool {
+pub(super) fn is_internal(database: &str) -> bool {
     database == "_executor" || database.starts_with(LOG_PREFIX)
 }
 

@@ -105,9 +105,11 @@ fn failure(script: &Script, step: &Step, error: &Error) -> Markup {
     let before = format!("{} | {gap}{}", place.line, before.get(start..).unwrap_or_default());
     let rest = after.split(['\n', '\r']).next().unwrap_or_default();
     let after = clip(rest, EXCERPT_CHARS);
+    // An error without a place, such as an offline node, gets one only to tell the statements apart.
+    let has_place = error.place().is_some() || script.count > 1;
     html! {
-        (ui::error(&error.clone().at(place)))
-        @if !script.is_secret {
+        (ui::error(&if has_place { error.clone().at(place) } else { error.clone() }))
+        @if has_place && !script.is_secret {
             pre.excerpt {
                 (before) (after) @if after.len() < rest.len() { "…" } "\n"
                 // Invisible text puts the caret in its place, whatever the widths of the characters are.

@@ -8,6 +8,7 @@ use model::{Code, Error, Result, SqlDialect};
 use query::ast::{ObjectName, Statement};
 
 use super::names::qualified;
+use crate::console::history;
 use crate::console::rows::Row;
 use crate::console::ui::{self, Tone, format};
 use crate::console::web::{Operator, Reply, fragment};
@@ -23,8 +24,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The user's databases, and then those of the system.
 pub(super) fn database_names(operator: &Operator) -> Vec<String> {
     let mut names = operator.engine.database_names(&operator.session);
+    names.sort_by_key(|name| is_system(name));
     names.extend(SYSTEM_DATABASES.map(str::to_owned));
     names
+}
+
+fn is_system(database: &str) -> bool {
+    SYSTEM_DATABASES.contains(&database) || history::is_internal(database)
 }
 
 pub(super) async fn branch(operator: Operator) -> Reply {
@@ -75,11 +81,11 @@ async fn items(operator: &Operator) -> Result<Markup> {
 fn databases(operator: &Operator) -> Markup {
     let names = database_names(operator);
     html! {
-        @if names.len() == SYSTEM_DATABASES.len() {
+        @if names.iter().all(|name| is_system(name)) {
             li.muted { "No databases. Run CREATE DATABASE, or ask root for READ on one." }
         }
         @for name in &names {
-            li.system[SYSTEM_DATABASES.contains(&name.as_str())] {
+            li.system[is_system(name)] {
                 div.node { (toggle(name, &link(name, "catalog", &[]))) (name_button(&[name])) }
             }
         }

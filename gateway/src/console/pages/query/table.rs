@@ -19,6 +19,8 @@ const PAGE_ROWS: usize = 100;
 const PAGE_CELLS_MAX: usize = 10_000;
 /// Longer text is folded.
 const CELL_CHARS: usize = 80;
+/// The same for a result with one column, such as a query plan.
+const SINGLE_CELL_CHARS: usize = 1_000;
 /// The cells of a page share this many characters for their unfolded text.
 const PAGE_CHARS_MAX: usize = 2_000_000;
 const UNFOLDED_CHARS_MAX: usize = 65_536;
@@ -40,8 +42,9 @@ fn render(kept: &Kept, number: usize, zone: Zone) -> Result<Markup> {
     let pages = total.div_ceil(page_rows).max(1);
     let number = number.clamp(1, pages);
     let range = (number - 1) * page_rows..total.min(number * page_rows);
+    let fold_at = if columns.len() == 1 { SINGLE_CELL_CHARS } else { CELL_CHARS };
     let chars_max =
-        (PAGE_CHARS_MAX / (range.len() * columns.len()).max(1)).clamp(CELL_CHARS, UNFOLDED_CHARS_MAX);
+        (PAGE_CHARS_MAX / (range.len() * columns.len()).max(1)).clamp(fold_at, UNFOLDED_CHARS_MAX);
     let mut rows = Vec::new();
     for batch in kept.spool.read(range.clone()) {
         let batch = batch?;
@@ -49,7 +52,7 @@ fn render(kept: &Kept, number: usize, zone: Zone) -> Result<Markup> {
             rows.push(html! { tr {
                 th.number scope="row" { (format::count((range.start + rows.len() + 1) as u64)) }
                 @for (array, column) in batch.columns().iter().zip(columns) {
-                    (data_cell(&value_at(array, row), column, zone, chars_max))
+                    (data_cell(&value_at(array, row), column, zone, fold_at, chars_max))
                 }
             } });
         }
@@ -78,10 +81,10 @@ fn type_name(data_type: DataType) -> String {
     if data_type.is_decimal() { data_type.to_string() } else { data_type.name().to_owned() }
 }
 
-fn data_cell(value: &Value, column: &Column, zone: Zone, chars_max: usize) -> Markup {
+fn data_cell(value: &Value, column: &Column, zone: Zone, fold_at: usize, chars_max: usize) -> Markup {
     let style = if matches!(value, Value::Text(_)) { Style::Exact } else { Style::Plain };
     let text = cell(value, column, zone, style);
-    let (start, unfolded) = (clip(&text, CELL_CHARS), clip(&text, chars_max));
+    let (start, unfolded) = (clip(&text, fold_at), clip(&text, chars_max));
     html! {
         td.number[column.data_type.is_numeric()].null[value.is_null()] {
             @if start.len() == text.len() && !text.contains(char::is_control) {
