@@ -140,7 +140,7 @@ def test_a_group_is_reset_only_while_idle(page, http, grpc, sql, database, write
     assert values(consume(database, group, 8)) == list(range(8))
     write(8, 9)
     page.goto("/console/topics")
-    expect(page.locator("#groups")).to_contain_text("Idle")
+    expect(page.locator("#groups")).to_contain_text(group)
     screenshot(page, "topics")
     page.get_by_role("link", name=group).click()
 
@@ -263,6 +263,34 @@ def test_standard_sql_and_database_topics(http, database, write):
     assert console.tail("whole", back=3600)[0] == [7]
 
 
+def test_the_form_creates_only_a_topic(http, sql, database):
+    console, drop = Console(http), f"DROP DATABASE {database}"
+    before = sql("SHOW TOPICS")
+    for fields in [
+        {"query": f"SELECT ts FROM m; {drop}"},
+        {"query": f"SELECT ts FROM m; {drop}", "dialect": "standard"},
+        {"query": drop},
+        {"query": f"DATABASE {database}"},
+        {"source": "stable", "stable": "m", "filter": f"site = 1; {drop}"},
+        {"source": "stable", "stable": "m` --"},
+        {"source": "database", "database": f"{database}` --"},
+        {"source": "database", "name": " "},
+        {"source": "database", "name": "a\nb"},
+    ]:
+        refusal = console.post("topics/new", **{"name": "t", "source": "query", "database": database} | fields)
+        assert refusal.status_code in (400, 404), fields
+    assert sql("SHOW TOPICS") == before
+
+
+def test_every_page_gives_a_group_the_same_state(page, sql, database, write, consume):
+    write(0)
+    consume(database, "stopped", 1)
+    write(4)
+    for path in ["", "topics", f"topic?name={database}", f"group?topic={database}&name=stopped"]:
+        page.goto(f"/console/{path}")
+        expect(page.locator("#groups tr, #group .heading").filter(has_text="stopped")).to_contain_text("No members")
+
+
 def test_privileges_and_internal_groups(page, http, sql, database, write, consume):
     write(1)
     consume(database, "g", 1)
@@ -277,7 +305,10 @@ def test_privileges_and_internal_groups(page, http, sql, database, write, consum
         assert refusal.status_code == 403 and "SUBSCRIBE" in refusal.text
 
     sql(f"GRANT SUBSCRIBE ON {database} TO reader")
-    assert reader.get("topic/tail", name=database).ok
+    cursor = reader.tail(database)[1]
+    assert (
+        reader.post("topics/new", name="copy", source="query", query=f"SELECT * FROM {database}.m").status_code == 403
+    )
     text = reader.get("group", topic=database, name="g").text
     assert "Reset offsets" in text and "Drop group" not in text
     assert reader.post("topic/drop", name=database).status_code == 403
@@ -289,3 +320,7 @@ def test_privileges_and_internal_groups(page, http, sql, database, write, consum
     link = page.locator("#groups").get_by_role("link", name="audit", exact=True)
     expect(link).to_have_attribute("href", "/console/queue?name=audit")
     assert "0x7129" in reader.post("group/reset", topic=database, name="_queue.audit", to="latest").text
+
+    sql(f"REVOKE SUBSCRIBE ON {database} FROM reader")
+    sql(f"GRANT READ ON {database}.* TO reader")
+    assert reader.get("topic/tail", name=database, cursor=cursor).status_code == 403
