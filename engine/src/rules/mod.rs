@@ -15,7 +15,7 @@ pub(crate) use self::calls::RuleCalls;
 pub(crate) use self::data::device_originator;
 pub(crate) use self::state::RuleState;
 
-pub(crate) use self::catalog::to_properties;
 pub use self::alarms::{AlarmCount, AlarmFilter, ListedAlarm};
+pub(crate) use self::catalog::to_properties;
 pub use self::catalog::{ChainSnapshot, ImportOptions, ImportedChain, NodeEdit};
 pub use self::data::history_sql;
