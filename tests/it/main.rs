@@ -14,9 +14,12 @@ mod blob;
 mod cluster;
 mod command_line;
 mod composite;
+mod console;
 mod crash;
 mod damage;
 mod decimal;
+#[cfg(target_os = "linux")]
+mod demo;
 mod differential;
 mod effectively_once;
 mod examples;
@@ -29,6 +32,7 @@ mod field_topics;
 #[cfg(target_os = "linux")]
 mod full_disk;
 mod gateway;
+mod generated_files;
 mod hand_over;
 mod import;
 mod insert_sources;
