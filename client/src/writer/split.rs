@@ -114,11 +114,34 @@ fn by_vgroup(target: &Target, tables: &Tables, runs: &[(Table, usize)]) -> Resul
     Ok(slots)
 }
 
-fn ordered(mut pieces: Vec<Piece>, order: &Order<'_>) -> Ordered {
-    // Stable: of rows of one key the last given counts.
-    pieces.sort_by_key(|piece| piece.table);
+/// Sorts by table. The sort is stable, because the last row of a key wins.
+fn by_table(mut pieces: Vec<Piece>) -> Vec<Piece> {
+    let places = pieces.iter().map(|piece| piece.table.place as usize + 1).max().unwrap_or(0);
+    if places > pieces.len() / 2 {
+        pieces.sort_by_key(|piece| piece.table);
+        return pieces;
+    }
+    // Rows in time order make a piece each, and a counting sort moves each only once.
+    let (mut next, mut total) = (vec![0; places], 0);
+    for piece in &pieces {
+        next[piece.table.place as usize] += 1;
+    }
+    for slot in &mut next {
+        total += std::mem::replace(slot, total);
+    }
+    let mut sorted = pieces.clone();
+    for piece in pieces {
+        let slot = &mut next[piece.table.place as usize];
+        sorted[*slot] = piece;
+        *slot += 1;
+    }
+    sorted
+}
+
+fn ordered(pieces: Vec<Piece>, order: &Order<'_>) -> Ordered {
+    let pieces = by_table(pieces);
     let mut rows = Vec::with_capacity(pieces.iter().map(|piece| (piece.end - piece.start) as usize).sum());
-    let mut runs = Vec::with_capacity(pieces.len());
+    let mut runs = Vec::new();
     let mut repeats = Repeats::new();
     for of_table in pieces.chunk_by(|a, b| a.table == b.table) {
         let first = rows.len();

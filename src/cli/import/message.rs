@@ -49,6 +49,11 @@ impl Example {
     pub fn new(line: u64, text: &str) -> Self {
         Self { line, text: excerpt(text) }
     }
+
+    /// Keeps the example from the earlier line in `kept`.
+    pub fn keep_first(kept: &mut Option<Self>, other: Option<Self>) {
+        *kept = kept.take().into_iter().chain(other).min_by_key(|example| example.line);
+    }
 }
 
 /// A column whose values have more than one reading.

@@ -1,7 +1,7 @@
 //! `tidemark import`: detects how a file is written, reports that, and loads its rows.
 //!
-//! The layers, each using only those before it: `parse` (one cell), `read` (bytes to records), `detect` (the format and
-//! what each column holds), `plan` (input columns to table columns), `load` (records to writes), `report` (stderr).
+//! The layers, each using only those before it: `parse` (one cell), `read` (bytes to blocks of rows), `detect` (the format and
+//! what each column holds), `plan` (input columns to table columns), `load` (rows to writes), `report` (stderr).
 //! The input is read several times and never held in memory.
 
 mod args;
@@ -22,7 +22,7 @@ use model::{Clock as _, Result};
 pub use args::ImportArgs;
 
 use detect::Detected;
-use load::Job;
+use load::{Destination, Job, Sender};
 use plan::{Plan, new_table};
 use read::source::Source;
 use table::Table;
@@ -106,8 +106,12 @@ impl Import<'_> {
             // Another client may have created or altered the table in the meantime.
             job.plan = Plan::new(&self.detected, &Table::of(writer.target()), self.args)?;
         }
-        let mut outcome =
-            load::run(&job, writer.as_ref(), &report::Progress::new(self.detected.profile.rows)).await;
+        let mut sender =
+            writer.as_ref().map(|writer| Sender::new(writer, &job.plan.column_names())).transpose()?;
+        let mut outcome = tokio::task::block_in_place(|| {
+            let destination = sender.as_mut().map(|sender| sender as &mut dyn Destination);
+            load::run(&job, destination, &report::Progress::new(self.detected.profile.rows))
+        });
         // A new table holds only this file's rows, so its size gives the exact number of repeats.
         if outcome.repeats.is_lower_bound
             && is_new_table

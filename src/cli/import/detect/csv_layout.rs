@@ -10,7 +10,7 @@ use crate::cli::import::args::ImportArgs;
 use crate::cli::import::read::csv::{CsvReader, Dialect};
 use crate::cli::import::read::csv_table::{CsvLayout, is_border};
 use crate::cli::import::read::lines::Lines;
-use crate::cli::import::read::record::{Kind, LINE_BYTES_MAX, Next, Record, Records as _};
+use crate::cli::import::read::record::{Kind, LINE_BYTES_MAX, Next, Record};
 use crate::cli::import::read::source::Source;
 
 /// In order of preference.

@@ -29,6 +29,7 @@ pub fn guess_legacy(source: &Source, notes: &mut Vec<String>) -> Result<Option<&
     let (mut valid, mut invalid, mut first_line, mut sample) = (0_u64, 0_u64, None, Vec::new());
     while lines.advance()? {
         if Encoding::ascii_valid_up_to(lines.bytes()) == lines.bytes().len() {
+            lines.skip_ascii();
             continue;
         }
         if lines.text().is_some() {

@@ -11,7 +11,7 @@ use crate::cli::import::read::csv::{CsvReader, Dialect};
 use crate::cli::import::read::csv_table::CsvLayout;
 use crate::cli::import::read::lines::Lines;
 use crate::cli::import::read::parquet::ParquetReader;
-use crate::cli::import::read::record::{Next, Record, Records as _};
+use crate::cli::import::read::record::{Next, Record};
 use crate::cli::import::read::source::Source;
 use crate::cli::import::read::{Format, Input};
 
@@ -31,13 +31,10 @@ pub fn open(source: &Source, args: &mut ImportArgs, notes: &mut Vec<String>) -> 
     }
     args.raw_text |= schema.raw_text;
     args.zone = Some("UTC".to_owned());
+    let names = schema.columns.iter().map(|column| column.name.clone()).collect();
     Ok(Some(Input {
-        source: source.clone(),
-        format,
-        encoding: encoding_rs::UTF_8,
-        names: schema.columns.iter().map(|column| column.name.clone()).collect(),
-        time_parts: Vec::new(),
         exported: Some(schema),
+        ..Input::new(source.clone(), format, encoding_rs::UTF_8, names)
     }))
 }
 

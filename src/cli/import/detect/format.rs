@@ -1,5 +1,6 @@
 //! Recognizes the file format by content, never by the file name.
 
+use encoding_rs::Encoding;
 use model::{Code, Error, Result};
 
 use super::{csv_layout, encoding};
@@ -13,33 +14,46 @@ use crate::cli::import::read::{Format, Input, json};
 pub fn open(source: Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result<Input> {
     let head = source.head()?;
     let declared = encoding::of_head(&head, args.encoding);
-    let mut encoding = declared.unwrap_or(encoding_rs::UTF_8);
+    let encoding = declared.unwrap_or(encoding_rs::UTF_8);
     if is_parquet(&head) {
         let (names, types) = ParquetReader::open(&source)?.columns().into_iter().unzip();
-        let format = Format::Parquet(types);
-        return Ok(Input { source, format, encoding, names, time_parts: Vec::new(), exported: None });
+        return Ok(Input::new(source, Format::Parquet(types), encoding, names));
     }
     let start = first_characters(&encoding.decode(&head).0);
     if let Some((what, hint)) = unsupported(&head, &start) {
         return Err(Error::text(Code::CsvCell, format!("file={} is {what}", source.name())).hint(hint));
     }
-    let describe = |encoding| -> Result<_> {
-        if args.delimiter.is_none() && matches!(start.as_str(), "{\"" | "{}") {
-            return Ok((Format::JsonLines, json::keys(Lines::open(&source, encoding))?));
-        }
-        let layout = csv_layout::detect(&source, encoding, args)?;
-        let names = csv_layout::names(&layout, args.raw_text);
-        Ok((Format::Csv(layout), names))
-    };
+    let is_json = args.delimiter.is_none() && matches!(start.as_str(), "{\"" | "{}");
     // This comes before the encoding check, which reads the whole file, so that too many columns are refused at once.
-    let (mut format, mut names) = describe(encoding)?;
-    if declared.is_none()
-        && let Some(legacy) = encoding::guess_legacy(&source, notes)?
-    {
-        encoding = legacy;
-        (format, names) = describe(encoding)?;
+    let input = describe(source, is_json, encoding, args)?;
+    if declared.is_some() {
+        return Ok(input);
     }
-    Ok(Input { source, format, encoding, names, time_parts: Vec::new(), exported: None })
+    // If the table is the whole file, invalid text shows as a bad line when its columns are read. That saves a pass.
+    let is_start_valid = std::str::from_utf8(&head).err().is_none_or(|error| error.error_len().is_none());
+    if is_start_valid && !input.source.is_open_pipe() && input.csv().is_some_and(|csv| csv.first.line == 1) {
+        return Ok(Input { is_encoding_assumed: true, ..input });
+    }
+    match encoding::guess_legacy(&input.source, notes)? {
+        Some(legacy) => describe(input.source, is_json, legacy, args),
+        None => Ok(input),
+    }
+}
+
+/// Detects the layout and the column names of a text file.
+pub fn describe(
+    source: Source,
+    is_json: bool,
+    encoding: &'static Encoding,
+    args: &ImportArgs,
+) -> Result<Input> {
+    if is_json {
+        let names = json::keys(Lines::open(&source, encoding))?;
+        return Ok(Input::new(source, Format::JsonLines, encoding, names));
+    }
+    let layout = csv_layout::detect(&source, encoding, args)?;
+    let names = csv_layout::names(&layout, args.raw_text);
+    Ok(Input::new(source, Format::Csv(layout), encoding, names))
 }
 
 /// A CSV header can start with PAR1 too.

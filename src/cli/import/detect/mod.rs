@@ -3,6 +3,7 @@
 mod csv_layout;
 mod encoding;
 pub(super) mod exported;
+mod extent;
 mod format;
 mod header;
 mod header_shape;
@@ -39,6 +40,25 @@ pub(super) struct Detected {
 
 /// Reads all rows and assigns each column its role. `table` is the target, if it exists.
 pub(super) fn columns(
+    input: Input,
+    args: &ImportArgs,
+    table: Option<&Table>,
+    notes: &mut Vec<String>,
+) -> Result<Detected> {
+    let (source, is_encoding_assumed, mut found) =
+        (input.source.clone(), input.is_encoding_assumed, Vec::new());
+    let detected = assign_roles(input, args, table, &mut found);
+    if is_encoding_assumed
+        && !detected.as_ref().is_ok_and(|detected| detected.profile.first_fault.is_none())
+        && let Some(legacy) = encoding::guess_legacy(&source, notes)?
+    {
+        return assign_roles(format::describe(source, false, legacy, args)?, args, table, notes);
+    }
+    notes.append(&mut found);
+    detected
+}
+
+fn assign_roles(
     mut input: Input,
     args: &ImportArgs,
     table: Option<&Table>,

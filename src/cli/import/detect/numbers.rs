@@ -1,20 +1,22 @@
 //! The numbers of one column: their decimal mark and the type that keeps their digits.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::net::Ipv4Addr;
 
+use hashbrown::{HashMap, HashSet};
 use model::DataType;
 
 use crate::cli::import::message::{Ambiguity, Example};
+use crate::cli::import::parse::digits::Digits;
 use crate::cli::import::parse::number::DecimalMark::{self, Comma, Point};
 use crate::cli::import::parse::number::{Plain, has_leading_zeros, normalize};
+use crate::cli::import::read::block::RawCell;
 use crate::cli::import::read::record::{Cell, Kind};
 
 /// A DOUBLE holds every whole number of this many digits.
 const DOUBLE_DIGITS: usize = 15;
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct NumberStats {
     /// Cells that read the same with both marks.
     pub unmarked: u64,
@@ -32,6 +34,8 @@ pub struct NumberStats {
     exceeds_f64: bool,
     /// For tags only: the first spelling of each value.
     spellings: Option<HashMap<String, String>>,
+    /// The cells in plain notation that `spellings` has seen.
+    spelled: HashSet<Box<[u8]>>,
     /// Whether a numeric type could make different tag cells equal, as it would `1.1` and `1.10`.
     pub merges_tags: bool,
 }
@@ -41,10 +45,71 @@ impl NumberStats {
         Self { spellings: is_tag.then(HashMap::new), ..Self::default() }
     }
 
+    /// Adds the statistics of other lines of the same column.
+    pub fn merge(&mut self, other: Self) {
+        self.unmarked += other.unmarked;
+        self.point_only += other.point_only;
+        self.comma_only += other.comma_only;
+        self.ambiguous += other.ambiguous;
+        Example::keep_first(&mut self.ambiguous_point, other.ambiguous_point);
+        Example::keep_first(&mut self.ambiguous_comma, other.ambiguous_comma);
+        self.point_has_fractions |= other.point_has_fractions;
+        self.comma_has_fractions |= other.comma_has_fractions;
+        self.has_leading_zeros |= other.has_leading_zeros;
+        self.exceeds_i64 |= other.exceeds_i64;
+        self.exceeds_u64 |= other.exceeds_u64;
+        self.exceeds_f64 |= other.exceeds_f64;
+        self.merges_tags |= other.merges_tags;
+        if let Some((spellings, others)) = self.spellings.as_mut().zip(other.spellings) {
+            for (value, text) in others {
+                self.merges_tags |= *spellings.entry(value).or_insert_with(|| text.clone()) != text;
+            }
+        }
+    }
+
+    /// Adds a number if it only changes counters and flags. Returns `false` for one that needs a closer look.
+    #[inline(always)]
+    pub fn add_digits(&mut self, cell: RawCell<'_>, digits: Digits) -> bool {
+        let Digits { whole_digits, fraction_digits, mark, starts_with_zero, .. } = digits;
+        let (has_point, has_comma) = (mark == b'.', mark == b',');
+        let is_unmarked = (mark == 0) | (has_point & (cell.kind() == Kind::Number));
+        let is_ambiguous = !is_unmarked & (whole_digits <= 3) & (fraction_digits == 3) & !starts_with_zero;
+        let example = if has_comma { &self.ambiguous_comma } else { &self.ambiguous_point };
+        let is_in_range = whole_digits <= DOUBLE_DIGITS || self.is_in_range(digits);
+        if (is_ambiguous & example.is_none()) | !is_in_range
+            || (self.spellings.is_some() && self.is_new_spelling(cell.bytes()))
+        {
+            return false;
+        }
+        let is_decided = !is_unmarked & !is_ambiguous;
+        self.unmarked += u64::from(is_unmarked);
+        self.ambiguous += u64::from(is_ambiguous);
+        self.point_only += u64::from(is_decided & has_point);
+        self.comma_only += u64::from(is_decided & has_comma);
+        self.point_has_fractions |= has_point;
+        self.comma_has_fractions |= has_comma | (has_point & is_unmarked);
+        self.has_leading_zeros |= starts_with_zero & !digits.is_negative & (whole_digits > 1);
+        self.exceeds_u64 |= digits.is_negative;
+        true
+    }
+
+    /// Whether a long number leaves the flags of [`Self::add_range`] as they are.
+    #[inline(always)]
+    fn is_in_range(&self, digits: Digits) -> bool {
+        digits.to_i64().is_some() && (self.exceeds_f64 || digits.mantissa <= 1 << 53)
+    }
+
+    fn is_new_spelling(&self, text: &[u8]) -> bool {
+        self.spellings.is_some() && !self.merges_tags && !self.spelled.contains(text)
+    }
+
     /// Adds a number in plain notation.
     pub fn add_plain(&mut self, cell: Cell<'_>, plain: Plain, line: u64) {
         let text = cell.trimmed();
-        self.add_spelling(cell.text, text);
+        if self.is_new_spelling(cell.text.as_bytes()) {
+            self.spelled.insert(cell.text.as_bytes().into());
+            self.add_spelling(cell.text, text);
+        }
         if plain.fraction_digits.is_none() || matches!(cell.kind, Kind::Number) {
             self.unmarked += 1;
             self.comma_has_fractions |= !plain.is_whole();

@@ -1,12 +1,13 @@
 //! The times of one column: which notation reads all of them.
 
-use model::{Precision, Zone};
+use model::Zone;
 
+use super::extent::Extent;
 use crate::cli::import::message::{Ambiguity, Example};
-use crate::cli::import::parse::SECONDS_PER_DAY;
 use crate::cli::import::parse::calendar::{self, Calendar, DateOrder};
+use crate::cli::import::parse::digits::Digits;
 use crate::cli::import::parse::epoch::EpochUnit;
-use crate::cli::import::parse::local_time::{Instant, Resolver, WallTime};
+use crate::cli::import::parse::local_time::WallTime;
 use crate::cli::import::parse::time_format::TimeFormat;
 
 /// A spreadsheet's serial days of the years 1990 to 2049.
@@ -25,57 +26,7 @@ pub enum TimeReading {
     Ticks,
 }
 
-/// The times that one notation finds in a column.
-#[derive(Clone, Copy, Debug)]
-pub struct Extent {
-    pub count: u64,
-    /// Seconds since 1970, ignoring the zone.
-    pub earliest_s: i64,
-    pub has_time_of_day: bool,
-    pub has_repeated_hour: bool,
-    latest_s: i64,
-    /// Equal for columns with the same instants.
-    checksum: i64,
-    digits: u8,
-    resolver: Resolver,
-}
-
-impl Extent {
-    fn add(&mut self, time: WallTime) {
-        self.count += 1;
-        self.latest_s = self.latest_s.max(time.seconds);
-        for part in [time.seconds - i64::from(time.offset.unwrap_or(0)), time.fraction_ns.into()] {
-            self.checksum = self.checksum.wrapping_mul(1_000_003).wrapping_add(part);
-        }
-        self.earliest_s = self.earliest_s.min(time.seconds);
-        self.digits = self.digits.max(time.digits);
-        self.has_time_of_day |= time.seconds % SECONDS_PER_DAY != 0;
-        self.has_repeated_hour |= matches!(self.resolver.resolve(time), Instant::Repeated { .. });
-    }
-
-    fn merge(self, other: &Self) -> Self {
-        Self {
-            count: self.count + other.count,
-            latest_s: self.latest_s.max(other.latest_s),
-            checksum: self.checksum.wrapping_add(other.checksum),
-            earliest_s: self.earliest_s.min(other.earliest_s),
-            has_time_of_day: self.has_time_of_day || other.has_time_of_day,
-            has_repeated_hour: self.has_repeated_hour || other.has_repeated_hour,
-            digits: self.digits.max(other.digits),
-            ..self
-        }
-    }
-
-    /// The coarsest precision that keeps every digit.
-    pub fn precision(&self) -> Precision {
-        match self.digits {
-            0..=3 => Precision::Ms,
-            4..=6 => Precision::Us,
-            _ => Precision::Ns,
-        }
-    }
-}
-
+#[derive(Debug)]
 pub struct TimeStats {
     /// Cells that `--time-format` reads.
     pub formatted: Extent,
@@ -101,17 +52,7 @@ pub struct TimeStats {
 
 impl TimeStats {
     pub fn new(zone: Zone) -> Self {
-        let resolver = Resolver::new(zone);
-        let empty = Extent {
-            count: 0,
-            earliest_s: i64::MAX,
-            latest_s: i64::MIN,
-            checksum: 0,
-            has_time_of_day: false,
-            has_repeated_hour: false,
-            digits: 0,
-            resolver,
-        };
+        let empty = Extent::new(zone);
         Self {
             formatted: empty,
             known: empty,
@@ -129,9 +70,61 @@ impl TimeStats {
         }
     }
 
+    /// Adds the statistics of other lines of the same column.
+    pub fn merge(&mut self, other: Self) {
+        let by_order =
+            self.by_order.iter_mut().zip(&other.by_order).map(|(own, other)| (&mut own.1, &other.1));
+        let by_unit = self.by_unit.iter_mut().zip(&other.by_unit).map(|(own, other)| (&mut own.1, &other.1));
+        let single = [
+            (&mut self.formatted, &other.formatted),
+            (&mut self.known, &other.known),
+            (&mut self.compact, &other.compact),
+        ];
+        by_order.chain(by_unit).chain(single).for_each(|(own, other)| *own = own.merge(other));
+        self.unordered += other.unordered;
+        self.numbers += other.numbers;
+        self.short_compact += other.short_compact;
+        self.clocks += other.clocks;
+        self.has_dotted_day_first |= other.has_dotted_day_first;
+        Example::keep_first(&mut self.first_unordered, other.first_unordered);
+        Example::keep_first(&mut self.first_ambiguous, other.first_ambiguous);
+        Example::keep_first(&mut self.dotted_month_first, other.dotted_month_first);
+    }
+
+    /// Adds a date that starts with its year.
+    #[inline]
+    pub fn add_iso(&mut self, time: WallTime, line: u64) {
+        self.known.add(time, line);
+    }
+
+    /// Whether [`Self::add_digits`] can take a number: it is no compact date, and any Unix time fits 64 bits.
+    #[inline(always)]
+    pub fn takes_digits(digits: Digits, text: &[u8]) -> bool {
+        let may_be_compact = || {
+            matches!((text, text.len()), ([b'1', b'9', ..] | [b'2', b'0', ..], _) | ([b'2' | b'3', ..], 10))
+        };
+        digits.whole_digits < 8
+            || (digits.fits_mark(b'.')
+                && !may_be_compact()
+                && (EpochUnit::of_digits(digits.whole_digits).is_none() || digits.to_epoch().is_some()))
+    }
+
+    /// Does what [`Self::add_number`] does.
+    #[inline(always)]
+    pub fn add_digits(&mut self, digits: Digits, line: impl FnOnce() -> u64) {
+        self.numbers += 1;
+        if digits.whole_digits >= 10
+            && let Some((unit, ns)) = digits.to_epoch()
+            && let Some((_, extent)) = self.by_unit.get_mut(unit as usize)
+        {
+            let time = WallTime::from_unix_ns_i64(ns);
+            extent.add(WallTime { digits: time.digits.max(unit.digits()), ..time }, line());
+        }
+    }
+
     /// Returns whether `format` reads the cell.
-    pub fn add_formatted(&mut self, format: &TimeFormat, text: &str) -> bool {
-        format.parse(text).map(|time| self.formatted.add(time)).is_some()
+    pub fn add_formatted(&mut self, format: &TimeFormat, text: &str, line: u64) -> bool {
+        format.parse(text).map(|time| self.formatted.add(time, line)).is_some()
     }
 
     /// Returns whether the cell is a date.
@@ -146,18 +139,18 @@ impl TimeStats {
         let Some(calendar) = Calendar::parse(text) else {
             if let Some(month) = calendar::compact(text) {
                 self.numbers += 1;
-                self.compact.add(month);
+                self.compact.add(month, line);
             }
             self.clocks += u64::from(calendar::is_time_of_day(text));
             return false;
         };
         if !calendar.needs_order() {
-            return calendar.read(DateOrder::Ymd).map(|time| self.known.add(time)).is_some();
+            return calendar.read(DateOrder::Ymd).map(|time| self.known.add(time, line)).is_some();
         }
         let mut previous = None;
         for (order, extent) in &mut self.by_order {
             let Some(time) = calendar.read(*order) else { continue };
-            extent.add(time);
+            extent.add(time, line);
             self.first_unordered.get_or_insert_with(|| Example::new(line, text));
             if previous.replace(time).is_some_and(|previous| previous != time) {
                 self.first_ambiguous.get_or_insert_with(|| Example::new(line, text));
@@ -168,7 +161,7 @@ impl TimeStats {
     }
 
     /// Adds a number in plain notation.
-    pub fn add_number(&mut self, plain: &str) {
+    pub fn add_number(&mut self, plain: &str, line: u64) {
         self.numbers += 1;
         // Most numbers are measurements, and are dismissed here.
         let Some(start) = plain.as_bytes().first_chunk::<8>() else { return };
@@ -176,7 +169,7 @@ impl TimeStats {
             return;
         }
         if let Some(time) = calendar::compact(plain) {
-            self.compact.add(time);
+            self.compact.add(time, line);
         }
         if plain.len() == 10 && plain.starts_with(['2', '3']) {
             self.short_compact += u64::from(calendar::compact(&["20", plain].concat()).is_some());
@@ -185,7 +178,7 @@ impl TimeStats {
         if let Some((unit, extent)) = self.by_unit.iter_mut().find(|(known, _)| Some(*known) == unit)
             && let Some(time) = unit.to_ns(plain).and_then(WallTime::from_unix_ns)
         {
-            extent.add(WallTime { digits: time.digits.max(unit.digits()), ..time });
+            extent.add(WallTime { digits: time.digits.max(unit.digits()), ..time }, line);
         }
     }
 

@@ -1,85 +1,96 @@
-//! Sends rows in batches without merging any of them.
+//! Collects rows in batches without merging any of them.
 //!
-//! A batch keeps only the last row of each key, but a topic must deliver every line. So the n-th repeat of a key goes
+//! A write keeps only the last row of each key, but a topic must deliver every line. So the n-th repeat of a key goes
 //! into an n-th extra batch, and the batches are sent in that order.
 
-use std::collections::HashMap;
-
-use client::{Batch, Writer};
+use arrow::array::{ArrayRef, UInt32Array};
+use arrow::compute::take_arrays;
+use hashbrown::HashMap;
 use model::{Error, Result};
 
 use super::repeats::RowKey;
-use super::rows::Row;
 
-const ROWS_MAX: u64 = 10_000;
+/// The server's cost is partly per table of a write, so a batch grows until each table has this many rows on average.
+/// Larger batches lose more to page faults than they save.
+const ROWS_PER_TABLE: usize = 24;
+const ROWS_MIN: usize = 16_384;
 const BYTES_MAX: usize = 8 << 20;
 const BATCHES_MAX: usize = 128;
 
-pub struct Batches<'a> {
-    writer: &'a Writer,
-    columns: Vec<&'a str>,
-    pending: Vec<Batch>,
-    pending_rows: u64,
-    pending_bytes: usize,
-    /// The last pending batch that holds each repeated key.
-    repeated: HashMap<RowKey, usize>,
-    sent_rows: u64,
+/// Rows with distinct keys, in file order.
+#[derive(Default)]
+pub struct Batch {
+    /// The rows in consecutive parts, each with an array for each column.
+    pub parts: Vec<Vec<ArrayRef>>,
+    /// The number of each row's table.
+    pub tables: Vec<usize>,
+    /// The rows of the current block that are not in `parts` yet.
+    selected: Vec<u32>,
 }
 
-impl<'a> Batches<'a> {
-    pub fn new(writer: &'a Writer, columns: Vec<&'a str>) -> Self {
-        Self {
-            writer,
-            columns,
-            pending: Vec::new(),
-            pending_rows: 0,
-            pending_bytes: 0,
-            repeated: HashMap::new(),
-            sent_rows: 0,
+#[derive(Default)]
+pub struct Batches {
+    pending: Vec<Batch>,
+    rows: usize,
+    bytes: usize,
+    tables: usize,
+    /// Whether each table has pending rows.
+    has_rows: Vec<bool>,
+    /// The last pending batch that holds each repeated key.
+    repeated: HashMap<RowKey, usize>,
+}
+
+impl Batches {
+    /// Adds a row of the current block.
+    #[inline]
+    pub fn push(&mut self, row: u32, key: RowKey, is_new_key: bool) {
+        let index =
+            if is_new_key { 0 } else { *self.repeated.entry(key).and_modify(|last| *last += 1).or_insert(1) };
+        if self.pending.len() <= index {
+            self.pending.resize_with(index + 1, Batch::default);
+        }
+        if self.has_rows.len() <= key.table {
+            self.has_rows.resize(key.table + 1, false);
+        }
+        if let Some((batch, has_rows)) = self.pending.get_mut(index).zip(self.has_rows.get_mut(key.table)) {
+            batch.selected.push(row);
+            batch.tables.push(key.table);
+            self.tables += usize::from(!std::mem::replace(has_rows, true));
         }
     }
 
-    pub fn push(&mut self, row: &Row, is_new_key: bool, bytes: usize) -> Result<()> {
-        let index = if is_new_key {
-            0
-        } else {
-            *self.repeated.entry(row.key).and_modify(|last| *last += 1).or_insert(1)
-        };
-        while self.pending.len() <= index {
-            self.pending.push(self.writer.batch_of(&self.columns)?);
+    /// Copies the rows that were added from the `arrays` of the current block.
+    pub fn take_rows(&mut self, arrays: &[ArrayRef]) -> Result<()> {
+        let block_rows = arrays.first().map_or(0, |array| array.len());
+        for batch in self.pending.iter_mut().filter(|batch| !batch.selected.is_empty()) {
+            self.rows += batch.selected.len();
+            let part = match batch.selected.len() == block_rows {
+                true => arrays.to_vec(),
+                false => take_arrays(arrays, &UInt32Array::from(batch.selected.clone()), None)
+                    .map_err(|e| Error::internal(&e).caused_by(e))?,
+            };
+            self.bytes += part.iter().map(|array| array.get_array_memory_size()).sum::<usize>();
+            batch.parts.push(part);
+            batch.selected.clear();
         }
-        let batch = self.pending.get_mut(index).ok_or_else(|| Error::internal("no batch for a row"))?;
-        let table = if row.tags.is_empty() {
-            batch.table(&row.table)?
-        } else {
-            batch.child(&row.table, &row.tags)?
-        };
-        batch.push(table, &row.values)?;
-        self.pending_rows += 1;
-        self.pending_bytes += bytes;
         Ok(())
+    }
+
+    /// Whether the batches must be sent before the next row is added.
+    #[inline]
+    pub fn are_too_many(&self) -> bool {
+        self.pending.len() >= BATCHES_MAX
     }
 
     pub fn is_full(&self) -> bool {
-        self.pending_rows >= ROWS_MAX || self.pending_bytes >= BYTES_MAX || self.pending.len() >= BATCHES_MAX
+        self.bytes >= BYTES_MAX || self.rows >= ROWS_MIN.max(self.tables * ROWS_PER_TABLE)
     }
 
-    pub async fn send(&mut self) -> Result<()> {
+    /// The batches in the order in which they must be written.
+    pub fn drain(&mut self) -> impl Iterator<Item = Batch> {
         self.repeated.clear();
-        (self.pending_rows, self.pending_bytes) = (0, 0);
-        for batch in self.pending.drain(..).filter(|batch| !batch.is_empty()) {
-            let rows = batch.len() as u64;
-            self.writer.write(batch).await?;
-            self.sent_rows += rows;
-        }
-        Ok(())
-    }
-
-    /// Sends the rest and returns the number of rows, once the server has acknowledged all of them.
-    pub async fn finish(mut self) -> Result<u64> {
-        let sent = self.send().await;
-        // If an earlier write failed, only `flush` knows why.
-        self.writer.flush().await?;
-        sent.map(|()| self.sent_rows)
+        self.has_rows.fill(false);
+        (self.rows, self.bytes, self.tables) = (0, 0, 0);
+        self.pending.drain(..).filter(|batch| !batch.tables.is_empty())
     }
 }

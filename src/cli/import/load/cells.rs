@@ -1,7 +1,5 @@
 //! Converts one cell to a value of its column's type.
 
-use std::collections::BTreeMap;
-
 use gateway::text::formula;
 use model::{DataType, DecimalText, Value, Zone};
 use query::literal::{self, LiteralContext, Raw};
@@ -40,13 +38,13 @@ impl Misfit {
 pub struct Cells<'a> {
     args: &'a ImportArgs,
     resolver: Resolver,
-    /// How often each word was read as NULL without being named by `--null`.
-    pub null_words: BTreeMap<String, u64>,
+    /// The words that were read as NULL without being named by `--null`. The caller removes them.
+    pub null_words: Vec<String>,
 }
 
 impl<'a> Cells<'a> {
     pub fn new(args: &'a ImportArgs) -> Self {
-        Self { args, resolver: Resolver::new(args.zone()), null_words: BTreeMap::new() }
+        Self { args, resolver: Resolver::new(args.zone()), null_words: Vec::new() }
     }
 
     pub fn is_declared_null(&self, cell: Cell<'_>) -> bool {
@@ -68,6 +66,7 @@ impl<'a> Cells<'a> {
             DataType::Timestamp => self.timestamp(text, field),
             DataType::Float if field.exported.is_some() && text == "NaN" => Ok(Value::Float(f32::NAN)),
             DataType::Double if field.exported.is_some() && text == "NaN" => Ok(Value::Double(f64::NAN)),
+            _ if is_null_word(text) => return Ok(self.null_word(text)),
             _ => number(text, cell.kind, field),
         };
         match value {
@@ -77,7 +76,7 @@ impl<'a> Cells<'a> {
     }
 
     fn null_word(&mut self, word: &str) -> Value {
-        *self.null_words.entry(word.to_owned()).or_default() += 1;
+        self.null_words.push(word.to_owned());
         Value::Null
     }
 

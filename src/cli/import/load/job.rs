@@ -12,7 +12,7 @@ use crate::cli::import::parse::local_time::Instant;
 use crate::cli::import::plan::Plan;
 use crate::cli::import::plan::field::Field;
 use crate::cli::import::read::Input;
-use crate::cli::import::read::record::{Next, Record};
+use crate::cli::import::read::block::{Block, Row};
 
 pub struct Job<'a> {
     pub input: &'a Input,
@@ -29,17 +29,17 @@ impl<'a> Job<'a> {
         let mut job = Self { input, args, plan, children: HashMap::new(), hours: RepeatedHours::default() };
         if job.plan.has_repeated_hour {
             let mut hours = RepeatedHours::default();
-            job.for_each_time(|record, table, instant| {
-                hours.observe(table, record.line, instant);
+            job.for_each_time(|row, table, instant| {
+                hours.observe(table, row.line, instant);
                 Ok(())
             })?;
             job.hours = hours;
         }
         if !job.hours.is_decided() && args.repeated_hour.is_none() && args.on_error == OnError::Stop {
-            job.for_each_time(|record, table, instant| {
+            job.for_each_time(|row, table, instant| {
                 let Instant::Repeated { first, second } = instant else { return Ok(()) };
-                let picked = pick(job.occurrence(table, record.line, first), first, second);
-                picked.map(drop).map_err(|misfit| job.misfit(record, &job.plan.time, misfit))
+                let picked = pick(job.occurrence(table, row.line, first), first, second);
+                picked.map(drop).map_err(|misfit| job.misfit(row, &job.plan.time, misfit))
             })?;
         }
         Ok(job)
@@ -49,28 +49,27 @@ impl<'a> Job<'a> {
         self.hours.occurrence(table, line, first_ns).or(self.args.repeated_hour)
     }
 
-    pub(super) fn misfit(&self, record: &Record, field: &Field, misfit: Misfit) -> Error {
-        let what = format!("value={} {}", excerpt(record.cell(field.source).text), misfit.what);
-        let error = bad_cell(self.input.file(), record.line, &field.label, &what);
-        misfit.hint.into_iter().fold(error, Error::hint)
+    pub(super) fn misfit(&self, row: Row<'_>, field: &Field, misfit: Misfit) -> Error {
+        let what = format!("value={} {}", excerpt(row.cell(field.source).text), misfit.what);
+        misfit.hint.into_iter().fold(self.error(row.line, field, &what), Error::hint)
     }
 
-    /// Visits each record that has a valid time, with the name of its table.
-    fn for_each_time(&self, mut visit: impl FnMut(&Record, &str, Instant) -> Result<()>) -> Result<()> {
+    pub(super) fn error(&self, line: u64, field: &Field, what: &str) -> Error {
+        bad_cell(self.input.file(), line, &field.label, what)
+    }
+
+    /// Visits each row that has a valid time, with the name of its table.
+    fn for_each_time(&self, mut visit: impl FnMut(Row<'_>, &str, Instant) -> Result<()>) -> Result<()> {
         let (mut reader, mut cells) = (self.input.reader()?, Cells::new(self.args));
-        let (mut record, mut table, time) = (Record::default(), String::new(), &self.plan.time);
-        loop {
-            match reader.next(&mut record)? {
-                Next::End => return Ok(()),
-                Next::Ignored | Next::Bad(_) => {}
-                Next::Row => {
-                    let Ok(instant) = cells.instant(record.cell(time.source).trimmed(), time) else {
-                        continue;
-                    };
-                    self.plan.name.fill(&record, &mut table);
-                    visit(&record, &table, instant)?;
+        let (mut block, mut table, time) = (Block::default(), String::new(), &self.plan.time);
+        while reader.next(&mut block)? {
+            for row in (0..block.rows()).map(|row| block.row(row)) {
+                if let Ok(instant) = cells.instant(row.cell(time.source).trimmed(), time) {
+                    self.plan.name.fill(row, &mut table);
+                    visit(row, &table, instant)?;
                 }
             }
         }
+        Ok(())
     }
 }

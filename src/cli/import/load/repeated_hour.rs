@@ -7,9 +7,9 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use crate::cli::import::args::Occurrence;
-use crate::cli::import::detect::profile::LineCount;
 use crate::cli::import::parse::NS_PER_SECOND;
 use crate::cli::import::parse::local_time::Instant;
+use crate::cli::import::read::block::LineCount;
 
 /// Repeated times closer than this belong to the same clock change.
 const SAME_CHANGE_NS: u128 = 86_400 * NS_PER_SECOND.unsigned_abs();

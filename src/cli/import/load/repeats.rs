@@ -1,6 +1,6 @@
 //! Finds rows that have the key of an earlier row of the file, in bounded memory.
 
-use std::collections::HashSet;
+use hashbrown::HashSet;
 
 /// Runs and single keys that are remembered; the hash set then takes about 50 MB.
 const ENTRIES_MAX: usize = 1_800_000;
@@ -38,6 +38,8 @@ struct Edges {
 struct Ascending {
     max: Option<i64>,
     runs: Vec<Run>,
+    /// The run after `runs`. It is kept apart so that most rows touch no other memory.
+    last: Option<Run>,
 }
 
 struct Run {
@@ -61,6 +63,7 @@ impl Default for Repeats {
 
 impl Repeats {
     /// Records a key. Returns `true` only if it is certainly new.
+    #[inline]
     pub fn insert(&mut self, key: RowKey) -> bool {
         if self.tables.len() <= key.table {
             self.tables.resize_with(key.table + 1, Edges::default);
@@ -91,12 +94,13 @@ impl Repeats {
 
 impl Ascending {
     /// Takes `ticks` if it is a new maximum.
+    #[inline]
     fn push(&mut self, ticks: i64, composite: u64, entries_left: &mut usize) -> bool {
         if self.max.is_some_and(|max| ticks <= max) {
             return false;
         }
         self.max = Some(ticks);
-        match self.runs.last_mut() {
+        match &mut self.last {
             Some(run)
                 if run.composite == composite && (run.step == 0 || run.step == ticks.abs_diff(run.last)) =>
             {
@@ -104,7 +108,7 @@ impl Ascending {
             }
             _ if *entries_left > 0 => {
                 *entries_left -= 1;
-                self.runs.push(Run { first: ticks, last: ticks, step: 0, composite });
+                self.runs.extend(self.last.replace(Run { first: ticks, last: ticks, step: 0, composite }));
             }
             _ => {}
         }
@@ -112,8 +116,9 @@ impl Ascending {
     }
 
     fn contains(&self, ticks: i64, composite: u64) -> bool {
-        self.runs.get(self.runs.partition_point(|run| run.last < ticks)).is_some_and(|run| {
-            run.first <= ticks
+        let run = self.runs.get(self.runs.partition_point(|run| run.last < ticks));
+        run.or(self.last.as_ref()).is_some_and(|run| {
+            (run.first..=run.last).contains(&ticks)
                 && run.composite == composite
                 && ticks.abs_diff(run.first).is_multiple_of(run.step)
         })

@@ -25,6 +25,11 @@ impl EpochUnit {
             true => scaled(plain, 9)?.checked_ilog10()?.checked_sub(8)? as usize,
             false => shape.whole_digits,
         };
+        Self::of_digits(digits)
+    }
+
+    /// The same for a number with this many digits before the point.
+    pub const fn of_digits(digits: usize) -> Option<Self> {
         match digits {
             10 => Some(Self::Seconds),
             13 => Some(Self::Ms),

@@ -25,11 +25,27 @@ impl WallTime {
 
     /// A UTC time from nanoseconds since 1970.
     pub fn from_unix_ns(ns: i128) -> Option<Self> {
+        if let Ok(ns) = ns.try_into() {
+            return Some(Self::from_unix_ns_i64(ns));
+        }
         let seconds = ns.div_euclid(NS_PER_SECOND).try_into().ok()?;
         let fraction_ns = ns.rem_euclid(NS_PER_SECOND).try_into().ok()?;
         Some(Self { seconds, fraction_ns, digits: digits_needed(fraction_ns), offset: Some(0) })
     }
 
+    /// The same for a time that a database with nanoseconds can hold, which avoids dividing 128 bits.
+    #[inline]
+    pub fn from_unix_ns_i64(ns: i64) -> Self {
+        let fraction_ns = ns.rem_euclid(1_000_000_000).try_into().unwrap_or_default();
+        Self {
+            seconds: ns.div_euclid(1_000_000_000),
+            fraction_ns,
+            digits: digits_needed(fraction_ns),
+            offset: Some(0),
+        }
+    }
+
+    #[inline]
     fn unix_ns(self, offset: i32) -> i128 {
         (i128::from(self.seconds) - i128::from(offset)) * NS_PER_SECOND + i128::from(self.fraction_ns)
     }
@@ -69,6 +85,7 @@ impl Resolver {
         Self { zone, cached: None }
     }
 
+    #[inline]
     pub fn resolve(&mut self, time: WallTime) -> Instant {
         if let Some(offset) = time.offset {
             return Instant::Unique(time.unix_ns(offset));
@@ -86,6 +103,7 @@ impl Resolver {
         }
     }
 
+    #[inline]
     fn offsets_around(&mut self, day: i64) -> [i32; 2] {
         match self.cached {
             Some((cached, offsets)) if cached == day => offsets,

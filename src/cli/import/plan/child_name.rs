@@ -6,7 +6,7 @@ use model::{Code, Error, Result};
 use crate::cli::import::args::ImportArgs;
 use crate::cli::import::detect::{Detected, names};
 use crate::cli::import::message::excerpt;
-use crate::cli::import::read::record::Record;
+use crate::cli::import::read::block::Row;
 use crate::cli::import::table::Table;
 
 /// A template of text and cells.
@@ -44,16 +44,21 @@ impl ChildName {
         self.parts.contains(&Part::Column(column))
     }
 
+    /// The input columns that the name is made of.
+    pub fn columns(&self) -> impl Iterator<Item = usize> {
+        self.parts
+            .iter()
+            .filter_map(|part| if let Part::Column(column) = part { Some(*column) } else { None })
+    }
+
     /// Writes the name to `name`. Dots, which table names cannot have, become `_`.
-    pub fn fill(&self, record: &Record, name: &mut String) {
+    pub fn fill(&self, row: Row<'_>, name: &mut String) {
         name.clear();
         for part in &self.parts {
             name.push_str(match part {
                 Part::Text(text) => text,
-                Part::Column(column) if self.unescapes_formulas => {
-                    formula::unescape(record.cell(*column).text)
-                }
-                Part::Column(column) => record.cell(*column).text,
+                Part::Column(column) if self.unescapes_formulas => formula::unescape(row.cell(*column).text),
+                Part::Column(column) => row.cell(*column).text,
             });
         }
         if name.contains('.') {

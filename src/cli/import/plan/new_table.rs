@@ -13,6 +13,7 @@ use crate::cli::import::detect::profile::ColumnProfile;
 use crate::cli::import::detect::{Detected, names};
 use crate::cli::import::message::excerpt;
 use crate::cli::import::parse::SECONDS_PER_DAY;
+use crate::cli::import::read::record::Kind;
 use crate::cli::import::table::{Database, Table};
 
 const COLUMN_NAME_BYTES_MAX: usize = 64;
@@ -90,7 +91,7 @@ fn column(readings: &Readings<'_>, source: usize, precision: Precision, lengths:
         Some(DataType::NChar(_)) => DataType::NChar(length(stats.bytes_max)),
         Some(DataType::Varbinary(_)) => DataType::Varbinary(length(stats.bytes_max.saturating_sub(2) / 2)),
         Some(declared) => declared,
-        None if stats.bools > 0 && stats.bools == stats.values => DataType::Bool,
+        None if stats.values > 0 && stats.count(Kind::Bool) == stats.values => DataType::Bool,
         None => numeric_type(readings, stats, is_tag)?.unwrap_or(DataType::Varchar(length(stats.bytes_max))),
     };
     Ok(Column { name: names::label(&detected.input, source), data_type, precision })
@@ -98,7 +99,7 @@ fn column(readings: &Readings<'_>, source: usize, precision: Precision, lengths:
 
 fn numeric_type(readings: &Readings<'_>, stats: &ColumnProfile, is_tag: bool) -> Result<Option<DataType>> {
     let numbers = &stats.numbers;
-    if !stats.is_majority(numbers.count(readings.args.decimal)) || stats.strings == stats.values {
+    if !stats.is_majority(numbers.count(readings.args.decimal)) || stats.count(Kind::String) == stats.values {
         return Ok(None);
     }
     // Home Assistant's history has the states of sensors and switches in one column.

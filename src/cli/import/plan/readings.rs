@@ -13,6 +13,7 @@ use crate::cli::import::detect::{Detected, names};
 use crate::cli::import::message::{Ambiguity, list};
 use crate::cli::import::parse::calendar::{DateOrder, dotted_fields};
 use crate::cli::import::parse::number::DecimalMark;
+use crate::cli::import::read::record::Kind;
 
 pub struct Readings<'a> {
     pub detected: &'a Detected,
@@ -47,7 +48,9 @@ impl<'a> Readings<'a> {
             offset: self.detected.offset.filter(|_| source == self.detected.time),
             text: TextRules {
                 quoted_empty_is_null: profile.quotes_everything,
-                bare_word_is_null: profile.quotes_text && stats.bare == 0 && input.exported.is_none(),
+                bare_word_is_null: profile.quotes_text
+                    && stats.count(Kind::Bare) == 0
+                    && input.exported.is_none(),
                 unescapes_formulas: input.csv().is_some() && !self.args.raw_text,
             },
             exported: input.exported.as_ref().map(|schema| schema.precision),

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use model::{Error, Result};
 
 use super::lines::Lines;
-use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, Next, Record, Records, too_many_cells};
+use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, Next, Record, too_many_cells};
 use crate::cli::import::message::bad_line;
 
 /// How cells are separated and quoted. Both characters are ASCII.
@@ -49,10 +49,9 @@ impl CsvReader {
         )
         .hint("close the quote at the end of the cell, and double any quote inside it")
     }
-}
 
-impl Records for CsvReader {
-    fn next(&mut self, record: &mut Record) -> Result<Next> {
+    /// Reads the next record into `record`. An error ends the import, even with `--on-error skip`.
+    pub fn next(&mut self, record: &mut Record) -> Result<Next> {
         if !self.lines.advance()? {
             return Ok(Next::End);
         }

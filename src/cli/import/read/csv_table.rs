@@ -2,9 +2,11 @@
 
 use model::Result;
 
+use super::block::Block;
 use super::csv::{CsvReader, Dialect};
-use super::lines::Lines;
-use super::record::{Kind, Next, Record, Records};
+use super::csv_rows;
+use super::lines::{Lines, valid_text};
+use super::record::{Kind, Next, Record};
 use crate::cli::import::message::bad_line;
 use crate::cli::import::parse::is_one_of;
 
@@ -58,13 +60,15 @@ fn is_cut_off(time: &str, previous: &str) -> bool {
         && time.iter().zip(previous).all(|(a, b)| a == b || (a.is_ascii_digit() && b.is_ascii_digit()))
 }
 
-/// Yields records that have a cell for each column.
+/// Yields rows that have a cell for each column.
 pub struct CsvTable {
     reader: CsvReader,
     layout: CsvLayout,
     is_influx: bool,
     /// The last cell of the previous row, if that is the time.
     previous_time: String,
+    /// Lines up to this one are read singly, because one of them is invalid text.
+    suspect_until: u64,
 }
 
 impl CsvTable {
@@ -76,7 +80,49 @@ impl CsvTable {
         {
             return Err(error);
         }
-        Ok(Self { reader, is_influx: layout.is_influx(), layout, previous_time: String::new() })
+        Ok(Self {
+            reader,
+            is_influx: layout.is_influx(),
+            layout,
+            previous_time: String::new(),
+            suspect_until: 0,
+        })
+    }
+
+    /// Adds lines to `block` until it has `bytes_max`. Returns `false` at the end of the file.
+    pub fn fill(&mut self, block: &mut Block, bytes_max: usize) -> Result<bool> {
+        let mut record = Record::default();
+        while block.bytes() < bytes_max {
+            if self.reader.lines.number() >= self.suspect_until {
+                self.add_ordinary_lines(block, bytes_max - block.bytes());
+            }
+            match self.next(&mut record)? {
+                Next::Row => block.push(&record),
+                Next::Ignored => block.ignored.add(record.line),
+                Next::Bad(error) => block.push_fault(error),
+                Next::End => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    fn add_ordinary_lines(&mut self, block: &mut Block, bytes_max: usize) {
+        let (lines, rows_before) = (&mut self.reader.lines, block.rows());
+        let ahead = lines.ahead(bytes_max);
+        let bytes = csv_rows::split(&self.layout, ahead, lines.number() + 1, block);
+        let count = (block.rows() - rows_before) as u64;
+        let Some(text) = valid_text(ahead.split_at(bytes).0, lines.encoding()) else {
+            self.suspect_until = lines.number() + count;
+            block.lines.truncate(rows_before);
+            block.spans.truncate(rows_before * block.width);
+            return;
+        };
+        block.text.push_str(text);
+        lines.skip(count, bytes);
+        if let Some(time) = self.layout.time_column.filter(|time| count > 0 && time + 1 == self.layout.width)
+        {
+            block.row(block.rows() - 1).cell(time).trimmed().clone_into(&mut self.previous_time);
+        }
     }
 
     fn is_ignored(&self, record: &Record, fits: bool) -> bool {
@@ -105,9 +151,7 @@ impl CsvTable {
             || is_border(record)
             || layout.unit_lines.contains(&record.line)
     }
-}
 
-impl Records for CsvTable {
     fn next(&mut self, record: &mut Record) -> Result<Next> {
         let used = loop {
             match (self.reader.next(record)?, record.used()) {

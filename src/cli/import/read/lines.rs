@@ -10,13 +10,13 @@ use super::record::{LINE_BYTES_MAX, line_too_long};
 use super::source::Source;
 use crate::cli::import::message::bad_line;
 
-const READ_BYTES: u64 = 64 << 10;
+const READ_BYTES: u64 = 128 << 10;
 
 /// A cursor over the lines of a source, transcoded to UTF-8.
 pub struct Lines {
     source: Source,
     encoding: &'static Encoding,
-    decoded: Box<dyn Read>,
+    decoded: Box<dyn Read + Send>,
     buffer: Vec<u8>,
     current: Position,
     /// The first line of the current record. The buffer holds everything from there on.
@@ -86,6 +86,26 @@ impl Lines {
         Ok(end > start)
     }
 
+    /// What has been read past the current line, up to `bytes_max`. No line that ends in it is too long.
+    pub fn ahead(&self, bytes_max: usize) -> &[u8] {
+        self.slice(self.current.end, self.buffer.len().min(self.current.end + bytes_max.min(LINE_BYTES_MAX)))
+    }
+
+    /// Moves past `lines` whole lines of [`Self::ahead`].
+    pub fn skip(&mut self, lines: u64, bytes: usize) {
+        let end = self.current.end + bytes;
+        self.current = Position { number: self.current.number + lines, start: end, text_end: end, end };
+    }
+
+    /// Moves past the lines of [`Self::ahead`] that are ASCII, up to the first that is not.
+    pub fn skip_ascii(&mut self) {
+        let ahead = self.ahead(LINE_BYTES_MAX);
+        let ascii = ahead.split_at(Encoding::ascii_valid_up_to(ahead)).0;
+        let whole = ascii.split_at(memchr::memrchr(b'\n', ascii).map_or(0, |last| last + 1)).0;
+        let lone_returns = memchr::memchr_iter(b'\r', whole).filter(|at| whole.get(at + 1) != Some(&b'\n'));
+        self.skip((memchr::memchr_iter(b'\n', whole).count() + lone_returns.count()) as u64, whole.len());
+    }
+
     /// Returns to the first line of the record.
     pub fn rewind(&mut self) {
         self.current = self.first;
@@ -112,18 +132,17 @@ impl Lines {
         std::str::from_utf8(self.slice(self.current.text_end, self.current.end)).unwrap_or_default()
     }
 
+    pub fn encoding(&self) -> &'static Encoding {
+        self.encoding
+    }
+
     /// The line as text, if it is valid in the file's encoding.
     pub fn text(&self) -> Option<&str> {
-        let text = std::str::from_utf8(self.bytes()).ok()?;
-        let was_replaced =
-            !self.encoding.can_encode_everything() && text.contains(char::REPLACEMENT_CHARACTER);
-        // Concatenated files have a byte order mark at the start of each.
-        (!was_replaced).then(|| text.strip_prefix('\u{feff}').unwrap_or(text))
+        line_text(self.bytes(), self.encoding)
     }
 
     pub fn invalid_text(&self) -> Error {
-        bad_line(self.file(), self.number(), &format!("is not valid {}", self.encoding.name()))
-            .hint("save the file in one encoding, or name it, as in --encoding windows-1252")
+        invalid_text(self.file(), self.number(), self.encoding)
     }
 
     fn slice(&self, start: usize, end: usize) -> &[u8] {
@@ -134,4 +153,20 @@ impl Lines {
         let read = self.decoded.by_ref().take(READ_BYTES).read_to_end(&mut self.buffer);
         Ok(read.map_err(|e| self.source.error(e))? > 0)
     }
+}
+
+/// Transcoded bytes as text, if they were valid in `encoding`.
+pub fn valid_text<'a>(bytes: &'a [u8], encoding: &'static Encoding) -> Option<&'a str> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    (encoding.can_encode_everything() || !text.contains(char::REPLACEMENT_CHARACTER)).then_some(text)
+}
+
+/// The same for one line. Concatenated files have a byte order mark at the start of each.
+pub fn line_text<'a>(bytes: &'a [u8], encoding: &'static Encoding) -> Option<&'a str> {
+    valid_text(bytes, encoding).map(|text| text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
+pub fn invalid_text(file: &str, line: u64, encoding: &'static Encoding) -> Error {
+    bad_line(file, line, &format!("is not valid {}", encoding.name()))
+        .hint("save the file in one encoding, or name it, as in --encoding windows-1252")
 }

@@ -1,22 +1,27 @@
-//! Bytes to records. Every format yields cells of text, so detection and loading are the same for all of them.
+//! Bytes to blocks of rows. Every format yields cells of text, so detection and loading are the same for all of them.
 
+pub(super) mod block;
 pub(super) mod csv;
+mod csv_rows;
 pub(super) mod csv_table;
 pub(super) mod json;
+mod json_flat;
 pub(super) mod lines;
+pub(super) mod parallel;
 pub(super) mod parquet;
 pub(super) mod record;
 pub(super) mod source;
 
 use encoding_rs::Encoding;
-use model::{DataType, Result};
+use model::{DataType, Error, Result};
 
 use crate::cli::export_schema::ExportSchema;
+use block::Block;
 use csv_table::{CsvLayout, CsvTable};
-use json::JsonReader;
+use json::JsonChunk;
 use lines::Lines;
-use parquet::ParquetReader;
-use record::{Next, Record, Records};
+use parallel::Parallelism;
+use parquet::{ParquetChunk, ParquetReader};
 use source::Source;
 
 /// A file format with the settings needed to read it.
@@ -32,24 +37,53 @@ pub(super) struct Input {
     pub source: Source,
     pub format: Format,
     pub encoding: &'static Encoding,
+    /// Whether the encoding is UTF-8 only because the start of the file is.
+    pub is_encoding_assumed: bool,
     /// Column names; empty for a column without one.
     pub names: Vec<String>,
     /// Columns that hold the time together. Their joined text replaces the cell of the first.
     pub time_parts: Vec<usize>,
     /// The schema that `tidemark export` stored with the file.
     pub exported: Option<ExportSchema>,
+    pub parallelism: Parallelism,
 }
 
 impl Input {
-    /// Starts a pass over the data.
+    pub fn new(source: Source, format: Format, encoding: &'static Encoding, names: Vec<String>) -> Self {
+        let (time_parts, parallelism) = Default::default();
+        Self {
+            source,
+            format,
+            encoding,
+            is_encoding_assumed: false,
+            names,
+            time_parts,
+            exported: None,
+            parallelism,
+        }
+    }
+
+    /// Starts a pass over the data on this thread. See also [`parallel::for_each_block`].
     pub fn reader(&self) -> Result<Reader<'_>> {
         let lines = || Lines::open(&self.source, self.encoding);
-        let records: Box<dyn Records> = match &self.format {
-            Format::Csv(layout) => Box::new(CsvTable::new(lines(), layout.clone())?),
-            Format::JsonLines => Box::new(JsonReader::new(lines(), &self.names)),
-            Format::Parquet(_) => Box::new(ParquetReader::open(&self.source)?),
+        let format = match &self.format {
+            Format::Csv(layout) => FormatReader::Csv(Box::new(CsvTable::new(lines(), layout.clone())?)),
+            Format::JsonLines => FormatReader::Json(lines()),
+            Format::Parquet(_) => FormatReader::Parquet(Box::new(ParquetReader::open(&self.source)?)),
         };
-        Ok(Reader { records, time_parts: &self.time_parts })
+        Ok(Reader { input: self, format, has_more: Ok(true) })
+    }
+
+    /// Completes the block that [`Reader::read`] began. Blocks can be decoded in any order.
+    fn decode(&self, chunk: Chunk, block: &mut Block) -> Result<()> {
+        match chunk {
+            Chunk::Csv => {}
+            Chunk::Json(chunk) => chunk.decode(self, block),
+            Chunk::Parquet(chunk) => chunk.decode(self.file(), block)?,
+        }
+        block.join(&self.time_parts);
+        block.pad();
+        Ok(())
     }
 
     pub fn file(&self) -> &str {
@@ -74,17 +108,55 @@ impl Input {
 
 /// One pass over the data of an [`Input`].
 pub(super) struct Reader<'a> {
-    records: Box<dyn Records>,
-    time_parts: &'a [usize],
+    input: &'a Input,
+    format: FormatReader,
+    /// An error waits here while the rows before it are returned.
+    has_more: Result<bool, Error>,
+}
+
+enum FormatReader {
+    Csv(Box<CsvTable>),
+    Json(Lines),
+    Parquet(Box<ParquetReader>),
+}
+
+/// What is left to decode of a block.
+enum Chunk {
+    Csv,
+    Json(JsonChunk),
+    Parquet(ParquetChunk),
 }
 
 impl Reader<'_> {
-    /// See [`Records::next`].
-    pub fn next(&mut self, record: &mut Record) -> Result<Next> {
-        let next = self.records.next(record)?;
-        if self.time_parts.len() > 1 && matches!(next, Next::Row) {
-            record.join(self.time_parts);
+    /// Reads the next block, which may be empty. Returns `false` at the end. An error ends the import, even with
+    /// `--on-error skip`.
+    pub fn next(&mut self, block: &mut Block) -> Result<bool> {
+        let Some(chunk) = self.read(block)? else { return Ok(false) };
+        self.input.decode(chunk, block).map(|()| true)
+    }
+
+    /// The part of [`Self::next`] that must be done in file order.
+    fn read(&mut self, block: &mut Block) -> Result<Option<Chunk>> {
+        if !std::mem::replace(&mut self.has_more, Ok(false))? {
+            return Ok(None);
         }
-        Ok(next)
+        let (width, bytes_max) = (self.input.names.len(), self.input.parallelism.block_bytes);
+        block.clear(width);
+        Ok(Some(match &mut self.format {
+            FormatReader::Csv(table) => {
+                self.has_more = table.fill(block, bytes_max);
+                Chunk::Csv
+            }
+            FormatReader::Json(lines) => {
+                let mut chunk = JsonChunk::default();
+                self.has_more = chunk.fill(lines, width, bytes_max);
+                Chunk::Json(chunk)
+            }
+            FormatReader::Parquet(reader) => {
+                let mut chunk = reader.chunk();
+                self.has_more = reader.fill(&mut chunk, bytes_max);
+                Chunk::Parquet(chunk)
+            }
+        }))
     }
 }

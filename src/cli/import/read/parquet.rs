@@ -1,4 +1,4 @@
-//! Parquet rows as records. Values are formatted as text that parses back exactly.
+//! Parquet rows as cells of text. Values are formatted so that they parse back exactly.
 
 use std::cell::Cell;
 use std::fmt::Display;
@@ -14,7 +14,8 @@ use parquet::arrow::arrow_reader::{
     ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 
-use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, Next, Record, Records, line_too_long, too_many_cells};
+use super::block::{Block, Span};
+use super::record::{CELLS_MAX, Kind, LINE_BYTES_MAX, line_too_long, too_many_cells};
 use super::source::Source;
 use crate::cli::export_schema::{ExportSchema, PARQUET_KEY};
 use crate::cli::import::message::excerpt;
@@ -33,10 +34,16 @@ pub struct ParquetReader {
     file: String,
     line_bytes_max: usize,
     batches: ParquetRecordBatchReader,
-    /// The rows of the current batch.
-    rows: Vec<Record>,
-    next_row: usize,
-    rows_decoded: u64,
+    rows_read: u64,
+}
+
+/// Consecutive rows that are not formatted yet.
+pub struct ParquetChunk {
+    first_row: u64,
+    line_bytes_max: usize,
+    /// The precision of an exported file.
+    exported: Option<Precision>,
+    batches: Vec<RecordBatch>,
 }
 
 impl ParquetReader {
@@ -55,7 +62,7 @@ impl ParquetReader {
             if has_blob { (BLOB_BATCH_ROWS, BLOB_LINE_BYTES_MAX) } else { (BATCH_ROWS, LINE_BYTES_MAX) };
         let batches = decode(name, || builder.with_batch_size(batch_rows).build())?;
         let file = name.to_owned();
-        Ok(Self { exported, file, line_bytes_max, batches, rows: Vec::new(), next_row: 0, rows_decoded: 0 })
+        Ok(Self { exported, file, line_bytes_max, batches, rows_read: 0 })
     }
 
     /// Each column's name, and its type if the database has the same one.
@@ -66,43 +73,52 @@ impl ParquetReader {
         schema.fields().iter().map(|field| (name(field.name()), data_type(field.data_type()))).collect()
     }
 
-    fn format(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.next_row = 0;
-        self.rows.resize_with(batch.num_rows(), Record::default);
-        for row in &mut self.rows {
-            self.rows_decoded += 1;
-            row.start(self.rows_decoded);
-        }
-        for array in batch.columns() {
-            let array = match &self.exported {
-                Some(schema) if matches!(array.data_type(), Arrow::Timestamp(..)) => {
-                    decode(&self.file, || exact_times(array, schema.precision))?
-                }
-                _ => Arc::clone(array),
+    /// An empty chunk for the next rows.
+    pub fn chunk(&self) -> ParquetChunk {
+        let exported = self.exported.as_ref().map(|schema| schema.precision);
+        let (first_row, line_bytes_max) = (self.rows_read + 1, self.line_bytes_max);
+        ParquetChunk { first_row, line_bytes_max, exported, batches: Vec::new() }
+    }
+
+    /// Adds rows until their block would have about `bytes_max`. Returns `false` at the end of the file.
+    pub fn fill(&mut self, chunk: &mut ParquetChunk, bytes_max: usize) -> Result<bool> {
+        let mut bytes = 0;
+        while bytes < bytes_max {
+            let Some(batch) = decode(&self.file, || self.batches.next().transpose())? else {
+                return Ok(false);
             };
-            if let Some(line) =
-                decode(&self.file, || append_column(&array, &mut self.rows, self.line_bytes_max))?
-            {
-                return Err(line_too_long(&self.file, line));
-            }
+            bytes += batch.get_array_memory_size()
+                + batch.num_rows() * (batch.num_columns() + 1) * size_of::<Span>();
+            self.rows_read += batch.num_rows() as u64;
+            chunk.batches.push(batch);
         }
-        Ok(())
+        Ok(true)
     }
 }
 
-impl Records for ParquetReader {
-    fn next(&mut self, record: &mut Record) -> Result<Next> {
-        loop {
-            if let Some(row) = self.rows.get_mut(self.next_row) {
-                std::mem::swap(row, record);
-                self.next_row += 1;
-                return Ok(Next::Row);
-            }
-            match decode(&self.file, || self.batches.next().transpose())? {
-                Some(batch) => self.format(&batch)?,
-                None => return Ok(Next::End),
+impl ParquetChunk {
+    pub fn decode(&self, file: &str, block: &mut Block) -> Result<()> {
+        for batch in &self.batches {
+            let (first, mut row_bytes) = (block.rows(), vec![0; batch.num_rows()]);
+            block.lines.extend((self.first_row + first as u64..).take(batch.num_rows()));
+            block.spans.resize(block.rows() * block.width, Span::default());
+            for (column, array) in batch.columns().iter().enumerate().take(block.width) {
+                let array = match self.exported {
+                    Some(precision) if matches!(array.data_type(), Arrow::Timestamp(..)) => {
+                        decode(file, || exact_times(array, precision))?
+                    }
+                    _ => Arc::clone(array),
+                };
+                let spans = block.spans.iter_mut().skip(first * block.width + column).step_by(block.width);
+                let cells = spans.zip(&mut row_bytes);
+                if let Some(row) =
+                    decode(file, || format_column(&array, cells, &mut block.text, self.line_bytes_max))?
+                {
+                    return Err(line_too_long(file, block.line(first + row)));
+                }
             }
         }
+        Ok(())
     }
 }
 
@@ -129,12 +145,13 @@ fn exact_times(array: &dyn Array, precision: Precision) -> Result<ArrayRef, Arro
     ))
 }
 
-/// Appends a cell to each row. Stops at a row that gets too long and returns its number.
-fn append_column(
+/// Sets each span of `cells` and adds to the length of its row. Stops at a row that gets too long and returns it.
+fn format_column<'a>(
     array: &dyn Array,
-    rows: &mut [Record],
+    cells: impl Iterator<Item = (&'a mut Span, &'a mut usize)>,
+    text: &mut String,
     bytes_max: usize,
-) -> Result<Option<u64>, ArrowError> {
+) -> Result<Option<usize>, ArrowError> {
     let formatter = ArrayFormatter::try_new(array, &FormatOptions::new())?;
     let nulls = array.logical_nulls();
     let (kind, prefix) = match array.data_type() {
@@ -143,18 +160,18 @@ fn append_column(
         numeric if numeric.is_numeric() => (Kind::Number, ""),
         _ => (Kind::String, ""),
     };
-    for (at, row) in rows.iter_mut().enumerate() {
-        let start = row.text.len();
-        if nulls.as_ref().is_some_and(|nulls| nulls.is_null(at)) {
-            row.spans.push((start..start, Kind::Bare));
+    for (row, (span, row_bytes)) in cells.enumerate() {
+        if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
             continue;
         }
-        row.text.push_str(prefix);
-        formatter.value(at).write(&mut row.text)?;
-        row.spans.push((start..row.text.len(), kind));
-        if row.text.len() > bytes_max {
-            return Ok(Some(row.line));
+        let start = text.len();
+        text.push_str(prefix);
+        formatter.value(row).write(text)?;
+        *row_bytes += text.len() - start;
+        if *row_bytes > bytes_max {
+            return Ok(Some(row));
         }
+        *span = Span::new(start, text.len(), kind);
     }
     Ok(None)
 }
@@ -222,8 +239,11 @@ mod tests {
         let read_flipped = |at: usize| {
             let mut damaged = file.clone();
             damaged[at] ^= 1;
-            ParquetReader::open(&Source::from_pipe("f", std::io::Cursor::new(damaged))?)?
-                .next(&mut Record::default())
+            let mut reader = ParquetReader::open(&Source::from_pipe("f", std::io::Cursor::new(damaged))?)?;
+            let (mut chunk, mut block) = (reader.chunk(), Block::default());
+            reader.fill(&mut chunk, 1)?;
+            block.clear(1);
+            chunk.decode("f", &mut block)
         };
         let errors: Vec<_> = (0..file.len()).filter_map(|at| read_flipped(at).err()).collect();
         assert!(

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use model::limits::{COLUMNS_MAX, TAGS_MAX};
-use model::{Code, Error, Result};
+use model::{Code, Error};
 
 /// Longest line, or record of several lines, as UTF-8. The widest table row fits even as hexadecimal or JSON.
 pub const LINE_BYTES_MAX: usize = 1 << 20;
@@ -21,12 +21,6 @@ pub fn line_too_long(file: &str, line: u64) -> Error {
 pub fn too_many_cells(file: &str, line: u64) -> Error {
     Error::with(Code::TooManyColumns, format!("file={file} line={line} columns_max={CELLS_MAX}"))
         .hint(format!("a table has at most {COLUMNS_MAX} columns and {TAGS_MAX} tags; split the file"))
-}
-
-/// The reader of one file format.
-pub trait Records {
-    /// Reads the next record into `record`. An error ends the import, even with `--on-error skip`.
-    fn next(&mut self, record: &mut Record) -> Result<Next>;
 }
 
 /// What a reader found.
@@ -54,6 +48,10 @@ pub enum Kind {
     Number,
     /// A JSON or Parquet boolean.
     Bool,
+}
+
+impl Kind {
+    pub const COUNT: usize = Self::Bool as usize + 1;
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -142,12 +140,5 @@ impl Record {
         if !self.spans.is_empty() {
             self.spans.remove(0);
         }
-    }
-
-    /// Replaces the cell of the first column by the cells of all `columns`, joined by spaces.
-    pub(super) fn join(&mut self, columns: &[usize]) {
-        let Some(&first) = columns.first() else { return };
-        let joined = columns.iter().map(|column| self.cell(*column).trimmed()).collect::<Vec<_>>().join(" ");
-        self.set(first, joined.trim(), self.cell(first).kind);
     }
 }

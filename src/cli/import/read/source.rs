@@ -1,22 +1,23 @@
 //! The bytes of a file or pipe, decompressed and readable more than once.
 
-use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use flate2::read::MultiGzDecoder;
 use model::{Code, Error, Result};
+use parking_lot::Mutex;
 
 const HEAD_BYTES: u64 = 4_096;
 
-/// An open input. Clones share it.
+/// An open input. Clones share it, and one thread at a time reads it.
 #[derive(Clone)]
 pub struct Source {
-    name: Rc<str>,
-    stored: Rc<Stored>,
+    name: Arc<str>,
+    stored: Arc<Stored>,
     is_gzip: bool,
 }
 
@@ -25,8 +26,8 @@ pub struct Source {
 struct Stored {
     file: File,
     /// Fixed for a regular file, so that all passes see the same rows while a logger appends to it.
-    len: Cell<u64>,
-    pipe: RefCell<Option<Box<dyn Read>>>,
+    len: AtomicU64,
+    pipe: Mutex<Option<Box<dyn Read + Send>>>,
 }
 
 impl Source {
@@ -44,13 +45,13 @@ impl Source {
         Self::new(&name, Stored { file, len: metadata.len().into(), pipe: None.into() })
     }
 
-    pub fn from_pipe(name: &str, pipe: impl Read + 'static) -> Result<Self> {
+    pub fn from_pipe(name: &str, pipe: impl Read + Send + 'static) -> Result<Self> {
         let file = tempfile::tempfile().map_err(|e| unreadable(name, copy_failed(&e)))?;
-        Self::new(name, Stored { file, len: 0.into(), pipe: RefCell::new(Some(Box::new(pipe))) })
+        Self::new(name, Stored { file, len: 0.into(), pipe: Mutex::new(Some(Box::new(pipe))) })
     }
 
     fn new(name: &str, stored: Stored) -> Result<Self> {
-        let source = Self { name: name.into(), stored: Rc::new(stored), is_gzip: false };
+        let source = Self { name: name.into(), stored: Arc::new(stored), is_gzip: false };
         Ok(Self { is_gzip: source.head()?.starts_with(&[0x1f, 0x8b]), ..source })
     }
 
@@ -62,9 +63,14 @@ impl Source {
         self.is_gzip
     }
 
+    /// Whether it is a pipe that has not been read to its end.
+    pub fn is_open_pipe(&self) -> bool {
+        self.stored.pipe.lock().is_some()
+    }
+
     /// The content from its start.
-    pub fn bytes(&self) -> Box<dyn Read> {
-        let cursor = Cursor { stored: Rc::clone(&self.stored), position: 0 };
+    pub fn bytes(&self) -> Box<dyn Read + Send> {
+        let cursor = Cursor { stored: Arc::clone(&self.stored), position: 0 };
         if self.is_gzip { Box::new(MultiGzDecoder::new(cursor)) } else { Box::new(cursor) }
     }
 
@@ -80,7 +86,7 @@ impl Source {
         if self.is_gzip {
             return Self::from_pipe(&self.name, self.bytes())?.to_file();
         }
-        let mut rest = Cursor { stored: Rc::clone(&self.stored), position: self.stored.len.get() };
+        let mut rest = Cursor { stored: Arc::clone(&self.stored), position: self.stored.len.load(Relaxed) };
         io::copy(&mut rest, &mut io::sink())
             .and_then(|_| self.stored.file.try_clone())
             .map_err(|e| self.error(e))
@@ -108,7 +114,7 @@ fn copy_failed(cause: &io::Error) -> io::Error {
 }
 
 struct Cursor {
-    stored: Rc<Stored>,
+    stored: Arc<Stored>,
     position: u64,
 }
 
@@ -117,7 +123,7 @@ impl Read for Cursor {
         if buffer.is_empty() {
             return Ok(0);
         }
-        let left = usize::try_from(self.stored.len.get() - self.position).unwrap_or(usize::MAX);
+        let left = usize::try_from(self.stored.len.load(Relaxed) - self.position).unwrap_or(usize::MAX);
         let count = match left.min(buffer.len()) {
             0 => self.stored.pull(buffer)?,
             count => match self.stored.file.read_at(buffer.split_at_mut(count).0, self.position)? {
@@ -133,13 +139,15 @@ impl Read for Cursor {
 impl Stored {
     /// Reads from the pipe and appends to the copy.
     fn pull(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut pipe = self.pipe.borrow_mut();
+        let mut pipe = self.pipe.lock();
         let count = pipe.as_mut().map_or(Ok(0), |pipe| pipe.read(buffer))?;
         if count == 0 {
             *pipe = None;
         }
-        self.file.write_all_at(buffer.split_at(count).0, self.len.get()).map_err(|e| copy_failed(&e))?;
-        self.len.set(self.len.get() + count as u64);
+        self.file
+            .write_all_at(buffer.split_at(count).0, self.len.load(Relaxed))
+            .map_err(|e| copy_failed(&e))?;
+        self.len.fetch_add(count as u64, Relaxed);
         Ok(count)
     }
 }
