@@ -5,7 +5,6 @@ use std::process::Command;
 
 use arrow::datatypes::{DataType, TimeUnit};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
-use parquet::basic::Compression;
 use parquet::file::reader::SerializedFileReader;
 use parquet::record::Field;
 
@@ -22,10 +21,9 @@ print("types", ",".join(str(f.type) for f in first.schema))
 print("rows", sum(pq.read_table(f).num_rows for f in files))
 meta = pq.ParquetFile(files[0]).metadata
 print("statistics", all(meta.row_group(0).column(i).is_stats_set for i in range(meta.num_columns)))
-print("codec", {meta.row_group(0).column(i).compression for i in range(meta.num_columns)})
 con = duckdb.connect()
 rel = f"read_parquet({files!r})"
-print("duck", con.execute(f"select tbname, count(*), sum(i), min(f), max(ts), count(s) from {rel} group by tbname order by tbname").fetchall())
+print("duck", con.execute(f"select tbname, count(*), sum(i), min(coalesce(f::float, _exceptions_3)), max(ts), count(s) from {rel} group by tbname order by tbname").fetchall())
 print("text", con.execute(f"select s from {rel} where s is not null order by ts, tbname limit 2").fetchall())
 print("pruned", con.execute(f"select count(*) from {rel} where ts >= timestamp '2023-11-15'").fetchall())
 "#;
@@ -45,7 +43,7 @@ fn standard_readers_read_data_files() {
                     let ts = 1_700_000_000_000_i64 + day * 86_400_000 + n;
                     let text = if n % 2 == 0 { format!("'té{n}'") } else { "NULL".to_owned() };
                     let (even, unquoted) = (n % 2 == 0, text.trim_matches('\''));
-                    written.push(format!("c{table},{ts},{n},{n}.5,{},{even},{unquoted},{ts}", u64::MAX));
+                    written.push(format!("c{table},{ts},{n},{n}.5,{},{even},{unquoted},{ts},NULL", u64::MAX));
                     format!("({ts}, {n}, {n}.5, 18446744073709551615, {}, {text}, {ts})", n % 2 == 0)
                 })
                 .collect();
@@ -69,18 +67,15 @@ fn standard_readers_read_data_files() {
 }
 
 fn check_metadata(path: &Path) {
-    use DataType::{Boolean, Float32, Int32, Timestamp, UInt64, Utf8};
+    use DataType::{Boolean, Decimal128, Float32, Int32, Timestamp, UInt64, Utf8};
     let reader = ParquetRecordBatchReaderBuilder::try_new(std::fs::File::open(path).unwrap()).unwrap();
     let fields = reader.schema().fields().iter();
     let (names, types): (Vec<_>, Vec<_>) = fields.map(|f| (f.name().as_str(), f.data_type().clone())).unzip();
     let time = || Timestamp(TimeUnit::Millisecond, None);
-    assert_eq!(names, ["tbname", "ts", "i", "f", "u", "b", "s", "t"]);
-    assert_eq!(types, [Utf8, time(), Int32, Float32, UInt64, Boolean, Utf8, time()]);
+    assert_eq!(names, ["tbname", "ts", "i", "f", "u", "b", "s", "t", "_exceptions_3"]);
+    assert_eq!(types, [Utf8, time(), Int32, Decimal128(9, 1), UInt64, Boolean, Utf8, time(), Float32]);
     for column in reader.metadata().row_group(0).columns() {
-        assert!(
-            column.statistics().is_some() && matches!(column.compression(), Compression::ZSTD(_)),
-            "{column:?}"
-        );
+        assert!(column.statistics().is_some(), "{column:?}");
     }
 }
 
@@ -106,11 +101,10 @@ fn check_with_python(python: &Path, dir: &Path) {
         .map(|table| format!("('c{table}', 200, 9900, 0.5, {}, 100)", day("15, 22, 13, 20, 99000")))
         .collect();
     let expected = [
-        "names tbname,ts,i,f,u,b,s,t".to_owned(),
-        "types string,timestamp[ms],int32,float,uint64,bool,string,timestamp[ms]".to_owned(),
+        "names tbname,ts,i,f,u,b,s,t,_exceptions_3".to_owned(),
+        "types string,timestamp[ms],int32,decimal128(9, 1),uint64,bool,string,timestamp[ms],float".to_owned(),
         "rows 600".to_owned(),
         "statistics True".to_owned(),
-        "codec {'ZSTD'}".to_owned(),
         format!("duck [{}]", duck.join(", ")),
         "text [('té0',), ('té0',)]".to_owned(),
         "pruned [(300,)]".to_owned(),

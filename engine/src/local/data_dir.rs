@@ -6,7 +6,7 @@
 //! DIR/NODE      the cluster and dnode id, if the node has a cluster secret
 //! DIR/mnode/    the metadata group
 //! DIR/vnode/N/  vgroup N
-//! DIR/tmp/      replicas that are being sent, received, split or removed; emptied at startup
+//! DIR/tmp/      spill files, and replicas that are being sent, received, split or removed; emptied at startup
 //! ```
 
 use std::fs::{File, OpenOptions};
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::{Code, DnodeId, Error, Result, VgroupId};
+use query::memory::SPILL_FILE_PREFIX;
 use rustix::fs::{FlockOperation, flock};
 use wal::{Disk, StdDisk};
 
@@ -25,7 +26,7 @@ use super::scratch::Scratch;
 use crate::routing::DiskSpace;
 
 /// Format that this version writes. Raised when an older version could misread what is stored.
-pub(crate) const FORMAT: u32 = 8;
+pub(crate) const FORMAT: u32 = 9;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
 /// Where `tidemark restore` prepares its files in an existing directory.
@@ -52,6 +53,8 @@ impl DataDir {
     pub fn open(path: &Path) -> Result<Self> {
         StdDisk.create_dir_all(path).map_err(|e| io("cannot create the data directory", path, e))?;
         let lock = take_lock(&path.join("LOCK"), path)?;
+        // First, because the next steps may need the space.
+        remove_spill_files(path);
         raise_format(&StdDisk, path)?;
         // The subfolders too, because the mode of `path` cannot always be changed.
         for dir in [path, &path.join("mnode"), &path.join("vnode")] {
@@ -73,6 +76,11 @@ impl DataDir {
     /// The file that names the node's cluster.
     pub(crate) fn identity(&self) -> PathBuf {
         self.path.join(IDENTITY_FILE)
+    }
+
+    /// Where queries spill.
+    pub(crate) fn spill_dir(&self) -> PathBuf {
+        self.path.join(SCRATCH_DIR)
     }
 
     /// An unused path for a temporary directory. Blocks briefly.
@@ -141,6 +149,22 @@ impl DataDir {
     /// [`Code::Damaged`], [`Code::Io`].
     pub fn check_vnode(&self, vgroup: VgroupId) -> Result<()> {
         check_log(&self.path, vgroup)
+    }
+}
+
+/// Removes the spill files of an earlier process. One that stays only takes space.
+fn remove_spill_files(data_dir: &Path) {
+    if !is_data_dir(data_dir) {
+        return;
+    }
+    let dir = data_dir.join(SCRATCH_DIR);
+    let is_spill_file =
+        |name: &str| name.strip_prefix(SPILL_FILE_PREFIX).is_some_and(|n| n.parse::<u64>().is_ok());
+    for entry in StdDisk.list(&dir).unwrap_or_default().iter().filter(|entry| is_spill_file(&entry.name)) {
+        let path = dir.join(&entry.name);
+        if let Err(error) = std::fs::remove_file(&path) {
+            tracing::warn!(path = %path.display(), %error, "cannot remove a spill file");
+        }
     }
 }
 
@@ -400,6 +424,19 @@ mod tests {
         assert!(error.message().contains(&format!("pid={}", std::process::id())), "{error}");
         drop(first);
         DataDir::open(dir.path()).unwrap();
+    }
+
+    #[test]
+    fn spill_files_of_a_crash_are_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let spill_dir = DataDir::open(dir.path()).unwrap().spill_dir();
+        // The directory stands for a file that cannot be removed.
+        std::fs::create_dir_all(spill_dir.join("spill-1")).unwrap();
+        for name in ["spill-0", "spill-notes"] {
+            std::fs::write(spill_dir.join(name), "rows").unwrap();
+        }
+        DataDir::open(dir.path()).unwrap();
+        assert!(!spill_dir.join("spill-0").exists() && spill_dir.join("spill-notes").exists());
     }
 
     #[test]

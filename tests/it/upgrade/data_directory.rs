@@ -51,6 +51,11 @@ fn format_8_opens_with_all_its_data() {
 }
 
 #[test]
+fn format_9_opens_with_all_its_data() {
+    check(&Fixture::named("format-9"));
+}
+
+#[test]
 fn streams_of_format_8_continue_from_their_checkpoints() {
     let mut server = Fixture::named("format-8").unpack();
     server.start_again();
@@ -69,7 +74,7 @@ fn streams_of_format_8_continue_from_their_checkpoints() {
 }
 
 #[test]
-fn new_and_upgraded_directories_are_private_and_of_format_8() {
+fn new_and_upgraded_directories_are_private_and_of_format_9() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
     upgraded.start_again();
@@ -78,7 +83,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_8() {
     assert!(new.terminate().success());
     for server in [upgraded, new] {
         let dir = server.data_dir();
-        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 8\n");
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 9\n");
         for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }

@@ -8,13 +8,14 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model::{Code, Result, TableUid, Version};
+use model::{Code, ColumnId, Result, TableUid, Version};
 
 use super::picker::{BucketKey, Pick};
 use super::progress::CompactionProgress;
 use crate::store::deletions::Deletions;
-use crate::store::file::{DataFile, FileSpec, io_error};
+use crate::store::file::{Caching, ColumnReader, DataFile, FileSpec, io_error};
 use crate::store::flush::{BATCH_BYTES, BATCH_ROWS, BucketWriter, SchemaSource, WriteOptions, Written};
+use crate::store::format::scaling::{SAMPLE_VALUES, Sample, choose_all};
 use crate::store::manifest::FileMeta;
 use crate::store::rows::Selection;
 use crate::store::scan::{DecodeLimit, FileSource, Source, SourceRange};
@@ -27,6 +28,8 @@ const INPUT_BYTES: usize = 2 * BATCH_BYTES;
 const INPUT_ROWS_MIN: usize = 512;
 /// An input decodes at most this many rows at once, so that row indexes fit in 16 bits.
 const INPUT_ROWS_MAX: usize = 8_192;
+/// Places in the inputs from which a float column is sampled.
+const SAMPLE_PLACES: usize = 32;
 
 /// Merges a set of files. It does not borrow the store while it runs.
 pub struct CompactionJob {
@@ -106,15 +109,17 @@ impl CompactionJob {
             };
             let rows = (INPUT_ROWS / files.len().max(1)).clamp(INPUT_ROWS_MIN, INPUT_ROWS_MAX);
             let bytes = INPUT_BYTES / files.len().max(1);
-            let source = FileSource::open(file, range, false, DecodeLimit { rows, bytes })?;
+            let source = FileSource::open(file, range, DecodeLimit { rows, bytes })?;
             sources.extend(source.map(|source| Source::File(Box::new(source))));
         }
         let mut reported = 0;
-        let written = rows.write(sources, &projection, self.spec(owner, bucket), |piece| {
-            reported += piece.rows as u64;
-            progress.done(piece.rows as u64);
-            pause(piece.held_bytes);
-            !progress.is_stopped()
+        let written = choose_all(&rows.schema, |column| self.sample(column)).and_then(|scalings| {
+            rows.write(sources, &projection, self.spec(owner, bucket), &scalings, |piece| {
+                reported += piece.rows as u64;
+                progress.done(piece.rows as u64);
+                pause(piece.held_bytes);
+                !progress.is_stopped()
+            })
         });
         if written.as_ref().is_err_and(|error| error.code() == Code::Damaged) {
             // A file became corrupt after it was opened. Once identified, it blocks only its own bucket.
@@ -132,6 +137,25 @@ impl CompactionJob {
         };
         progress.done(self.rows().saturating_sub(reported));
         Ok(Some(CompactionOutcome { inputs: files.clone(), output }))
+    }
+
+    /// Values of a column from evenly spaced places in the inputs.
+    fn sample(&self, column: ColumnId) -> Result<Sample> {
+        let step = (self.rows() / SAMPLE_PLACES as u64).max((SAMPLE_VALUES / SAMPLE_PLACES) as u64);
+        let (mut sample, mut row) = (Sample::default(), 0);
+        for input in self.pick.files.iter().filter(|input| !self.deletions.cover(&input.meta)) {
+            let file = input.open()?;
+            if let Some(leaf) = file.leaf(column) {
+                let mut reader = ColumnReader::new(&file, leaf, Caching::Bypass)?;
+                while row < input.meta.rows {
+                    let values = reader.read(row..reader.block_end(row).min(row + step))?;
+                    sample.add(&values, SAMPLE_VALUES / SAMPLE_PLACES);
+                    row += step;
+                }
+            }
+            row = row.saturating_sub(input.meta.rows);
+        }
+        Ok(sample)
     }
 
     fn spec(&self, owner: TableUid, bucket: i64) -> FileSpec {

@@ -7,21 +7,18 @@ use std::sync::Arc;
 use arrow_array::ArrayRef;
 use arrow_schema::SchemaRef;
 use model::{Result, TableUid, Version};
-use parquet::arrow::arrow_writer::{ArrowColumnWriter, compute_leaves};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
+use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::types::TypePtr;
-use proto::size::parts;
 use wal::disk::{Disk, DiskFile};
 
 use super::data_file::parquet_error;
 use super::error::io_error;
 use crate::store::format::block_sums::{self, BlockSumsWriter};
-use crate::store::format::encoding::{
-    BLOB_WRITE_BYTES, base_properties, choose, column_writers, parquet_root,
-};
-use crate::store::format::schema::is_blob;
+use crate::store::format::encode::{Layout, RowGroupEncoder};
+use crate::store::format::nan_free::NanFreeColumns;
+use crate::store::format::scaling::Scalings;
 use crate::store::format::table_index::{self, TableIndex};
 use crate::store::manifest::FileMeta;
 use crate::store::rows::Run;
@@ -30,6 +27,8 @@ use crate::store::rows::Run;
 const ROW_GROUP_ROWS: usize = 1 << 20;
 /// Encoded bytes after which a row group is closed. It is buffered in memory until then.
 const ROW_GROUP_BYTES: usize = 128 << 20;
+/// A row group that is closed for its bytes ends with a batch, or at a multiple of this many rows.
+const ROW_GROUP_STEP_ROWS: usize = 8_192;
 /// The last bytes of a file: footer length and magic.
 const TAIL_BYTES: usize = 8;
 
@@ -52,12 +51,12 @@ pub(crate) struct FileWriter {
     spec: FileSpec,
     temporary: Temporary,
     path: PathBuf,
-    schema: SchemaRef,
-    root: TypePtr,
+    layout: Layout,
     file: SerializedFileWriter<Sink>,
-    group: Option<RowGroup>,
+    group: Option<RowGroupEncoder>,
     tables: TableIndex,
     blocks: BlockSumsWriter,
+    nan_free: NanFreeColumns,
     partial: bool,
 }
 
@@ -79,47 +78,38 @@ impl Drop for Temporary {
     }
 }
 
-/// The open row group, encoded in memory.
-struct RowGroup {
-    columns: Vec<ArrowColumnWriter>,
-    rows: usize,
-}
-
-impl RowGroup {
-    fn bytes(&self) -> usize {
-        self.columns.iter().map(ArrowColumnWriter::memory_size).sum()
-    }
-}
-
 impl FileWriter {
-    pub(crate) fn create(disk: Arc<dyn Disk>, dir: &Path, spec: FileSpec, schema: SchemaRef) -> Result<Self> {
+    pub(crate) fn create(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        spec: FileSpec,
+        schema: &SchemaRef,
+        scalings: &Scalings,
+    ) -> Result<Self> {
         let path = dir.join(&spec.name);
         let temporary = dir.join(format!("{}.tmp", spec.name));
         let file = disk.create(&temporary).map_err(|e| io_error("create data file", &temporary, e))?;
         let temporary = Temporary { disk: Arc::clone(&disk), path: temporary, is_renamed: false };
         let sink = Sink::new(file);
         let parquet = || -> std::result::Result<_, ParquetError> {
-            let root = parquet_root(&schema)?;
-            let file = SerializedFileWriter::new(
-                sink,
-                Arc::clone(&root),
-                Arc::new(base_properties(spec.level).build()),
-            )?;
-            Ok((root, file))
+            let layout = Layout::new(Arc::clone(schema), scalings)?;
+            let created_by = concat!("tidemark version ", env!("CARGO_PKG_VERSION")).to_owned();
+            let properties = WriterProperties::builder().set_created_by(created_by).build();
+            Ok((SerializedFileWriter::new(sink, layout.root(), Arc::new(properties))?, layout))
         };
-        let (root, file) = parquet().map_err(|e| parquet_error(&temporary.path, e))?;
-        let (tables, blocks) = (TableIndex::default(), BlockSumsWriter::new(&schema));
+        let (file, layout) = parquet().map_err(|e| parquet_error(&temporary.path, e))?;
+        let (tables, blocks) = (TableIndex::default(), BlockSumsWriter::new(schema));
         Ok(Self {
             disk,
             spec,
             temporary,
             path,
-            schema,
-            root,
+            layout,
             file,
             group: None,
             tables,
             blocks,
+            nan_free: NanFreeColumns::new(schema),
             partial: false,
         })
     }
@@ -143,48 +133,31 @@ impl FileWriter {
             start = run.end;
         }
         self.blocks.push(columns, ticks, runs);
+        self.nan_free.push(columns);
         self.write_columns(columns, ticks.len()).map_err(|e| self.error(e))
     }
 
     /// Bytes buffered for the open row group.
     pub(crate) fn held_bytes(&self) -> usize {
-        self.group.as_ref().map_or(0, RowGroup::bytes)
+        self.group.as_ref().map_or(0, RowGroupEncoder::held_bytes)
     }
 
     fn write_columns(&mut self, columns: &[ArrayRef], rows: usize) -> std::result::Result<(), ParquetError> {
-        let mut group = match self.group.take() {
-            Some(group) => group,
-            None => {
-                let choices = choose(&self.schema, &self.root, columns, self.spec.level)?;
-                RowGroup {
-                    columns: column_writers(&self.schema, &self.root, &choices, self.spec.level)?,
-                    rows: 0,
-                }
-            }
-        };
-        for ((writer, field), array) in group.columns.iter_mut().zip(self.schema.fields()).zip(columns) {
-            let bytes_max = if is_blob(field) { BLOB_WRITE_BYTES } else { usize::MAX };
-            for part in parts(std::slice::from_ref(array), rows, rows, bytes_max) {
-                for leaf in compute_leaves(field, &array.slice(part.start, part.len()))? {
-                    writer.write(&leaf)?;
-                }
+        let mut done = 0;
+        while done < rows {
+            let mut group = match self.group.take() {
+                Some(group) => group,
+                None => RowGroupEncoder::new(&self.layout, columns, self.spec.level)?,
+            };
+            done += group.write(columns, done)?;
+            let is_large = (done == rows || group.rows().is_multiple_of(ROW_GROUP_STEP_ROWS))
+                && group.held_bytes() >= ROW_GROUP_BYTES;
+            if group.rows() >= ROW_GROUP_ROWS || is_large {
+                group.close(&mut self.file)?;
+            } else {
+                self.group = Some(group);
             }
         }
-        group.rows += rows;
-        if group.rows >= ROW_GROUP_ROWS || group.bytes() >= ROW_GROUP_BYTES {
-            self.close_group(group)
-        } else {
-            self.group = Some(group);
-            Ok(())
-        }
-    }
-
-    fn close_group(&mut self, group: RowGroup) -> std::result::Result<(), ParquetError> {
-        let mut writer = self.file.next_row_group()?;
-        for column in group.columns {
-            column.close()?.append_to_row_group(&mut writer)?;
-        }
-        writer.close()?;
         Ok(())
     }
 
@@ -214,13 +187,14 @@ impl FileWriter {
     /// Completes, syncs and renames the file. The caller must sync the directory.
     pub(crate) fn finish(mut self) -> Result<FileMeta> {
         if let Some(group) = self.group.take() {
-            self.close_group(group).map_err(|e| self.error(e))?;
+            group.close(&mut self.file).map_err(|e| self.error(e))?;
         }
         let index = self.tables.encode()?;
         self.append(table_index::KEY, &index, "")?;
         let blocks = std::mem::take(&mut self.blocks).finish();
         let counts = format!(",{},{}", blocks.blocks.len(), blocks.columns.len());
         self.append(block_sums::KEY, &blocks.encode()?, &counts)?;
+        self.file.append_key_value_metadata(self.nan_free.footer_entry());
         self.file.finish().map_err(|e| self.error(e))?;
         // The sink's checksum is complete only after buffered bytes have reached it.
         self.file.flush().map_err(|e| io_error("write data file", &self.temporary.path, e))?;

@@ -13,6 +13,7 @@ use proto::size::rows_bytes;
 use wal::disk::Disk;
 
 use crate::store::file::{FileSpec, FileWriter};
+use crate::store::format::scaling::{FILE_ROWS_MIN, Scalings};
 use crate::store::format::schema::file_schema;
 use crate::store::manifest::FileMeta;
 use crate::store::rows::{BatchBuilder, BatchLimit, MergedBatch, Projection, Run, ticks_of};
@@ -74,6 +75,7 @@ impl BucketWriter<'_> {
         sources: Vec<Source>,
         projection: &Arc<Projection>,
         spec: FileSpec,
+        scalings: &Scalings,
         mut should_continue: impl FnMut(BatchStats) -> bool,
     ) -> Result<Written> {
         let mut merge = Merge::new(sources, projection);
@@ -96,7 +98,9 @@ impl BucketWriter<'_> {
             let Some(batch) = self.batch(merged, presence, &schema)? else { continue };
             if let Some(spec) = spec.take() {
                 let (disk, dir) = (Arc::clone(&self.options.disk), &self.options.dir);
-                writer = Some(FileWriter::create(disk, dir, spec, Arc::clone(&schema))?);
+                let is_small = !more && batch.ticks.len() < FILE_ROWS_MIN;
+                let scalings = if is_small { &Scalings::new() } else { scalings };
+                writer = Some(FileWriter::create(disk, dir, spec, &schema, scalings)?);
             }
             if let Some(file) = &mut writer {
                 file.write(&batch.columns, &batch.ticks, &batch.runs, batch.partial)?;

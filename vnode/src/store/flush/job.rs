@@ -3,16 +3,20 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model::{Result, TableSchema, TableUid, Version};
+use model::{ColumnId, Result, TableSchema, TableUid, Version};
 use query::source::TimeRange;
 
 use super::bucket_writer::{BucketWriter, SchemaSource, WriteOptions, Written};
 use crate::store::deletions::Deletions;
 use crate::store::file::{FileSpec, io_error};
+use crate::store::format::scaling::{FILE_ROWS_MIN, SAMPLE_VALUES, Sample, Scalings, choose_all};
 use crate::store::manifest::FileMeta;
 use crate::store::memtable::{Memtable, OwnerSummary};
 use crate::store::rows::{Projection, Selection, bucket_range};
 use crate::store::scan::{MemtableSource, Source, SourceRange};
+
+/// Blocks of a memtable from which a float column is sampled.
+const SAMPLE_BLOCKS: usize = 512;
 
 /// Writes a frozen memtable. It does not borrow the store, so reads and writes continue meanwhile. It can be
 /// retried after an error, because it uses the same file names.
@@ -63,7 +67,11 @@ impl FlushJob {
             let gone = self.deletions.dropped_owners.contains_key(&owner);
             let Some(schema) = schemas.schema(owner).filter(|_| !gone) else { continue };
             let Some(summary) = self.memtable.summary(owner) else { continue };
-            let owner = OwnerFlush { job: self, schemas, owner, schema, summary };
+            let scalings = match summary.rows {
+                ..FILE_ROWS_MIN => Scalings::new(),
+                _ => choose_all(&schema, |column| Ok(self.sample(owner, column)))?,
+            };
+            let owner = OwnerFlush { job: self, schemas, owner, schema, summary, scalings };
             for bucket in &owner.summary.buckets {
                 files.extend(owner.write_bucket(*bucket)?);
             }
@@ -74,6 +82,23 @@ impl FlushJob {
         }
         Ok(FlushOutcome { generation: self.memtable.generation, files, last_version: self.last_version })
     }
+
+    /// Values of a column from all over an owner's rows.
+    fn sample(&self, owner: TableUid, column: ColumnId) -> Sample {
+        let blocks = self.memtable.spaced_blocks(owner, SAMPLE_BLOCKS);
+        let arrays = blocks.iter().filter_map(|block| {
+            // The columns of a block are usually in order.
+            let at = block.columns.binary_search_by_key(&column, |(id, _)| *id).ok();
+            block.columns.get(at.or_else(|| block.columns.iter().position(|(id, _)| *id == column))?)
+        });
+        let arrays: Vec<_> = arrays.map(|(_, array)| array).collect();
+        let rows: usize = arrays.iter().map(|array| array.len()).sum();
+        let mut sample = Sample::default();
+        for array in arrays {
+            sample.add(array, SAMPLE_VALUES * array.len() / rows.max(1));
+        }
+        sample
+    }
 }
 
 /// Flushes the rows of one owner.
@@ -83,6 +108,7 @@ struct OwnerFlush<'a> {
     owner: TableUid,
     schema: Arc<TableSchema>,
     summary: OwnerSummary,
+    scalings: Scalings,
 }
 
 impl OwnerFlush<'_> {
@@ -93,7 +119,6 @@ impl OwnerFlush<'_> {
         let generation = job.memtable.generation;
         let rows = BucketWriter {
             options: &job.options,
-
             schemas: self.schemas,
             owner: self.owner,
             schema: Arc::clone(&self.schema),
@@ -110,7 +135,7 @@ impl OwnerFlush<'_> {
             last_version: job.last_version,
             level: job.options.compression_level,
         };
-        match rows.write(vec![source], &projection, spec, |_| true)? {
+        match rows.write(vec![source], &projection, spec, &self.scalings, |_| true)? {
             Written::File(meta) => Ok(Some(*meta)),
             Written::Nothing | Written::Stopped => Ok(None),
         }

@@ -12,10 +12,9 @@ use arrow_array::types::*;
 use arrow_array::{Array, ArrayRef, ArrowPrimitiveType};
 use arrow_schema::{DataType, SchemaRef};
 use model::{ColumnId, Error, Result, TableUid};
-use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use query::source::{BlockSum, TimeRange};
 
-use super::schema::{FIELD_PRESENCE, FIELD_TBNAME};
+use super::schema::column_id;
 use crate::store::rows::Run;
 
 /// Key in the footer's metadata.
@@ -62,13 +61,11 @@ impl BlockSumsWriter {
     pub(crate) fn new(schema: &SchemaRef) -> Self {
         let (mut indexes, mut columns) = (Vec::new(), Vec::new());
         for (index, field) in schema.fields().iter().enumerate() {
-            let id = field.metadata().get(PARQUET_FIELD_ID_META_KEY).and_then(|id| id.parse::<i32>().ok());
-            let id = id.filter(|id| !matches!(*id, FIELD_TBNAME | FIELD_PRESENCE));
-            if let Some(id) = id.and_then(|id| u16::try_from(id).ok())
+            if let Some(id) = column_id(field)
                 && (field.data_type().is_integer() || field.data_type().is_floating())
             {
                 indexes.push(index);
-                columns.push(ColumnId(id));
+                columns.push(id);
             }
         }
         Self { indexes, blocks: Blocks { columns, blocks: Vec::new() }, rows: 0, edge: None }

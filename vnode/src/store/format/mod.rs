@@ -4,8 +4,11 @@
 
 pub(super) mod block_sums;
 pub(super) mod block_sums_reader;
-pub(super) mod encoding;
-pub(super) mod page_prune;
+pub(super) mod encode;
+pub(super) mod nan_free;
+pub(super) mod page_statistics;
 pub(super) mod page_width;
+pub(super) mod scaled;
+pub(super) mod scaling;
 pub(super) mod schema;
 pub(super) mod table_index;
