@@ -1,12 +1,11 @@
-//! A cache of decoded pages and block sums. Repeated queries of one time range, such as dashboards, decode them
-//! once.
+//! A cache of decoded blocks, dictionaries and block sums, so that repeated queries decode them once.
 //!
-//! `quick_cache` handles eviction: among pages that were used only once, the oldest go first.
+//! `quick_cache` handles eviction: among entries that were used only once, the oldest go first.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use arrow_array::{Array, ArrayRef};
+use arrow_array::{Array as _, ArrayRef};
 use metrics::Gauge;
 use query::memory::MEMORY_BYTES;
 use quick_cache::Weighter;
@@ -14,17 +13,32 @@ use quick_cache::sync::Cache;
 
 use crate::store::format::block_sums_reader::BlockSumsReader;
 
-/// One read may fill at most 1/n of the cache, so that large scans do not evict hot pages.
-const ADMISSION_DIVISOR: usize = 16;
-/// Typical entry size: a page of 4,096 numbers.
+/// One query may fill at most 1/n of the cache.
+const FILL_DIVISOR: usize = 2;
+/// The block sums of one file may take at most 1/n of the cache.
+const SUMS_DIVISOR: usize = 16;
+/// Typical entry size: a block of 32-bit numbers.
 const ENTRY_BYTES: usize = 32 << 10;
+/// Memory for each entry besides its value: the key, the cache's links and the headers of shared buffers.
+const OVERHEAD_BYTES: usize = 256;
+
+/// How a read uses the cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Caching {
+    /// Ignores it, as compaction does.
+    Bypass,
+    /// Uses what is cached, and adds nothing.
+    Read,
+    /// Also adds what it decodes.
+    Fill,
+}
 
 /// The page cache shared by all vnodes of a server.
 #[derive(Debug)]
 pub(crate) struct PageCache {
-    entries: Cache<Key, Entry, Bytes>,
+    entries: Cache<Key, Arc<Entry>, Bytes>,
     bytes_max: usize,
-    bytes: AtomicUsize,
+    bytes: Arc<AtomicUsize>,
     gauge: Gauge,
     next_file: AtomicU64,
 }
@@ -33,45 +47,53 @@ pub(crate) struct PageCache {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FileNumber(u64);
 
+/// A cached part of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Key {
-    file: FileNumber,
-    part: Part,
+pub(crate) enum Part {
+    Block { leaf: usize, first_row: u64 },
+    Dictionary { leaf: usize, group: usize },
+    Sums,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Part {
-    Page { leaf: usize, first_row: u64 },
-    Blocks,
+type Key = (FileNumber, Part);
+
+/// A value that counts towards the cache's size until it is dropped, however it leaves the cache.
+#[derive(Debug)]
+struct Entry {
+    value: Value,
+    bytes: usize,
+    total: Arc<AtomicUsize>,
 }
 
-#[derive(Clone, Debug)]
-enum Entry {
-    Page(ArrayRef),
-    Blocks(Arc<BlockSumsReader>),
+#[derive(Debug)]
+enum Value {
+    Array(ArrayRef),
+    Sums(Arc<BlockSumsReader>),
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }
 
 #[derive(Clone, Debug)]
 struct Bytes;
 
-impl Weighter<Key, Entry> for Bytes {
-    fn weight(&self, _: &Key, entry: &Entry) -> u64 {
-        let held = match entry {
-            Entry::Page(array) => array.get_array_memory_size(),
-            Entry::Blocks(blocks) => blocks.held_bytes(),
-        };
-        (held + size_of::<(Key, Entry)>()) as u64
+impl Weighter<Key, Arc<Entry>> for Bytes {
+    fn weight(&self, _: &Key, entry: &Arc<Entry>) -> u64 {
+        entry.bytes as u64
     }
 }
 
 impl PageCache {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        // Only an initial estimate; the cache grows as needed.
+        // The estimate only limits the number of shards.
         let entries = (bytes_max / ENTRY_BYTES).min(1 << 10);
         Self {
             entries: Cache::with_weighter(entries, bytes_max as u64, Bytes),
             bytes_max,
-            bytes: AtomicUsize::new(0),
+            bytes: Arc::default(),
             gauge: metrics::gauge!(MEMORY_BYTES, "holder" => "page_cache"),
             next_file: AtomicU64::new(0),
         }
@@ -82,58 +104,67 @@ impl PageCache {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether a read that decodes `read_bytes` is small enough to be cached.
-    pub(crate) fn admits(&self, read_bytes: u64) -> bool {
-        read_bytes <= (self.bytes_max / ADMISSION_DIVISOR) as u64
+    /// The most that one query may add.
+    pub(crate) fn fill_bytes_max(&self) -> u64 {
+        (self.bytes_max / FILL_DIVISOR) as u64
     }
 
     pub(crate) fn file(&self) -> FileNumber {
         FileNumber(self.next_file.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// The page of a leaf column that begins with this row of the file.
-    pub(crate) fn page(&self, file: FileNumber, leaf: usize, first_row: u64) -> Option<ArrayRef> {
-        match self.entries.get(&Key { file, part: Part::Page { leaf, first_row } })? {
-            Entry::Page(array) => Some(array),
-            Entry::Blocks(_) => None,
+    /// Whether a part is cached. This does not count as a use.
+    pub(crate) fn contains(&self, file: FileNumber, part: Part) -> bool {
+        self.entries.contains_key(&(file, part))
+    }
+
+    /// A block or a dictionary, if it is cached and `caching` allows its use.
+    pub(crate) fn array(&self, file: FileNumber, part: Part, caching: Caching) -> Option<ArrayRef> {
+        if caching == Caching::Bypass {
+            return None;
+        }
+        match &self.entries.get(&(file, part))?.value {
+            Value::Array(array) => Some(Arc::clone(array)),
+            Value::Sums(_) => None,
         }
     }
 
-    pub(crate) fn has_page(&self, file: FileNumber, leaf: usize, first_row: u64) -> bool {
-        self.entries.contains_key(&Key { file, part: Part::Page { leaf, first_row } })
-    }
-
-    pub(crate) fn insert_page(&self, file: FileNumber, leaf: usize, first_row: u64, page: &ArrayRef) {
-        self.insert(Key { file, part: Part::Page { leaf, first_row } }, Entry::Page(Arc::clone(page)));
+    /// Adds a block or a dictionary. Call [`Self::update_gauge`] after the last one.
+    pub(crate) fn insert_array(&self, file: FileNumber, part: Part, array: ArrayRef) {
+        self.insert((file, part), array.get_array_memory_size(), Value::Array(array));
     }
 
     pub(crate) fn blocks(&self, file: FileNumber) -> Option<Arc<BlockSumsReader>> {
-        match self.entries.get(&Key { file, part: Part::Blocks })? {
-            Entry::Blocks(blocks) => Some(blocks),
-            Entry::Page(_) => None,
+        match &self.entries.get(&(file, Part::Sums))?.value {
+            Value::Sums(blocks) => Some(Arc::clone(blocks)),
+            Value::Array(_) => None,
         }
     }
 
+    /// Adds the block sums of a file, unless they are too large.
     pub(crate) fn insert_blocks(&self, file: FileNumber, blocks: &Arc<BlockSumsReader>) {
-        self.insert(Key { file, part: Part::Blocks }, Entry::Blocks(Arc::clone(blocks)));
+        if blocks.held_bytes() <= self.bytes_max / SUMS_DIVISOR {
+            self.insert((file, Part::Sums), blocks.held_bytes(), Value::Sums(Arc::clone(blocks)));
+            self.update_gauge();
+        }
     }
 
-    fn insert(&self, key: Key, entry: Entry) {
-        self.entries.insert(key, entry);
-        self.update_usage();
+    fn insert(&self, key: Key, bytes: usize, value: Value) {
+        let bytes = bytes + OVERHEAD_BYTES;
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.entries.insert(key, Arc::new(Entry { value, bytes, total: Arc::clone(&self.bytes) }));
     }
 
     /// Removes all entries of a closed file.
     pub(crate) fn evict_file(&self, file: FileNumber) {
-        self.entries.retain(|key, _| key.file != file);
-        self.update_usage();
+        self.entries.retain(|(other, _), _| *other != file);
+        self.update_gauge();
     }
 
-    fn update_usage(&self) {
-        let bytes = self.entries.weight();
-        self.bytes.store(usize::try_from(bytes).unwrap_or(usize::MAX), Ordering::Relaxed);
+    /// Publishes the current size as a metric.
+    pub(crate) fn update_gauge(&self) {
         #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
-        self.gauge.set(bytes as f64);
+        self.gauge.set(self.bytes() as f64);
     }
 }
 
@@ -143,25 +174,43 @@ mod tests {
 
     use super::*;
 
-    fn page(rows: i64) -> ArrayRef {
+    fn block(first_row: u64) -> Part {
+        Part::Block { leaf: 1, first_row }
+    }
+
+    fn array(rows: i64) -> ArrayRef {
         Arc::new(Int64Array::from_iter_values(0..rows))
     }
 
     #[test]
-    fn respects_its_capacity_and_evicts_removed_files() {
+    fn size_is_exact_after_eviction_replacement_and_rejection() {
         let cache = PageCache::new(1 << 20);
         let (gone, stays) = (cache.file(), cache.file());
-        assert!(cache.admits(1 << 16) && !cache.admits((1 << 16) + 1));
-        for first_row in 0..1_000 {
-            cache.insert_page(gone, 1, first_row, &page(1_000));
+        for number in 0..1_000 {
+            let rows = if number % 100 == 0 { 1 << 18 } else { 1_000 };
+            cache.insert_array(gone, block(number / 2), array(rows));
+            assert_eq!(cache.bytes() as u64, cache.entries.weight());
             assert!(cache.bytes() <= 1 << 20, "{}", cache.bytes());
         }
         assert!(cache.bytes() > 1 << 19, "{}", cache.bytes());
-        cache.insert_page(stays, 1, 999, &page(7));
-        assert_eq!(cache.page(stays, 1, 999).map(|page| page.len()), Some(7));
-        assert!(cache.page(stays, 2, 999).is_none() && cache.page(gone, 1, 999).is_some());
+        cache.insert_array(stays, block(499), array(7));
+        assert_eq!(cache.array(stays, block(499), Caching::Read).map(|array| array.len()), Some(7));
+        assert!(cache.array(stays, block(499), Caching::Bypass).is_none());
+        assert!(cache.contains(gone, block(499)));
         cache.evict_file(gone);
-        assert!(cache.page(gone, 1, 999).is_none());
-        assert!(cache.page(stays, 1, 999).is_some() && cache.bytes() < 1_000, "{}", cache.bytes());
+        assert!(!cache.contains(gone, block(499)) && cache.contains(stays, block(499)));
+        assert_eq!(cache.bytes(), array(7).get_array_memory_size() + OVERHEAD_BYTES);
+    }
+
+    #[test]
+    fn blocks_that_are_read_once_do_not_evict_blocks_in_use() {
+        let cache = PageCache::new(1 << 20);
+        let (hot, scanned) = (cache.file(), cache.file());
+        for number in 0..50 {
+            cache.insert_array(hot, block(number), array(1_000));
+            assert!(cache.array(hot, block(number), Caching::Read).is_some());
+        }
+        (0..2_000).for_each(|number| cache.insert_array(scanned, block(number), array(1_000)));
+        assert!((0..50).all(|number| cache.contains(hot, block(number))));
     }
 }

@@ -1,7 +1,8 @@
-//! Checksummed reads for the Parquet reader. Verifying a file records a checksum per piece, and every later read is
+//! Checksummed reads of a data file. Verifying a file records a checksum per piece, and every later read is
 //! checked against them. Queries and compaction thus detect corruption that appears after the file was opened.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -49,11 +50,6 @@ impl ChecksumReader {
         Ok(is_whole.then(|| Self { file, len, checksums: checksums.into(), disk_error: Arc::default() }))
     }
 
-    /// A handle to the same file that records its I/O errors separately.
-    pub(crate) fn for_reader(&self) -> Self {
-        Self { disk_error: Arc::default(), ..self.clone() }
-    }
-
     /// The I/O error behind a failed read through this handle or a clone of it, if any.
     pub(crate) fn take_disk_error(&self) -> Option<io::Error> {
         self.disk_error.lock().take()
@@ -64,12 +60,20 @@ impl ChecksumReader {
     /// # Errors
     /// `UnexpectedEof` past the end of the file; `InvalidData` on a checksum mismatch.
     pub(crate) fn bytes(&self, start: u64, length: usize) -> io::Result<Bytes> {
-        let end = start.checked_add(length as u64).filter(|end| *end <= self.len);
-        let end = end.ok_or(io::ErrorKind::UnexpectedEof)?;
+        let (from, pieces) = self.pieces(&(start..start.saturating_add(length as u64)))?;
+        let skipped = narrow(start - from)?;
+        Ok(pieces.slice(skipped..skipped + length))
+    }
+
+    /// Like [`bytes`](Self::bytes), but returns the whole pieces that contain `range`, and their offset.
+    pub(crate) fn pieces(&self, range: &Range<u64>) -> io::Result<(u64, Bytes)> {
+        let Range { start, end } = *range;
+        if start > end || end > self.len {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
         let piece_bytes = PIECE_BYTES as u64;
         let first = start / piece_bytes;
         let (from, to) = (first * piece_bytes, end.next_multiple_of(piece_bytes).min(self.len));
-        let narrow = |n: u64| usize::try_from(n).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory));
         let mut pieces = vec![0; narrow(to - from)?];
         self.file.read_at(&mut pieces, from).inspect_err(|error| {
             let copy = error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error);
@@ -81,9 +85,12 @@ impl ChecksumReader {
             let what = format!("checksum mismatch between bytes {from} and {to}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, what));
         }
-        let skipped = narrow(start - from)?;
-        Ok(Bytes::from(pieces).slice(skipped..skipped + length))
+        Ok((from, pieces.into()))
     }
+}
+
+fn narrow(bytes: u64) -> io::Result<usize> {
+    usize::try_from(bytes).map_err(|_| io::ErrorKind::OutOfMemory.into())
 }
 
 impl Length for ChecksumReader {

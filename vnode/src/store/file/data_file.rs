@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use arrow_schema::DataType;
 use bytes::Bytes;
 use model::{Code, ColumnId, Error, Result};
 use parking_lot::Mutex;
@@ -19,6 +21,8 @@ use super::checksum_reader::ChecksumReader;
 use super::error::{damaged, io_error};
 use crate::store::cache::{FileNumber, PageCache};
 use crate::store::format::block_sums_reader::BlockSumsReader;
+use crate::store::format::page_statistics::ColumnStatistics;
+use crate::store::format::scaled::{ScaledColumn, is_exceptions_field};
 use crate::store::format::schema::{FIELD_PRESENCE, FIELD_TBNAME};
 use crate::store::format::table_index::{self, TableIndex};
 use crate::store::format::{block_sums, page_width};
@@ -196,6 +200,10 @@ pub(crate) struct OpenFile {
     pub(crate) column_ids: Vec<ColumnId>,
     /// Decoded bytes per row in the widest page, by leaf.
     row_bytes: Vec<u64>,
+    /// The scaled columns, by their integer leaf.
+    scaled: Vec<Option<ScaledColumn>>,
+    /// The row after each row group.
+    group_ends: Vec<u64>,
 }
 
 impl OpenFile {
@@ -211,6 +219,7 @@ impl OpenFile {
             match info.has_id().then(|| info.id()) {
                 Some(FIELD_TBNAME) => {}
                 Some(FIELD_PRESENCE) => presence_leaf = Some(leaf),
+                Some(id) if is_exceptions_field(id) => {}
                 Some(id) => {
                     let id = u16::try_from(id)
                         .map(ColumnId)
@@ -222,9 +231,16 @@ impl OpenFile {
             }
         }
         let tables = read_table_index(&chunks, path, &metadata, meta)?;
-        let row_bytes = (0..schema.num_columns())
-            .map(|leaf| page_width::row_bytes_max(metadata.metadata(), leaf))
-            .collect();
+        let scaled = ScaledColumn::by_leaf(schema).ok_or_else(|| damaged(path, "invalid scaled column"))?;
+        let typed_leaves =
+            (0..).zip(&scaled).map(|(leaf, scaled)| scaled.map_or(leaf, |s| s.exceptions_leaf));
+        let row_bytes =
+            typed_leaves.map(|leaf| page_width::row_bytes_max(metadata.metadata(), leaf)).collect();
+        let group_ends = metadata.metadata().row_groups().iter().scan(0_u64, |end, group| {
+            *end = end.saturating_add(u64::try_from(group.num_rows()).unwrap_or_default());
+            Some(*end)
+        });
+        let group_ends = group_ends.collect();
         Ok(Self {
             path: path.to_owned(),
             cache: Arc::clone(cache),
@@ -236,6 +252,8 @@ impl OpenFile {
             presence_leaf,
             column_ids,
             row_bytes,
+            scaled,
+            group_ends,
         })
     }
 
@@ -249,9 +267,7 @@ impl OpenFile {
         let (bytes, _) = read_section(&self.chunks, &self.path, &self.metadata, block_sums::KEY)?;
         let blocks = BlockSumsReader::decode(&bytes, count, columns);
         let blocks = Arc::new(blocks.map_err(|e| damaged(&self.path, "invalid block sums").caused_by(e))?);
-        if self.cache.admits(blocks.held_bytes() as u64) {
-            self.cache.insert_blocks(self.number, &blocks);
-        }
+        self.cache.insert_blocks(self.number, &blocks);
         Ok(blocks)
     }
 
@@ -265,6 +281,33 @@ impl OpenFile {
     /// Decoded bytes per row in the widest page of a leaf.
     pub(crate) fn row_bytes(&self, leaf: usize) -> u64 {
         self.row_bytes.get(leaf).copied().unwrap_or_default()
+    }
+
+    /// The logical type of a leaf. That of a scaled column is its float type.
+    pub(crate) fn data_type(&self, leaf: usize) -> Option<&DataType> {
+        let leaf = self.scaled(leaf).map_or(leaf, |scaled| scaled.exceptions_leaf);
+        self.metadata.schema().fields().get(leaf).map(|field| field.data_type())
+    }
+
+    /// How a leaf's integers become floats; `None` unless it is the integer leaf of a scaled column.
+    pub(crate) fn scaled(&self, leaf: usize) -> Option<ScaledColumn> {
+        *self.scaled.get(leaf)?
+    }
+
+    /// The number and the rows of the row group that contains `row`.
+    pub(super) fn row_group(&self, row: u64) -> Result<(usize, Range<u64>)> {
+        let group = self.group_ends.partition_point(|end| *end <= row);
+        let start = group.checked_sub(1).and_then(|before| self.group_ends.get(before));
+        let end = self.group_ends.get(group);
+        let end = end.ok_or_else(|| damaged(&self.path, "fewer rows than the table index lists"))?;
+        Ok((group, start.copied().unwrap_or_default()..*end))
+    }
+
+    /// The page statistics of a column whose values have `data_type`. The file need not have the column.
+    pub(crate) fn statistics(&self, column: ColumnId, data_type: &DataType) -> ColumnStatistics<'_> {
+        let leaf = self.leaf(column);
+        let scaled = leaf.and_then(|leaf| self.scaled(leaf));
+        ColumnStatistics::new(self.metadata.metadata(), column, data_type, leaf, scaled)
     }
 
     /// Leaf number of a column; `None` if the file has no such column.

@@ -1,17 +1,27 @@
 //! Reads, writes and verifies data files.
 
 mod checksum_reader;
+mod chunk;
+mod column_reader;
 mod data_file;
+mod decode;
+mod dictionary;
 mod error;
+mod leaf_decoder;
 mod links;
 mod orphans;
 mod reader;
+#[cfg(test)]
+mod tests;
 mod writer;
 
+pub(crate) use super::cache::Caching;
+pub(crate) use column_reader::{BLOCK_ROWS, ColumnReader, uncached_bytes};
 pub use data_file::verify_file;
 pub(crate) use data_file::{DataFile, OpenFile};
+pub(crate) use dictionary::materialize;
 pub(crate) use error::{damaged, io_error};
 pub(crate) use links::Links;
 pub(crate) use orphans::{check_manifest_is_current, data_files};
-pub(crate) use reader::{Decoded, ReadOptions, RowRange, RowReader, are_cached, trim_to_time};
+pub(crate) use reader::{Decoded, ReadOptions, RowRange, RowReader, trim_to_time};
 pub(crate) use writer::{FileSpec, FileWriter};

@@ -1,0 +1,187 @@
+//! Reads any rows of one column of a data file, in blocks and through the page cache.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::Int32Type;
+use arrow_array::{Array as _, ArrayRef, NullArray, new_empty_array};
+use arrow_schema::DataType;
+use model::Result;
+
+use super::chunk::Chunk;
+use super::data_file::OpenFile;
+use super::dictionary::copy_together;
+use super::leaf_decoder::{LeafDecoder, Rows};
+use crate::store::cache::{Caching, Part};
+
+/// Narrow columns are decoded and cached in blocks of this many rows, counted from the start of their row group.
+pub(crate) const BLOCK_ROWS: u64 = 8_192;
+/// Wide columns have fewer rows per block, so that a block has at most about this size.
+const BLOCK_BYTES: u64 = 1 << 20;
+/// A read keeps slices of at most this many blocks before it copies them, because a slice pins its whole block.
+const PINNED_BLOCKS_MAX: usize = 8;
+
+/// Reads a leaf as arrays of its logical type. Dictionary-encoded text and binary pages come as
+/// `Dictionary(Int32, _)`, with one shared array of values for each row group.
+#[derive(Debug)]
+pub(crate) struct ColumnReader {
+    file: Arc<OpenFile>,
+    leaf: usize,
+    caching: Caching,
+    decoder: LeafDecoder,
+    /// The rows that served the last read.
+    held: Option<Rows>,
+    /// The last pages that were decoded to fill a block, if they extend beyond it.
+    surplus: Option<Rows>,
+    has_filled: bool,
+}
+
+impl ColumnReader {
+    /// Does no I/O.
+    pub(crate) fn new(file: &Arc<OpenFile>, leaf: usize, caching: Caching) -> Result<Self> {
+        let decoder = LeafDecoder::new(file, leaf, caching)?;
+        let file = Arc::clone(file);
+        Ok(Self { file, leaf, caching, decoder, held: None, surplus: None, has_filled: false })
+    }
+
+    /// The end of the block that holds `row`. Reads within a block return slices of it.
+    pub(crate) fn block_end(&self, row: u64) -> u64 {
+        // Past the end of the file, `read` reports the error.
+        block_of(&self.file, self.leaf, row).map_or(u64::MAX, |block| block.end)
+    }
+
+    /// Reads any rows, in any order of calls. Blocks unless they are cached.
+    pub(crate) fn read(&mut self, rows: Range<u64>) -> Result<ArrayRef> {
+        self.read_ranges(std::slice::from_ref(&rows))
+    }
+
+    /// Reads the rows of all `ranges` into one array.
+    pub(crate) fn read_ranges(&mut self, ranges: &[Range<u64>]) -> Result<ArrayRef> {
+        let (mut copies, mut slices, mut pinned) = (Vec::new(), Vec::new(), 0);
+        for mut rows in ranges.iter().cloned() {
+            while !rows.is_empty() {
+                let held = match self.held.take().filter(|held| held.range.contains(&rows.start)) {
+                    Some(held) => held,
+                    None => {
+                        if pinned == PINNED_BLOCKS_MAX {
+                            copies.push(copy_together(&std::mem::take(&mut slices))?);
+                            pinned = 0;
+                        }
+                        pinned += 1;
+                        self.load(&rows)?
+                    }
+                };
+                slices.push(held.slice(&rows));
+                rows.start = held.range.end;
+                self.held = Some(held);
+            }
+        }
+        copies.append(&mut slices);
+        match copies.as_slice() {
+            [] => Ok(new_empty_array(self.file.data_type(self.leaf).unwrap_or(&DataType::Null))),
+            [array] => Ok(Arc::clone(array)),
+            arrays => copy_together(arrays),
+        }
+    }
+
+    /// Returns rows that include the first of `rows`.
+    fn load(&mut self, rows: &Range<u64>) -> Result<Rows> {
+        let block = block_of(&self.file, self.leaf, rows.start)?;
+        let part = Part::Block { leaf: self.leaf, first_row: block.start };
+        if let Some(array) = self.file.cache.array(self.file.number, part, self.caching) {
+            return Ok(Rows { array: self.with_dictionary(array, block.start)?, range: block });
+        }
+        if self.caching != Caching::Fill {
+            return self.decoder.decode(&self.file, rows.start..rows.end.min(block.end));
+        }
+        let array = self.decode_block(&block)?;
+        self.file.cache.insert_array(self.file.number, part, without_dictionary(&array));
+        self.has_filled = true;
+        Ok(Rows { range: block, array })
+    }
+
+    /// Decodes a block into buffers that hold nothing else.
+    fn decode_block(&mut self, block: &Range<u64>) -> Result<ArrayRef> {
+        let (mut slices, mut rest) = (Vec::new(), block.clone());
+        while !rest.is_empty() {
+            let rows = match self.surplus.take().filter(|rows| rows.range.contains(&rest.start)) {
+                Some(rows) => rows,
+                None => self.decoder.decode(&self.file, rest.clone())?,
+            };
+            if rows.range == *block {
+                return Ok(rows.array);
+            }
+            slices.push(rows.slice(&rest));
+            rest.start = rows.range.end;
+            self.surplus = Some(rows).filter(|rows| rows.range.end > block.end);
+        }
+        copy_together(&slices)
+    }
+
+    /// Reverses [`without_dictionary`] for the block that begins at `row`.
+    fn with_dictionary(&mut self, array: ArrayRef, row: u64) -> Result<ArrayRef> {
+        let Some(keys) = array.as_dictionary_opt::<Int32Type>() else { return Ok(array) };
+        let chunk = Chunk::at(&self.file, self.leaf, row)?;
+        let values = self.decoder.text_dictionary(&chunk)?;
+        if values.len() != keys.values().len() {
+            return Err(chunk.invalid("dictionary"));
+        }
+        Ok(Arc::new(keys.with_values(values)))
+    }
+}
+
+impl Drop for ColumnReader {
+    fn drop(&mut self) {
+        if self.has_filled {
+            self.file.cache.update_gauge();
+        }
+    }
+}
+
+/// The form in which a block is cached. A dictionary is an entry of its own, and blocks must not keep it alive after
+/// its eviction. A placeholder of the same length takes no memory, and saves checking the keys on each hit.
+fn without_dictionary(array: &ArrayRef) -> ArrayRef {
+    match array.as_dictionary_opt::<Int32Type>() {
+        Some(keys) => Arc::new(keys.with_values(Arc::new(NullArray::new(keys.values().len())))),
+        None => Arc::clone(array),
+    }
+}
+
+/// The rows of the block that holds `row`.
+fn block_of(file: &OpenFile, leaf: usize, row: u64) -> Result<Range<u64>> {
+    let (_, group) = file.row_group(row)?;
+    // With powers of two, the blocks of all columns end together.
+    let rows = 1 << (BLOCK_BYTES / file.row_bytes(leaf).max(1)).clamp(1, BLOCK_ROWS).ilog2();
+    let start = group.start + ((row - group.start) & !(rows - 1));
+    Ok(start..group.end.min(start.saturating_add(rows)))
+}
+
+/// Estimates what reading the sorted `ranges` of a leaf with [`Caching::Fill`] would add to the cache. Zero means
+/// that the read needs no I/O.
+pub(crate) fn uncached_bytes(file: &OpenFile, leaf: usize, ranges: &[Range<u64>]) -> u64 {
+    let is_text = matches!(file.data_type(leaf), Some(DataType::Utf8 | DataType::Binary));
+    let (mut bytes, mut next, mut group_end, mut row_bytes) = (0_u64, 0, 0, file.row_bytes(leaf));
+    for rows in ranges {
+        next = rows.start.max(next);
+        while next < rows.end {
+            let Ok(block) = block_of(file, leaf, next) else { return u64::MAX };
+            if is_text && next >= group_end {
+                let Ok(chunk) = Chunk::at(file, leaf, next) else { return u64::MAX };
+                let dictionary = chunk.dictionary_bytes();
+                let part = Part::Dictionary { leaf, group: chunk.group };
+                if chunk.has_only_keys() && !file.cache.contains(file.number, part) {
+                    bytes = bytes.saturating_add(dictionary.end.saturating_sub(dictionary.start));
+                }
+                row_bytes =
+                    if chunk.has_only_keys() { size_of::<i32>() as u64 } else { file.row_bytes(leaf) };
+                group_end = chunk.rows.end;
+            }
+            if !file.cache.contains(file.number, Part::Block { leaf, first_row: block.start }) {
+                bytes = bytes.saturating_add((block.end - block.start).saturating_mul(row_bytes));
+            }
+            next = block.end;
+        }
+    }
+    bytes
+}

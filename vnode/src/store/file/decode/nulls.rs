@@ -1,0 +1,69 @@
+//! Pages store no values for NULLs, but Arrow arrays have a slot for each row.
+
+use arrow_buffer::{BooleanBufferBuilder, NullBuffer};
+
+/// For each byte of a validity bitmap and each of its bits, the number of set bits below that one. The last entry
+/// counts all of them.
+static RANKS: [[u8; 9]; 256] = {
+    let mut ranks = [[0; 9]; 256];
+    let mut at = 0;
+    while at < 256 * 8 {
+        let (byte, bit) = (at / 8, at % 8);
+        ranks[byte][bit + 1] = ranks[byte][bit] + if (byte >> bit) & 1 == 1 { 1 } else { 0 };
+        at += 1;
+    }
+    ranks
+};
+
+/// Collects the validity of consecutive pages. It allocates nothing until a page has a NULL.
+#[derive(Debug)]
+pub(crate) struct Validity {
+    bits: Option<BooleanBufferBuilder>,
+    len: usize,
+    capacity: usize,
+}
+
+impl Validity {
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { bits: None, len: 0, capacity }
+    }
+
+    pub(crate) fn push(&mut self, rows: usize, nulls: Option<&NullBuffer>) {
+        match (nulls, &mut self.bits) {
+            (None, None) => {}
+            (None, Some(bits)) => bits.append_n(rows, true),
+            (Some(nulls), bits) => {
+                let bits = bits.get_or_insert_with(|| BooleanBufferBuilder::new(self.capacity));
+                bits.append_n(self.len - bits.len(), true);
+                bits.append_buffer(nulls.inner());
+            }
+        }
+        self.len += rows;
+    }
+
+    pub(crate) fn finish(self) -> Option<BooleanBufferBuilder> {
+        self.bits
+    }
+}
+
+/// Moves the values, one for each set bit of `validity`, to the positions of those bits. A NULL slot gets the next
+/// value or zero. `values` should have room for whole groups of eight rows.
+pub(crate) fn spread<T: Copy + Default>(values: &mut Vec<T>, validity: &BooleanBufferBuilder) {
+    let (bytes, mut next) = (validity.as_slice(), values.len());
+    values.resize(bytes.len() * 8, T::default());
+    // Going backwards overwrites only values that have already moved. The loop has no branch that depends on the
+    // data, because scattered NULLs would make it unpredictable.
+    for (group, byte) in bytes.iter().enumerate().rev() {
+        if next == 0 || next == (group + 1) * 8 {
+            break;
+        }
+        let [ranks @ .., count] = &RANKS[usize::from(*byte)];
+        next = next.saturating_sub(usize::from(*count));
+        let Some(from) = values.get(next..).and_then(<[T]>::first_chunk::<8>) else { break };
+        let moved: [T; 8] = std::array::from_fn(|at| from[usize::from(ranks[at] % 8)]);
+        if let Some(to) = values.get_mut(group * 8..).and_then(<[T]>::first_chunk_mut) {
+            *to = moved;
+        }
+    }
+    values.truncate(validity.len());
+}

@@ -1,0 +1,117 @@
+//! Operations on the dictionary arrays that a [`ColumnReader`](super::ColumnReader) returns.
+
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::{ByteArrayType, Int32Type};
+use arrow_array::{Array, ArrayRef, DictionaryArray, GenericByteArray, Int32Array};
+use arrow_buffer::OffsetBuffer;
+use arrow_schema::ArrowError;
+use arrow_select::concat::concat;
+use arrow_select::take::take;
+use model::{Error, Result};
+
+/// Values up to this size are copied as a whole slot, which takes two instructions instead of a call.
+const SLOT_BYTES: usize = 32;
+/// Filling the slots pays off if there are this many rows for each of them.
+const ROWS_PER_SLOT_MIN: usize = 8;
+
+/// Replaces dictionary keys by their values. Other arrays are returned as they are.
+pub(crate) fn materialize(array: &ArrayRef) -> Result<ArrayRef> {
+    let Some(array) = array.as_dictionary_opt::<Int32Type>() else { return Ok(Arc::clone(array)) };
+    let (keys, values) = (array.keys(), array.values());
+    let short = match values.as_string_opt() {
+        Some(values) => take_short(values, keys),
+        None => values.as_binary_opt().and_then(|values| take_short(values, keys)),
+    };
+    short.map_or_else(|| take(values, keys, None).map_err(copy_error), Ok)
+}
+
+/// A faster `take` for a few short values without NULLs; `None` for others.
+fn take_short<T: ByteArrayType<Offset = i32>>(
+    values: &GenericByteArray<T>,
+    keys: &Int32Array,
+) -> Option<ArrayRef> {
+    if values.len() > keys.len() / ROWS_PER_SLOT_MIN
+        || values.null_count() > 0
+        || keys.len() > i32::MAX as usize / SLOT_BYTES
+    {
+        return None;
+    }
+    // The extra slot is empty, and serves NULLs.
+    let mut slots = vec![([0; SLOT_BYTES], 0); values.len() + 1];
+    for ((slot, len), value) in slots.iter_mut().zip(values.iter().flatten()) {
+        let value: &[u8] = value.as_ref();
+        slot.get_mut(..value.len())?.copy_from_slice(value);
+        *len = i32::try_from(value.len()).ok()?;
+    }
+    let mut numbers = keys.values().clone();
+    if let Some(nulls) = keys.nulls() {
+        let (mut patched, empty) = (numbers.to_vec(), i32::try_from(values.len()).ok()?);
+        for row in (!nulls.inner()).set_indices() {
+            *patched.get_mut(row)? = empty;
+        }
+        numbers = patched.into();
+    }
+    let slot = |number: &i32| slots.get(number.cast_unsigned() as usize);
+    let (mut offsets, mut end) = (vec![0; keys.len() + 1], 0);
+    for (offset, number) in offsets.iter_mut().skip(1).zip(&numbers) {
+        end += slot(number)?.1;
+        *offset = end;
+    }
+    let end = usize::try_from(end).ok()?;
+    let mut data = vec![0; end + SLOT_BYTES];
+    for (offset, number) in offsets.iter().zip(&numbers) {
+        *data.get_mut(offset.cast_unsigned() as usize..)?.first_chunk_mut()? = slot(number)?.0;
+    }
+    data.truncate(end);
+    let offsets = OffsetBuffer::new(offsets.into());
+    Some(Arc::new(GenericByteArray::<T>::try_new(offsets, data.into(), keys.nulls().cloned()).ok()?))
+}
+
+/// Copies at least one array into new buffers. The result is a dictionary array if all of them share one dictionary.
+pub(super) fn copy_together(arrays: &[ArrayRef]) -> Result<ArrayRef> {
+    let values = arrays.first().and_then(|array| array.as_dictionary_opt::<Int32Type>()).map(|a| a.values());
+    let keys = arrays.iter().map(|array| {
+        let array = array.as_dictionary_opt::<Int32Type>()?;
+        Arc::ptr_eq(array.values(), values?).then_some(array.keys() as &dyn Array)
+    });
+    if let (Some(values), Some(keys)) = (values, keys.collect()) {
+        let keys = copy(keys)?.as_primitive::<Int32Type>().clone();
+        return Ok(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values)).map_err(copy_error)?));
+    }
+    let plain: Vec<ArrayRef> = arrays.iter().map(materialize).collect::<Result<_>>()?;
+    copy(plain.iter().map(AsRef::as_ref).collect())
+}
+
+fn copy(arrays: Vec<&dyn Array>) -> Result<ArrayRef> {
+    match arrays.as_slice() {
+        // `concat` would return a slice of a single array.
+        [array] => concat(&[*array, &array.slice(0, 0)]),
+        arrays => concat(arrays),
+    }
+    .map_err(copy_error)
+}
+
+fn copy_error(error: ArrowError) -> Error {
+    Error::internal("cannot copy decoded rows").caused_by(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow_array::StringArray;
+
+    use super::*;
+
+    #[test]
+    fn short_values_are_copied_from_slots() {
+        let keys: Int32Array = (0..100).map(|row| (row % 7 > 0).then_some(row % 3)).collect();
+        for keys in [keys.slice(9, 77), keys.values().iter().copied().collect()] {
+            for len in [SLOT_BYTES, SLOT_BYTES + 1] {
+                let values = StringArray::from_iter_values(["é", "", &"x".repeat(len)]);
+                let expected = take(&values, &keys, None).unwrap();
+                assert_eq!(take_short(&values, &keys), (len == SLOT_BYTES).then_some(expected));
+            }
+        }
+    }
+}

@@ -1,0 +1,305 @@
+//! Decodes the pages of one leaf column to Arrow arrays of the column's logical type.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::ArrayData;
+use arrow_array::{Array as _, ArrayRef, BooleanArray, DictionaryArray, Int32Array, make_array};
+use arrow_buffer::{ArrowNativeType, BooleanBufferBuilder, Buffer, NullBuffer};
+use arrow_schema::DataType;
+use model::Result;
+use parquet::basic::Type;
+
+use super::chunk::{Chunk, ReadBuffer, len};
+use super::data_file::OpenFile;
+use super::decode::header::Encoding;
+use super::decode::nulls::{Validity, spread};
+use super::decode::numbers::{self, Physical};
+use super::decode::page::Page;
+use super::decode::text::TextPage;
+use super::decode::{booleans, hybrid};
+use super::error::damaged;
+use crate::store::cache::{Caching, Part};
+
+/// Decoded rows, and their position in the file.
+#[derive(Clone, Debug)]
+pub(super) struct Rows {
+    pub(super) range: Range<u64>,
+    pub(super) array: ArrayRef,
+}
+
+/// Appends the values of a page that has no dictionary keys.
+type PageDecoder<'a, T> = &'a dyn Fn(&Page, &mut Vec<T>) -> Option<()>;
+
+/// Decodes one leaf. It keeps what the next call is likely to need again.
+#[derive(Debug)]
+pub(super) struct LeafDecoder {
+    leaf: usize,
+    data_type: DataType,
+    caching: Caching,
+    buffer: ReadBuffer,
+    /// The last dictionary, with its row group.
+    dictionary: Option<(usize, ArrayRef)>,
+    /// The last text page without a dictionary, with its rows.
+    text: Option<(Range<u64>, TextPage)>,
+    /// Decodes the exceptions of a scaled column, once there are any.
+    exceptions: Option<Box<Self>>,
+}
+
+impl LeafDecoder {
+    pub(super) fn new(file: &OpenFile, leaf: usize, caching: Caching) -> Result<Self> {
+        let data_type = file.data_type(leaf).cloned();
+        let data_type = data_type.ok_or_else(|| damaged(&file.path, format!("column {leaf} is missing")))?;
+        let buffer = ReadBuffer::default();
+        Ok(Self { leaf, data_type, caching, buffer, dictionary: None, text: None, exceptions: None })
+    }
+
+    /// Decodes `rows`, which must not be empty. The result contains at least the first of them. It may begin earlier
+    /// and end later, because most pages are decoded whole.
+    pub(super) fn decode(&mut self, file: &OpenFile, rows: Range<u64>) -> Result<Rows> {
+        let chunk = Chunk::at(file, self.leaf, rows.start)?;
+        let pages = chunk.pages_of(&rows);
+        let decoded = match self.data_type {
+            DataType::Utf8 | DataType::Binary => self.text(&chunk, pages, &rows)?,
+            DataType::Boolean => self.booleans(&chunk, pages)?,
+            _ => self.numbers(&chunk, pages)?,
+        };
+        let is_valid = decoded.range.contains(&rows.start) && decoded.array.len() == len(&decoded.range);
+        is_valid.then_some(decoded).ok_or_else(|| chunk.invalid("page index"))
+    }
+
+    /// Chooses the conversion from the physical type to the logical one.
+    #[expect(clippy::cast_possible_truncation, reason = "small integers are stored as INT32")]
+    fn numbers(&mut self, chunk: &Chunk<'_>, pages: Range<usize>) -> Result<Rows> {
+        let column = chunk.file.metadata.parquet_schema().column(self.leaf);
+        let is_long = matches!(column.physical_type(), Type::INT64 | Type::DOUBLE);
+        if let Some(scaled) = chunk.file.scaled(self.leaf) {
+            let scale = scaled.scale;
+            return match (scaled.is_double, is_long) {
+                (true, true) => self.fixed(chunk, pages, &via::<i64, _>(|i, v| scale.extend_f64(i, v))),
+                (true, false) => self.fixed(chunk, pages, &via::<i32, _>(|i, v| scale.extend_f64(i, v))),
+                (false, true) => self.fixed(chunk, pages, &via::<i64, _>(|i, v| scale.extend_f32(i, v))),
+                (false, false) => self.fixed(chunk, pages, &via::<i32, _>(|i, v| scale.extend_f32(i, v))),
+            };
+        }
+        match (column.physical_type(), self.data_type.primitive_width()) {
+            (Type::INT32, Some(1)) => self.fixed(chunk, pages, &mapped(|value: i32| value as i8)),
+            (Type::INT32, Some(2)) => self.fixed(chunk, pages, &mapped(|value: i32| value as i16)),
+            (Type::INT32 | Type::FLOAT, Some(4)) => self.fixed(chunk, pages, &direct::<i32>),
+            (Type::INT64 | Type::DOUBLE, Some(8)) => self.fixed(chunk, pages, &direct::<i64>),
+            (Type::INT32, Some(16)) => self.fixed(chunk, pages, &mapped::<i32, _>(i128::from)),
+            (Type::INT64, Some(16)) => self.fixed(chunk, pages, &mapped::<i64, _>(i128::from)),
+            (Type::FIXED_LEN_BYTE_ARRAY, Some(16)) => self.fixed(chunk, pages, &|page, values| {
+                let width = usize::try_from(column.type_length()).ok()?;
+                numbers::wide_decimals(page.encoding, &page.values, page.count(), width, values)
+            }),
+            _ => Err(chunk.invalid("column type")),
+        }
+    }
+
+    /// Decodes pages of values that have the width of `T`.
+    fn fixed<T: ArrowNativeType>(
+        &mut self,
+        chunk: &Chunk<'_>,
+        pages: Range<usize>,
+        decode: PageDecoder<'_, T>,
+    ) -> Result<Rows> {
+        let range = chunk.rows_of(&pages)?;
+        let mut values = Vec::with_capacity(len(&range).next_multiple_of(8));
+        let mut validity = Validity::new(len(&range));
+        for number in pages.clone() {
+            let page = chunk.page(number..pages.end, &mut self.buffer)?;
+            validity.push(page.rows, page.nulls.as_ref());
+            let outcome = match page.encoding {
+                _ if page.count() == 0 => Some(()),
+                Encoding::Dictionary => {
+                    let dictionary = self.dictionary(chunk, &|page, data_type| {
+                        let mut values = Vec::new();
+                        decode(&page, &mut values)?;
+                        primitive(data_type, values.len(), Buffer::from_vec(values), None)
+                    })?;
+                    let mut keys = Vec::new();
+                    hybrid::keys(&page.values, page.count(), &mut keys)
+                        .and_then(|()| numbers::gather(dictionary.to_data().buffer(0), &keys, &mut values))
+                }
+                _ => decode(&page, &mut values),
+            };
+            outcome.ok_or_else(|| chunk.invalid("values"))?;
+        }
+        let mut validity = validity.finish();
+        if let Some(validity) = &mut validity {
+            spread(&mut values, validity);
+            self.add_exceptions(chunk.file, &range, &mut values, validity)?;
+        }
+        let array = primitive(&self.data_type, values.len(), Buffer::from_vec(values), nulls(validity));
+        Ok(Rows { range, array: array.ok_or_else(|| chunk.invalid("values"))? })
+    }
+
+    /// Fills in the values of a scaled column that are not stored as integers.
+    fn add_exceptions<T: ArrowNativeType>(
+        &mut self,
+        file: &OpenFile,
+        rows: &Range<u64>,
+        values: &mut [T],
+        validity: &mut BooleanBufferBuilder,
+    ) -> Result<()> {
+        let Some(leaf) = file.scaled(self.leaf).map(|scaled| scaled.exceptions_leaf) else { return Ok(()) };
+        let chunk = Chunk::at(file, leaf, rows.start)?;
+        for page in chunk.pages_of(rows) {
+            let page = chunk.rows_of(&(page..page + 1))?;
+            let shared = page.start.max(rows.start)..page.end.min(rows.end);
+            if shared.is_empty() || chunk.is_null(&shared) {
+                continue;
+            }
+            let decoder = match &mut self.exceptions {
+                Some(decoder) => decoder,
+                none => none.insert(Box::new(Self::new(file, leaf, self.caching)?)),
+            };
+            let exceptions = decoder.decode(file, shared.clone())?.slice(&shared).to_data();
+            let (stored, start) = (exceptions.buffer::<T>(0), len(&(rows.start..shared.start)));
+            let set = |at: usize| {
+                if let (Some(value), Some(exception)) = (values.get_mut(start + at), stored.get(at)) {
+                    *value = *exception;
+                    validity.set_bit(start + at, true);
+                }
+            };
+            match exceptions.nulls() {
+                Some(nulls) => nulls.valid_indices().for_each(set),
+                None => (0..exceptions.len()).for_each(set),
+            }
+        }
+        Ok(())
+    }
+
+    fn booleans(&mut self, chunk: &Chunk<'_>, pages: Range<usize>) -> Result<Rows> {
+        let range = chunk.rows_of(&pages)?;
+        let (mut values, mut validity) = (BooleanBufferBuilder::new(len(&range)), Validity::new(len(&range)));
+        for number in pages.clone() {
+            let page = chunk.page(number..pages.end, &mut self.buffer)?;
+            validity.push(page.rows, page.nulls.as_ref());
+            booleans::decode(&page, &mut values).ok_or_else(|| chunk.invalid("values"))?;
+        }
+        Ok(Rows { range, array: Arc::new(BooleanArray::new(values.build(), nulls(validity.finish()))) })
+    }
+
+    /// Decodes pages of keys, or the part of `rows` that is in one page without a dictionary.
+    fn text(&mut self, chunk: &Chunk<'_>, pages: Range<usize>, rows: &Range<u64>) -> Result<Rows> {
+        let (range, text) = match &mut self.text {
+            Some(held) if held.0.contains(&rows.start) => held,
+            held => {
+                *held = None;
+                let pages = if chunk.has_only_keys() { pages } else { pages.start..pages.start + 1 };
+                let page = chunk.page(pages.clone(), &mut self.buffer)?;
+                if page.encoding == Encoding::Dictionary {
+                    return self.keys(chunk, pages, page);
+                }
+                let text = TextPage::new(page, chunk.text_bytes_max());
+                let range = chunk.rows_of(&(pages.start..pages.start + 1))?;
+                held.insert((range, text.ok_or_else(|| chunk.invalid("values"))?))
+            }
+        };
+        let end = rows.end.min(range.end);
+        let array = text.array(len(&(range.start..rows.start))..len(&(range.start..end)), &self.data_type);
+        Ok(Rows { range: rows.start..end, array: array.ok_or_else(|| chunk.invalid("values"))? })
+    }
+
+    /// Decodes `pages`, of which `first` is already read, to a dictionary array.
+    fn keys(&mut self, chunk: &Chunk<'_>, pages: Range<usize>, first: Page) -> Result<Rows> {
+        let range = chunk.rows_of(&pages)?;
+        let mut keys = Vec::with_capacity(len(&range).next_multiple_of(8));
+        let (mut validity, mut first) = (Validity::new(len(&range)), Some(first));
+        for number in pages.clone() {
+            let page = first.take().map_or_else(|| chunk.page(number..pages.end, &mut self.buffer), Ok)?;
+            validity.push(page.rows, page.nulls.as_ref());
+            let is_valid = page.encoding == Encoding::Dictionary
+                && (page.count() == 0 || hybrid::keys(&page.values, page.count(), &mut keys).is_some());
+            if !is_valid {
+                return Err(chunk.invalid("dictionary keys"));
+            }
+        }
+        let validity = validity.finish();
+        if let Some(validity) = &validity {
+            spread(&mut keys, validity);
+        }
+        let keys = Int32Array::try_new(keys.into(), nulls(validity));
+        let values = self.text_dictionary(chunk)?;
+        let array = keys.and_then(|keys| DictionaryArray::try_new(keys, values));
+        Ok(Rows { range, array: Arc::new(array.map_err(|e| chunk.invalid("dictionary keys").caused_by(e))?) })
+    }
+
+    /// The dictionary of a text or binary chunk. Consecutive calls for one chunk return the same `Arc`.
+    pub(super) fn text_dictionary(&mut self, chunk: &Chunk<'_>) -> Result<ArrayRef> {
+        self.dictionary(chunk, &|page, data_type| {
+            let rows = 0..page.rows;
+            TextPage::new(page, usize::MAX)?.array(rows, data_type)
+        })
+    }
+
+    fn dictionary(
+        &mut self,
+        chunk: &Chunk<'_>,
+        decode: &dyn Fn(Page, &DataType) -> Option<ArrayRef>,
+    ) -> Result<ArrayRef> {
+        if let Some((_, values)) = self.dictionary.as_ref().filter(|(group, _)| *group == chunk.group) {
+            return Ok(Arc::clone(values));
+        }
+        let (file, part) = (chunk.file, Part::Dictionary { leaf: self.leaf, group: chunk.group });
+        let values = match file.cache.array(file.number, part, self.caching) {
+            Some(values) => values,
+            None => {
+                let values = decode(chunk.dictionary_page()?, &self.data_type);
+                let values = values.ok_or_else(|| chunk.invalid("dictionary"))?;
+                if self.caching == Caching::Fill {
+                    file.cache.insert_array(file.number, part, Arc::clone(&values));
+                }
+                values
+            }
+        };
+        self.dictionary = Some((chunk.group, Arc::clone(&values)));
+        Ok(values)
+    }
+}
+
+impl Rows {
+    /// The part of `rows` that is here, without a copy. `rows` must begin here.
+    pub(super) fn slice(&self, rows: &Range<u64>) -> ArrayRef {
+        let rows = rows.start..rows.end.min(self.range.end);
+        if rows == self.range {
+            return Arc::clone(&self.array);
+        }
+        self.array.slice(len(&(self.range.start..rows.start)), len(&rows))
+    }
+}
+
+/// Decodes values that need no conversion.
+fn direct<P: Physical>(page: &Page, values: &mut Vec<P>) -> Option<()> {
+    numbers::decode(page.encoding, &page.values, page.count(), values)
+}
+
+/// Decodes values of the physical type `P`, and has `extend` convert them.
+fn via<P: Physical, T>(extend: impl Fn(&[P], &mut Vec<T>)) -> impl Fn(&Page, &mut Vec<T>) -> Option<()> {
+    move |page, values| {
+        let mut stored = Vec::new();
+        direct(page, &mut stored)?;
+        extend(&stored, values);
+        Some(())
+    }
+}
+
+fn mapped<P: Physical, T>(convert: impl Fn(P) -> T) -> impl Fn(&Page, &mut Vec<T>) -> Option<()> {
+    via(move |stored: &[P], values: &mut Vec<T>| values.extend(stored.iter().map(|value| convert(*value))))
+}
+
+fn nulls(validity: Option<BooleanBufferBuilder>) -> Option<NullBuffer> {
+    validity.map(|bits| NullBuffer::new(bits.build())).filter(|nulls| nulls.null_count() > 0)
+}
+
+fn primitive(
+    data_type: &DataType,
+    len: usize,
+    values: Buffer,
+    nulls: Option<NullBuffer>,
+) -> Option<ArrayRef> {
+    let data = ArrayData::builder(data_type.clone()).len(len).add_buffer(values).nulls(nulls).build();
+    data.ok().map(make_array)
+}

@@ -1,0 +1,353 @@
+//! Compares [`ColumnReader`] with the `parquet` crate's reader, and feeds it corrupt pages.
+
+use std::collections::HashMap;
+use std::ops::{Deref, Range};
+use std::sync::Arc;
+
+use arrow::compute::{cast, nullif};
+use arrow_array::cast::AsArray as _;
+use arrow_array::types::Int32Type;
+use arrow_array::*;
+use arrow_schema::{DataType, Field, Schema, TimeUnit};
+use arrow_select::concat::concat;
+use bytes::Bytes;
+use model::{Code, TableUid, Version};
+use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
+use parquet::arrow::arrow_writer::ArrowWriterOptions;
+use parquet::arrow::{ArrowWriter, PARQUET_FIELD_ID_META_KEY};
+use parquet::basic::{Compression, Encoding};
+use parquet::file::metadata::KeyValue;
+use parquet::file::properties::{WriterProperties, WriterPropertiesBuilder, WriterVersion};
+use rand::prelude::*;
+use rand_chacha::ChaCha8Rng;
+use wal::disk::StdDisk;
+
+use super::column_reader::BLOCK_ROWS;
+use super::*;
+use crate::store::cache::PageCache;
+use crate::store::format::table_index::{self, TableIndex};
+use crate::store::manifest::FileMeta;
+
+const CACHINGS: [Caching; 3] = [Caching::Bypass, Caching::Fill, Caching::Read];
+/// The field id of the exceptions of column 1, for integers that are divided.
+const EXCEPTIONS_FIELD: i32 = 1 + (1 << 17);
+
+/// A Parquet file with a table index. The columns have the field ids 1 and [`EXCEPTIONS_FIELD`].
+fn write(columns: &[ArrayRef], is_nullable: bool, properties: WriterPropertiesBuilder) -> Vec<u8> {
+    let fields = columns.iter().zip([1, EXCEPTIONS_FIELD]).map(|(column, id)| {
+        let metadata = HashMap::from([(PARQUET_FIELD_ID_META_KEY.to_owned(), id.to_string())]);
+        Field::new(format!("c{id}"), column.data_type().clone(), is_nullable).with_metadata(metadata)
+    });
+    let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+    let batch = RecordBatch::try_new(Arc::clone(&schema), columns.to_vec()).unwrap();
+    let options =
+        ArrowWriterOptions::new().with_properties(properties.build()).with_skip_arrow_metadata(true);
+    let mut writer = ArrowWriter::try_new_with_options(Vec::new(), schema, options).unwrap();
+    writer.write(&batch).unwrap();
+    writer.flush().unwrap();
+    let mut tables = TableIndex::default();
+    tables.push(TableUid(1), batch.num_rows() as u64, 0, 0);
+    let index = tables.encode().unwrap();
+    let place = format!("{},{},{}", writer.bytes_written(), index.len(), crc32fast::hash(&index));
+    writer.write_all(&index).unwrap();
+    writer.append_key_value_metadata(KeyValue::new(table_index::KEY.to_owned(), place));
+    writer.into_inner().unwrap()
+}
+
+/// An open file and its directory, which must outlive it because descriptors may be closed and reopened.
+struct TestFile {
+    file: Arc<OpenFile>,
+    _dir: tempfile::TempDir,
+}
+
+impl Deref for TestFile {
+    type Target = Arc<OpenFile>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.file
+    }
+}
+
+/// Opens `bytes` as a data file whose checksums match, with a cache of its own.
+fn open(bytes: &[u8], rows: usize) -> TestFile {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("f"), bytes).unwrap();
+    let meta = FileMeta {
+        name: "f".to_owned(),
+        owner: TableUid(1),
+        bucket: 0,
+        generation: 1,
+        rows: rows as u64,
+        tables: 1,
+        first_table: TableUid(1),
+        last_table: TableUid(1),
+        first_version: Version(1),
+        last_version: Version(1),
+        first_tick: 0,
+        last_tick_inclusive: 0,
+        partial: false,
+        bytes: bytes.len() as u64,
+        checksum: crc32fast::hash(bytes),
+        footer_bytes: 0,
+        footer_checksum: 0,
+    };
+    let file = DataFile::new(Arc::new(StdDisk), dir.path(), meta, &Arc::new(PageCache::new(1 << 30)));
+    TestFile { file: file.open().unwrap(), _dir: dir }
+}
+
+/// Every stored type with every encoding that it can have. `None` is a dictionary.
+fn cases() -> Vec<(DataType, Option<Encoding>)> {
+    use DataType::*;
+    let integers =
+        [Int8, Int16, Int32, Int64, UInt8, UInt16, UInt32, UInt64, Decimal128(9, 2), Decimal128(18, 3)];
+    let integers = integers.into_iter().chain([Timestamp(TimeUnit::Nanosecond, None)]);
+    let integers = integers.map(|of| (of, vec![Encoding::DELTA_BINARY_PACKED, Encoding::BYTE_STREAM_SPLIT]));
+    let split = [Float32, Float64, Decimal128(20, 1), Decimal128(38, 9)];
+    let split = split.map(|of| (of, vec![Encoding::BYTE_STREAM_SPLIT]));
+    let texts =
+        [Utf8, Binary].map(|of| (of, vec![Encoding::DELTA_LENGTH_BYTE_ARRAY, Encoding::DELTA_BYTE_ARRAY]));
+    let all = integers.chain(split).chain(texts).chain([(Boolean, vec![Encoding::RLE])]);
+    all.flat_map(|(of, own)| {
+        own.into_iter()
+            .map(Some)
+            .chain([Some(Encoding::PLAIN), None])
+            .map(move |encoding| (of.clone(), encoding))
+    })
+    .collect()
+}
+
+/// Runs of constant, ascending and random numbers of every bit width.
+fn integers(rng: &mut ChaCha8Rng, rows: usize) -> Vec<i64> {
+    let (mut values, mut last) = (Vec::new(), 0_i64);
+    let width_max = *[3, 12, 64, 64].choose(rng).unwrap();
+    while values.len() < rows {
+        let (width, kind) = (rng.random_range(1..=width_max), rng.random_range(0..4));
+        for _ in 0..rng.random_range(1..600) {
+            let random = rng.random::<i64>() >> (64 - width);
+            last = match kind {
+                0 => last,
+                1 if width_max > 3 => last.wrapping_add(random),
+                _ => random,
+            };
+            values.push(last);
+        }
+    }
+    values.truncate(rows);
+    values
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "any bits will do")]
+fn column(rng: &mut ChaCha8Rng, data_type: &DataType, rows: usize) -> ArrayRef {
+    let values = integers(rng, rows).into_iter();
+    let text = |value: i64| format!("é{value}").repeat(value.unsigned_abs() as usize % 4);
+    match data_type {
+        DataType::Boolean => Arc::new(values.map(|value| Some(value & 1 == 1)).collect::<BooleanArray>()),
+        DataType::Utf8 => Arc::new(StringArray::from_iter_values(values.map(text))),
+        DataType::Binary => Arc::new(BinaryArray::from_iter_values(values.map(text))),
+        DataType::Decimal128(precision, _) => {
+            let limit = 10_i128.pow(u32::from(*precision));
+            let values = values.map(|value| i128::from(value) * i128::from(value | 1).abs() % limit);
+            Arc::new(Decimal128Array::from_iter_values(values).with_data_type(data_type.clone()))
+        }
+        _ => {
+            let width = data_type.primitive_width().unwrap();
+            let bytes: Vec<u8> =
+                values.flat_map(|value| value.to_le_bytes().into_iter().take(width)).collect();
+            let data = arrow::array::ArrayData::builder(data_type.clone()).len(rows);
+            make_array(data.add_buffer(arrow_buffer::Buffer::from_slice_ref(bytes)).build().unwrap())
+        }
+    }
+}
+
+/// A mask that is never set, always set, or set in stretches of different density.
+fn mask(rng: &mut ChaCha8Rng, rows: usize) -> BooleanArray {
+    let densities =
+        *[&[0.0][..], &[1.0], &[0.05], &[0.0, 1.0], &[0.0, 0.01, 0.5, 0.99, 1.0]].choose(rng).unwrap();
+    let mut mask = Vec::new();
+    while mask.len() < rows {
+        let (density, len_max) = (*densities.choose(rng).unwrap(), *[20, 6_000].choose(rng).unwrap());
+        let len = rng.random_range(1..len_max);
+        mask.extend((0..len).map(|_| rng.random_bool(density)));
+    }
+    mask.truncate(rows);
+    mask.into()
+}
+
+fn properties(rng: &mut ChaCha8Rng, encoding: Option<Encoding>) -> WriterPropertiesBuilder {
+    let page_rows = *[37, 1_000, 4_096, 4_096, 11_000].choose(rng).unwrap();
+    let builder = WriterProperties::builder()
+        .set_writer_version(*[WriterVersion::PARQUET_1_0, WriterVersion::PARQUET_2_0].choose(rng).unwrap())
+        .set_compression(
+            *[Compression::UNCOMPRESSED, Compression::ZSTD(Default::default())].choose(rng).unwrap(),
+        )
+        .set_write_page_header_statistics(rng.random())
+        .set_max_row_group_row_count(Some(*[9_001, 1 << 20].choose(rng).unwrap()))
+        .set_write_batch_size(page_rows.min(1_024))
+        .set_data_page_row_count_limit(page_rows);
+    match encoding {
+        Some(encoding) => builder.set_dictionary_enabled(false).set_encoding(encoding),
+        // A small dictionary is abandoned within the chunk.
+        None => builder
+            .set_encoding(Encoding::PLAIN)
+            .set_dictionary_page_size_limit(*[4_000, 1 << 20].choose(rng).unwrap()),
+    }
+}
+
+/// A file with one random column.
+fn random_file(rng: &mut ChaCha8Rng, (of, encoding): &(DataType, Option<Encoding>), rows: usize) -> Vec<u8> {
+    let (mut values, is_nullable) = (column(rng, of, rows), rng.random_bool(0.8));
+    if is_nullable {
+        values = nullif(&values, &mask(rng, rows)).unwrap();
+    }
+    write(&[values], is_nullable, properties(rng, *encoding))
+}
+
+/// Reads the first leaf whole and in random ranges, with each kind of caching.
+fn assert_reads(rng: &mut ChaCha8Rng, file: &Arc<OpenFile>, expected: &ArrayRef, case: &str) {
+    let rows = expected.len();
+    for caching in CACHINGS {
+        let mut reader = ColumnReader::new(file, 0, caching).unwrap();
+        for round in 0..6 {
+            let mut range = || {
+                let (start, len_max) = (rng.random_range(0..rows), *[3, 300, 9_000].choose(rng).unwrap());
+                start..rows.min(start + rng.random_range(0..len_max))
+            };
+            let ranges: Vec<Range<usize>> = match round {
+                3 => std::iter::once(0..rows).collect(),
+                4 => (0..20).map(|_| range()).collect(),
+                _ => vec![range()],
+            };
+            let slices: Vec<_> = ranges.iter().map(|rows| expected.slice(rows.start, rows.len())).collect();
+            let expected = concat(&slices.iter().map(AsRef::as_ref).collect::<Vec<_>>()).unwrap();
+            let ranges: Vec<_> = ranges.iter().map(|rows| rows.start as u64..rows.end as u64).collect();
+            let found = materialize(&reader.read_ranges(&ranges).expect(case)).unwrap();
+            found.to_data().validate_full().unwrap();
+            assert!(found.to_data() == expected.to_data(), "{case} {caching:?} {ranges:?}");
+        }
+    }
+}
+
+#[test]
+fn every_type_and_encoding_reads_like_the_parquet_crate() {
+    for (seed, case) in (0..).zip(cases().iter().cycle().take(4 * cases().len())) {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let rows_max = *[70, 20_000, 20_000].choose(rng).unwrap();
+        let rows = rng.random_range(1..rows_max);
+        let bytes = random_file(rng, case, rows);
+        let file = open(&bytes, rows);
+        let batch = ParquetRecordBatchReader::try_new(Bytes::from(bytes), rows).unwrap().next().unwrap();
+        assert_reads(rng, &file, batch.unwrap().column(0), &format!("seed={seed} {case:?}"));
+    }
+}
+
+#[test]
+fn scaled_columns_combine_integers_and_exceptions() {
+    for seed in 0..40 {
+        let (rng, rows) = (&mut ChaCha8Rng::seed_from_u64(seed), 12_000);
+        let float = if rng.random() { DataType::Float64 } else { DataType::Float32 };
+        let precision = if rng.random() { 9 } else { 15 };
+        let integers = column(rng, &DataType::Decimal128(precision, 2), rows);
+        let decimals = integers.as_primitive::<types::Decimal128Type>().values().iter();
+        let decimals: Float64Array = decimals.map(|integer| *integer as f64 / 100.0).collect();
+        let (decimals, others) = (cast(&decimals, &float).unwrap(), column(rng, &float, rows));
+        let (is_exception, is_null) = (mask(rng, rows), mask(rng, rows));
+        let expected = arrow_select::zip::zip(&is_exception, &others, &decimals).unwrap();
+        let leaves =
+            [nullif(&integers, &is_exception), nullif(&others, &arrow::compute::not(&is_exception).unwrap())];
+        let leaves = leaves.map(|leaf| nullif(&leaf.unwrap(), &is_null).unwrap());
+        let encoding = *[None, Some(Encoding::BYTE_STREAM_SPLIT)].choose(rng).unwrap();
+        let file = open(&write(&leaves, true, properties(rng, encoding)), rows);
+        assert_eq!((file.data_type(0), file.column_ids.len()), (Some(&float), 1));
+        assert_reads(rng, &file, &nullif(&expected, &is_null).unwrap(), &format!("seed={seed}"));
+    }
+}
+
+#[test]
+fn pages_of_exceptions_are_not_read_if_they_are_all_null() {
+    let integers = Decimal128Array::from_iter((0..200).map(|row| (row % 100 > 0).then_some(row)));
+    let integers = Arc::new(integers.with_precision_and_scale(9, 0).unwrap());
+    let exceptions: Float64Array = (0..200).map(|row| (row == 100).then_some(0.5)).collect();
+    let pages = WriterProperties::builder().set_write_batch_size(100).set_data_page_row_count_limit(100);
+    let mut bytes = write(&[integers, Arc::new(exceptions)], true, pages);
+    let index = open(&bytes, 200).metadata.metadata().offset_index().unwrap()[0][1].clone();
+    bytes[usize::try_from(index.page_locations()[0].offset).unwrap()] = 0xff;
+    let file = open(&bytes, 200);
+    let read = |leaf| ColumnReader::new(&file, leaf, Caching::Bypass).unwrap().read(0..200);
+    assert_eq!(read(1).unwrap_err().code(), Code::Damaged);
+    assert_eq!(read(0).unwrap().null_count(), 1);
+}
+
+#[test]
+fn corrupt_pages_are_reported_as_damage() {
+    let mut failures = 0;
+    for (seed, case) in (0..).zip(cases()) {
+        let (rng, rows) = (&mut ChaCha8Rng::seed_from_u64(seed), 300);
+        let intact = random_file(rng, &case, rows);
+        let (start, len) = open(&intact, rows).metadata.metadata().row_group(0).column(0).byte_range();
+        for _ in 0..60 {
+            let mut bytes = intact.clone();
+            // Headers and levels come first.
+            let len = if rng.random() { len } else { len.min(50) };
+            let at = usize::try_from(start + rng.random_range(0..len)).unwrap();
+            let end = usize::try_from(start + len).unwrap().min(at + *[1, 1, 9].choose(rng).unwrap());
+            let byte = rng.random();
+            bytes[at..end].fill(*[0, 0x7f, 0xff, byte].choose(rng).unwrap());
+            let file = open(&bytes, rows);
+            let mut reader = ColumnReader::new(&file, 0, Caching::Fill).unwrap();
+            match reader.read(0..rows as u64).and_then(|array| materialize(&array)) {
+                Ok(array) => {
+                    assert!(array.len() == rows && array.to_data().validate_full().is_ok(), "{seed}")
+                }
+                Err(error) => {
+                    assert_eq!(error.code(), Code::Damaged, "seed={seed} {error}");
+                    failures += 1;
+                }
+            }
+        }
+    }
+    assert!(failures > 1_000, "{failures}");
+}
+
+#[test]
+fn blocks_are_cached_once_and_share_their_dictionary() {
+    let rows = 3 * BLOCK_ROWS;
+    let texts = StringArray::from_iter_values((0..rows).map(|row| format!("state {}", row % 5)));
+    let properties = WriterProperties::builder().set_data_page_row_count_limit(4_096);
+    let file = open(&write(&[Arc::new(texts)], true, properties), usize::try_from(rows).unwrap());
+    let read = |caching, rows: Range<u64>| {
+        let array = ColumnReader::new(&file, 0, caching).unwrap().read(rows).unwrap();
+        array.as_dictionary::<Int32Type>().clone()
+    };
+    let uncached = |rows: Range<u64>| uncached_bytes(&file, 0, std::slice::from_ref(&rows));
+    read(Caching::Read, 0..rows);
+    assert_eq!(file.cache.bytes(), 0);
+
+    let first = read(Caching::Fill, 5..6);
+    assert_eq!((uncached(0..BLOCK_ROWS), uncached(0..rows)), (0, 2 * 4 * BLOCK_ROWS));
+    assert_eq!(read(Caching::Read, 5..100).keys().values().as_ptr(), first.keys().values().as_ptr());
+    assert_ne!(read(Caching::Bypass, 5..6).keys().values().as_ptr(), first.keys().values().as_ptr());
+
+    assert!(Arc::ptr_eq(read(Caching::Fill, 0..rows).values(), first.values()));
+    assert!((4 * rows..5 * rows).contains(&(file.cache.bytes() as u64)), "{}", file.cache.bytes());
+}
+
+#[test]
+fn wide_values_with_shared_prefixes_are_decoded_in_bounded_blocks() {
+    let texts = (0..1_000).map(|row| format!("{}{row}", "w".repeat(10_000)));
+    let texts: ArrayRef = Arc::new(StringArray::from_iter_values(texts));
+    let properties = WriterProperties::builder().set_dictionary_enabled(false);
+    let properties = properties.set_encoding(Encoding::DELTA_BYTE_ARRAY).set_data_page_size_limit(1 << 30);
+    let file = open(&write(&[Arc::clone(&texts)], true, properties), 1_000);
+    for caching in CACHINGS {
+        let mut reader = ColumnReader::new(&file, 0, caching).unwrap();
+        for row in [900, 0, 500] {
+            assert_eq!(reader.block_end(row), (row + 1).next_multiple_of(64));
+            let found = reader.read(row..row + 2).unwrap();
+            assert!(found.get_array_memory_size() < 1 << 20, "{caching:?}");
+            assert!(
+                found.to_data() == texts.slice(usize::try_from(row).unwrap(), 2).to_data(),
+                "{caching:?}"
+            );
+        }
+    }
+}
