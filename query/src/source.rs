@@ -171,6 +171,25 @@ impl Relations {
         found.ok_or_else(|| no_table(Code::TableNotExist, name))
     }
 
+    /// Splits the vnodes of super tables that have fewer of them than `parallelism`, so that each core has one to scan.
+    pub fn split_vnodes(&mut self, parallelism: usize) {
+        for (_, Relation { kind, vnodes, .. }) in &mut self.known {
+            let parts_max = parallelism / vnodes.len().max(1);
+            match kind {
+                RelationKind::View(view) => Arc::make_mut(view).relations.split_vnodes(parallelism),
+                RelationKind::Stable(stable)
+                    if parts_max > 1 && vnodes.iter().all(|v| v.remote().is_none()) =>
+                {
+                    let parts = |vnode: &Arc<dyn VnodeSource>| {
+                        vnode.split(stable.uid, parts_max).unwrap_or_else(|| vec![Arc::clone(vnode)])
+                    };
+                    *vnodes = vnodes.iter().flat_map(parts).collect();
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Total number of columns and tags. `None` if one relation is a system table, or a view whose plan cannot be cached.
     pub(crate) fn width(&self) -> Option<usize> {
         let widths = self.known.iter().map(|(_, relation)| match &relation.kind {
@@ -243,10 +262,30 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
     /// Child tables of a super table that pass `filter`, with tags, in uid order, as they are at this moment.
     fn tables(&self, request: TableListRequest) -> Result<TableChunks>;
 
+    /// Roughly how much it holds of a super table or normal table. `None` if that is not known here.
+    fn size(&self, _relation: TableUid) -> Option<RelationSize> {
+        None
+    }
+
+    /// Up to `parts_max` sources for one statement, with disjoint sets of the children of `stable`. They show the rows
+    /// of one log version. `None` if scanning them in parallel would not pay off.
+    fn split(&self, _stable: TableUid, _parts_max: usize) -> Option<Vec<Arc<dyn VnodeSource>>> {
+        None
+    }
+
     /// Where the vgroup is led, if that is another node.
     fn remote(&self) -> Option<RemoteVnode> {
         None
     }
+}
+
+/// An estimate for the planner.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RelationSize {
+    /// Child tables; 0 or 1 for a normal table.
+    pub tables: u64,
+    /// Stored rows, including overwritten and deleted ones.
+    pub rows: u64,
 }
 
 /// A vgroup that another node leads. Its scans run there, see [`crate::distributed`].
@@ -425,22 +464,43 @@ pub struct ScanRequest {
     pub child: Option<TableUid>,
     /// Output columns in order. Names and types are those of `schema`.
     pub columns: Vec<ScanColumn>,
-    /// Output schema: columns and tags as their Arrow types, `tbname` as Dictionary(Int32, Utf8).
+    /// Output schema: columns and tags as their Arrow types, `tbname` as Dictionary(Int32, Utf8). A tag, or a text or
+    /// binary column, is dictionary-encoded if its type here is Dictionary(Int32, _). A NULL is then a NULL key.
     pub schema: SchemaRef,
     /// Timestamps wanted, in ticks, both ends included.
     pub time: TimeRange,
     /// Which children, decided on tags and name before any row is read.
     pub table_filter: Option<TableFilter>,
-    /// Row conditions that the source may use to skip; the plan checks them again.
+    /// Conditions that every returned row must pass; the plan does not check them again. Their columns need not be
+    /// among `columns`. A condition must cause no error on a row that an earlier one rejects.
     pub row_filters: Vec<RowFilter>,
     /// Order that the caller relies on.
     pub order: ScanOrder,
-    /// No more rows than this are needed (after `table_filter` and `time`, only without `row_filters`).
+    /// No more rows than this are needed (after all filters).
     pub limit: Option<usize>,
+    /// Only the first rows in some order are needed. `order` must then be [`ScanOrder::Any`].
+    pub top: Option<TopN>,
     /// Show the rows as of this version.
     pub as_of: Option<Version>,
     /// What it may hold: rows that are made and not yet taken are reserved there.
     pub memory: QueryMemory,
+}
+
+/// The caller needs only the first `rows` rows in the order of one column. A scan may leave out any of the others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopN {
+    /// The sort key, as an index into [`ScanRequest::columns`].
+    pub column: usize,
+    /// Whether the largest value comes first.
+    pub descending: bool,
+    /// Whether NULL comes before all values.
+    pub nulls_first: bool,
+    /// N, including an OFFSET.
+    pub rows: usize,
+    /// Whether all rows that equal the N-th are needed too, because further keys decide among them.
+    pub with_ties: bool,
+    /// Rows with a NULL in one of these output columns do not count towards N. `LAST(x)` needs a row with an `x`.
+    pub not_null: Vec<usize>,
 }
 
 /// One output column of a scan.
@@ -519,18 +579,24 @@ pub struct TableFilter {
 }
 
 impl TableFilter {
+    /// Keeps every child.
+    #[must_use]
+    pub fn all() -> Self {
+        let schema = Arc::new(arrow_schema::Schema::empty());
+        Self {
+            names: None,
+            tags: Vec::new(),
+            tags_suffice: true,
+            predicate: None,
+            columns: Vec::new(),
+            schema,
+        }
+    }
+
     /// Narrows `filter` to the children called `names`.
     pub(crate) fn among(filter: Option<Self>, names: &[String]) -> Self {
         let Some(filter) = filter else {
-            let (names, schema) = (Some(names.to_vec()), Arc::new(arrow_schema::Schema::empty()));
-            return Self {
-                names,
-                tags: Vec::new(),
-                tags_suffice: false,
-                predicate: None,
-                columns: Vec::new(),
-                schema,
-            };
+            return Self { names: Some(names.to_vec()), tags_suffice: false, ..Self::all() };
         };
         // The predicate still checks the filter's own names.
         Self { names: Some(names.to_vec()), ..filter }

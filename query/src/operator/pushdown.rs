@@ -144,6 +144,27 @@ fn literal_text(expr: &Expr) -> Option<String> {
     }
 }
 
+/// Whether `filter` gives the same result for equal rows wherever it is evaluated.
+pub(crate) fn is_self_contained(filter: &Expr) -> bool {
+    let needs_plan = filter
+        .exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_))));
+    !filter.is_volatile() && !filter.contains_outer() && matches!(needs_plan, Ok(false))
+}
+
+/// Whether `filter` may fail on some value. Only comparisons of columns and literals are known not to.
+pub(crate) fn can_fail(filter: &Expr) -> bool {
+    let is_safe = |part: &Expr| match part {
+        Expr::BinaryExpr(BinaryExpr { op, .. }) => {
+            use Operator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
+            matches!(op, And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq)
+        }
+        Expr::Column(_) | Expr::Literal(..) | Expr::Not(_) | Expr::InList(_) | Expr::Between(_) => true,
+        Expr::IsNull(_) | Expr::IsNotNull(_) | Expr::IsTrue(_) | Expr::IsNotTrue(_) => true,
+        _ => false,
+    };
+    !matches!(filter.exists(|part| Ok(!is_safe(part))), Ok(false))
+}
+
 /// The expression with bare column names, for a schema without qualifiers.
 pub(crate) fn unqualified(expr: Expr) -> DfResult<Expr> {
     expr.transform(|e| {

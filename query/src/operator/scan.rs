@@ -1,37 +1,37 @@
-//! Vnodes as a DataFusion table: what a plan wants of a relation becomes one [`ScanRequest`] a vnode.
+//! The plan node that reads vnodes. It sends the same [`ScanRequest`] to each.
+
+mod estimate;
+mod table;
 
 use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, StringArray};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
-use arrow_schema::{Schema, SchemaRef, SortOptions};
-use async_trait::async_trait;
-use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
-use datafusion::common::{DFSchema, Result as DfResult, internal_err};
+use arrow_schema::{DataType, FieldRef, Schema, SchemaRef, SortOptions};
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalSortExpr, expressions};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PhysicalExpr, PlanProperties,
+    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PhysicalExpr, PlanProperties, Statistics,
+    StatisticsArgs,
 };
 use futures::StreamExt as _;
 use model::{ColumnId, TableUid, Value};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::table::VnodeTable;
 use crate::error::to_datafusion;
-use crate::expr::{all_of, conjuncts, physical_expr};
 use crate::memory::QueryMemory;
-use crate::operator::pushdown::{self, Pushed};
-use crate::operator::stored_time::{has_zone, stored_condition, stored_field, stored_schema, with_zones};
+use crate::operator::stored_time::{has_zone, with_zones};
 use crate::operator::values;
 use crate::source::{
-    Relations, RowFilter, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary, SummedScan,
-    TableFilter, TableListRequest, TagCondition, TimeRange, VnodeSource,
+    RelationSize, Relations, ScanColumn, ScanOrder, ScanRequest, SelectedTable, Summary, SummedScan,
+    TableFilter, TableListRequest, TimeRange, TopN, VnodeSource,
 };
 
 /// What a plan reads of a relation.
@@ -41,261 +41,6 @@ pub(crate) enum Reading {
     Rows,
     /// Its children, one row each, with tags and name only.
     Children,
-}
-
-/// A relation as a table of DataFusion.
-#[derive(Debug)]
-pub(crate) struct VnodeTable {
-    pub(crate) relation: TableUid,
-    pub(crate) child: Option<TableUid>,
-    pub(crate) vnodes: Vec<Arc<dyn VnodeSource>>,
-    pub(crate) columns: Vec<ScanColumn>,
-    /// Bytes that a value of each may have at most.
-    pub(crate) widths: Vec<u32>,
-    /// The fields of `columns`. In standard SQL their timestamps have a zone.
-    pub(crate) schema: SchemaRef,
-    pub(crate) reading: Reading,
-    /// Rows are of one table: they come in order of time.
-    pub(crate) single: bool,
-    /// The column of a composite key: rows of one instant come in its order.
-    pub(crate) key: Option<ColumnId>,
-    /// The super table's tags in order, as [`SelectedTable`] has their values.
-    pub(crate) tag_ids: Arc<[ColumnId]>,
-}
-
-impl VnodeTable {
-    fn time_index(&self) -> Option<usize> {
-        self.columns.iter().position(|c| *c == ScanColumn::Column(ColumnId::TIMESTAMP))
-    }
-
-    fn is_column(&self, index: usize, id: ColumnId) -> bool {
-        self.columns.get(index) == Some(&ScanColumn::Column(id))
-    }
-
-    /// Bytes that a row of these columns may have at most, by what they are declared with.
-    pub(crate) fn row_bytes(&self, projection: Option<&[usize]>) -> usize {
-        let width = |width: &u32| *width as usize;
-        match projection {
-            None => self.widths.iter().map(width).fold(0, usize::saturating_add),
-            Some(indices) => {
-                let widths = indices.iter().filter_map(|index| self.widths.get(*index));
-                widths.map(width).fold(0, usize::saturating_add)
-            }
-        }
-    }
-
-    fn time_name(&self) -> Option<&str> {
-        self.time_index().and_then(|i| self.schema.fields().get(i)).map(|f| f.name().as_str())
-    }
-
-    /// Whether every column of `expr` is a tag or the name.
-    fn is_table_condition(&self, expr: &Expr) -> bool {
-        let refs = expr.column_refs();
-        !refs.is_empty()
-            && refs.iter().all(|c| {
-                self.schema
-                    .index_of(&c.name)
-                    .ok()
-                    .and_then(|i| self.columns.get(i))
-                    .is_some_and(|c| !matches!(c, ScanColumn::Column(_)))
-            })
-    }
-
-    /// The condition on children that `filters` make together.
-    fn table_filter(&self, filters: &[&Expr]) -> DfResult<Option<TableFilter>> {
-        let Some(predicate) = all_of(filters.iter().map(|e| (*e).clone()).collect()) else { return Ok(None) };
-        let refs = predicate.column_refs();
-        let mut columns = Vec::new();
-        let mut fields = Vec::new();
-        let mut name_column = None;
-        for (column, field) in self.columns.iter().zip(self.schema.fields()) {
-            if refs.iter().any(|c| &c.name == field.name()) {
-                if *column == ScanColumn::Tbname {
-                    name_column = Some(field.name().clone());
-                }
-                columns.push(*column);
-                fields.push(stored_field(field));
-            }
-        }
-        let schema = Arc::new(Schema::new(fields));
-        let predicate = stored_condition(pushdown::unqualified(predicate)?, &self.schema)?;
-        let names = name_column.and_then(|n| pushdown::names(&predicate, &n));
-        let (tags, tags_suffice) = tag_conditions(&predicate, &columns, &schema)?;
-        let df_schema = DFSchema::try_from(Arc::clone(&schema))?;
-        let predicate = physical_expr(&predicate, &df_schema)?;
-        Ok(Some(TableFilter { names, tags, tags_suffice, predicate: Some(predicate), columns, schema }))
-    }
-
-    /// The condition on rows that `filter` is; `None` if it is about tags too, or cannot be had by itself.
-    fn row_filter(&self, filter: &Expr) -> Option<RowFilter> {
-        let refs = filter.column_refs();
-        let (mut columns, mut fields) = (Vec::new(), Vec::new());
-        for (column, field) in self.columns.iter().zip(self.schema.fields()) {
-            match column {
-                _ if !refs.iter().any(|c| &c.name == field.name()) => {}
-                ScanColumn::Column(id) => {
-                    columns.push(*id);
-                    fields.push(stored_field(field));
-                }
-                ScanColumn::Tag(_) | ScanColumn::Tbname => return None,
-            }
-        }
-        let schema = Arc::new(Schema::new(fields));
-        let df_schema = DFSchema::try_from(Arc::clone(&schema)).ok()?;
-        let filter = stored_condition(pushdown::unqualified(filter.clone()).ok()?, &self.schema).ok()?;
-        let predicate = physical_expr(&filter, &df_schema).ok()?;
-        (!columns.is_empty()).then_some(RowFilter { predicate, columns, schema })
-    }
-
-    /// Ticks and children that `filters` (which must all hold) allow, where they say nothing else.
-    pub(crate) fn definite<'e>(
-        &self,
-        filters: impl Iterator<Item = &'e Expr>,
-    ) -> DfResult<Option<(TimeRange, Option<TableFilter>)>> {
-        let pushed = self.split(filters);
-        if !pushed.rows.is_empty() {
-            return Ok(None);
-        }
-        Ok(Some((pushed.time, self.table_filter(&pushed.tables)?)))
-    }
-
-    fn split<'e>(&self, filters: impl Iterator<Item = &'e Expr>) -> Pushed<'e> {
-        let mut pushed = Pushed::default();
-        for filter in filters {
-            if self.is_table_condition(filter) {
-                pushed.tables.push(filter);
-                continue;
-            }
-            match self.time_name().and_then(|t| pushdown::time_range(filter, t)) {
-                Some(bound) => {
-                    pushed.time = pushed.time.intersect(bound.range);
-                    if !bound.exact {
-                        pushed.rows.push(filter);
-                    }
-                }
-                None => pushed.rows.push(filter),
-            }
-        }
-        pushed
-    }
-}
-
-/// Whether `filter` gives the same result for equal rows wherever it is evaluated.
-fn is_self_contained(filter: &Expr) -> bool {
-    let needs_plan = filter
-        .exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_))));
-    !filter.is_volatile() && !filter.contains_outer() && matches!(needs_plan, Ok(false))
-}
-
-/// For each tag that `predicate` is about, the parts of it that are about no other column; and whether these are all.
-fn tag_conditions(
-    predicate: &Expr,
-    columns: &[ScanColumn],
-    schema: &SchemaRef,
-) -> DfResult<(Vec<TagCondition>, bool)> {
-    let mut parts = Vec::new();
-    conjuncts(predicate, &mut parts);
-    let mut of_column: Vec<Vec<Expr>> = vec![Vec::new(); columns.len()];
-    let mut suffice = true;
-    for part in parts {
-        let mut refs = part.column_refs().into_iter();
-        let at = match (refs.next(), refs.next()) {
-            (Some(column), None) => schema.index_of(&column.name).ok(),
-            _ => None,
-        };
-        let at = at.filter(|at| matches!(columns.get(*at), Some(ScanColumn::Tag(_))));
-        match at.and_then(|at| of_column.get_mut(at)) {
-            Some(parts) => parts.push(part.clone()),
-            None => suffice = false,
-        }
-    }
-    let mut conditions = Vec::new();
-    for ((column, parts), field) in columns.iter().zip(of_column).zip(schema.fields()) {
-        let ScanColumn::Tag(tag) = column else { continue };
-        let Some(predicate) = all_of(parts) else { continue };
-        let schema = Arc::new(Schema::new(vec![Arc::clone(field)]));
-        let predicate = physical_expr(&predicate, &DFSchema::try_from(Arc::clone(&schema))?)?;
-        conditions.push(TagCondition { tag: *tag, predicate, schema });
-    }
-    Ok((conditions, suffice))
-}
-
-#[async_trait]
-impl TableProvider for VnodeTable {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> DfResult<Vec<TableProviderFilterPushDown>> {
-        Ok(filters
-            .iter()
-            .map(|filter| {
-                if !is_self_contained(filter) {
-                    return TableProviderFilterPushDown::Unsupported;
-                }
-                let exact = self.is_table_condition(filter)
-                    || self
-                        .time_name()
-                        .and_then(|t| pushdown::time_range(filter, t))
-                        .is_some_and(|bound| bound.exact);
-                if exact { TableProviderFilterPushDown::Exact } else { TableProviderFilterPushDown::Inexact }
-            })
-            .collect())
-    }
-
-    async fn scan(
-        &self,
-        _state: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let pushed = self.split(filters.iter());
-        let (output, indices) = match projection {
-            Some(indices) => (Arc::new(self.schema.project(indices)?), indices.clone()),
-            None => (Arc::clone(&self.schema), (0..self.columns.len()).collect()),
-        };
-        let columns: Vec<_> = indices.iter().filter_map(|index| self.columns.get(*index).copied()).collect();
-        // A vnode is never asked for rows without a column: the timestamp stands in and is dropped again.
-        let (request_columns, schema) = if columns.is_empty() {
-            let index = self.time_index().unwrap_or(0);
-            let column = self.columns.get(index).copied().unwrap_or(ScanColumn::Tbname);
-            (vec![column], Arc::new(self.schema.project(&[index])?))
-        } else {
-            (columns, Arc::clone(&output))
-        };
-        let table_filter = self.table_filter(&pushed.tables)?;
-        let limit = limit.filter(|_| pushed.rows.is_empty());
-        // A condition that cannot be offered the plan checks all the same.
-        let row_filters = pushed.rows.iter().filter_map(|filter| self.row_filter(filter)).collect();
-        let request = ScanRequest {
-            relation: self.relation,
-            child: self.child,
-            columns: request_columns,
-            schema: stored_schema(schema),
-            time: pushed.time,
-            table_filter,
-            row_filters,
-            order: if self.single { ScanOrder::TableTime } else { ScanOrder::Any },
-            limit,
-            as_of: None,
-            memory: QueryMemory::default(),
-        };
-        let time_name = self.time_name().filter(|_| self.single && self.reading == Reading::Rows);
-        let mut ordering: Vec<usize> = time_name.and_then(|n| output.index_of(n).ok()).into_iter().collect();
-        if !ordering.is_empty() {
-            let key = self.key.and_then(|id| indices.iter().position(|index| self.is_column(*index, id)));
-            ordering.extend(key);
-        }
-        let vnodes = if request.time.is_empty() { Vec::new() } else { self.vnodes.clone() };
-        let tag_ids = Arc::clone(&self.tag_ids);
-        let scan = VnodeScan::new(vnodes, request, output, self.reading, ordering, tag_ids);
-        Ok(Arc::new(VnodeScan { key: self.key, ..scan }))
-    }
 }
 
 /// The values that differ between executions of a cached plan.
@@ -437,6 +182,48 @@ impl VnodeScan {
         self.with_request(ScanRequest { order: ScanOrder::TableTime, ..self.request.clone() })
     }
 
+    /// The same scan for a caller that needs only `top`, in no particular order. `None` if it has a limit already.
+    pub(crate) fn with_top(&self, top: TopN) -> Option<Self> {
+        let is_limited = self.fetch.is_some() || self.request.limit.is_some() || self.request.top.is_some();
+        (self.gives_rows() && !is_limited).then(|| {
+            let request = ScanRequest { top: Some(top), order: ScanOrder::Any, ..self.request.clone() };
+            let (vnodes, tag_ids) = (self.vnodes.clone(), Arc::clone(&self.tag_ids));
+            Self {
+                key: self.key,
+                ..Self::new(vnodes, request, self.schema(), self.reading, Vec::new(), tag_ids)
+            }
+        })
+    }
+
+    /// The same scan with its tags, text and binary columns as dictionaries. It shares the metrics of this one. `None`
+    /// if it has no such column.
+    pub(crate) fn with_dictionaries(&self) -> Option<Self> {
+        let output = self.schema();
+        let is_wanted = |(column, field): (&ScanColumn, &FieldRef)| match column {
+            ScanColumn::Tag(_) => !has_zone(field),
+            _ => matches!(field.data_type(), DataType::Utf8 | DataType::Binary),
+        };
+        let wanted: Vec<bool> = self.columns().iter().zip(output.fields()).map(is_wanted).collect();
+        let encoded = |schema: &Schema| {
+            let fields = schema.fields().iter().zip(&wanted).map(|(field, is_wanted)| {
+                let dictionary =
+                    DataType::Dictionary(DataType::Int32.into(), field.data_type().clone().into());
+                if *is_wanted {
+                    Arc::new(field.as_ref().clone().with_data_type(dictionary))
+                } else {
+                    Arc::clone(field)
+                }
+            });
+            Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+        };
+        (self.gives_rows() && wanted.contains(&true)).then(|| {
+            let equivalence = EquivalenceProperties::new(encoded(&output));
+            let properties = Arc::new(self.properties.as_ref().clone().with_eq_properties(equivalence));
+            let request = ScanRequest { schema: encoded(&self.request.schema), ..self.request.clone() };
+            Self { properties, metrics: self.metrics.clone(), ..self.with_request(request) }
+        })
+    }
+
     /// The column that follows the timestamp in the primary key.
     pub(crate) fn composite_key(&self) -> Option<ColumnId> {
         self.key
@@ -466,6 +253,7 @@ impl VnodeScan {
             && !has_zoned_tag
             && request.row_filters.is_empty()
             && request.limit.is_none()
+            && request.top.is_none()
             && self.fetch.is_none()
     }
 
@@ -534,6 +322,10 @@ impl DisplayAs for VnodeScan {
         if let Some(limit) = self.request.limit {
             write!(f, ", limit={limit}")?;
         }
+        if let Some(top) = &self.request.top {
+            let key = self.request.schema.fields().get(top.column).map_or("", |field| field.name());
+            write!(f, ", top={} by {key} {}", top.rows, if top.descending { "DESC" } else { "ASC" })?;
+        }
         Ok(())
     }
 }
@@ -569,15 +361,31 @@ impl ExecutionPlan for VnodeScan {
         Some(self.metrics.clone_inner())
     }
 
+    fn statistics_from_inputs(
+        &self,
+        _inputs: &[Arc<Statistics>],
+        args: &StatisticsArgs,
+    ) -> DfResult<Arc<Statistics>> {
+        // Tables are spread evenly, so the local vnodes stand for the remote ones.
+        let known: Vec<_> =
+            self.vnodes.iter().filter_map(|vnode| vnode.size(self.request.relation)).collect();
+        if known.is_empty() || args.partition().is_some() {
+            return Ok(Arc::new(Statistics::new_unknown(&self.schema())));
+        }
+        let total = |count: fn(&RelationSize) -> u64| {
+            known.iter().map(count).sum::<u64>().saturating_mul(self.vnodes.len() as u64) / known.len() as u64
+        };
+        let size = RelationSize { tables: total(|size| size.tables), rows: total(|size| size.rows) };
+        Ok(Arc::new(estimate::statistics(&self.request, size, self.gives_rows(), &self.schema())))
+    }
+
     fn fetch(&self) -> Option<usize> {
         self.fetch
     }
 
     fn with_fetch(&self, limit: Option<usize>) -> Option<Arc<dyn ExecutionPlan>> {
         let mut request = self.request.clone();
-        if request.row_filters.is_empty() {
-            request.limit = request.limit.into_iter().chain(limit).min();
-        }
+        request.limit = request.limit.into_iter().chain(limit).min();
         Some(Arc::new(Self { fetch: limit, ..self.with_request(request) }))
     }
 

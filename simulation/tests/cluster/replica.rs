@@ -79,6 +79,7 @@ async fn scan(vnode: &Vnode) -> Result<Numbers> {
         row_filters: vec![],
         order: ScanOrder::TableTime,
         limit: None,
+        top: None,
         as_of: None,
     };
     let batches: Vec<RecordBatch> =

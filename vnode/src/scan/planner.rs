@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use arrow_schema::{DataType, Field, Schema};
+use datafusion::physical_plan::SendableRecordBatchStream;
 use futures::TryStreamExt;
 use model::{Code, ColumnId, Error, Result, TableUid};
 use query::memory::QueryMemory;
-use query::source::{ScanColumn, ScanOrder, ScanRequest, TableChunks, TableListRequest, TimeRange};
+use query::source::{
+    ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, TimeRange,
+};
 
 use super::table_filter::{Candidates, Directory};
 use crate::background::LastCacheLoader;
@@ -16,7 +19,16 @@ use crate::replica::Replica;
 use crate::state::VnodeState;
 use crate::store::{LastRows, ScanPlan, Selection, StoreSnapshot, TableDirectory};
 
+/// What one vnode holds of a super table.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StableSize {
+    pub(super) tables: u64,
+    pub(super) file_rows: u64,
+    pub(super) memtable_rows: u64,
+}
+
 /// Plans the scans of one vnode.
+#[derive(Clone)]
 pub(crate) struct ScanPlanner {
     replica: Arc<Replica>,
     cache_loader: Arc<LastCacheLoader>,
@@ -44,6 +56,26 @@ impl ScanPlanner {
             Candidates::of(Directory::new(&self.replica.state, &state, stable), &state, stable, filter)?
         };
         Ok(Box::new(candidates.passing(request.filter)))
+    }
+
+    pub(crate) fn size(&self, stable: TableUid) -> StableSize {
+        let state = self.replica.state.read();
+        let (tables, snapshot) = (state.tables.child_count(stable) as u64, state.store.snapshot());
+        drop(state);
+        let files = snapshot.files.iter().filter(|file| file.meta.owner == stable);
+        let memtables = snapshot.memtables.iter().filter_map(|memtable| memtable.summary(stable));
+        let memtable_rows = memtables.map(|summary| summary.rows as u64).sum();
+        StableSize { tables, file_rows: files.map(|file| file.meta.rows).sum(), memtable_rows }
+    }
+
+    pub(crate) fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
+        let (snapshot, plan, _) = self.plan_scan(request, false)?;
+        Ok(snapshot.scan(plan))
+    }
+
+    pub(crate) fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
+        let (snapshot, plan, last) = self.plan_scan(request, summary.latest.is_some())?;
+        Ok(snapshot.scan_summed(plan, summary, last))
     }
 
     /// Plans a scan. If `latest` is set and the last cache can help, also returns the cached rows.
@@ -90,6 +122,7 @@ impl ScanPlanner {
             filters: request.row_filters,
             order: request.order,
             limit: request.limit,
+            top: request.top,
             memory: request.memory,
         };
         Ok((snapshot, plan, last))
@@ -146,11 +179,12 @@ impl ScanPlanner {
                 filters: Vec::new(),
                 order: ScanOrder::Any,
                 limit: None,
+                top: None,
                 memory: QueryMemory::default(),
             };
             (state.store.snapshot(), scan)
         };
-        let mut batches = snapshot.scan(scan);
+        let mut batches = snapshot.scan_without_blocking(scan);
         let mut found = RowCount::default();
         while let Some(batch) = batches.try_next().await.map_err(query::from_datafusion)? {
             found.add(&batch);

@@ -135,24 +135,32 @@ impl OwnerDeletions {
             into.push(segment);
             return;
         }
-        let mut hidden: Vec<TimeRange> = self
-            .all
-            .iter()
-            .chain(self.by_table.get(&table).into_iter().flatten())
-            .filter(|cut| cut.version > version)
-            .map(|cut| cut.range)
-            .collect();
+        self.undeleted(table, version, TimeRange::ALL, |time| {
+            into.extend(segment.clone().clip(time.first, time.last_inclusive));
+        });
+    }
+
+    /// Calls `keep` with each part of `time`, in order, in which a table's rows of `version` are not deleted.
+    pub(crate) fn undeleted(
+        &self,
+        table: TableUid,
+        version: Version,
+        mut time: TimeRange,
+        mut keep: impl FnMut(TimeRange),
+    ) {
+        let cuts = self.all.iter().chain(self.by_table.get(&table).into_iter().flatten());
+        let mut hidden: Vec<TimeRange> =
+            cuts.filter(|cut| cut.version > version).map(|cut| cut.range).collect();
         hidden.sort_by_key(|range| range.first);
-        let mut rest = Some(segment);
         for range in hidden {
-            let Some(segment) = rest.take() else { return };
-            if range.first > i64::MIN {
-                into.extend(segment.clone().clip(i64::MIN, range.first - 1));
+            if time.first < range.first && !time.is_empty() {
+                keep(TimeRange { last_inclusive: time.last_inclusive.min(range.first - 1), ..time });
             }
-            if range.last_inclusive < i64::MAX {
-                rest = segment.clip(range.last_inclusive + 1, i64::MAX);
-            }
+            let Some(next) = range.last_inclusive.checked_add(1) else { return };
+            time.first = time.first.max(next);
         }
-        into.extend(rest);
+        if !time.is_empty() {
+            keep(time);
+        }
     }
 }

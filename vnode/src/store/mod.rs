@@ -66,7 +66,7 @@ pub use compaction::{
 pub use file::verify_file;
 pub(crate) use file::{check_manifest_is_current, io_error};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
-pub use format::encoding::CompressionLevels;
+pub use format::encode::CompressionLevels;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
 pub(crate) use memory::Registration;
 pub use memory::VnodeMemory;

@@ -207,6 +207,7 @@ pub(super) fn request_all() -> ScanRequest {
         row_filters: vec![],
         order: ScanOrder::TableTime,
         limit: None,
+        top: None,
         as_of: None,
     }
 }

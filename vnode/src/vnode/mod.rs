@@ -50,7 +50,7 @@ pub struct Vnode {
     vgroup: VgroupId,
     pub(crate) replica: Arc<Replica>,
     checkpoints: Arc<Checkpoints>,
-    planner: ScanPlanner,
+    pub(crate) planner: ScanPlanner,
     pub(crate) topics: Arc<TopicCache>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) maintenance: Arc<Maintenance>,
@@ -647,13 +647,20 @@ impl Vnode {
 
 impl VnodeSource for Vnode {
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
-        let (snapshot, plan, _) = self.planner.plan_scan(request, false)?;
-        Ok(snapshot.scan(plan))
+        self.planner.scan(request)
     }
 
     fn scan_summed(&self, request: ScanRequest, summary: &Summary) -> Result<SummedScan> {
-        let (snapshot, plan, last) = self.planner.plan_scan(request, summary.latest.is_some())?;
-        Ok(snapshot.scan_summed(plan, summary, last))
+        self.planner.scan_summed(request, summary)
+    }
+
+    fn size(&self, relation: TableUid) -> Option<query::source::RelationSize> {
+        Some(self.planner.size(relation).share(1))
+    }
+
+    fn split(&self, stable: TableUid, parts_max: usize) -> Option<Vec<Arc<dyn VnodeSource>>> {
+        let count = self.planner.size(stable).parts(parts_max);
+        (count > 1).then(|| crate::scan::split(&self.planner, count))
     }
 
     fn tables(&self, request: TableListRequest) -> Result<TableChunks> {

@@ -88,6 +88,8 @@ pub(super) struct TablePage {
     pub(super) heads: [u32; PAGE_SLOTS],
     /// The last timestamp written to each table.
     latest: [i64; PAGE_SLOTS],
+    /// The smallest timestamp of each table.
+    earliest: [i64; PAGE_SLOTS],
 }
 
 impl Default for OwnerRows {
@@ -120,7 +122,7 @@ impl OwnerRows {
             self.note_time(ticks, duration_ticks);
             let table = usize::try_from(table).unwrap_or(usize::MAX);
             let (page, place) = (self.pages.get_mut(table / PAGE_SLOTS), table % PAGE_SLOTS);
-            if let Some(TablePage { heads, latest, .. }) = page
+            if let Some(TablePage { heads, latest, earliest, .. }) = page
                 && let (Some(head), Some(latest)) = (heads.get_mut(place), latest.get_mut(place))
                 && let (Some(first), Some(last)) = (ticks.first(), ticks.last())
             {
@@ -129,6 +131,7 @@ impl OwnerRows {
                 *head = narrow(self.entries.len());
                 self.is_sorted &= *first > *latest;
                 *latest = *last;
+                earliest.get_mut(place).into_iter().for_each(|earliest| *earliest = (*earliest).min(*first));
             }
             start = end;
         }
@@ -177,11 +180,23 @@ impl OwnerRows {
             return at;
         }
         let at = *self.page_indexes.entry(number).or_insert_with(|| {
-            self.pages.push(TablePage { number, heads: [0; PAGE_SLOTS], latest: [i64::MIN; PAGE_SLOTS] });
+            self.pages.push(TablePage {
+                number,
+                heads: [0; PAGE_SLOTS],
+                latest: [i64::MIN; PAGE_SLOTS],
+                earliest: [i64::MAX; PAGE_SLOTS],
+            });
             self.pages.len() - 1
         });
         self.recent_page = Some((number, at));
         at
+    }
+
+    /// A range that contains the timestamps of a table; `None` if it has no rows.
+    pub(super) fn table_time(&self, table: TableUid) -> Option<TimeRange> {
+        let page = self.pages.get(*self.page_indexes.get(&(table.0 >> PAGE_BITS))?)?;
+        let slot = slot_in_page(table);
+        (*page.heads.get(slot)? != 0).then_some(TimeRange { first: *page.earliest.get(slot)?, ..self.time })
     }
 
     pub(super) fn head(&self, table: TableUid) -> Option<u32> {
@@ -189,11 +204,18 @@ impl OwnerRows {
         page.heads.get(slot_in_page(table)).copied().filter(|head| *head != 0)
     }
 
-    pub(super) fn slices(&self, head: u32, seq_end: u64) -> Vec<BlockSlice> {
-        let mut found = Vec::new();
+    /// A table's slices in the blocks before `seq_end` that overlap `time`, and the number of entries visited.
+    pub(super) fn slices(&self, head: u32, seq_end: u64, time: TimeRange) -> (Vec<BlockSlice>, usize) {
+        let (mut found, mut visited) = (Vec::new(), 0);
         let mut at = head;
         while let Some(entry) = at.checked_sub(1).and_then(|at| self.entries.get(at as usize)) {
-            if let Some(block) = self.blocks.get(entry.block as usize).filter(|block| block.seq < seq_end) {
+            visited += 1;
+            let block = self.blocks.get(entry.block as usize).filter(|block| block.seq < seq_end);
+            if self.is_sorted && block.is_some_and(|block| block.time.last_inclusive < time.first) {
+                // The table's earlier slices are older still.
+                break;
+            }
+            if let Some(block) = block.filter(|block| !block.time.intersect(time).is_empty()) {
                 let (number, start) = (entry.block as usize, entry.start as usize);
                 let next = self.entries.get(at as usize).filter(|next| next.block == entry.block);
                 let end = next.map_or(block.ticks.len(), |next| next.start as usize);
@@ -202,6 +224,6 @@ impl OwnerRows {
             at = entry.previous;
         }
         found.reverse();
-        found
+        (found, visited)
     }
 }

@@ -101,6 +101,13 @@ impl Memtable {
         self.owners.read().keys().copied().collect()
     }
 
+    /// About `count` evenly spaced blocks of an owner, or all if it has fewer.
+    pub(crate) fn spaced_blocks(&self, owner: TableUid, count: usize) -> Vec<Arc<MemBlock>> {
+        let owners = self.owners.read();
+        let Some(rows) = owners.get(&owner) else { return Vec::new() };
+        rows.blocks.iter().step_by((rows.blocks.len() / count.max(1)) | 1).cloned().collect()
+    }
+
     /// Statistics for planning a scan or flush; `None` if the owner has no rows.
     pub(crate) fn summary(&self, owner: TableUid) -> Option<OwnerSummary> {
         let owners = self.owners.read();
@@ -136,18 +143,30 @@ impl Memtable {
         Some(DisjointBlocks { blocks, tables: rows.tables() })
     }
 
+    /// For each table, a range that contains its timestamps; `None` if it has no rows.
+    pub(crate) fn table_times(
+        &self,
+        owner: TableUid,
+        tables: impl Iterator<Item = TableUid>,
+    ) -> Vec<Option<TimeRange>> {
+        let owners = self.owners.read();
+        let rows = owners.get(&owner);
+        tables.map(|table| rows?.table_time(table)).collect()
+    }
+
     /// Whether an owner's table has rows.
     pub(crate) fn has_table(&self, owner: TableUid, table: TableUid) -> bool {
         self.owners.read().get(&owner).is_some_and(|rows| rows.head(table).is_some())
     }
 
-    /// The slices applied before `seq_end` of tables starting at `from`, up to about `slices_max`. Also returns the
-    /// table to resume at, or `None` at the end.
+    /// The slices applied before `seq_end` of tables starting at `from`, up to about `slices_max`. Those outside
+    /// `time` may be left out. Also returns the table to resume at, or `None` at the end.
     pub(crate) fn tables_from(
         &self,
         owner: TableUid,
         from: TableUid,
         seq_end: u64,
+        time: TimeRange,
         slices_max: usize,
     ) -> (Vec<TableSlices>, Option<TableUid>) {
         let owners = self.owners.read();
@@ -163,8 +182,8 @@ impl Memtable {
                 if count >= slices_max {
                     return (found, Some(table));
                 }
-                let slices = rows.slices(*head, seq_end);
-                count += slices.len().max(1);
+                let (slices, visited) = rows.slices(*head, seq_end, time);
+                count += visited;
                 if !slices.is_empty() {
                     found.push(TableSlices { table, slices });
                 }
@@ -173,13 +192,14 @@ impl Memtable {
         (found, None)
     }
 
-    /// The slices applied before `seq_end` of the given tables, up to about `slices_max`. Also returns the number
-    /// of tables consumed.
+    /// The slices applied before `seq_end` of the given tables, up to about `slices_max`. Those outside `time`
+    /// may be left out. Also returns the number of tables consumed.
     pub(crate) fn tables_of(
         &self,
         owner: TableUid,
         tables: impl Iterator<Item = TableUid>,
         seq_end: u64,
+        time: TimeRange,
         slices_max: usize,
     ) -> (Vec<TableSlices>, usize) {
         let owners = self.owners.read();
@@ -192,8 +212,8 @@ impl Memtable {
             seen += 1;
             count += 1;
             let Some((rows, head)) = rows.and_then(|rows| Some((rows, rows.head(table)?))) else { continue };
-            let slices = rows.slices(head, seq_end);
-            count += slices.len();
+            let (slices, visited) = rows.slices(head, seq_end, time);
+            count += visited;
             if !slices.is_empty() {
                 found.push(TableSlices { table, slices });
             }

@@ -45,6 +45,7 @@ impl BlockScan {
             filters: Vec::new(),
             order: ScanOrder::TableTime,
             limit: None,
+            top: None,
             memory: QueryMemory::default(),
         };
         let inputs = store.inputs(&plan);

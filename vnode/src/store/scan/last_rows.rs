@@ -101,6 +101,7 @@ impl Search {
             filters: Vec::new(),
             order: ScanOrder::Any,
             limit: None,
+            top: None,
             memory: QueryMemory::default(),
         }
     }

@@ -87,10 +87,11 @@ impl MemtableSource {
 
     fn read_index(&self, from: TableUid) -> (Vec<TableSlices>, Option<TableUid>) {
         let Some(listed) = self.selection.listed_from(from) else {
-            return self.memtable.tables_from(self.owner, from, self.seq_end, SLICES_PER_LOCK);
+            return self.memtable.tables_from(self.owner, from, self.seq_end, self.time, SLICES_PER_LOCK);
         };
         let uids = listed.iter().copied();
-        let (found, seen) = self.memtable.tables_of(self.owner, uids, self.seq_end, SLICES_PER_LOCK);
+        let (found, seen) =
+            self.memtable.tables_of(self.owner, uids, self.seq_end, self.time, SLICES_PER_LOCK);
         (found, listed.get(seen).copied())
     }
 

@@ -30,14 +30,6 @@ impl Source {
             Self::File(source) => source.peek(),
         }
     }
-
-    /// Number of file rows to read; `None` if that exceeds `rows_max` or some are not cached.
-    pub(crate) fn cached_rows(&self, rows_max: u64) -> Option<u64> {
-        match self {
-            Self::Mem(_) => Some(0),
-            Self::File(source) => source.cached_rows(rows_max),
-        }
-    }
 }
 
 /// The source of a cursor's next segments.

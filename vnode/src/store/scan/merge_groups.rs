@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use model::Precision;
+use model::{Precision, TableUid};
 use query::source::{ScanOrder, TimeRange};
 
 use super::plan::ScanPlan;
@@ -54,8 +54,17 @@ impl MergeGroup {
             && self.memtables.iter().all(|(a, _)| other.memtables.iter().any(|(b, _)| Arc::ptr_eq(a, b)))
     }
 
-    /// Splits the time range into parts of about `rows_max` rows, assuming a uniform distribution.
-    pub(crate) fn split(self, rows_max: u64, tables: &Selection) -> Vec<Self> {
+    /// The part of the group in `time`, without the inputs that have no rows there.
+    pub(crate) fn within(mut self, time: TimeRange, owner: TableUid) -> Self {
+        let overlaps = |other: TimeRange| !other.intersect(time).is_empty();
+        self.files.retain(|file| overlaps(file.meta.time()));
+        self.memtables
+            .retain(|(memtable, _)| memtable.summary(owner).is_some_and(|rows| overlaps(rows.time)));
+        Self { time, memtable_rows: if self.memtables.is_empty() { 0 } else { self.memtable_rows }, ..self }
+    }
+
+    /// About how many rows the inputs have for `tables`, including those outside the time range.
+    pub(crate) fn estimated_rows(&self, tables: &Selection) -> u64 {
         let listed = match tables {
             Selection::All(_) => u64::MAX,
             Selection::Listed(tables, _) => tables.len() as u64,
@@ -71,7 +80,12 @@ impl MergeGroup {
                 .unwrap_or(u64::MAX)
             })
             .sum();
-        let rows = in_files.saturating_add(self.memtable_rows as u64);
+        in_files.saturating_add(self.memtable_rows as u64)
+    }
+
+    /// Splits the time range into parts of about `rows_max` rows, assuming a uniform distribution.
+    pub(crate) fn split(self, rows_max: u64, tables: &Selection) -> Vec<Self> {
+        let rows = self.estimated_rows(tables);
         let (first, last) = (i128::from(self.time.first), i128::from(self.time.last_inclusive));
         let parts = i128::from(rows.div_ceil(rows_max.max(1)).max(1)).min(last - first + 1);
         let width = (last - first + 1) / parts.max(1);

@@ -1,22 +1,37 @@
 //! The read path.
 //!
-//! A `snapshot` pins memtables and files. The `scanner` splits them into `merge_groups` that overlap in time and opens a
-//! `memtable_source` or `file_source` for each input. It runs the `merge`, or an `unordered_scan` if none is needed, and
-//! adds the `tag_columns`. `stream` adapts the scanner to DataFusion, and `block_scan` to subscriptions.
+//! A `snapshot` pins memtables and files. The `scanner` splits them into `merge_groups` that overlap in time, and
+//! `sources` decides how each is read: by a `direct_scan` of a file, an `unordered_scan` of a memtable, or a `merge` of
+//! `file_source`s and `memtable_source`s. The rows pass the `row_filter`, `coalesce` combines what is left, and `output`
+//! adds the `tag_columns`. `pruning` skips rows by statistics and for ORDER BY .. LIMIT. `stream` adapts the scanner
+//! to DataFusion, and `block_scan` to subscriptions.
 
+mod admission;
+mod bitmask;
 mod block_scan;
+mod coalesce;
+mod dictionary;
+mod dictionary_filter;
+mod direct_scan;
+mod error;
 mod file_source;
 mod last_rows;
 mod memtable_source;
 mod merge;
 mod merge_groups;
+mod output;
+mod overlap;
 mod plan;
+mod pruning;
 mod row_filter;
 mod row_ranges;
+mod row_selection;
 mod scanner;
 mod snapshot;
 mod sort;
+mod sources;
 mod stream;
+mod summaries;
 mod tag_columns;
 mod unordered_scan;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow_schema::SchemaRef;
 use model::{TableSchema, TableUid};
 use query::memory::QueryMemory;
-use query::source::{RowFilter, ScanColumn, ScanOrder, TimeRange};
+use query::source::{RowFilter, ScanColumn, ScanOrder, TimeRange, TopN};
 
 use crate::store::deletions::OwnerDeletions;
 use crate::store::rows::{Projection, Selection};
@@ -33,12 +33,14 @@ pub struct ScanPlan {
     pub output: SchemaRef,
     /// The inclusive time range, already clamped to KEEP.
     pub time: TimeRange,
-    /// Rows that fail one of these filters may be skipped.
+    /// Only rows that pass all of these are returned. A filter causes no error on rows that earlier ones reject.
     pub filters: Vec<RowFilter>,
     /// Order that the caller relies on.
     pub order: ScanOrder,
     /// Maximum number of rows.
     pub limit: Option<usize>,
+    /// Only the first rows in some order are needed. Ignored unless `order` is [`ScanOrder::Any`].
+    pub top: Option<TopN>,
     /// The pool in which buffered rows are reserved.
     pub memory: QueryMemory,
 }

@@ -1,281 +1,219 @@
-//! Filter pushdown with late materialization: filter columns are decoded first, and the other columns only for
-//! matching rows.
+//! Evaluates the filters of a scan exactly.
 //!
-//! The time range acts as a filter when pages extend beyond it. Timestamps are decoded once and passed on with the
-//! matching rows.
+//! Cheap and selective filters run first, and a column is read only when a filter needs it. A filter may also see
+//! rows that are already rejected, which is faster than removing them. If that fails, the filters run again in the
+//! order of the query, each on the rows that are left. Only an error of that run is reported.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use arrow::compute::cast;
-use arrow_array::{Array as _, ArrayRef, Int64Array, RecordBatch};
-use arrow_buffer::BooleanBuffer;
-use model::{ColumnId, Error, Result};
-use query::source::{RowFilter, TimeRange};
+use arrow_array::cast::AsArray as _;
+use arrow_array::{Array as _, ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
+use arrow_schema::SchemaRef;
+use datafusion::error::Result as DfResult;
+use datafusion::physical_plan::PhysicalExpr;
+use model::Result;
+use query::function::Evaluator;
+use query::source::RowFilter;
 
-use super::plan::{BATCH_BYTES, BATCH_ROWS};
-use crate::arrays::evaluate_predicate;
-use crate::store::file::{Decoded, OpenFile, ReadOptions, RowRange, RowReader, damaged};
-use crate::store::rows::ticks_of;
+use super::dictionary_filter::DictionaryFilter;
+use super::error::ScanError;
+use super::row_selection::RowSelection;
+use crate::store::file::materialize;
+use crate::store::rows::Projection;
 
-// The four constants below are estimates.
+/// Estimated cost per row of one operation on text, relative to one on numbers.
+const TEXT_COST: u64 = 8;
+/// Estimated cost of copying out a remaining row and scattering its result, in the same unit.
+const SELECT_COST: u64 = 8;
+/// Pass rates are halved after this many rows, so that they follow the data.
+const ROWS_REMEMBERED: u64 = 1 << 20;
 
-/// Minimum number of other columns for each filter column that is decoded twice.
-const OTHER_COLUMNS_MIN: usize = 2;
-/// Shorter gaps between matching rows are read instead of skipped.
-const GAP_MIN: u64 = 64;
-/// Rows evaluated per round. Their timestamps are buffered meanwhile.
-const ROWS_MAX: u64 = 1 << 17;
-/// Restarting the reader is assumed to cost as much as decoding one column for 1/n of the rows.
-const ROWS_PER_START: u64 = 8;
+/// Returns all rows of the column at an index of the projection.
+type ReadColumn<'a> = &'a mut dyn FnMut(usize) -> Result<ArrayRef>;
 
-/// Evaluates pushed-down filters and tracks their selectivity in the last round.
-#[derive(Debug)]
-pub(crate) struct RowFilterEvaluator {
-    time: Option<TimeRange>,
-    filters: Vec<RowFilter>,
-    /// The leaf columns that the filters need, sorted.
-    leaves: Vec<usize>,
-    /// Index of the timestamp column in `leaves`.
-    ticks_at: Option<usize>,
-    /// Number of columns that are decoded only for matching rows.
-    other_columns: usize,
-    read_options: ReadOptions,
-    evaluated: u64,
-    matched: u64,
+/// Filters that must all be true.
+#[derive(Debug, Default)]
+pub(super) struct RowFilters {
+    conjuncts: Vec<Conjunct>,
+    /// A filter has failed, so no filter may see rejected rows any more.
+    is_strict: bool,
 }
 
-/// The matching rows, including short gaps between them.
 #[derive(Debug)]
-pub(crate) struct FilteredRows {
-    pub(crate) rows: VecDeque<RowRange>,
-    /// Their timestamps, if the filter decoded them.
-    pub(crate) times: Option<ArrayRef>,
+struct Conjunct {
+    predicate: Predicate,
+    /// Position in the query.
+    position: usize,
+    /// Index into the projection of each column; `None` for a column that was dropped.
+    columns: Vec<Option<usize>>,
+    dictionary: DictionaryFilter,
+    /// Estimated cost per row of evaluating the expression.
+    cost: u64,
+    /// The last rows were answered from the dictionary.
+    uses_dictionary: bool,
+    tested: u64,
+    passed: u64,
 }
 
-impl RowFilterEvaluator {
-    /// Uses the filters whose columns exist in the file. `read` lists the leaves that the scan decodes. Returns
-    /// `None` if filtering first would save little.
-    pub(crate) fn new(
-        file: &OpenFile,
-        time: Option<TimeRange>,
-        filters: &[RowFilter],
-        read: &[usize],
-        use_cache: bool,
-    ) -> Option<Self> {
-        let has_columns = |filter: &&RowFilter| filter.columns.iter().all(|id| file.leaf(*id).is_some());
-        let filters: Vec<RowFilter> = filters.iter().filter(has_columns).cloned().collect();
-        let columns = filters.iter().flat_map(|filter| &filter.columns).copied();
-        let columns = columns.chain(time.map(|_| ColumnId::TIMESTAMP));
-        let mut leaves: Vec<usize> = columns.filter_map(|id| file.leaf(id)).collect();
-        leaves.sort_unstable();
-        leaves.dedup();
-        // Timestamps are passed on only if the scan reads them.
-        let ticks = file.leaf(ColumnId::TIMESTAMP).filter(|leaf| read.contains(leaf));
-        let ticks_at = ticks.and_then(|leaf| leaves.binary_search(&leaf).ok());
-        let other_columns = read.iter().filter(|leaf| !leaves.contains(leaf)).count();
-        let read_twice = leaves.len() - usize::from(ticks_at.is_some());
-        if leaves.is_empty() || other_columns < (OTHER_COLUMNS_MIN * read_twice).max(1) {
-            // Filtering by time alone may still pay off.
-            return if filters.is_empty() { None } else { Self::new(file, time, &[], read, use_cache) };
-        }
-        let row_bytes = leaves.iter().map(|leaf| file.row_bytes(*leaf)).fold(1, u64::saturating_add);
-        let fitting = usize::try_from(BATCH_BYTES as u64 / row_bytes).unwrap_or(BATCH_ROWS);
-        let read_options = ReadOptions { batch_rows: fitting.clamp(1, BATCH_ROWS), use_cache };
-        Some(Self { time, filters, leaves, ticks_at, other_columns, read_options, evaluated: 0, matched: 0 })
+#[derive(Debug)]
+struct Predicate {
+    evaluator: Evaluator,
+    schema: SchemaRef,
+}
+
+impl RowFilters {
+    /// `projection` must have every column of the filters that exists.
+    pub(super) fn new(filters: &[RowFilter], projection: &Projection) -> Self {
+        let conjuncts = filters.iter().enumerate().map(|(position, filter)| {
+            let index = |id| projection.columns.iter().position(|column| column.id == id);
+            let has_text = filter.schema.fields().iter().any(|field| !field.data_type().is_primitive());
+            Conjunct {
+                predicate: Predicate {
+                    evaluator: Evaluator::new([Arc::clone(&filter.predicate)]),
+                    schema: Arc::clone(&filter.schema),
+                },
+                position,
+                columns: filter.columns.iter().copied().map(index).collect(),
+                dictionary: DictionaryFilter::default(),
+                cost: operations(&filter.predicate).max(1) * if has_text { TEXT_COST } else { 1 },
+                uses_dictionary: false,
+                tested: 0,
+                passed: 0,
+            }
+        });
+        Self { conjuncts: conjuncts.collect(), is_strict: false }
     }
 
-    /// Whether the last round saved more work than it cost.
-    pub(crate) fn is_effective(&self) -> bool {
-        let read_twice = self.leaves.len() as u64 - u64::from(self.ticks_at.is_some());
-        let cost = self.evaluated * read_twice + self.evaluated / ROWS_PER_START;
-        cost <= self.evaluated.saturating_sub(self.matched) * self.other_columns as u64
+    pub(super) fn is_empty(&self) -> bool {
+        self.conjuncts.is_empty()
     }
 
-    /// Consumes the next rows of `rows` and returns the matching ones.
-    pub(crate) fn next(
+    /// Whether a filter reads the column at this index of the projection.
+    pub(super) fn reads(&self, at: usize) -> bool {
+        self.conjuncts.iter().any(|conjunct| conjunct.columns.contains(&Some(at)))
+    }
+
+    /// Those of the `visible` rows that pass. In both, `None` stands for all `rows`.
+    pub(super) fn mask(
         &mut self,
-        file: &Arc<OpenFile>,
-        rows: &mut VecDeque<RowRange>,
-    ) -> Result<FilteredRows> {
-        let evaluated = take_rows(rows, ROWS_MAX);
-        let mut matched = Matches::new(&evaluated);
-        let (mut times, mut ticks) = (None, Vec::new());
-        for batch in RowReader::new(file, &self.leaves, &evaluated, self.read_options)? {
-            let batch = batch?;
-            if let Some(column) = self.ticks_at.and_then(|at| batch.columns.get(at)) {
-                let read = ticks_of(column)
-                    .ok_or_else(|| damaged(&file.path, "timestamp column is missing or invalid"))?;
-                ticks.extend_from_slice(&read);
-                times = Some(column.data_type().clone());
+        rows: usize,
+        visible: Option<BooleanBuffer>,
+        read: ReadColumn<'_>,
+    ) -> Result<Option<BooleanBuffer>, ScanError> {
+        if !self.is_strict {
+            self.conjuncts.sort_by_key(Conjunct::rank);
+            match self.evaluate(rows, visible.clone(), read) {
+                Err(ScanError::Filter(_)) => {}
+                outcome => return outcome,
             }
-            matched.add(&self.mask(file, &batch));
+            self.is_strict = true;
+            self.conjuncts.sort_by_key(|conjunct| conjunct.position);
         }
-        (self.evaluated, self.matched) = (evaluated.iter().map(RowRange::len).sum(), matched.count());
-        let times = times.map(|data_type| cast(&matched.ticks(&ticks), &data_type)).transpose();
-        let times = times
-            .map_err(|e| Error::internal("cannot convert the timestamps of filtered rows").caused_by(e))?;
-        Ok(FilteredRows { rows: matched.rows.into(), times })
+        self.evaluate(rows, visible, read)
     }
 
-    fn mask(&self, file: &OpenFile, batch: &Decoded) -> BooleanBuffer {
-        let column = |id: &ColumnId| -> Option<ArrayRef> {
-            let at = self.leaves.binary_search(&file.leaf(*id)?).ok()?;
-            batch.columns.get(at).cloned()
-        };
-        let ticks = self.time.zip(column(&ColumnId::TIMESTAMP).and_then(|ticks| ticks_of(&ticks)));
-        let mut mask = match ticks {
-            Some((time, ticks)) => BooleanBuffer::collect_bool(ticks.len(), |row| {
-                ticks.get(row).is_some_and(|t| time.contains(*t))
-            }),
-            None => BooleanBuffer::new_set(batch.rows),
-        };
-        for filter in &self.filters {
-            let columns = filter.columns.iter().filter_map(column).collect();
-            let batch = RecordBatch::try_new(filter.schema.clone(), columns).ok();
-            // An error may come from deleted or out-of-range rows. The query plan evaluates the filter again and
-            // reports real errors.
-            let result = batch.and_then(|batch| evaluate_predicate(filter.predicate.as_ref(), &batch).ok());
-            let Some(result) = result else { continue };
-            mask = &mask & result.values();
-            if let Some(nulls) = result.nulls() {
-                mask = &mask & nulls.inner();
+    fn evaluate(
+        &mut self,
+        rows: usize,
+        mut mask: Option<BooleanBuffer>,
+        read: ReadColumn<'_>,
+    ) -> Result<Option<BooleanBuffer>, ScanError> {
+        let mut left = mask.as_ref().map_or(rows, BooleanBuffer::count_set_bits);
+        for conjunct in &mut self.conjuncts {
+            if left == 0 {
+                break;
             }
+            let is_sparse = left as u64 * (conjunct.cost + SELECT_COST) < rows as u64 * conjunct.cost;
+            let only = mask.as_ref().filter(|_| left < rows && (self.is_strict || is_sparse));
+            let passing = conjunct.evaluate(rows, only, read)?;
+            let passing = mask.map_or_else(|| passing.clone(), |mask| &mask & &passing);
+            let passed = passing.count_set_bits();
+            conjunct.record(left, passed);
+            (mask, left) = (Some(passing), passed);
         }
-        mask
+        Ok(mask)
     }
 }
 
-/// Removes and returns the first `rows_max` rows, splitting a range if needed.
-fn take_rows(rows: &mut VecDeque<RowRange>, rows_max: u64) -> Vec<RowRange> {
-    let (mut taken, mut remaining) = (Vec::new(), rows_max);
-    while let Some(next) = rows.front_mut().filter(|_| remaining > 0) {
-        let end = next.rows.end.min(next.rows.start.saturating_add(remaining));
-        remaining -= end - next.rows.start;
-        taken.push(RowRange { table: next.table, rows: next.rows.start..end });
-        next.rows.start = end;
-        if next.rows.is_empty() {
-            rows.pop_front();
+impl Conjunct {
+    /// The cost per rejected row. A filter that has not run yet is assumed to reject half of the rows.
+    fn rank(&self) -> u64 {
+        let cost = if self.uses_dictionary { 1 } else { self.cost };
+        (cost << 10).saturating_mul(self.tested + 2) / (self.tested - self.passed + 1)
+    }
+
+    fn record(&mut self, tested: usize, passed: usize) {
+        if self.tested > ROWS_REMEMBERED {
+            (self.tested, self.passed) = (self.tested / 2, self.passed / 2);
         }
-    }
-    taken
-}
-
-/// Maps filter results back to row ranges of the file.
-struct Matches<'a> {
-    evaluated: std::slice::Iter<'a, RowRange>,
-    /// The current range. `before` counts the evaluated rows that precede it.
-    current: Option<&'a RowRange>,
-    before: u64,
-    /// Rows evaluated so far.
-    seen: u64,
-    rows: Vec<RowRange>,
-    /// The offset of each range of `rows` among the evaluated rows.
-    starts: Vec<u64>,
-}
-
-impl<'a> Matches<'a> {
-    fn new(evaluated: &'a [RowRange]) -> Self {
-        let mut evaluated = evaluated.iter();
-        let current = evaluated.next();
-        Self { evaluated, current, before: 0, seen: 0, rows: Vec::new(), starts: Vec::new() }
+        self.tested += tested as u64;
+        self.passed += passed as u64;
     }
 
-    /// Picks the timestamps of the matching rows from those of all evaluated rows.
-    fn ticks(&self, read: &[i64]) -> Int64Array {
-        let mut ticks = Vec::with_capacity(usize::try_from(self.count()).unwrap_or_default());
-        for (rows, start) in self.rows.iter().zip(&self.starts) {
-            let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-            ticks.extend_from_slice(read.get(place(*start)..place(start + rows.len())).unwrap_or_default());
+    /// One bit for each row. With `only`, the other rows cause no error and their bits mean nothing.
+    fn evaluate(
+        &mut self,
+        rows: usize,
+        only: Option<&BooleanBuffer>,
+        read: ReadColumn<'_>,
+    ) -> Result<BooleanBuffer, ScanError> {
+        let columns = self.columns.iter().zip(self.predicate.schema.fields()).map(|(at, field)| match at {
+            Some(at) => read(*at),
+            None => Ok(new_null_array(field.data_type(), rows)),
+        });
+        let columns: Vec<ArrayRef> = columns.collect::<Result<_>>()?;
+        self.uses_dictionary = false;
+        if let [column] = columns.as_slice()
+            && let Some(column) = column.as_dictionary_opt()
+            && let Some(mask) =
+                self.dictionary.mask(column, |values| self.predicate.passing(values.len(), vec![values]).ok())
+        {
+            self.uses_dictionary = true;
+            return Ok(mask);
         }
-        ticks.into()
-    }
-
-    fn count(&self) -> u64 {
-        self.rows.iter().map(RowRange::len).sum()
-    }
-
-    /// Adds the filter result for the next rows.
-    fn add(&mut self, mask: &BooleanBuffer) {
-        for (start, end) in mask.set_slices() {
-            let (mut start, end) = (self.seen + start as u64, self.seen + end as u64);
-            while start < end
-                && let Some(current) = self.current
-            {
-                let current_end = self.before + current.len();
-                if start >= current_end {
-                    (self.before, self.current) = (current_end, self.evaluated.next());
-                    continue;
-                }
-                let to = end.min(current_end);
-                let row = |at: u64| current.rows.start + (at - self.before);
-                let rows = row(start)..row(to);
-                self.push_range(current, rows, start);
-                start = to;
-            }
-        }
-        self.seen += mask.len() as u64;
-    }
-
-    fn push_range(&mut self, current: &RowRange, rows: std::ops::Range<u64>, start: u64) {
-        match self.rows.last_mut() {
-            // Gaps are bridged only within one range, where every row is selected.
-            Some(last)
-                if last.rows.start >= current.rows.start
-                    && last.rows.end <= rows.start
-                    && rows.start - last.rows.end < GAP_MIN =>
-            {
-                last.rows.end = rows.end;
-            }
-            _ => {
-                self.rows.push(RowRange { table: current.table, rows });
-                self.starts.push(start);
-            }
-        }
+        let selection = only.map(RowSelection::new);
+        let columns = columns.iter().map(|column| match &selection {
+            Some(rows) => materialize(&rows.apply(&column.slice(rows.span.start, rows.span.len()))?),
+            None => materialize(column),
+        });
+        let count = selection.as_ref().map_or(rows, |rows| rows.count);
+        let results =
+            self.predicate.passing(count, columns.collect::<Result<_>>()?).map_err(ScanError::Filter)?;
+        Ok(match only {
+            Some(only) => scatter(&results, only),
+            None => results,
+        })
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use model::TableUid;
-
-    use super::*;
-
-    fn range(table: u64, rows: std::ops::Range<u64>) -> RowRange {
-        RowRange { table: TableUid(table), rows }
+impl Predicate {
+    /// The rows of plain `columns` for which it is true.
+    fn passing(&self, rows: usize, columns: Vec<ArrayRef>) -> DfResult<BooleanBuffer> {
+        let options = RecordBatchOptions::new().with_row_count(Some(rows));
+        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
+        let results = self.evaluator.evaluate_one(&batch)?;
+        // A filter that is the constant NULL has no boolean type.
+        let Some(results) = results.as_boolean_opt() else { return Ok(BooleanBuffer::new_unset(rows)) };
+        Ok(match results.nulls() {
+            Some(nulls) => results.values() & nulls.inner(),
+            None => results.values().clone(),
+        })
     }
+}
 
-    #[test]
-    fn matches_map_to_file_row_ranges() {
-        let evaluated = [range(1, 100..300), range(1, 1_000..1_010), range(2, 1_010..1_500)];
-        let mut matched = Matches::new(&evaluated);
-        // Batch boundaries do not align with the ranges.
-        let passes = |row: u64| matches!(row, 105 | 107 | 290..300 | 1_009..1_012 | 1_300 | 1_499);
-        let rows: Vec<u64> = evaluated.iter().flat_map(|current| current.rows.clone()).collect();
-        for batch in rows.chunks(37) {
-            matched.add(&BooleanBuffer::collect_bool(batch.len(), |at| passes(batch[at])));
-        }
-        let expected = [
-            range(1, 105..108),
-            range(1, 290..300),
-            range(1, 1_009..1_010),
-            range(2, 1_010..1_012),
-            range(2, 1_300..1_301),
-            range(2, 1_499..1_500),
-        ];
-        assert_eq!(matched.rows, expected);
-        assert_eq!(matched.count(), 3 + 10 + 1 + 2 + 1 + 1);
-        // Use each row's number in the file as its timestamp.
-        let numbers: Vec<i64> = rows.iter().map(|row| i64::try_from(*row).unwrap()).collect();
-        let of_passed = expected.iter().flat_map(|current| current.rows.clone());
-        assert!(matched.ticks(&numbers).values().iter().map(|row| row.cast_unsigned()).eq(of_passed));
+/// Moves one result for each set bit of `rows` to the position of that bit.
+fn scatter(results: &BooleanBuffer, rows: &BooleanBuffer) -> BooleanBuffer {
+    let mut mask = BooleanBufferBuilder::new(rows.len());
+    mask.append_n(rows.len(), false);
+    for (row, _) in rows.set_indices().zip(results).filter(|(_, passes)| *passes) {
+        mask.set_bit(row, true);
     }
+    mask.finish()
+}
 
-    #[test]
-    fn ranges_are_split_at_the_row_limit() {
-        let mut rows = VecDeque::from([range(1, 0..10), range(2, 10..30)]);
-        assert_eq!(take_rows(&mut rows, 15), [range(1, 0..10), range(2, 10..15)]);
-        assert_eq!(take_rows(&mut rows, 15), [range(2, 15..30)]);
-        assert!(take_rows(&mut rows, 15).is_empty());
-    }
+/// The number of nodes in an expression that are no column or literal.
+fn operations(expr: &Arc<dyn PhysicalExpr>) -> u64 {
+    let children = expr.children();
+    u64::from(!children.is_empty()) + children.into_iter().map(operations).sum::<u64>()
 }

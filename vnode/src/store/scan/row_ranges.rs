@@ -1,13 +1,60 @@
 //! Selects the row ranges to read from a data file.
 
 use std::ops::Range;
+use std::sync::Arc;
 
+use arrow_schema::DataType;
+use model::{ColumnId, Result, TableUid};
+use query::source::TimeRange;
+
+use super::admission::joined;
 use super::plan::SourceRange;
 use crate::store::deletions::OwnerDeletions;
-use crate::store::file::{OpenFile, RowRange};
+use crate::store::file::{DataFile, OpenFile, RowRange};
+use crate::store::format::page_statistics::Key;
+
+/// Some rows of an open file.
+#[derive(Debug)]
+pub(super) struct FileRows {
+    pub(super) data: Arc<DataFile>,
+    pub(super) file: Arc<OpenFile>,
+    /// In file order.
+    pub(super) ranges: Vec<RowRange>,
+    /// No row is outside the time range of the scan.
+    pub(super) is_within_time: bool,
+}
+
+impl FileRows {
+    /// The pages of the selected tables that overlap the time range; `None` if there are none. Opens the file if
+    /// needed.
+    pub(super) fn select(data: &Arc<DataFile>, range: &SourceRange) -> Result<Option<Self>> {
+        let file = data.open()?;
+        let (mut ranges, is_within_time) = select(&file, range);
+        if !is_within_time {
+            let [first, last] = [range.time.first, range.time.last_inclusive].map(|t| Key::Integer(t.into()));
+            let pages = file
+                .statistics(ColumnId::TIMESTAMP, &DataType::Int64)
+                .rows_where(&joined(&ranges), &|page| {
+                    page.bounds.as_ref().is_none_or(|(min, max)| *min <= last && *max >= first)
+                });
+            ranges = intersect(&ranges, &pages);
+        }
+        Ok((!ranges.is_empty()).then(|| Self { data: Arc::clone(data), file, ranges, is_within_time }))
+    }
+
+    /// A part of these rows.
+    pub(super) fn with_ranges(&self, ranges: Vec<RowRange>) -> Self {
+        Self { data: Arc::clone(&self.data), file: Arc::clone(&self.file), ranges, ..*self }
+    }
+}
+
+/// From the first to the last timestamp of a table in a file; `None` if it has no rows there.
+pub(super) fn table_time(file: &OpenFile, table: TableUid) -> Option<TimeRange> {
+    file.tables.get(file.tables.seek(0, table)).filter(|entry| entry.table == table).map(|entry| entry.time)
+}
 
 /// Returns the rows of the selected tables that overlap the time range, and whether all of them are within it.
-pub(crate) fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
+fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
     let deletions: &OwnerDeletions = &range.deletions;
     let (mut selected, mut whole) = (Vec::new(), true);
     let mut take = |at: usize| {

@@ -10,7 +10,7 @@ use query::source::{LatestRows, Summary, SummedBlocks, SummedScan, TimeRange};
 use super::merge_groups::Inputs;
 use super::plan::ScanPlan;
 use super::scanner::Scan;
-use super::stream::stream;
+use super::stream::{Polling, stream};
 use crate::store::cache::LastRows;
 use crate::store::deletions::Deletions;
 use crate::store::file::DataFile;
@@ -39,11 +39,17 @@ pub struct StoreSnapshot {
 
 impl StoreSnapshot {
     /// Streams the merged rows, one per table and primary key. Nothing is read until the stream is polled, which
-    /// requires a tokio runtime. Large scans do their I/O on blocking threads.
+    /// requires a tokio runtime. Polling may block on the read of a page.
     #[must_use]
     pub fn scan(&self, plan: ScanPlan) -> SendableRecordBatchStream {
         let inputs = self.inputs(&plan);
-        stream(Scan::new(plan, inputs))
+        stream(Scan::new(plan, inputs), Polling::MayBlock)
+    }
+
+    /// Like [`scan`](Self::scan), but reads files only on blocking threads.
+    pub(crate) fn scan_without_blocking(&self, plan: ScanPlan) -> SendableRecordBatchStream {
+        let inputs = self.inputs(&plan);
+        stream(Scan::new(plan, inputs), Polling::NeverBlocks)
     }
 
     /// Like [`scan`](Self::scan), but may answer `summary` from block sums and the last cache instead of returning
@@ -52,7 +58,7 @@ impl StoreSnapshot {
     pub fn scan_summed(&self, plan: ScanPlan, summary: &Summary, last: Option<LastRows>) -> SummedScan {
         let (blocks, latest) = (Arc::default(), Arc::default());
         let scan = self.summing(plan, summary, last, (&blocks, &latest));
-        SummedScan { rows: stream(scan), blocks, latest }
+        SummedScan { rows: stream(scan, Polling::MayBlock), blocks, latest }
     }
 
     /// Builds the scan behind [`Self::scan_summed`], with `blocks` and `latest` as its side outputs.
@@ -63,7 +69,8 @@ impl StoreSnapshot {
         last: Option<LastRows>,
         (blocks, latest): (&Shared<SummedBlocks>, &Shared<LatestRows>),
     ) -> Scan {
-        let requested = summary.latest.as_deref().zip(last.filter(|_| !plan.reads_blob()));
+        let requested =
+            summary.latest.as_deref().zip(last.filter(|_| !plan.reads_blob() && plan.filters.is_empty()));
         let hits =
             requested.and_then(|(requested, last)| last.lookup(requested, plan.time, &mut plan.tables));
         if hits.is_some() && matches!(&plan.tables, Selection::Listed(tables, _) if tables.is_empty()) {

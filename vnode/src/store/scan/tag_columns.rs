@@ -1,165 +1,190 @@
 //! Builds the columns that are constant per table: tags and `tbname`.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use arrow_array::types::Int32Type;
-use arrow_array::{ArrayRef, DictionaryArray, Int32Array, StringArray};
+use arrow_array::{Array as _, ArrayRef, Int32Array, StringArray};
+use arrow_buffer::NullBufferBuilder;
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
-use model::{TableUid, Value};
+use model::{Error, Result, Value};
 
+use super::dictionary::{conform, dictionary, value_type};
 use crate::arrays::value_array;
-use crate::store::rows::{MergedBatch, Run, SelectedTable};
+use crate::store::rows::SelectedTable;
 
-/// A batch with the table of each run. `tables` may be empty if neither tags nor `tbname` are read.
+/// The key of a NULL tag.
+const NULL: i32 = -1;
+
+/// The name or one tag of some tables, which are identified by their position.
 #[derive(Debug)]
-pub(crate) struct TableBatch {
-    pub(crate) merged: MergedBatch,
-    pub(crate) tables: Vec<SelectedTable>,
+pub(super) enum TableValues {
+    Names(ArrayRef),
+    /// Distinct values, and the index into them for each table.
+    Tags {
+        values: ArrayRef,
+        keys: Vec<i32>,
+    },
 }
 
-impl TableBatch {
-    /// Splits the batch so that the tags at the indexes `tags` expand to at most `bytes` per part. A row that
-    /// exceeds the limit gets its own part.
-    pub(crate) fn split(self, tags: &[usize], bytes: usize) -> Vec<Self> {
-        let width = |table: &SelectedTable| tags_bytes(table, tags).max(1);
-        let (mut parts, mut part) = (Vec::new(), Part::default());
-        let mut start = 0;
-        for (number, run) in self.merged.runs.iter().enumerate() {
-            let width = self.tables.get(number).map_or(0, width);
-            while start < run.end {
-                let room = (bytes - part.bytes).checked_div(width).unwrap_or(usize::MAX);
-                let room = if part.rows == 0 { room.max(1) } else { room };
-                if room == 0 {
-                    parts.push(std::mem::take(&mut part));
-                    continue;
-                }
-                let rows = room.min(run.end - start);
-                part.add(number, run.table, rows);
-                part.bytes = bytes.min(part.bytes.saturating_add(rows.saturating_mul(width)));
-                start += rows;
-            }
-        }
-        if parts.is_empty() {
-            return vec![self];
-        }
-        parts.push(part);
-        let mut start = 0;
-        let cut = parts.into_iter().filter(|part| part.rows > 0).map(|part| {
-            let columns = self.merged.columns.iter().map(|column| column.slice(start, part.rows)).collect();
-            start += part.rows;
-            let tables = part.numbers.iter().filter_map(|number| self.tables.get(*number).cloned()).collect();
-            Self { merged: MergedBatch { columns, runs: part.runs, rows: part.rows }, tables }
+/// The table of each row of a batch.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum RowTables<'a> {
+    /// The table and the exclusive end row of each run.
+    Runs(&'a [(usize, usize)]),
+    Rows(&'a Int32Array),
+}
+
+/// A tag value that can be hashed. All values of one tag have the same type.
+#[derive(PartialEq, Eq, Hash)]
+enum Distinct<'a> {
+    Bits(u64),
+    Bytes(&'a [u8]),
+}
+
+impl TableValues {
+    pub(super) fn names(tables: &[Option<SelectedTable>]) -> Self {
+        let names = tables.iter().map(|table| table.as_ref().map_or("", |table| &*table.name));
+        Self::Names(Arc::new(StringArray::from_iter_values(names)))
+    }
+
+    /// The tag at index `at`.
+    pub(super) fn tags(tables: &[Option<SelectedTable>], at: usize, data_type: &DataType) -> Self {
+        let (mut distinct, mut known) = (Vec::new(), HashMap::new());
+        let keys = tables.iter().map(|table| {
+            let value = table.as_ref()?.tags.get(at)?;
+            Some(*known.entry(Distinct::of(value)?).or_insert_with(|| {
+                distinct.push(Some(value));
+                distinct.len() - 1
+            }))
         });
-        cut.collect()
+        let keys: Vec<Option<usize>> = keys.collect();
+        // A NULL row has the key 0, so there must be an entry.
+        distinct.resize(distinct.len().max(1), None);
+        let values = value_array(value_type(data_type), distinct.into_iter());
+        let key = |key: Option<usize>| i32::try_from(key.filter(|key| values.is_valid(*key))?).ok();
+        let keys = keys.into_iter().map(|found| key(found).unwrap_or(NULL)).collect();
+        Self::Tags { values, keys }
+    }
+
+    /// One value for each row, as `data_type`.
+    pub(super) fn expand(&self, rows: RowTables<'_>, data_type: &DataType) -> Result<ArrayRef> {
+        let column = match (self, rows) {
+            (Self::Names(names), RowTables::Rows(tables)) => dictionary(tables.clone(), names),
+            (Self::Names(names), RowTables::Runs(runs)) => names_of_runs(names, runs),
+            (Self::Tags { values, keys }, rows) => {
+                let key = |table: usize| keys.get(table).copied().unwrap_or(NULL);
+                let keys = match rows {
+                    RowTables::Runs(runs) => {
+                        keys_of_runs(runs.iter().map(|(table, end)| (key(*table), *end)))
+                    }
+                    RowTables::Rows(tables) => keys_of_rows(tables, key),
+                };
+                match data_type {
+                    DataType::Dictionary(..) | DataType::Utf8 | DataType::Binary => dictionary(keys, values),
+                    _ => take(values, &keys, None),
+                }
+            }
+        };
+        let column =
+            column.map_err(|e| Error::internal("cannot build the tag columns of a scan").caused_by(e))?;
+        conform(&column, data_type)
     }
 }
 
-/// One part of a batch that is being split.
-#[derive(Debug, Default)]
-struct Part {
-    rows: usize,
-    bytes: usize,
-    runs: Vec<Run>,
-    /// Indexes of the original runs in this part.
-    numbers: Vec<usize>,
+impl<'a> Distinct<'a> {
+    fn of(value: &'a Value) -> Option<Self> {
+        Some(match value {
+            Value::Null => return None,
+            Value::Bool(value) => Self::Bits(u64::from(*value)),
+            Value::Int(value) | Value::Timestamp(value) => Self::Bits(value.cast_unsigned()),
+            Value::UInt(value) => Self::Bits(*value),
+            Value::Float(value) => Self::Bits(f64::from(*value).to_bits()),
+            Value::Double(value) => Self::Bits(value.to_bits()),
+            Value::Text(text) => Self::Bytes(text.as_bytes()),
+            Value::Bytes(bytes) => Self::Bytes(bytes),
+        })
+    }
 }
 
-impl Part {
-    fn add(&mut self, number: usize, table: TableUid, rows: usize) {
-        self.rows += rows;
-        match self.runs.last_mut() {
-            Some(run) if self.numbers.last() == Some(&number) => run.end = self.rows,
-            _ => {
-                self.runs.push(Run { table, end: self.rows });
-                self.numbers.push(number);
-            }
+/// A dictionary with one entry for each run. Many operators do work for every entry, so it has no others.
+fn names_of_runs(names: &ArrayRef, runs: &[(usize, usize)]) -> Result<ArrayRef, ArrowError> {
+    let tables =
+        Int32Array::from_iter_values(runs.iter().map(|(table, _)| i32::try_from(*table).unwrap_or(0)));
+    dictionary(keys_of_runs((0..).zip(runs.iter().map(|(_, end)| *end))), &take(names, &tables, None)?)
+}
+
+/// Repeats the key of each run up to its end row.
+fn keys_of_runs(runs: impl Iterator<Item = (i32, usize)> + Clone) -> Int32Array {
+    let rows = runs.clone().last().map_or(0, |(_, end)| end);
+    let (mut keys, mut nulls) = (Vec::with_capacity(rows), NullBufferBuilder::new(rows));
+    for (key, end) in runs {
+        match key {
+            NULL => nulls.append_n_nulls(end - keys.len()),
+            _ => nulls.append_n_non_nulls(end - keys.len()),
         }
+        keys.resize(end, key.max(0));
+    }
+    Int32Array::new(keys.into(), nulls.finish())
+}
+
+fn keys_of_rows(tables: &Int32Array, key: impl Fn(usize) -> i32) -> Int32Array {
+    let keys: Vec<i32> = tables.values().iter().map(|table| key(table.cast_unsigned() as usize)).collect();
+    match keys.contains(&NULL) {
+        true => keys.into_iter().map(|key| (key != NULL).then_some(key)).collect(),
+        false => keys.into(),
     }
 }
 
 /// Bytes per row of the tags at the indexes `tags`.
-pub(crate) fn tags_bytes(table: &SelectedTable, tags: &[usize]) -> usize {
-    tags.iter().map(|at| table.tags.get(*at).map_or(0, value_bytes)).sum()
-}
-
-/// Bytes that a value takes in an array.
-fn value_bytes(value: &Value) -> usize {
-    match value {
+pub(super) fn tags_bytes(table: &SelectedTable, tags: &[usize]) -> usize {
+    let value_bytes = |value: &Value| match value {
         Value::Text(text) => text.len() + size_of::<i32>(),
         Value::Bytes(bytes) => bytes.len() + size_of::<i32>(),
         _ => size_of::<i64>(),
-    }
-}
-
-/// Expands the names and tags of a batch's tables to one value per row.
-pub(crate) struct TagColumns<'a> {
-    tables: &'a [SelectedTable],
-    /// The run index of each row.
-    keys: Int32Array,
-}
-
-impl<'a> TagColumns<'a> {
-    pub(crate) fn new(tables: &'a [SelectedTable], runs: &[Run]) -> Self {
-        let mut keys = Vec::with_capacity(runs.last().map_or(0, |run| run.end));
-        for (number, run) in (0i32..).zip(runs) {
-            keys.resize(run.end, number);
-        }
-        Self { tables, keys: keys.into() }
-    }
-
-    /// The `tbname` column, as a dictionary with one entry per table.
-    pub(crate) fn tbname(&self) -> Result<ArrayRef, ArrowError> {
-        let names = StringArray::from_iter_values(self.tables.iter().map(|table| &*table.name));
-        Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(self.keys.clone(), Arc::new(names))?))
-    }
-
-    /// The column for the tag at index `at`.
-    pub(crate) fn tag(&self, at: usize, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
-        let values = value_array(data_type, self.tables.iter().map(|table| table.tags.get(at)));
-        take(&values, &self.keys, None)
-    }
+    };
+    tags.iter().map(|at| table.tags.get(*at).map_or(0, value_bytes)).sum()
 }
 
 #[cfg(test)]
 mod tests {
-    use arrow_array::{Array as _, Int64Array};
+    use arrow::compute::cast;
+    use model::TableUid;
 
     use super::*;
-
-    fn table(uid: u64, width: usize) -> SelectedTable {
-        let tags = Arc::from([Value::Int(1), Value::Text("t".repeat(width))]);
-        SelectedTable { uid: TableUid(uid), name: "d".into(), tags }
-    }
+    use crate::store::scan::dictionary::values_of;
 
     #[test]
-    fn wide_tags_split_a_batch() {
-        let runs = [(1, 10), (2, 11), (3, 100)].map(|(table, end)| Run { table: TableUid(table), end });
-        let ticks: ArrayRef = Arc::new(Int64Array::from_iter_values(0..100));
-        let merged = || MergedBatch { columns: vec![Arc::clone(&ticks)], runs: runs.to_vec(), rows: 100 };
-        let tables = || vec![table(1, 96), table(2, 5_000), table(3, 1)];
-        let whole = TableBatch { merged: merged(), tables: tables() }.split(&[0], 1_000);
-        assert_eq!(whole.len(), 1, "numbers are narrow");
-        let parts = TableBatch { merged: merged(), tables: tables() }.split(&[1], 500);
-        let mut row = 0;
-        for TableBatch { merged, tables } in &parts {
-            assert_eq!((merged.columns[0].len(), merged.runs.len()), (merged.rows, tables.len()));
-            assert_eq!(merged.runs.last().map(|run| run.end), Some(merged.rows));
-            let mut start = 0;
-            let mut bytes = 0;
-            for (run, table) in merged.runs.iter().zip(tables) {
-                assert_eq!(run.table, table.uid);
-                bytes += (run.end - start) * value_bytes(&table.tags[1]);
-                for _ in start..run.end {
-                    let whose = runs.iter().find(|run| row < run.end).map(|run| run.table);
-                    assert_eq!(whose, Some(table.uid), "row {row}");
-                    row += 1;
+    fn tags_expand_to_plain_columns_and_dictionaries() {
+        let text = |text: &str| Value::Text(text.to_owned());
+        for (plain, tags) in [
+            (DataType::Utf8, [text("a"), Value::Null, text(""), text("a")]),
+            (DataType::Float64, [Value::Double(0.0), Value::Double(-0.0), Value::Null, Value::Double(0.0)]),
+            (DataType::Int8, [Value::Int(1), Value::Int(1_000), Value::Null, Value::Int(1)]),
+        ] {
+            let table = |tag: &Value| SelectedTable {
+                uid: TableUid(1),
+                name: "d".into(),
+                tags: [tag.clone()].into(),
+            };
+            let tables: Vec<_> = tags.iter().map(table).map(Some).collect();
+            let of_rows = [3_u8, 3, 1, 2, 2, 0];
+            let expected = value_array(&plain, of_rows.iter().map(|at| tags.get(usize::from(*at))));
+            let numbers = Int32Array::from_iter_values(of_rows.map(i32::from));
+            for data_type in
+                [plain.clone(), DataType::Dictionary(DataType::Int32.into(), plain.clone().into())]
+            {
+                let values = TableValues::tags(&tables, 0, &data_type);
+                for rows in [RowTables::Runs(&[(3, 2), (1, 3), (2, 5), (0, 6)]), RowTables::Rows(&numbers)] {
+                    let column = values.expand(rows, &data_type).unwrap();
+                    assert_eq!(
+                        (column.data_type(), column.null_count()),
+                        (&data_type, expected.null_count())
+                    );
+                    assert_eq!(&cast(&column, &plain).unwrap(), &expected);
+                    assert!(values_of(&column).is_none_or(|values| values.len() == 2));
                 }
-                start = run.end;
             }
-            assert!(bytes <= 500 || merged.rows == 1, "{bytes} of {} rows", merged.rows);
         }
-        assert_eq!(row, 100, "every row once, in order");
-        assert_eq!(parts[0].merged.rows, 5);
     }
 }

@@ -1,96 +1,96 @@
-//! Scans memtables in apply order. If no key repeats and the query needs no order, the merge is skipped, and
+//! Scans a memtable in apply order. If no key repeats and the query needs no order, the merge is skipped, and
 //! batches are slices of the written blocks with their tables interleaved.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use arrow_array::types::Int32Type;
-use arrow_array::{ArrayRef, DictionaryArray, Int32Array};
-use arrow_schema::ArrowError;
-use arrow_select::take::take;
-use model::{Error, Result, TableUid};
+use arrow_array::Int32Array;
+use model::{Result, TableUid};
+use query::source::ScanOrder;
 
-use crate::store::memtable::MemBlock;
-use crate::store::rows::{BatchBuilder, BatchLimit, MergedBatch, Projection, Segment};
+use super::memtable_source::project;
+use super::output::{Output, Tables};
+use super::plan::{ScanPlan, SourceRange};
+use crate::store::memtable::{DisjointBlocks, MemBlock, Memtable};
+use crate::store::rows::{
+    BatchBuilder, BatchLimit, KeyKind, MergedBatch, Projection, Rank, Segment, Selection,
+};
 
-/// The name or one tag of each table, indexed by the memtable's table number.
+/// A running scan of one memtable.
 #[derive(Debug)]
-pub(crate) enum TableValues {
-    Names(ArrayRef),
-    Tags(ArrayRef),
-}
-
-/// The blocks that remain to be returned.
-#[derive(Debug, Default)]
-pub(crate) struct UnorderedScan(VecDeque<PendingBlock>);
-
-/// The remaining rows of a block.
-#[derive(Debug)]
-pub(crate) struct PendingBlock {
-    pub(crate) rows: Segment,
-    pub(crate) block: Arc<MemBlock>,
-    /// Indexed by output column; `None` for data columns.
-    pub(crate) tag_columns: Arc<[Option<TableValues>]>,
+pub(super) struct UnorderedScan {
+    /// The remaining rows of each block.
+    blocks: VecDeque<(Segment, Arc<MemBlock>)>,
+    /// Indexed by the memtable's table number.
+    pub(super) tables: Arc<Tables>,
 }
 
 impl UnorderedScan {
-    pub(crate) fn new(parts: VecDeque<PendingBlock>) -> Self {
-        Self(parts)
+    /// One scan for each memtable, if they need no merge: their time ranges are disjoint, nothing is deleted, and
+    /// no order is required.
+    pub(super) fn of(
+        memtables: &[(Arc<Memtable>, u64)],
+        plan: &ScanPlan,
+        range: &SourceRange,
+        output: &Output,
+    ) -> Option<Vec<Self>> {
+        let is_unordered = plan.order == ScanOrder::Any
+            && matches!(plan.tables, Selection::All(_))
+            && range.projection.key == KeyKind::None;
+        if !is_unordered || !range.deletions.is_empty() {
+            return None;
+        }
+        let times = memtables.iter().map(|(memtable, _)| Some(memtable.summary(plan.owner)?.time));
+        let mut times: Vec<_> = times.collect::<Option<_>>()?;
+        times.sort_by_key(|time| time.first);
+        if !times.is_sorted_by(|one, next| one.last_inclusive < next.first) {
+            return None;
+        }
+        let scan = |(memtable, seq_end): &(Arc<Memtable>, u64)| {
+            let DisjointBlocks { blocks, tables } =
+                memtable.disjoint_blocks(plan.owner, *seq_end, range.time)?;
+            let tables = output.numbered_tables(&tables, &plan.tables)?;
+            let blocks = blocks.into_iter().map(|block| {
+                let rank = Rank { generation: memtable.generation, seq: block.seq };
+                let set = project(&block, &range.projection);
+                (Segment { start: 0, end: set.len, rows: Arc::new(set), rank }, block)
+            });
+            Some(Self { blocks: blocks.collect(), tables })
+        };
+        memtables.iter().map(scan).collect()
     }
 
-    pub(crate) fn is_finished(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn is_finished(&self) -> bool {
+        self.blocks.is_empty()
     }
 
-    /// Returns the next batch and its tag columns, indexed by output column. Small blocks are combined; large
-    /// blocks are sliced without a copy.
-    pub(crate) fn next(
+    /// Returns the next rows and, if `with_tables` is set, the table number of each. Small blocks are combined;
+    /// large blocks are sliced without a copy.
+    pub(super) fn next(
         &mut self,
         projection: &Projection,
         limit: BatchLimit,
-    ) -> Result<Option<(MergedBatch, Vec<Option<ArrayRef>>)>> {
-        let Some(tag_columns) = self.0.front().map(|part| Arc::clone(&part.tag_columns)) else {
-            return Ok(None);
-        };
+        with_tables: bool,
+    ) -> Result<(MergedBatch, Option<Int32Array>)> {
         let (mut output, mut tables) = (BatchBuilder::default(), Vec::new());
-        while let Some(next) = self.0.front_mut().filter(|next| Arc::ptr_eq(&next.tag_columns, &tag_columns))
-        {
+        while let Some((rows, block)) = self.blocks.front_mut() {
             let is_begun = output.rows() > 0;
-            if output.is_full(limit) || (is_begun && output.rows().max(next.rows.len()) >= limit.rows / 2) {
+            if output.is_full(limit) || (is_begun && output.rows().max(rows.len()) >= limit.rows / 2) {
                 break;
             }
             let room = limit.less(&output);
-            let mut piece = next.rows.clone();
+            let mut piece = rows.clone();
             piece.end = piece.end.min(piece.start.saturating_add(room.rows));
             piece.end = piece.rows.widths.within(piece.start..piece.end, room.bytes).end;
-            if tag_columns.iter().any(Option::is_some) {
-                next.block.add_tables(piece.start..piece.end, &mut tables);
+            if with_tables {
+                block.add_tables(piece.start..piece.end, &mut tables);
             }
-            next.rows.start = piece.end;
-            if next.rows.len() == 0 {
-                self.0.pop_front();
+            rows.start = piece.end;
+            if rows.len() == 0 {
+                self.blocks.pop_front();
             }
             output.push(TableUid(0), &piece);
         }
-        let tables = Int32Array::from(tables);
-        let tag_columns = tag_columns
-            .iter()
-            .map(|tag_column| tag_column.as_ref().map(|tag_column| tag_column.expand(&tables)).transpose());
-        let tag_columns = tag_columns
-            .collect::<Result<_, _>>()
-            .map_err(|e| Error::internal("cannot build the tag columns of a scan").caused_by(e))?;
-        Ok(Some((output.finish(projection)?, tag_columns)))
-    }
-}
-
-impl TableValues {
-    /// Builds a column from the table number of each row.
-    fn expand(&self, tables: &Int32Array) -> Result<ArrayRef, ArrowError> {
-        match self {
-            Self::Names(names) => {
-                Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(tables.clone(), Arc::clone(names))?))
-            }
-            Self::Tags(values) => take(values, tables, None),
-        }
+        Ok((output.finish(projection)?, with_tables.then(|| tables.into())))
     }
 }

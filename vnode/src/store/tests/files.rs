@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use model::Code;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
-use parquet::basic::{Compression, Encoding};
+use parquet::basic::Encoding;
 
 use super::*;
 
@@ -32,11 +32,10 @@ fn the_plain_parquet_reader_sees_names_columns_and_presence() {
     let file = fs::File::open(parquet(&fixture)).unwrap();
     let builder = ParquetRecordBatchReaderBuilder::try_new(file).unwrap();
     let names: Vec<&str> = builder.schema().fields().iter().map(|field| field.name().as_str()).collect();
-    assert_eq!(names, ["tbname", "ts", "f", "i", "s", "b", "_set"]);
+    assert_eq!(names, ["tbname", "ts", "f", "i", "s", "b", "_set", "_exceptions_2"]);
     let metadata = builder.metadata();
     assert_eq!(metadata.num_row_groups(), 1);
     for column in metadata.row_group(0).columns() {
-        assert!(matches!(column.compression(), Compression::ZSTD(_)));
         assert!(column.column_index_offset().is_some() && column.statistics().is_some());
     }
     let batches: Vec<RecordBatch> = builder.build().unwrap().map(|batch| batch.unwrap()).collect();
@@ -45,7 +44,8 @@ fn the_plain_parquet_reader_sees_names_columns_and_presence() {
     assert_eq!(cell(rows.column(0), 0), Cell::Text("d1".to_owned()));
     assert_eq!(cell(rows.column(0), 199), Cell::Text("d2".to_owned()));
     assert_eq!(cell(rows.column(1), 105), Cell::Time(5));
-    assert_eq!(cell(rows.column(2), 105), Cell::Float(5.0));
+    assert_eq!(rows.column(2).as_primitive::<arrow_array::types::Decimal128Type>().value_as_string(105), "5");
+    assert_eq!(rows.column(7).null_count(), 200);
     assert_eq!(cell(rows.column(3), 105), Cell::Null);
     // ts and f are supplied: bits 0 and 1.
     assert_eq!(rows.column(6).as_binary::<i32>().value(105), [0b11]);
@@ -144,6 +144,28 @@ fn what_follows_a_full_dictionary_is_split_into_streams() {
     let encodings = encodings_of((0..400_000).map(few_then_many));
     assert!(encodings.contains(&Encoding::RLE_DICTIONARY), "{encodings:?}");
     assert!(encodings.contains(&Encoding::BYTE_STREAM_SPLIT), "{encodings:?}");
+}
+
+#[test]
+fn flush_and_compaction_choose_a_scale_from_all_tables() {
+    let mut fixture = with_one_bucket();
+    let f = fixture.catalogue.id("f");
+    let scale = |fixture: &Fixture| {
+        let builder = ParquetRecordBatchReaderBuilder::try_new(fs::File::open(parquet(fixture)).unwrap());
+        builder.unwrap().parquet_schema().column(2).type_scale()
+    };
+    let rows = |count: u16, divisor: f32| -> Vec<_> {
+        (0..count).map(|n| (i64::from(n), vec![Cell::Float(f32::from(n) / divisor)])).collect()
+    };
+    // The first batch of each file has only whole numbers.
+    let tables = [(1, 1.0), (2, 1.0), (3, 10.0)].map(|(uid, divisor)| (TableUid(uid), rows(33_000, divisor)));
+    fixture.write(&Write { columns: vec![f], tables: tables.to_vec() });
+    fixture.flush();
+    assert_eq!(scale(&fixture), 1);
+    fixture.write(&Write { columns: vec![f], tables: vec![(TableUid(4), rows(33_000, 100.0))] });
+    fixture.flush();
+    fixture.compact(crate::store::CompactionScope::All(TimeRange::ALL));
+    assert_eq!(scale(&fixture), 2);
 }
 
 #[test]

@@ -4,9 +4,11 @@ mod cases;
 mod compaction;
 mod crash;
 mod descriptors;
+mod direct;
 mod files;
 mod pages;
 mod property;
+mod pruning;
 mod row_filter;
 mod time_order;
 mod wide;
@@ -37,7 +39,7 @@ pub(super) const OWNER: TableUid = TableUid(7);
 pub(super) const DURATION: i64 = 1_000;
 
 /// A value as tests write and expect it.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, PartialOrd)]
 pub(super) enum Cell {
     Null,
     Float(f32),
@@ -212,9 +214,10 @@ fn cell(array: &dyn Array, row: usize) -> Cell {
         Arrow::Boolean => Cell::Bool(array.as_boolean().value(row)),
         Arrow::Timestamp(..) => Cell::Time(array.as_primitive::<TimestampMillisecondType>().value(row)),
         Arrow::Dictionary(..) => {
-            let names = array.as_dictionary::<Int32Type>();
-            let key = usize::try_from(names.keys().value(row)).unwrap();
-            Cell::Text(names.values().as_string::<i32>().value(key).to_owned())
+            let dictionary = array.as_dictionary::<Int32Type>();
+            let value = cell(dictionary.values(), usize::try_from(dictionary.keys().value(row)).unwrap());
+            assert_ne!(value, Cell::Null, "a NULL is a NULL key");
+            value
         }
         other => panic!("unexpected type {other}"),
     }
@@ -294,6 +297,7 @@ impl Fixture {
             filters: Vec::new(),
             order: ScanOrder::TableTime,
             limit: None,
+            top: None,
             memory: QueryMemory::default(),
         }
     }
@@ -344,6 +348,15 @@ pub(super) fn output_schema(schema: &TableSchema, columns: &[ScanColumn]) -> Arc
             ScanColumn::Tag(_) => Arrow::Int32,
         };
         Field::new(format!("c{at}"), data_type, true)
+    });
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+/// `schema` with those plain fields as dictionaries for whose type `encode` returns true.
+pub(super) fn with_dictionaries(schema: &Schema, mut encode: impl FnMut(&Arrow) -> bool) -> Arc<Schema> {
+    let fields = schema.fields().iter().map(|field| match field.data_type() {
+        plain if encode(plain) => Field::new_dictionary(field.name(), Arrow::Int32, plain.clone(), true),
+        _ => field.as_ref().clone(),
     });
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }

@@ -5,7 +5,7 @@ use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::store::file::{Decoded, ReadOptions, RowRange, RowReader};
+use crate::store::file::{Caching, Decoded, ReadOptions, RowRange, RowReader};
 
 /// So many that their rows need more than one row group.
 const TABLES: u64 = 1_100;
@@ -75,8 +75,8 @@ fn kept_pages_hold_the_rows_that_the_file_holds() {
             .collect();
         let leaves: Vec<usize> = leaves.iter().copied().filter(|_| rng.random_bool(0.5)).collect();
         let batch_rows = [100, 3_000, 8_192, 50_000][round % 4];
-        let [anew, kept] = [false, true].map(|use_cache| {
-            let read_options = ReadOptions { batch_rows, use_cache };
+        let [anew, kept] = [Caching::Bypass, Caching::Fill].map(|caching| {
+            let read_options = ReadOptions { batch_rows, caching };
             read(RowReader::new(&file, &leaves, &selected, read_options).unwrap(), batch_rows)
         });
         assert_eq!(anew, kept, "round {round}: {selected:?} of {leaves:?}");

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::expressions::{IsNullExpr, lit};
 use model::CacheModel;
 use query::source::{LatestRow, Summary};
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
 
+use super::row_filter::{binary, filter};
 use super::*;
 
 const TABLES: u64 = 6;
@@ -352,10 +355,14 @@ impl World {
             plan.tables = self.fixture.listed(&wanted);
         }
         let (order, time) = (plan.order, plan.time);
+        let conditions = Condition::add_some(&mut plan, &mut self.rng);
+        let mut unfiltered = 0;
         let mut found = self.fixture.scan(plan.clone());
         let mut expected: Vec<(TableUid, Row)> = Vec::new();
         for ((table, ts, _), row) in &self.model.rows {
-            if wanted.contains(table) && time.contains(*ts) {
+            let is_selected = wanted.contains(table) && time.contains(*ts);
+            unfiltered += usize::from(is_selected);
+            if is_selected && conditions.iter().all(|condition| condition.holds(row)) {
                 let cells = columns.iter().map(|id| row.get(id).cloned().unwrap_or(Cell::Null)).collect();
                 expected.push((*table, (name_of(*table), *ts, cells)));
             }
@@ -369,9 +376,9 @@ impl World {
             ScanOrder::Time => expected.sort_by_key(|(table, (_, ts, _))| (*ts, *table)),
         }
         let expected: Vec<Row> = expected.into_iter().map(|(_, row)| row).collect();
-        assert_eq!(found, expected, "order {order:?} time {time:?} columns {columns:?}");
+        assert_eq!(found, expected, "order {order:?} time {time:?} columns {columns:?} {conditions:?}");
         self.compare_limit(plan, &expected);
-        self.compare_count(&wanted, time, expected.len());
+        self.compare_count(&wanted, time, unfiltered);
         self.compare_sums(&wanted, time);
         self.compare_newest(&wanted, time);
         self.compare_last(&wanted, time);
@@ -541,6 +548,60 @@ impl World {
         let found: usize =
             batches(&self.fixture.store.snapshot(), plan).iter().map(RecordBatch::num_rows).sum();
         assert_eq!(found, expected);
+    }
+}
+
+/// A row filter that the model can evaluate too.
+#[derive(Debug)]
+pub(super) struct Condition {
+    column: ColumnId,
+    /// `None` tests for NULL.
+    comparison: Option<(Operator, Cell)>,
+}
+
+impl Condition {
+    /// Adds up to three random filters to `plan`, and asks for some of its text columns as dictionaries.
+    pub(super) fn add_some(plan: &mut ScanPlan, rng: &mut ChaCha8Rng) -> Vec<Self> {
+        plan.output = with_dictionaries(&plan.output, |data_type| *data_type == Arrow::Utf8 && rng.random());
+        let count = *[0, 0, 1, 1, 2, 3].choose(rng).unwrap();
+        let conditions: Vec<Self> = (0..count).map(|_| Self::random(&plan.schema, rng)).collect();
+        plan.filters = conditions.iter().map(|condition| condition.filter(&plan.schema)).collect();
+        conditions
+    }
+
+    fn random(schema: &TableSchema, rng: &mut ChaCha8Rng) -> Self {
+        let column = schema.columns[1..].choose(rng).unwrap();
+        let number = rng.random_range(-1_000..1_000);
+        let value = match column.data_type {
+            DataType::Float => Cell::Float(number as f32 / 4.0),
+            DataType::Int => Cell::Int(number),
+            DataType::Bool => Cell::Bool(number > 0),
+            _ => Cell::Text(format!("t{}", number % 4)),
+        };
+        let op = [Operator::Lt, Operator::GtEq, Operator::GtEq, Operator::Eq, Operator::NotEq]
+            .choose(rng)
+            .unwrap();
+        Self { column: column.id, comparison: rng.random_bool(0.9).then_some((*op, value)) }
+    }
+
+    fn filter(&self, schema: &TableSchema) -> query::source::RowFilter {
+        filter(schema, self.column, |column| match &self.comparison {
+            Some((op, Cell::Float(value))) => binary(column, *op, lit(*value)),
+            Some((op, Cell::Int(value))) => binary(column, *op, lit(*value)),
+            Some((op, Cell::Bool(value))) => binary(column, *op, lit(*value)),
+            Some((op, Cell::Text(value))) => binary(column, *op, lit(value.as_str())),
+            _ => Arc::new(IsNullExpr::new(column)),
+        })
+    }
+
+    pub(super) fn holds(&self, row: &BTreeMap<ColumnId, Cell>) -> bool {
+        let cell = row.get(&self.column).filter(|cell| **cell != Cell::Null);
+        match (cell, &self.comparison) {
+            (Some(cell), Some((Operator::Lt, value))) => cell < value,
+            (Some(cell), Some((Operator::GtEq, value))) => cell >= value,
+            (Some(cell), Some((op, value))) => (cell == value) == (*op == Operator::Eq),
+            (cell, comparison) => cell.is_none() && comparison.is_none(),
+        }
     }
 }
 

@@ -1,98 +1,114 @@
-//! Conditions on rows that a scan knows of: rows that meet them are given, of the others few.
+//! Row filters are exact on every path, and fail only on rows that the query can see.
 
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, lit};
+use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, IsNullExpr, lit};
+use datafusion::physical_plan::PhysicalExpr;
 use query::source::RowFilter;
 
 use super::*;
 
-const TABLES: u64 = 3;
-const HIGH: i32 = 90;
+pub(super) type Expr = Arc<dyn PhysicalExpr>;
 
-/// Higher than that eight times in a row, and once.
-fn value(ts: i64) -> Cell {
-    match ts {
-        300..308 | 707 => Cell::Int(HIGH + 1),
-        _ if ts % 7 == 0 => Cell::Null,
-        _ => Cell::Int(i32::try_from(ts).unwrap() % HIGH),
-    }
+pub(super) fn binary(left: Expr, op: Operator, right: Expr) -> Expr {
+    Arc::new(BinaryExpr::new(left, op, right))
 }
 
-/// A super table of so many columns that looking at one of them first is worth it.
-fn fixture() -> (Fixture, Vec<ColumnId>) {
+/// A filter on one column.
+pub(super) fn filter(schema: &TableSchema, id: ColumnId, predicate: impl FnOnce(Expr) -> Expr) -> RowFilter {
+    let data_type = schema.column_by_id(id).unwrap().1.data_type.arrow(Precision::Ms);
+    let schema = Arc::new(Schema::new(vec![Field::new("v", data_type, true)]));
+    RowFilter { predicate: predicate(Arc::new(Column::new("v", 0))), columns: vec![id], schema }
+}
+
+/// One table with `i = ts % 10`, and `s` the same as text except for an "x" at 500.
+fn fixture() -> (Fixture, [ColumnId; 2]) {
     let mut fixture = Fixture::new();
-    for name in ["x", "y", "z"] {
-        fixture.catalogue.add_column(name, DataType::Float);
-    }
-    let columns: Vec<ColumnId> = fixture.catalogue.schema.columns.iter().skip(1).map(|c| c.id).collect();
-    let i = fixture.catalogue.id("i");
+    let columns = ["i", "s"].map(|name| fixture.catalogue.id(name));
     let row = |ts: i64| {
-        let cell = |id: &ColumnId| if *id == i { value(ts) } else { Cell::Null };
-        (ts, columns.iter().map(cell).collect())
+        let text = if ts == 500 { "x".to_owned() } else { (ts % 10).to_string() };
+        (ts, vec![Cell::Int(i32::try_from(ts % 10).unwrap()), Cell::Text(text)])
     };
-    let tables = (1..=TABLES).map(|table| (TableUid(table), (0..DURATION).map(row).collect()));
-    fixture.write(&Write { columns: columns.clone(), tables: tables.collect() });
-    fixture.flush();
+    fixture.write(&Write {
+        columns: columns.to_vec(),
+        tables: vec![(TableUid(1), (0..DURATION).map(row).collect())],
+    });
     (fixture, columns)
 }
 
-/// `column > HIGH`.
-fn is_high(column: ColumnId) -> RowFilter {
-    let schema = Arc::new(Schema::new(vec![Field::new("v", Arrow::Int32, true)]));
-    let predicate = BinaryExpr::new(Arc::new(Column::new("v", 0)), Operator::Gt, lit(HIGH));
-    RowFilter { predicate: Arc::new(predicate), columns: vec![column], schema }
-}
-
-/// Scans with the condition and without. Gives the number of rows that came with it, once those that meet it are the same.
-fn filtered(fixture: &Fixture, columns: &[ColumnId], time: TimeRange) -> usize {
-    let i = fixture.catalogue.id("i");
-    let at = columns.iter().position(|id| *id == i).unwrap();
-    let all = fixture.scan(ScanPlan { time, ..fixture.plan(columns) });
-    let some = fixture.scan(ScanPlan { time, filters: vec![is_high(i)], ..fixture.plan(columns) });
-    let high = |rows: &[Row]| -> Vec<Row> {
-        let is_high = |row: &&Row| matches!(&row.2[at], Cell::Int(v) if *v > HIGH);
-        rows.iter().filter(is_high).cloned().collect()
-    };
-    assert_eq!(high(&some), high(&all));
-    assert!(some.iter().all(|row| all.contains(row)));
-    some.len()
+fn times(fixture: &Fixture, filters: &[RowFilter], time: TimeRange) -> Result<Vec<i64>> {
+    let plan = ScanPlan { filters: filters.to_vec(), time, ..fixture.plan(&[]) };
+    let mut scan = Scan::new(plan.clone(), fixture.store.snapshot().inputs(&plan));
+    let mut found = Vec::new();
+    while let Some(batch) = scan.next_batch()? {
+        found.extend(rows(&[batch]).into_iter().map(|(_, ts, _)| ts));
+    }
+    Ok(found)
 }
 
 #[test]
-fn non_matching_rows_are_skipped() {
-    let (mut fixture, columns) = fixture();
-    let tables = usize::try_from(TABLES).unwrap();
-    assert_eq!(filtered(&fixture, &columns, TimeRange::ALL), 9 * tables);
-    // Of the time, too, as what is wanted and what is not lie in one page.
-    assert_eq!(filtered(&fixture, &columns, TimeRange { first: 305, last_inclusive: 720 }), 4 * tables);
-    fixture.delete(&[2], 300, 303);
-    assert_eq!(filtered(&fixture, &columns, TimeRange::ALL), 9 * tables - 4);
-    // What is read of few columns is read at once.
-    let i = fixture.catalogue.id("i");
-    let all = usize::try_from(DURATION).unwrap() * tables - 4;
-    assert_eq!(filtered(&fixture, &[i], TimeRange::ALL), all);
-}
-
-#[test]
-fn overwritten_rows_are_not_filtered_before_merging() {
-    let (mut fixture, columns) = fixture();
-    let (i, f) = (fixture.catalogue.id("i"), fixture.catalogue.id("f"));
-    // One keeps the old value, one has another.
-    fixture.write(&Write::one(1, &[f], &[(301, &[Cell::Float(1.0)])]));
-    fixture.write(&Write::one(1, &[i], &[(302, &[Cell::Int(1)]), (500, &[Cell::Int(HIGH + 5)])]));
-    filtered(&fixture, &columns, TimeRange::ALL);
+fn updated_rows_are_filtered_by_their_new_values() {
+    let (mut fixture, [i, s]) = fixture();
     fixture.flush();
-    filtered(&fixture, &columns, TimeRange::ALL);
+    fixture.write(&Write::one(1, &[s], &[(9, &[Cell::Null])]));
+    fixture.write(&Write::one(1, &[i], &[(19, &[Cell::Int(1)]), (20, &[Cell::Int(9)])]));
+    let filters = [filter(&fixture.catalogue.schema, i, |v| binary(v, Operator::Gt, lit(8)))];
+    let time = TimeRange { first: 0, last_inclusive: 30 };
+    assert_eq!(times(&fixture, &filters, time).unwrap(), [9, 20, 29]);
+    fixture.flush();
+    assert_eq!(times(&fixture, &filters, time).unwrap(), [9, 20, 29]);
     fixture.compact(CompactionScope::All(TimeRange::ALL));
-    // The one that was high lies between others that are: it is not worth a jump.
-    assert_eq!(filtered(&fixture, &columns, TimeRange::ALL), 9 * usize::try_from(TABLES).unwrap() + 1);
+    assert_eq!(times(&fixture, &filters, time).unwrap(), [9, 20, 29]);
 }
 
 #[test]
-fn filter_on_a_missing_column_skips_nothing() {
-    let (mut fixture, columns) = fixture();
+fn a_column_that_a_file_or_the_schema_lacks_is_null() {
+    let (mut fixture, _) = fixture();
+    fixture.flush();
     let new = fixture.catalogue.add_column("n", DataType::Int);
-    let all = fixture.all(&columns);
-    let plan = ScanPlan { filters: vec![is_high(new)], ..fixture.plan(&columns) };
-    assert_eq!(fixture.scan(plan), all);
+    let positive = [filter(&fixture.catalogue.schema, new, |v| binary(v, Operator::Gt, lit(0)))];
+    let is_null = [filter(&fixture.catalogue.schema, new, |v| Arc::new(IsNullExpr::new(v)))];
+    for _ in 0..2 {
+        assert_eq!(times(&fixture, &positive, TimeRange::ALL).unwrap().len(), 0);
+        assert_eq!(times(&fixture, &is_null, TimeRange::ALL).unwrap().len(), 1_000);
+        fixture.catalogue.drop_column(new);
+    }
+}
+
+#[test]
+fn a_filter_without_columns_keeps_all_rows_or_none() {
+    let (mut fixture, _) = fixture();
+    fixture.flush();
+    for (value, rows) in [(true, 1_000), (false, 0)] {
+        let constant =
+            RowFilter { predicate: lit(value), columns: Vec::new(), schema: Arc::new(Schema::empty()) };
+        assert_eq!(times(&fixture, &[constant], TimeRange::ALL).unwrap().len(), rows);
+    }
+}
+
+#[test]
+fn a_filter_does_not_fail_on_rows_that_an_earlier_one_rejects() {
+    let (mut fixture, [i, s]) = fixture();
+    let schema = Arc::clone(&fixture.catalogue.schema);
+    let divides = filter(&schema, i, |v| binary(binary(lit(9), Operator::Divide, v), Operator::Gt, lit(4)));
+    // The more expensive filter, which would run second if nothing failed.
+    let guard = filter(&schema, s, |v| binary(v, Operator::NotEq, lit("0")));
+    let time = TimeRange { first: 0, last_inclusive: 29 };
+    for _ in 0..2 {
+        assert_eq!(times(&fixture, &[guard.clone(), divides.clone()], time).unwrap(), [1, 11, 21]);
+        let error = times(&fixture, &[divides.clone(), guard.clone()], time).unwrap_err();
+        assert_eq!(error.code(), model::Code::DivisionByZero);
+        fixture.flush();
+    }
+}
+
+#[test]
+fn a_filter_does_not_fail_on_rows_that_are_deleted_or_out_of_range() {
+    let (mut fixture, [_, s]) = fixture();
+    fixture.flush();
+    let number = |v| Arc::new(CastExpr::new(v, Arrow::Int32, None)) as Expr;
+    let filters = [filter(&fixture.catalogue.schema, s, |v| binary(number(v), Operator::Eq, lit(3)))];
+    assert_eq!(times(&fixture, &filters, TimeRange::ALL).unwrap_err().code(), model::Code::WrongValueType);
+    assert_eq!(times(&fixture, &filters, TimeRange { first: 0, last_inclusive: 499 }).unwrap().len(), 50);
+    fixture.delete(&[1], 500, 500);
+    assert_eq!(times(&fixture, &filters, TimeRange::ALL).unwrap().len(), 100);
 }

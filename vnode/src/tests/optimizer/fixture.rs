@@ -119,7 +119,7 @@ impl Fixture {
     }
 
     /// Children share no timestamp and floats are multiples of 1/4, so no answer depends on the order of evaluation.
-    async fn insert(&mut self, table: &str, rng: &mut ChaCha8Rng) {
+    pub(super) async fn insert(&mut self, table: &str, rng: &mut ChaCha8Rng) {
         let shift_ms = table[1..].parse::<i64>().unwrap_or(0);
         let width = *[1, 2, 4, 4, 4].choose(rng).unwrap();
         let null_share = *[0.0, 0.0, 0.3, 0.9].choose(rng).unwrap();

@@ -3,6 +3,7 @@
 //! The reference plan reads all rows and uses no cache. `SEED=n` replays one seed, `SEEDS=n` runs that many.
 
 mod fixture;
+mod parts;
 mod probe;
 mod queries;
 
@@ -22,13 +23,14 @@ const ROUNDS: usize = 5;
 const QUERIES_PER_ROUND: usize = 10;
 
 /// The first three are DataFusion's. They hand conditions and limits to our scans.
-const RULES: [&str; 7] = [
+const RULES: [&str; 8] = [
     "push_down_filter",
     "push_down_limit",
     "LimitPushdown",
     "FinalizePerVnode",
     "PushAggregateBelowUnion",
     "PushAggregateIntoScan",
+    "PushTopNIntoScan",
     "RunLengthAggregate",
 ];
 const PLAN_CACHE: &str = "plan cache";

@@ -19,12 +19,13 @@ const LAST_CACHE: &str = "last cache";
 /// Removes one pushdown from a request, and returns whether it was there.
 type Remove = fn(&mut ScanRequest) -> bool;
 
-const PUSHDOWNS: [(&str, Remove); 5] = [
+const PUSHDOWNS: [(&str, Remove); 6] = [
     ("time pruning", |request| std::mem::replace(&mut request.time, TimeRange::ALL) != TimeRange::ALL),
     ("tag pruning", |request| request.table_filter.take().is_some_and(|filter| filter.names.is_none())),
     ("name lookup", |request| request.table_filter.take().is_some_and(|filter| filter.names.is_some())),
     ("row filters", |request| !std::mem::take(&mut request.row_filters).is_empty()),
     ("scan limit", |request| request.limit.take().is_some()),
+    ("top N", |request| request.top.take().is_some()),
 ];
 
 pub(super) fn optimizations() -> impl Iterator<Item = &'static str> {

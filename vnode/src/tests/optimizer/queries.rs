@@ -61,6 +61,15 @@ const TAG_CONDITIONS: &[&str] = &[
     "v > g",
 ];
 
+const ORDERS: &[&str] = &[
+    "ORDER BY ts, k",
+    "ORDER BY ts DESC, k",
+    "ORDER BY v DESC, ts, k",
+    "ORDER BY f DESC NULLS FIRST, ts, k",
+    "ORDER BY w NULLS LAST, ts DESC, k",
+    "ORDER BY tbname DESC, ts, k",
+];
+
 const LATEST: &[&str] =
     &["LAST(v)", "LAST(w)", "LAST_ROW(f)", "LAST_ROW(w)", "LAST(ts)", "LAST(*)", "LAST_ROW(v + f)"];
 const SUMMED: &[&str] = &[
@@ -103,11 +112,11 @@ pub(super) fn template(rng: &mut ChaCha8Rng) -> String {
     let family = *[LATEST, SUMMED, SUMMED, OTHER_AGGREGATES].choose(rng).unwrap();
     let calls = (0..rng.random_range(1..4)).map(|_| pick(rng, family)).collect::<Vec<_>>().join(", ");
     let limit = pick(rng, &["LIMIT 1", "LIMIT 7", "LIMIT 5 OFFSET 3", "LIMIT 100 OFFSET 40", "OFFSET 9"]);
-    let order = pick(rng, &["ORDER BY ts, k", "ORDER BY ts DESC, k", "ORDER BY v DESC, ts, k"]);
+    let order = pick(rng, ORDERS);
     let window =
         pick(rng, &["INTERVAL(1d)", "INTERVAL(50h, 1h)", "INTERVAL(2d) SLIDING(1d)", "INTERVAL(1d, AUTO)"]);
     let (bounded, outer) = (format!("{from} AND ts >= $low AND ts < $high"), pick(rng, ROW_CONDITIONS));
-    match rng.random_range(0..24) {
+    match rng.random_range(0..27) {
         0 | 1 => format!("SELECT *, tbname {from}"),
         2 => format!("SELECT ts, v, w {from} {order} {limit}"),
         3 if table != "s" => format!("SELECT * {from} {limit}"),
@@ -134,6 +143,13 @@ pub(super) fn template(rng: &mut ChaCha8Rng) -> String {
                 pick(rng, &["n.tbname = 'c0'", "n.tbname = 'n'", "n.v IS NULL", "n.ts > $low", "a.v > 4"]);
             format!("SELECT a.ts, n.v FROM (SELECT * {from}) a {join} n ON a.ts = n.ts {clause} {last}")
         }
+        23 => {
+            format!("SELECT {}, ts {from}", pick(rng, &["TOP(v, 3)", "BOTTOM(f, 20)", "TOP(u, 1)", "MIN(f)"]))
+        }
+        24 => format!("SELECT u {from} ORDER BY u {} {limit}", pick(rng, &["ASC", "DESC"])),
+        25 => format!(
+            "SELECT ts, v FROM (SELECT ts, v {from} UNION ALL SELECT ts, k FROM $child) ORDER BY v DESC, ts {limit}"
+        ),
         22 => format!(
             "SELECT t, COUNT(*), MAX(v) FROM (SELECT tbname t, v {from} UNION ALL SELECT tbname, k FROM $child) GROUP BY t"
         ),

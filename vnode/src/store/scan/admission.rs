@@ -1,0 +1,33 @@
+//! Decides which reads of a query may fill the cache of decoded blocks.
+
+use std::ops::Range;
+
+use query::memory::QueryMemory;
+
+use crate::store::file::{Caching, OpenFile, RowRange, uncached_bytes};
+
+/// How a query reads `rows` of `leaves`. It fills the cache until it has used its allowance, and then only uses hits.
+pub(super) fn caching(
+    file: &OpenFile,
+    leaves: &[usize],
+    rows: &[Range<u64>],
+    memory: &QueryMemory,
+) -> Caching {
+    let bytes = leaves.iter().map(|leaf| uncached_bytes(file, *leaf, rows)).fold(0, u64::saturating_add);
+    match bytes == 0 || memory.admit_to_cache(bytes, file.cache.fill_bytes_max()) {
+        true => Caching::Fill,
+        false => Caching::Read,
+    }
+}
+
+/// The rows of sorted `ranges`, with adjacent ranges joined.
+pub(super) fn joined<'a>(ranges: impl IntoIterator<Item = &'a RowRange>) -> Vec<Range<u64>> {
+    let mut joined: Vec<Range<u64>> = Vec::new();
+    for RowRange { rows, .. } in ranges {
+        match joined.last_mut() {
+            Some(last) if last.end == rows.start => last.end = rows.end,
+            _ => joined.push(rows.clone()),
+        }
+    }
+    joined
+}

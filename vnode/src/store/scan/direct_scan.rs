@@ -1,0 +1,265 @@
+//! Reads rows of one file that need no merge, block by block. If every row of a block is wanted, the batch is the
+//! decoded block itself.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, new_null_array};
+use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, ScalarBuffer};
+use arrow_schema::DataType;
+use model::{ColumnId, Result, TableUid, Version};
+use query::memory::QueryMemory;
+use query::source::TimeRange;
+
+use super::admission::{caching, joined};
+use super::error::ScanError;
+use super::output::Output;
+use super::plan::{BATCH_BYTES, BATCH_ROWS, SourceRange};
+use super::row_filter::RowFilters;
+use super::row_ranges::{FileRows, table_time};
+use super::row_selection::select_rows;
+use crate::store::deletions::OwnerDeletions;
+use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize};
+use crate::store::rows::{MergedBatch, Run, ticks_of};
+
+/// A search for a timestamp first looks this many rows around its interpolated position.
+const GUESS_ROWS: usize = 8;
+
+/// A running scan of some row ranges of a file.
+#[derive(Debug)]
+pub(super) struct DirectScan {
+    file: Arc<OpenFile>,
+    /// The rows that remain, in file order.
+    ranges: VecDeque<RowRange>,
+    /// In projection order, followed by the timestamp if only `visibility` needs it.
+    columns: Vec<Column>,
+    /// Set if some rows may be deleted or outside the time range.
+    visibility: Option<Visibility>,
+    /// The most rows of one step.
+    rows_max: u64,
+    held_bytes: usize,
+}
+
+#[derive(Debug)]
+struct Column {
+    /// `None` if the file does not have the column.
+    reader: Option<ColumnReader>,
+    data_type: DataType,
+}
+
+#[derive(Debug)]
+struct Visibility {
+    time: TimeRange,
+    deletions: Arc<OwnerDeletions>,
+    /// The file reflects the deletions up to this version.
+    version: Version,
+    /// Index of the timestamp in the columns.
+    ticks_at: usize,
+}
+
+impl DirectScan {
+    pub(super) fn new(
+        FileRows { data, file, ranges, is_within_time }: FileRows,
+        range: &SourceRange,
+        filters: &RowFilters,
+        memory: &QueryMemory,
+    ) -> Result<Self> {
+        let (version, mut projection) = (data.meta.last_version, range.projection.as_ref().clone());
+        let mut visibility = None;
+        if !is_within_time || !range.deletions.none_after(version) {
+            let ticks = file.leaf(ColumnId::TIMESTAMP).and_then(|leaf| file.data_type(leaf));
+            let ticks = ticks.ok_or_else(|| damaged(&file.path, "timestamp column is missing or invalid"))?;
+            let ticks_at = projection.add(ColumnId::TIMESTAMP, ticks.clone());
+            let deletions = Arc::clone(&range.deletions);
+            visibility = Some(Visibility { time: range.time, deletions, version, ticks_at });
+        }
+        let column = |data_type: &DataType| Column { reader: None, data_type: data_type.clone() };
+        let mut columns: Vec<Column> =
+            projection.columns.iter().map(|read| column(&read.data_type)).collect();
+        // The columns that are read for every block have the first claim on the cache.
+        let mut order: Vec<_> = projection.columns.iter().zip(&mut columns).enumerate().collect();
+        order.sort_by_key(|(at, _)| {
+            !filters.reads(*at) && visibility.as_ref().is_none_or(|v| v.ticks_at != *at)
+        });
+        let (rows, mut row_bytes) = (joined(&ranges), 0u64);
+        for (_, (read, column)) in order {
+            let Some(leaf) = file.leaf(read.id) else { continue };
+            if let Some(found) = file.data_type(leaf).filter(|found| **found != read.data_type) {
+                let what =
+                    format!("wrong column type: id={} type={found} expected={}", read.id, read.data_type);
+                return Err(damaged(&file.path, what));
+            }
+            column.reader = Some(ColumnReader::new(&file, leaf, caching(&file, &[leaf], &rows, memory))?);
+            row_bytes = row_bytes.saturating_add(file.row_bytes(leaf));
+        }
+        let rows_max = (BATCH_BYTES as u64 / row_bytes.max(1)).clamp(1, BATCH_ROWS as u64);
+        let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
+        Ok(Self { file, ranges: ranges.into(), columns, visibility, rows_max, held_bytes })
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
+    /// Estimated size of the decoded rows of one step.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.held_bytes
+    }
+
+    /// Reads at most `rows_max` rows of the next block. Returns those that are visible and pass the filters, if any.
+    pub(super) fn next(
+        &mut self,
+        rows_max: usize,
+        filters: &mut RowFilters,
+        output: &Output,
+    ) -> Result<Option<MergedBatch>, ScanError> {
+        let pieces = self.next_pieces(rows_max as u64);
+        let pieces = self.visible(pieces)?;
+        let Some(Range { start, end }) = span(&pieces) else { return Ok(None) };
+        let rows = narrow(end - start);
+        let visible = mask(&pieces, start, rows);
+        let mask = filters.mask(rows, visible, &mut |at| self.read(at, start..end))?;
+        // The rows of a gap count toward the next run, and the mask removes them.
+        let runs = pieces.iter().map(|piece| Run { table: piece.table, end: narrow(piece.rows.end - start) });
+        let runs = if output.needs_tables() { runs.collect() } else { Vec::new() };
+        let read = |at, rows: Range<usize>| self.read(at, start + rows.start as u64..start + rows.end as u64);
+        let Some(mut batch) = select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)? else {
+            return Ok(None);
+        };
+        for (_, column) in
+            batch.columns.iter_mut().enumerate().filter(|(at, _)| !output.keeps_dictionary(*at))
+        {
+            *column = materialize(column)?;
+        }
+        Ok(Some(batch))
+    }
+
+    /// Removes the ranges, or their parts, that lie in the next block of every column.
+    fn next_pieces(&mut self, rows_max: u64) -> Vec<RowRange> {
+        let Some(start) = self.ranges.front().map(|range| range.rows.start) else { return Vec::new() };
+        let readers = self.columns.iter().filter_map(|column| column.reader.as_ref());
+        let end = start.saturating_add(self.rows_max.min(rows_max));
+        let end = readers.map(|reader| reader.block_end(start)).fold(end, u64::min).max(start + 1);
+        let mut pieces = Vec::new();
+        while let Some(next) = self.ranges.front_mut().filter(|next| next.rows.start < end) {
+            let rows = next.rows.start..next.rows.end.min(end);
+            next.rows.start = rows.end;
+            pieces.push(RowRange { table: next.table, rows });
+            if next.rows.is_empty() {
+                self.ranges.pop_front();
+            }
+        }
+        pieces
+    }
+
+    /// The parts of `pieces` that are in the time range and not deleted.
+    fn visible(&mut self, pieces: Vec<RowRange>) -> Result<Vec<RowRange>> {
+        let (Some(visibility), Some(span)) = (&self.visibility, span(&pieces)) else { return Ok(pieces) };
+        let (mut kept, mut ticks) = (Vec::with_capacity(pieces.len()), None::<ScalarBuffer<i64>>);
+        let mut times = Vec::new();
+        for RowRange { table, rows } in pieces {
+            visibility.times(table, &mut times);
+            let covers = |all: TimeRange| times.iter().any(|time| time.intersect(all) == all);
+            if ticks.is_none() && table_time(&self.file, table).is_some_and(covers) {
+                kept.push(RowRange { table, rows });
+                continue;
+            }
+            if ticks.is_none() {
+                let reader =
+                    self.columns.get_mut(visibility.ticks_at).and_then(|ticks| ticks.reader.as_mut());
+                ticks =
+                    reader.map(|reader| reader.read(span.clone())).transpose()?.and_then(|t| ticks_of(&t));
+            }
+            let within = narrow(rows.start - span.start)..narrow(rows.end - span.start);
+            let ticks = ticks.as_ref().and_then(|ticks| ticks.get(within));
+            let ticks =
+                ticks.ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?;
+            for time in &times {
+                let first = rows_before(ticks, time.first);
+                let end =
+                    time.last_inclusive.checked_add(1).map_or(ticks.len(), |next| rows_before(ticks, next));
+                if first < end {
+                    kept.push(RowRange { table, rows: rows.start + first as u64..rows.start + end as u64 });
+                }
+            }
+        }
+        Ok(kept)
+    }
+
+    fn read(&mut self, at: usize, rows: Range<u64>) -> Result<ArrayRef> {
+        match self.columns.get_mut(at) {
+            Some(Column { reader: Some(reader), .. }) => reader.read(rows),
+            Some(Column { data_type, .. }) => Ok(new_null_array(data_type, narrow(rows.end - rows.start))),
+            None => Err(model::Error::internal("scan reads a column outside its projection")),
+        }
+    }
+}
+
+impl Visibility {
+    /// Sets `times` to the ascending time ranges in which a table's rows are visible.
+    fn times(&self, table: TableUid, times: &mut Vec<TimeRange>) {
+        times.clear();
+        self.deletions.undeleted(table, self.version, self.time, |time| times.push(time));
+    }
+}
+
+fn narrow(rows: u64) -> usize {
+    usize::try_from(rows).unwrap_or(usize::MAX)
+}
+
+/// From the first to the last row of sorted pieces.
+fn span(pieces: &[RowRange]) -> Option<Range<u64>> {
+    Some(pieces.first()?.rows.start..pieces.last()?.rows.end)
+}
+
+/// The rows of `pieces` among the `rows` from `start` on; `None` if they have no gap.
+fn mask(pieces: &[RowRange], start: u64, rows: usize) -> Option<BooleanBuffer> {
+    if pieces.iter().map(RowRange::len).sum::<u64>() == rows as u64 {
+        return None;
+    }
+    let mut mask = BooleanBufferBuilder::new(rows);
+    for piece in pieces {
+        mask.append_n(narrow(piece.rows.start - start).saturating_sub(mask.len()), false);
+        mask.append_n(narrow(piece.len()), true);
+    }
+    Some(mask.finish())
+}
+
+/// The number of ascending `ticks` before `tick`. Timestamps are usually evenly spaced, so interpolation avoids the
+/// cache misses of a binary search.
+fn rows_before(ticks: &[i64], tick: i64) -> usize {
+    let (Some(&first), Some(&last)) = (ticks.first(), ticks.last()) else { return 0 };
+    if tick <= first {
+        return 0;
+    }
+    if tick > last {
+        return ticks.len();
+    }
+    let guess =
+        u128::from(tick.abs_diff(first)) * (ticks.len() - 1) as u128 / u128::from(last.abs_diff(first));
+    let guess = usize::try_from(guess).unwrap_or_default();
+    let start = guess.saturating_sub(GUESS_ROWS);
+    match ticks.get(start..ticks.len().min(guess + GUESS_ROWS)) {
+        Some(near @ [low, .., high]) if *low < tick && tick <= *high => {
+            start + near.partition_point(|t| *t < tick)
+        }
+        _ => ticks.partition_point(|t| *t < tick),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interpolation_finds_what_a_binary_search_finds() {
+        let even: Vec<i64> = (0..300).map(|row| row * 10 + row % 7).collect();
+        let skewed: Vec<i64> = (0..300).map(|row| row * row * row / 1_000).collect();
+        for ticks in [even, skewed, vec![], vec![5], vec![5; 40], vec![i64::MIN, -1, 7, i64::MAX]] {
+            for tick in (-20..3_100).chain([i64::MIN, i64::MIN + 1, i64::MAX]) {
+                assert_eq!(rows_before(&ticks, tick), ticks.partition_point(|t| *t < tick), "{tick}");
+            }
+        }
+    }
+}

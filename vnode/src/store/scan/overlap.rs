@@ -1,0 +1,72 @@
+//! Finds the rows that need no merge although their files overlap in time.
+//!
+//! Under live writes, consecutive files and memtables overlap at their edges, but each table's rows follow each other.
+
+use std::sync::Arc;
+
+use model::TableUid;
+use query::source::TimeRange;
+
+use super::row_ranges::{FileRows, table_time};
+use crate::store::file::RowRange;
+use crate::store::memtable::Memtable;
+
+/// Each file is compared with each other, so more files than this are merged without looking.
+const FILES_MAX: usize = 64;
+/// Tables looked up per acquisition of a memtable's lock.
+const TABLES_PER_LOCK: usize = 4_096;
+
+/// Takes those tables out of each file whose time range there overlaps their rows in no other input.
+pub(super) fn take_isolated(
+    files: &mut Vec<FileRows>,
+    memtables: &[(Arc<Memtable>, u64)],
+    owner: TableUid,
+) -> Vec<FileRows> {
+    if files.len() > FILES_MAX {
+        return Vec::new();
+    }
+    let overlaps: Vec<Vec<bool>> =
+        files.iter().map(|file| overlapping(file, files, memtables, owner)).collect();
+    let mut isolated = Vec::new();
+    for (file, overlaps) in files.iter_mut().zip(overlaps) {
+        let mut overlaps = overlaps.into_iter();
+        let ranges: Vec<RowRange> = file.ranges.extract_if(.., |_| overlaps.next() == Some(false)).collect();
+        if !ranges.is_empty() {
+            isolated.push(file.with_ranges(ranges));
+        }
+    }
+    files.retain(|file| !file.ranges.is_empty());
+    isolated
+}
+
+/// For each range of `file`, whether another input may have rows of its table in the same time range.
+fn overlapping(
+    file: &FileRows,
+    files: &[FileRows],
+    memtables: &[(Arc<Memtable>, u64)],
+    owner: TableUid,
+) -> Vec<bool> {
+    let meet = |one: TimeRange, other: TimeRange| !one.intersect(other).is_empty();
+    let time_of = |range: &RowRange| table_time(&file.file, range.table).unwrap_or(TimeRange::ALL);
+    let times: Vec<TimeRange> = file.ranges.iter().map(time_of).collect();
+    let mut overlaps = vec![false; times.len()];
+    for other in files.iter().filter(|other| !Arc::ptr_eq(&other.data, &file.data)) {
+        let all = other.data.meta.time();
+        if !meet(all, file.data.meta.time()) {
+            continue;
+        }
+        for ((range, time), overlaps) in file.ranges.iter().zip(&times).zip(&mut overlaps) {
+            *overlaps = *overlaps
+                || (meet(all, *time) && table_time(&other.file, range.table).is_some_and(|t| meet(t, *time)));
+        }
+    }
+    for (memtable, _) in memtables {
+        let chunks = file.ranges.chunks(TABLES_PER_LOCK);
+        let found =
+            chunks.flat_map(|ranges| memtable.table_times(owner, ranges.iter().map(|range| range.table)));
+        for ((other, time), overlaps) in found.zip(&times).zip(&mut overlaps) {
+            *overlaps |= other.is_some_and(|other| meet(other, *time));
+        }
+    }
+    overlaps
+}

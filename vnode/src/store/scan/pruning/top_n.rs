@@ -1,0 +1,157 @@
+//! The order in which a scan for the first N rows reads its groups and parts.
+
+use std::collections::VecDeque;
+
+use arrow_array::RecordBatch;
+use model::Result;
+use query::memory::SCAN_ROWS;
+use query::source::{RowFilter, ScanOrder, TimeRange};
+
+use super::bound::Bound;
+use super::pieces::Pieces;
+use super::ranking::SortKey;
+use crate::store::scan::merge_groups::MergeGroup;
+use crate::store::scan::plan::ScanPlan;
+use crate::store::scan::sources::Part;
+
+/// Once this many pieces and row ranges are queued, they are read before further files are ranked.
+const QUEUED_MAX: usize = 1 << 16;
+/// Once this many merges wait for a bound, they are read before further groups are opened.
+const DEFERRED_MAX: usize = 64;
+/// The first time slice is sized for twice N rows, but at least this many.
+const SLICE_ROWS_MIN: u64 = 64;
+/// Each time slice is sized for this many times the rows of the one before.
+const SLICE_GROWTH: u64 = 16;
+/// A group is sliced only if it has this many times the rows of a slice.
+const SLICES_MIN: u64 = 8;
+
+/// The state of a scan with [`ScanPlan::top`].
+#[derive(Debug)]
+pub(in crate::store::scan) struct TopNScan {
+    key: SortKey,
+    bound: Bound,
+    /// Rows of files that need no merge.
+    pieces: Pieces,
+    /// Merges and memtables. They have no statistics, so they are read after the pieces have set a bound.
+    deferred: VecDeque<Part>,
+    /// The rows that the next time slice should have.
+    slice_rows: u64,
+}
+
+impl TopNScan {
+    /// `None` if the plan needs all rows.
+    pub(in crate::store::scan) fn of(plan: &ScanPlan) -> Option<Self> {
+        let top = plan.top.clone().filter(|_| plan.order == ScanOrder::Any && plan.limit.is_none())?;
+        Some(Self {
+            key: SortKey::of(plan, top.column)?,
+            slice_rows: (top.rows as u64).saturating_mul(2).max(SLICE_ROWS_MIN),
+            bound: Bound::new(top, plan.memory.reservation(SCAN_ROWS)),
+            pieces: Pieces::default(),
+            deferred: VecDeque::new(),
+        })
+    }
+
+    /// Puts `groups`, which ascend in time, in the order of reading.
+    pub(in crate::store::scan) fn order_groups(&self, groups: &mut VecDeque<MergeGroup>) {
+        if self.key == SortKey::Time && self.bound.order().descending {
+            groups.make_contiguous().reverse();
+        }
+    }
+
+    /// Whether the next step certainly does not open the next `group`.
+    pub(in crate::store::scan) fn postpones(&self, group: &MergeGroup) -> bool {
+        self.key == SortKey::Time && (self.bound.narrow(group.time).is_empty() || !self.is_empty())
+    }
+
+    /// For a sort by time, drops the groups that the bound rules out, and splits a time slice off the first one if
+    /// it may need a merge.
+    pub(in crate::store::scan) fn narrow_groups(
+        &mut self,
+        groups: &mut VecDeque<MergeGroup>,
+        plan: &ScanPlan,
+    ) {
+        if self.key != SortKey::Time {
+            return;
+        }
+        let Some(group) = groups.pop_front() else { return };
+        let time = self.bound.narrow(group.time);
+        if time.is_empty() {
+            return groups.clear();
+        }
+        let group = group.within(time, plan.owner);
+        match self.slice(&group, plan) {
+            Some((slice, rest)) => {
+                groups.push_front(group.clone().within(rest, plan.owner));
+                groups.push_front(group.within(slice, plan.owner));
+                self.slice_rows = self.slice_rows.saturating_mul(SLICE_GROWTH);
+            }
+            None => groups.push_front(group),
+        }
+    }
+
+    /// Splits the time range of a large group into the slice to read first and the rest. The table index and page
+    /// statistics do better for a single file.
+    fn slice(&self, group: &MergeGroup, plan: &ScanPlan) -> Option<(TimeRange, TimeRange)> {
+        let (time, slices) = (group.time, group.estimated_rows(&plan.tables) / self.slice_rows);
+        let span = time.last_inclusive.abs_diff(time.first);
+        if slices < SLICES_MIN || span == 0 || (group.files.len() <= 1 && group.memtables.is_empty()) {
+            return None;
+        }
+        let end_of_earlier = match self.bound.order().descending {
+            true => time.last_inclusive.checked_sub_unsigned(span / slices + 1)?,
+            false => time.first.checked_add_unsigned(span / slices)?,
+        };
+        let earlier = TimeRange { last_inclusive: end_of_earlier, ..time };
+        let later = TimeRange { first: end_of_earlier.checked_add(1)?, ..time };
+        Some(if self.bound.order().descending { (later, earlier) } else { (earlier, later) })
+    }
+
+    /// Queues the parts of a group.
+    pub(in crate::store::scan) fn add(&mut self, parts: impl Iterator<Item = Part>) {
+        for part in parts {
+            match part {
+                Part::Direct(rows, source) => {
+                    let ranked = self.key.rank(&rows.file, &rows.ranges, &source, self.bound.order());
+                    self.pieces.add(rows, source, ranked, &self.bound);
+                }
+                other => self.deferred.push_back(other),
+            }
+        }
+    }
+
+    /// Whether queued parts are to be read before the next group is opened.
+    pub(in crate::store::scan) fn has_parts_due(&self, has_more_groups: bool) -> bool {
+        // Any group may have the best values, but only the first has the best times.
+        let has_room = self.pieces.entries() < QUEUED_MAX && self.deferred.len() < DEFERRED_MAX;
+        !self.is_empty() && (self.key == SortKey::Time || !has_more_groups || !has_room)
+    }
+
+    /// The part to read next; `None` if the bound has ruled out all that were queued.
+    pub(in crate::store::scan) fn next_part(&mut self) -> Option<Part> {
+        let Some((mut rows, mut source)) = self.pieces.next(&self.bound) else {
+            return self.deferred.pop_front();
+        };
+        if self.key == SortKey::Time {
+            let time = self.bound.narrow(source.time);
+            rows.is_within_time &= time == source.time;
+            source.time = time;
+        }
+        Some(Part::Direct(rows, source))
+    }
+
+    /// Whether no part is queued.
+    pub(in crate::store::scan) fn is_empty(&self) -> bool {
+        self.pieces.entries() == 0 && self.deferred.is_empty()
+    }
+
+    /// A filter that rejects rows beyond the bound before their other columns are read.
+    pub(in crate::store::scan) fn filter(&self) -> Option<RowFilter> {
+        let SortKey::Column(column, _) = self.key else { return None };
+        self.bound.filter(column)
+    }
+
+    /// Tightens the bound with a batch of the scan's output, and returns the rows that are within it.
+    pub(in crate::store::scan) fn admit(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
+        self.bound.admit(batch)
+    }
+}

@@ -1,0 +1,135 @@
+//! The rows of a batch that a mask selects. The selection is computed once and applied to every column.
+
+use std::ops::Range;
+
+use arrow_array::{ArrayRef, UInt32Array};
+use arrow_buffer::BooleanBuffer;
+use arrow_select::take::take;
+use model::{Error, Result};
+
+use super::dictionary::concatenate;
+use crate::store::rows::{MergedBatch, Run};
+
+/// Ranges of at least this many rows on average are copied whole instead of row by row.
+const SLICE_ROWS_MIN: usize = 128;
+
+/// Selected rows in ascending order.
+#[derive(Debug)]
+pub(super) struct RowSelection {
+    /// From the first to the last selected row. A column needs to be read only there.
+    pub(super) span: Range<usize>,
+    pub(super) count: usize,
+    /// Relative to the start of `span`.
+    rows: Rows,
+}
+
+#[derive(Debug)]
+enum Rows {
+    Slices(Vec<Range<usize>>),
+    Indices(UInt32Array),
+}
+
+impl RowSelection {
+    pub(super) fn new(mask: &BooleanBuffer) -> Self {
+        let count = mask.count_set_bits();
+        let slices: Vec<_> = mask.set_slices().take(count / SLICE_ROWS_MIN + 1).collect();
+        let start = slices.first().map_or(0, |(start, _)| *start);
+        if slices.iter().map(|(start, end)| end - start).sum::<usize>() == count {
+            let span = start..slices.last().map_or(0, |(_, end)| *end);
+            let slices = slices.into_iter().map(|(first, end)| first - start..end - start);
+            return Self { span, count, rows: Rows::Slices(slices.collect()) };
+        }
+        let mut indices = Vec::with_capacity(count);
+        indices.extend(mask.slice(start, mask.len() - start).set_indices_u32());
+        let end = start + indices.last().map_or(0, |last| *last as usize + 1);
+        Self { span: start..end, count, rows: Rows::Indices(indices.into()) }
+    }
+
+    /// The selected rows of `column`, which holds the rows of the span. At least one row must be selected.
+    pub(super) fn apply(&self, column: &ArrayRef) -> Result<ArrayRef> {
+        let selected = match &self.rows {
+            Rows::Indices(indices) => take(column, indices, None),
+            Rows::Slices(slices) => concatenate(
+                &slices.iter().map(|rows| column.slice(rows.start, rows.len())).collect::<Vec<_>>(),
+            ),
+        };
+        selected.map_err(|e| Error::internal("cannot select the rows of a scan").caused_by(e))
+    }
+}
+
+/// Builds a batch from the rows that `mask` selects, or all `rows` without a mask; `None` if there are none. `read`
+/// returns some rows of one of the `columns`.
+pub(super) fn select_rows(
+    mask: Option<&BooleanBuffer>,
+    (rows, columns): (usize, usize),
+    runs: Vec<Run>,
+    mut read: impl FnMut(usize, Range<usize>) -> Result<ArrayRef>,
+) -> Result<Option<MergedBatch>> {
+    let count = mask.map_or(rows, BooleanBuffer::count_set_bits);
+    if count == 0 {
+        return Ok(None);
+    }
+    let mask = mask.filter(|_| count < rows);
+    let columns = match mask.filter(|_| columns > 0).map(RowSelection::new) {
+        Some(selection) => (0..columns)
+            .map(|at| selection.apply(&read(at, selection.span.clone())?))
+            .collect::<Result<_>>()?,
+        None => (0..columns).map(|at| read(at, 0..rows)).collect::<Result<_>>()?,
+    };
+    let runs = match mask {
+        Some(mask) => selected_runs(&runs, mask),
+        None => runs,
+    };
+    Ok(Some(MergedBatch { columns, runs, rows: count }))
+}
+
+fn selected_runs(runs: &[Run], mask: &BooleanBuffer) -> Vec<Run> {
+    let (mut start, mut end) = (0, 0);
+    let selected = runs.iter().filter_map(|run| {
+        let count = mask.inner().count_set_bits_offset(mask.offset() + start, run.end - start);
+        (start, end) = (run.end, end + count);
+        (count > 0).then_some(Run { table: run.table, end })
+    });
+    selected.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow_array::cast::AsArray as _;
+    use arrow_array::types::UInt32Type;
+    use model::TableUid;
+    use rand::prelude::*;
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    #[test]
+    fn selects_the_rows_and_runs_of_the_mask() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let numbers: ArrayRef = Arc::new(UInt32Array::from_iter_values(0..3_000));
+        let runs: Vec<Run> = (0..30).map(|n| Run { table: TableUid(n as u64), end: (n + 1) * 100 }).collect();
+        let mut by_slices = 0;
+        for round in 0..100 {
+            let (flip, mut is_set) = ([0.0005, 0.002, 0.05, 0.5][round % 4], rng.random_bool(0.5));
+            let bits = (0..3_005).map(|_| {
+                is_set ^= rng.random_bool(flip);
+                is_set
+            });
+            let mask = bits.collect::<BooleanBuffer>().slice(5, 3_000);
+            let expected: Vec<u32> = mask.set_indices_u32().collect();
+            by_slices += usize::from(matches!(RowSelection::new(&mask).rows, Rows::Slices(_)));
+            let read = |_, rows: Range<usize>| Ok(numbers.slice(rows.start, rows.len()));
+            let Some(batch) = select_rows(Some(&mask), (3_000, 1), runs.clone(), read).unwrap() else {
+                assert!(expected.is_empty());
+                continue;
+            };
+            assert_eq!(batch.columns[0].as_primitive::<UInt32Type>().values(), &expected[..]);
+            let mut tables = Vec::new();
+            batch.runs.iter().for_each(|run| tables.resize(run.end, run.table.0));
+            assert!(tables.into_iter().eq(expected.iter().map(|row| u64::from(row / 100))));
+        }
+        assert!((20..80).contains(&by_slices), "{by_slices}");
+    }
+}

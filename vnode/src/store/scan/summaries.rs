@@ -1,0 +1,199 @@
+//! Answers parts of an aggregation without reading rows: from the block sums of a file, and from the last cache.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use arrow_array::new_null_array;
+use model::{Result, TableUid};
+use proto::size::batch_bytes;
+use query::memory::Reservation;
+use query::source::{BlockSum, LatestRows, Summand, SummedBlocks, TimeRange};
+
+use super::output::Output;
+use super::plan::{BATCH_ROWS, SourceRange};
+use super::row_ranges::FileRows;
+use super::snapshot::Shared;
+use crate::store::cache::CacheHits;
+use crate::store::file::{OpenFile, RowRange};
+use crate::store::format::block_sums_reader::BlockSumsReader;
+use crate::store::rows::{MergedBatch, Projection, Run};
+
+/// A file's block sums are decoded all at once. With fewer selected rows per block than this, reading the rows is
+/// cheaper.
+const ROWS_PER_BLOCK_MIN: u64 = 16;
+
+/// The request and output for blocks that are returned as sums instead of rows.
+#[derive(Debug)]
+pub(super) struct Summing {
+    pub(super) summands: Vec<Summand>,
+    /// Only the newest values of each table are needed.
+    pub(super) newest: bool,
+    pub(super) blocks: Shared<SummedBlocks>,
+}
+
+/// Last cache hits that are not emitted yet.
+#[derive(Debug)]
+pub(super) struct Latest {
+    pub(super) hits: CacheHits,
+    pub(super) rows: Shared<LatestRows>,
+}
+
+impl Latest {
+    /// Emits the hits with their names and tags.
+    pub(super) fn emit(self, projection: &Projection, output: &mut Output, held: &Reservation) -> Result<()> {
+        let (Self { hits, rows }, schema) = (self, output.nullable_schema());
+        for start in (0..hits.len()).step_by(BATCH_ROWS) {
+            let merged = hits.rows(start..hits.len().min(start + BATCH_ROWS), projection)?;
+            let resolved = output.resolve(merged, &hits.tables)?;
+            let batch = output.batch(&schema, &resolved)?;
+            let held = held.another(batch_bytes(&batch))?;
+            rows.lock().push(LatestRows { rows: batch, held });
+        }
+        Ok(())
+    }
+}
+
+impl Summing {
+    /// Emits the blocks that block sums can answer, and removes them from `rows`, which must need no merge.
+    pub(super) fn take_blocks(
+        &self,
+        rows: &mut FileRows,
+        range: &SourceRange,
+        output: &mut Output,
+        held: &Reservation,
+    ) -> Result<()> {
+        let (blocks, columns) = rows.file.block_counts()?;
+        let selected: u64 = rows.ranges.iter().map(RowRange::len).sum();
+        let is_worth_it = selected / ROWS_PER_BLOCK_MIN >= blocks as u64 && blocks > 0;
+        if !is_worth_it || !range.deletions.none_after(rows.data.meta.last_version) {
+            return Ok(());
+        }
+        // One copy for the decoded sums and one for the result. If memory is short, the rows are read instead.
+        let Ok(held) = held.another(BlockSumsReader::bytes(blocks, columns).saturating_mul(2)) else {
+            return Ok(());
+        };
+        let mut blocks = self.take_summed(&rows.file, &mut rows.ranges, range.time)?;
+        let count = blocks.tables.len();
+        if count == 0 {
+            return Ok(());
+        }
+        let runs = blocks.tables.iter().zip(1..).map(|(table, end)| Run { table: *table, end }).collect();
+        let nulls = range.projection.columns.iter().map(|column| new_null_array(&column.data_type, count));
+        let found =
+            output.resolve(MergedBatch { columns: nulls.collect(), runs, rows: count }, &range.selection)?;
+        // A block has no single timestamp, so the schema must be nullable.
+        let labels = output.batch(&output.nullable_schema(), &found)?;
+        if labels.num_rows() < count {
+            // Drop the blocks of tables that were not found.
+            let known: BTreeSet<TableUid> = found.rows.runs.iter().map(|run| run.table).collect();
+            blocks.retain(|table| known.contains(&table));
+        }
+        let AggregatedBlocks { rows, times, sums, .. } = blocks;
+        self.blocks.lock().push(SummedBlocks { labels, rows, times, sums, held });
+        Ok(())
+    }
+
+    /// Removes the usable blocks from `selected`, and returns their sums in the order of the summands. With `newest`,
+    /// rows before a table's last usable block are removed too.
+    fn take_summed(
+        &self,
+        file: &OpenFile,
+        selected: &mut Vec<RowRange>,
+        range: TimeRange,
+    ) -> Result<AggregatedBlocks> {
+        let (summands, newest) = (self.summands.as_slice(), self.newest);
+        let blocks = file.blocks()?;
+        // A column that the file does not have is NULL throughout.
+        let places: Vec<Option<Option<usize>>> = summands
+            .iter()
+            .map(|Summand { column: id, .. }| match blocks.columns.iter().position(|other| other == id) {
+                Some(place) => Some(Some(place)),
+                None if file.leaf(*id).is_none() => Some(None),
+                None => None,
+            })
+            .collect();
+        let Some(places) = places.into_iter().collect::<Option<Vec<_>>>() else {
+            return Ok(AggregatedBlocks::default());
+        };
+        let mut taken =
+            AggregatedBlocks { sums: vec![Vec::new(); places.len()], ..AggregatedBlocks::default() };
+        let (mut sums, mut next, mut rest) = (Vec::with_capacity(places.len()), 0, Vec::new());
+        // Fills `sums` for a block; returns false if the block cannot be used.
+        let sum_up = |block: usize, selected: &Range<u64>, sums: &mut Vec<BlockSum>| {
+            let (rows, time) = (blocks.rows(block), blocks.time(block));
+            if rows.start < selected.start || time.intersect(range) != time {
+                return false;
+            }
+            sums.clear();
+            sums.extend(places.iter().map(|place| place.map_or(BlockSum::EMPTY, |at| blocks.sum(block, at))));
+            let serves = |(sum, summand): (&BlockSum, &Summand)| {
+                sum.is_known() && (sum.count == rows.end - rows.start || !summand.in_every_row)
+            };
+            sums.iter().zip(summands).all(serves)
+        };
+        for RowRange { table, rows } in std::mem::take(selected) {
+            let mut start = rows.start;
+            let mut end = next;
+            while end < blocks.len() && blocks.rows(end).end <= rows.end {
+                end += 1;
+            }
+            if newest && let Some(last) = (next..end).rev().find(|block| sum_up(*block, &rows, &mut sums)) {
+                (start, next) = (blocks.rows(last).start, last);
+            }
+            for block in next..end {
+                if !sum_up(block, &rows, &mut sums) {
+                    continue;
+                }
+                let of_block = blocks.rows(block);
+                if start < of_block.start {
+                    rest.push(RowRange { table, rows: start..of_block.start });
+                }
+                start = of_block.end;
+                taken.push(table, of_block.end - of_block.start, blocks.time(block), &sums);
+            }
+            next = end;
+            if start < rows.end {
+                rest.push(RowRange { table, rows: start..rows.end });
+            }
+        }
+        *selected = rest;
+        Ok(taken)
+    }
+}
+
+/// Blocks that are answered from block sums instead of being read.
+#[derive(Debug, Default)]
+struct AggregatedBlocks {
+    tables: Vec<TableUid>,
+    /// Row count of each block.
+    rows: Vec<u64>,
+    times: Vec<TimeRange>,
+    /// Indexed by summand, then by block.
+    sums: Vec<Vec<BlockSum>>,
+}
+
+impl AggregatedBlocks {
+    fn push(&mut self, table: TableUid, rows: u64, time: TimeRange, sums: &[BlockSum]) {
+        self.tables.push(table);
+        self.rows.push(rows);
+        self.times.push(time);
+        self.sums.iter_mut().zip(sums).for_each(|(of, sum)| of.push(*sum));
+    }
+
+    /// Keeps the blocks of the tables for which `keep` returns true.
+    fn retain(&mut self, keep: impl Fn(TableUid) -> bool) {
+        let kept: Vec<bool> = self.tables.iter().map(|table| keep(*table)).collect();
+        if kept.iter().all(|kept| *kept) {
+            return;
+        }
+        retain(&mut self.tables, &kept);
+        retain(&mut self.rows, &kept);
+        retain(&mut self.times, &kept);
+        self.sums.iter_mut().for_each(|sums| retain(sums, &kept));
+    }
+}
+
+fn retain<T>(values: &mut Vec<T>, kept: &[bool]) {
+    let mut kept = kept.iter();
+    values.retain(|_| kept.next().is_some_and(|kept| *kept));
+}

@@ -1,0 +1,183 @@
+//! Scans of files with many blocks: their rows against the model, and what shows that no merge ran.
+
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::expressions::lit;
+use futures::{FutureExt as _, StreamExt as _};
+use rand::prelude::*;
+use rand_chacha::ChaCha8Rng;
+
+use super::property::Condition;
+use super::row_filter::{binary, filter};
+use super::*;
+use crate::store::scan::BATCH_ROWS;
+
+const TABLES: u64 = 60;
+
+/// Rows of each table at the times that `times` gives for it.
+fn write(fixture: &mut Fixture, model: &mut Model, times: impl Fn(i64) -> std::ops::Range<i64>) {
+    let columns = ["f", "i", "s", "b"].map(|name| fixture.catalogue.id(name)).to_vec();
+    let rng = &mut ChaCha8Rng::seed_from_u64(fixture.version);
+    let mut row = |table: u64, ts: i64| {
+        let number = rng.random_range(-1_000..1_000);
+        let text = if table == 7 && ts == 3 { "rare".to_owned() } else { format!("t{}", number % 4) };
+        let slow = i32::try_from(table).unwrap() * 30 - 1_000;
+        let cells = [Cell::Float(number as f32), Cell::Int(slow), Cell::Text(text), Cell::Bool(number > 0)];
+        (ts, cells.map(|cell| if ts > 3 && rng.random_bool(0.1) { Cell::Null } else { cell }).to_vec())
+    };
+    let tables = (1..=TABLES).map(|table| {
+        (TableUid(table), times(i64::try_from(table).unwrap()).map(|ts| row(table, ts)).collect())
+    });
+    let write = Write { columns, tables: tables.collect() };
+    model.write(&write);
+    fixture.write(&write);
+}
+
+fn one_file() -> (Fixture, Model) {
+    let (mut fixture, mut model) = (Fixture::new(), Model::default());
+    write(&mut fixture, &mut model, |_| 0..DURATION);
+    fixture.flush();
+    (fixture, model)
+}
+
+/// Two files and a memtable that overlap in time, but in no table.
+fn live() -> (Fixture, Model) {
+    let (mut fixture, mut model) = (Fixture::new(), Model::default());
+    write(&mut fixture, &mut model, |table| 0..400 + table);
+    fixture.flush();
+    write(&mut fixture, &mut model, |table| 400 + table..800 + table);
+    fixture.flush();
+    write(&mut fixture, &mut model, |table| 800 + table..900);
+    (fixture, model)
+}
+
+fn compare(fixture: &Fixture, model: &Model, rng: &mut ChaCha8Rng) {
+    let schema = &fixture.catalogue.schema;
+    let columns: Vec<ColumnId> =
+        schema.columns.iter().skip(1).map(|c| c.id).filter(|_| rng.random()).collect();
+    let mut plan = fixture.plan(&columns);
+    plan.order = if rng.random_bool(0.8) { ScanOrder::Any } else { ScanOrder::TableTime };
+    if rng.random() {
+        let first = rng.random_range(0..DURATION);
+        plan.time = TimeRange { first, last_inclusive: first + [0, 5, 300, 900].choose(rng).unwrap() };
+    }
+    let share = *[1.0, 1.0, 0.9, 0.2].choose(rng).unwrap();
+    let tables: Vec<TableUid> = (1..=TABLES).map(TableUid).filter(|_| rng.random_bool(share)).collect();
+    if share < 1.0 {
+        plan.tables = fixture.listed(&tables);
+    }
+    let conditions = Condition::add_some(&mut plan, rng);
+    let expected = model.rows.iter().filter(|((table, ts, _), row)| {
+        tables.contains(table) && plan.time.contains(*ts) && conditions.iter().all(|c| c.holds(row))
+    });
+    let expected: Vec<Row> = expected
+        .map(|((table, ts, _), row)| {
+            (name_of(*table), *ts, columns.iter().map(|id| row[id].clone()).collect())
+        })
+        .collect();
+    let mut found = fixture.scan(plan.clone());
+    if plan.order == ScanOrder::Any {
+        found.sort_by_cached_key(|(name, ts, _)| (name[1..].parse::<u64>().unwrap(), *ts));
+    }
+    assert!(
+        found == expected,
+        "{} rows, not {}: {conditions:?} {:?}",
+        found.len(),
+        expected.len(),
+        plan.time
+    );
+}
+
+#[test]
+fn scans_of_many_blocks_equal_the_model() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    for (mut fixture, mut model) in [one_file(), live()] {
+        for round in 0..60 {
+            if round == 20 {
+                for (table, first, last_inclusive) in
+                    [(9, 100, 250), (9, 200, 700), (9, 702, 702), (30, 0, 999)]
+                {
+                    fixture.delete(&[table], first, last_inclusive);
+                    model.delete(Some(&[TableUid(table)]), TimeRange { first, last_inclusive });
+                }
+            }
+            if round == 40 {
+                write(&mut fixture, &mut model, |table| if table % 7 == 0 { 390..470 } else { 999..1_000 });
+            }
+            compare(&fixture, &model, rng);
+        }
+    }
+}
+
+#[test]
+fn batches_are_the_cached_blocks() {
+    for (fixture, _) in [one_file(), live()] {
+        let plan = ScanPlan { order: ScanOrder::Any, ..fixture.plan(&[fixture.catalogue.id("f")]) };
+        let [first, second] = [(); 2].map(|()| batches(&fixture.store.snapshot(), plan.clone()));
+        let values = |batch: &RecordBatch| batch.column(2).as_primitive::<Float32Type>().values().as_ptr();
+        for (one, other) in first.iter().zip(&second).take(2) {
+            assert_eq!((one.num_rows(), values(one)), (BATCH_ROWS, values(other)));
+        }
+    }
+}
+
+#[test]
+fn batches_share_the_dictionaries_of_columns_and_tags() {
+    let (fixture, _) = one_file();
+    let tag = ScanColumn::Tag(fixture.catalogue.schema.tags[0].id);
+    let columns = vec![ScanColumn::Column(fixture.catalogue.id("s")), tag];
+    let output = with_dictionaries(&output_schema(&fixture.catalogue.schema, &columns), |_| true);
+    let found = batches(&fixture.store.snapshot(), ScanPlan { columns, output, ..fixture.plan(&[]) });
+    for at in 0..2 {
+        let values = |batch: &RecordBatch| Arc::clone(batch.column(at).as_dictionary::<Int32Type>().values());
+        assert!(found.iter().all(|batch| Arc::ptr_eq(&values(batch), &values(&found[0]))), "column {at}");
+    }
+    let tags = found.iter().flat_map(|batch| (0..batch.num_rows()).map(|row| cell(batch.column(1), row)));
+    assert!(tags.eq((0..60_000).map(|row| Cell::Int((row / 1_000 + 1) * 10))));
+}
+
+#[test]
+fn few_rows_of_many_blocks_form_one_batch() {
+    let (fixture, _) = one_file();
+    let (f, s) = (fixture.catalogue.id("f"), fixture.catalogue.id("s"));
+    let high = filter(&fixture.catalogue.schema, f, |v| binary(v, Operator::Gt, lit(950_f32)));
+    let time = TimeRange { first: 10, last_inclusive: 19 };
+    for plan in
+        [ScanPlan { filters: vec![high], ..fixture.plan(&[s]) }, ScanPlan { time, ..fixture.plan(&[s]) }]
+    {
+        assert_eq!(batches(&fixture.store.snapshot(), plan).len(), 1);
+    }
+}
+
+#[test]
+fn other_columns_are_read_only_for_blocks_with_matches() {
+    let (fixture, _) = one_file();
+    let (f, s) = (fixture.catalogue.id("f"), fixture.catalogue.id("s"));
+    let memory = &fixture.store.options.memory;
+    let rare = filter(&fixture.catalogue.schema, s, |v| binary(v, Operator::LikeMatch, lit("%are")));
+    let plan = |columns| ScanPlan { filters: vec![rare.clone()], ..fixture.plan(columns) };
+    assert_eq!(fixture.scan(plan(&[])).len(), 1);
+    let before = memory.page_cache_bytes();
+    let (name, ts, _) = &fixture.scan(plan(std::slice::from_ref(&f)))[0];
+    assert_eq!((name.as_str(), *ts), ("d7", 3));
+    let added = memory.page_cache_bytes() - before;
+    assert!(0 < added && added < 2 * BATCH_ROWS * size_of::<f32>(), "{added}");
+}
+
+/// There is no runtime, so a thread handoff would panic.
+#[test]
+fn an_open_file_is_read_inline_and_yields_while_rows_are_rejected() {
+    let (mut fixture, mut model) = one_file();
+    for bucket in 1..3 {
+        write(&mut fixture, &mut model, |_| bucket * DURATION..(bucket + 1) * DURATION);
+    }
+    fixture.flush();
+    for file in fixture.store.files.iter() {
+        file.open().unwrap();
+    }
+    let s = fixture.catalogue.id("s");
+    let none = filter(&fixture.catalogue.schema, s, |v| binary(v, Operator::LikeMatch, lit("%none")));
+    let plan = ScanPlan { filters: vec![none], order: ScanOrder::Any, ..fixture.plan(&[]) };
+    let mut stream = fixture.store.snapshot().scan(plan);
+    assert!(stream.next().now_or_never().is_none(), "the first poll is pending");
+    assert!(futures::executor::block_on(stream.next()).is_none());
+}
