@@ -60,7 +60,7 @@ pub(super) fn bind_substr(call: &Call<'_>) -> Result<Typed> {
 }
 
 fn substrings((): &(), args: &Args<'_>) -> Output {
-    let mut lengths = args.arrays.get(2).map(|_| args.integers(2)).transpose()?.map(|array| array.iter());
+    let mut lengths = args.operands.get(2).map(|_| args.integers(2)).transpose()?.map(|array| array.iter());
     let values = args.binaries(0)?.iter().zip(args.integers(1)?).map(|(bytes, start)| {
         let length = lengths.as_mut().map_or(Some(i64::MAX), |lengths| lengths.next().flatten());
         let bytes = bytes?;

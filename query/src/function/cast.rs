@@ -1,11 +1,12 @@
 //! CAST, which never fails on bad data: numbers wrap, text gives the number it begins with, bad times are the epoch.
 //! The exception is a value that overflows a DECIMAL.
 
+use std::fmt::{Display, Write as _};
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BooleanArray, Float32Array, Float64Array,
-    Int64Array, PrimitiveArray, StringArray,
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BooleanArray, Float64Array, Int64Array,
+    PrimitiveArray, StringArray, StringBuilder,
 };
 use arrow::datatypes::{
     Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, UInt8Type,
@@ -19,6 +20,7 @@ use super::kernel::Kernel;
 use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
 use super::registry::Registry;
 use super::string::bytes_max;
+use super::vector::{bits, text, widen};
 use super::{blob, decimal};
 use crate::calendar::Calendar;
 use crate::expr::{Ty, Typed, scalar_ticks, timestamp_scalar};
@@ -28,7 +30,7 @@ const CAST: Kernel<(DataType, Calendar)> =
     Kernel::new("cast", |&(to, calendar), args| convert(args.array(0)?, to, calendar));
 
 const RESCALE: Kernel<(Precision, Precision)> = Kernel::new("rescale", |&(from, to), args| {
-    let ticks: Int64Array = args.integers(0)?.iter().map(|t| t.map(|t| from.convert(t, to))).collect();
+    let ticks: Int64Array = args.integers(0)?.unary(|t| from.convert(t, to));
     args.cast_to_result(&ticks)
 });
 
@@ -170,11 +172,7 @@ fn convert(array: &ArrayRef, to: DataType, calendar: Calendar) -> DfResult<Array
         DataType::USmallInt => wrapped::<UInt16Type>(array, |v| v as u16)?,
         DataType::UInt => wrapped::<UInt32Type>(array, |v| v as u32)?,
         DataType::UBigInt => to_unsigned(array)?,
-        DataType::Float => {
-            let doubles = to_double(array)?;
-            let floats: Float32Array = doubles.iter().map(|v| v.map(|v| v as f32)).collect();
-            Arc::new(floats)
-        }
+        DataType::Float => Arc::new(to_double(array)?.unary::<_, Float32Type>(|v| v as f32)),
         DataType::Double => Arc::new(to_double(array)?),
         DataType::Timestamp => to_timestamp(array, calendar.precision, calendar.zone)?,
         target @ (DataType::Varchar(_) | DataType::NChar(_)) => Arc::new(to_text(array, target)?),
@@ -182,71 +180,57 @@ fn convert(array: &ArrayRef, to: DataType, calendar: Calendar) -> DfResult<Array
     })
 }
 
-fn wrapped<T: ArrowPrimitiveType>(array: &ArrayRef, narrow: fn(i64) -> T::Native) -> DfResult<ArrayRef> {
-    let values: PrimitiveArray<T> = to_integer(array)?.iter().map(|v| v.map(narrow)).collect();
-    Ok(Arc::new(values))
+fn wrapped<T: ArrowPrimitiveType>(array: &ArrayRef, narrow: impl Fn(i64) -> T::Native) -> DfResult<ArrayRef> {
+    Ok(Arc::new(to_integer(array)?.unary::<_, T>(narrow)))
 }
 
 /// 64 bits of an integer of either sign: floats lose their fraction, text gives the integer that it begins with.
 #[expect(clippy::cast_possible_truncation, reason = "a float beyond 64 bits is clipped")]
 fn to_integer(array: &ArrayRef) -> DfResult<Int64Array> {
     Ok(match array.data_type() {
-        Arrow::Utf8 => array.as_string::<i32>().iter().map(|v| v.map(prefix_integer)).collect(),
-        Arrow::Float32 => array.as_primitive::<Float32Type>().iter().map(|v| v.map(|v| v as i64)).collect(),
-        Arrow::Float64 => array.as_primitive::<Float64Type>().iter().map(|v| v.map(|v| v as i64)).collect(),
-        Arrow::UInt64 => array.as_primitive::<UInt64Type>().iter().map(|v| v.map(u64::cast_signed)).collect(),
+        Arrow::Utf8 => Int64Array::from_unary(array.as_string::<i32>(), prefix_integer),
+        Arrow::Boolean => Int64Array::from_unary(array.as_boolean(), i64::from),
+        Arrow::Float32 | Arrow::Float64 => to_double(array)?.unary(|v| v as i64),
+        Arrow::UInt64 => array.as_primitive::<UInt64Type>().unary(u64::cast_signed),
         Arrow::Decimal128(..) => decimal::convert::integers(array)?,
-        _ => arrow::compute::cast(array, &Arrow::Int64)?.as_primitive::<Int64Type>().clone(),
+        _ => widen::cast(array, &Arrow::Int64)?.as_primitive::<Int64Type>().clone(),
     })
 }
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "wraps by the dialect's rule")]
 fn to_unsigned(array: &ArrayRef) -> DfResult<ArrayRef> {
     let values: PrimitiveArray<UInt64Type> = match array.data_type() {
-        Arrow::Utf8 => array.as_string::<i32>().iter().map(|v| v.map(prefix_unsigned)).collect(),
-        Arrow::Float32 | Arrow::Float64 => to_double(array)?
-            .iter()
-            .map(|v| v.map(|v| if v < 0.0 { (v as i64).cast_unsigned() } else { v as u64 }))
-            .collect(),
-        _ => to_integer(array)?.iter().map(|v| v.map(i64::cast_unsigned)).collect(),
+        Arrow::Utf8 => PrimitiveArray::from_unary(array.as_string::<i32>(), prefix_unsigned),
+        Arrow::Float32 | Arrow::Float64 => {
+            to_double(array)?.unary(|v| if v < 0.0 { (v as i64).cast_unsigned() } else { v as u64 })
+        }
+        _ => to_integer(array)?.unary(i64::cast_unsigned),
     };
     Ok(Arc::new(values))
 }
 
 fn to_double(array: &ArrayRef) -> DfResult<Float64Array> {
     Ok(match array.data_type() {
-        Arrow::Utf8 => array.as_string::<i32>().iter().map(|v| v.map(prefix_double)).collect(),
-        Arrow::Boolean => array.as_boolean().iter().map(|v| v.map(|v| f64::from(u8::from(v)))).collect(),
-        Arrow::Timestamp(..) => {
-            let ticks = arrow::compute::cast(array, &Arrow::Int64)?;
-            arrow::compute::cast(&ticks, &Arrow::Float64)?.as_primitive::<Float64Type>().clone()
-        }
+        Arrow::Utf8 => Float64Array::from_unary(array.as_string::<i32>(), prefix_double),
+        Arrow::Boolean | Arrow::Timestamp(..) => to_integer(array)?.unary(|v| v as f64),
         Arrow::Decimal128(..) => decimal::convert::doubles(array)?,
-        _ => arrow::compute::cast(array, &Arrow::Float64)?.as_primitive::<Float64Type>().clone(),
+        _ => widen::cast(array, &Arrow::Float64)?.as_primitive::<Float64Type>().clone(),
     })
 }
 
 fn to_bool(array: &ArrayRef) -> DfResult<BooleanArray> {
-    if let Arrow::Utf8 = array.data_type() {
-        let truth = |text: &str| {
-            if text.eq_ignore_ascii_case("true") { true } else { prefix_double(text) != 0.0 }
-        };
-        return Ok(array.as_string::<i32>().iter().map(|v| v.map(truth)).collect());
+    if let Some(texts) = array.as_string_opt::<i32>() {
+        let truth = |text: &str| text.eq_ignore_ascii_case("true") || prefix_double(text) != 0.0;
+        return Ok(BooleanArray::from_unary(texts, truth));
     }
-    if let Arrow::UInt64 = array.data_type() {
-        return Ok(array.as_primitive::<UInt64Type>().iter().map(|v| v.map(|v| v != 0)).collect());
-    }
-    Ok(to_double(array)?.iter().map(|v| v.map(|v| v != 0.0)).collect())
+    let doubles = to_double(array)?;
+    Ok(BooleanArray::new(bits::pack(doubles.values(), |v| v != 0.0), doubles.nulls().cloned()))
 }
 
 fn to_timestamp(array: &ArrayRef, precision: Precision, zone: Zone) -> DfResult<ArrayRef> {
-    let ticks: Int64Array = match array.data_type() {
-        Arrow::Utf8 => array
-            .as_string::<i32>()
-            .iter()
-            .map(|v| v.map(|text| parse_time(text, precision, zone).unwrap_or(0)))
-            .collect(),
-        _ => to_integer(array)?,
+    let ticks = match array.as_string_opt::<i32>() {
+        Some(texts) => Int64Array::from_unary(texts, |text| parse_time(text, precision, zone).unwrap_or(0)),
+        None => to_integer(array)?,
     };
     Ok(arrow::compute::cast(&ticks, &DataType::Timestamp.arrow(precision))?)
 }
@@ -261,45 +245,43 @@ pub(super) fn parse_time(text: &str, precision: Precision, zone: Zone) -> Option
 }
 
 fn to_text(array: &ArrayRef, target: DataType) -> DfResult<StringArray> {
-    let cut = |text: String| cut(text, target);
     Ok(match array.data_type() {
-        Arrow::Utf8 => array.as_string::<i32>().iter().map(|v| v.map(|t| cut(t.to_owned()))).collect(),
-        Arrow::Boolean => array.as_boolean().iter().map(|v| v.map(|b| cut(b.to_string()))).collect(),
-        Arrow::Float64 => {
-            array.as_primitive::<Float64Type>().iter().map(|v| v.map(|d| cut(general(d, 15)))).collect()
+        Arrow::Utf8 => text::map_parts(array.as_string(), |text| fitting(text, target))?,
+        Arrow::Boolean => printed(array.as_boolean().iter(), target),
+        Arrow::Float32 | Arrow::Float64 => {
+            let digits = if *array.data_type() == Arrow::Float32 { 6 } else { 15 };
+            printed(to_double(array)?.iter().map(|v| Some(general(v?, digits))), target)
         }
-        Arrow::Float32 => array
-            .as_primitive::<Float32Type>()
-            .iter()
-            .map(|v| v.map(|d| cut(general(f64::from(d), 6))))
-            .collect(),
-        Arrow::UInt64 => {
-            array.as_primitive::<UInt64Type>().iter().map(|v| v.map(|d| cut(d.to_string()))).collect()
-        }
+        Arrow::UInt64 => printed(array.as_primitive::<UInt64Type>().iter(), target),
         Arrow::Decimal128(_, scale) => {
-            let text = |unscaled| cut(Decimal { unscaled, scale: scale.cast_unsigned() }.to_string());
-            array.as_primitive::<Decimal128Type>().iter().map(|v| v.map(text)).collect()
+            let decimal = |unscaled| Decimal { unscaled, scale: scale.cast_unsigned() };
+            printed(array.as_primitive::<Decimal128Type>().iter().map(|v| v.map(decimal)), target)
         }
-        _ => to_integer(array)?.iter().map(|v| v.map(|d| cut(d.to_string()))).collect(),
+        _ => printed(to_integer(array)?.iter(), target),
     })
 }
 
-/// Cuts to the declared length; a character that would be split is dropped.
-pub(crate) fn cut(mut text: String, target: DataType) -> String {
-    match target {
-        DataType::Varchar(n) => {
-            let mut end = usize::from(n).min(text.len());
-            while !text.is_char_boundary(end) {
-                end -= 1;
-            }
-            text.truncate(end);
-        }
-        DataType::NChar(n) => {
-            if let Some((end, _)) = text.char_indices().nth(usize::from(n)) {
-                text.truncate(end);
-            }
-        }
-        _ => {}
+fn printed(values: impl Iterator<Item = Option<impl Display>>, target: DataType) -> StringArray {
+    let (mut texts, mut text) = (StringBuilder::new(), String::new());
+    for value in values {
+        text.clear();
+        let written = value.and_then(|value| write!(text, "{value}").ok());
+        texts.append_option(written.map(|()| fitting(&text, target)));
     }
+    texts.finish()
+}
+
+/// The part of `text` that fits the declared length; a character that would be split is dropped.
+fn fitting(text: &str, target: DataType) -> &str {
+    match target {
+        DataType::Varchar(n) => text.split_at(text.floor_char_boundary(n.into())).0,
+        DataType::NChar(n) => text::split(text, n.into()).0,
+        _ => text,
+    }
+}
+
+/// Cuts to the declared length.
+pub(crate) fn cut(mut text: String, target: DataType) -> String {
+    text.truncate(fitting(&text, target).len());
     text
 }

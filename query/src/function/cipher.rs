@@ -16,7 +16,8 @@ use super::call::{Call, value_error};
 use super::encoding::BASE64;
 use super::kernel::Kernel;
 use super::registry::Registry;
-use super::string::{self, texts};
+use super::string;
+use super::text_rows::texts;
 use crate::expr::Typed;
 
 /// The size of a block, a key and an initialization vector in both ciphers.

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, BooleanArray};
-use arrow::compute::interleave;
+use arrow::array::BooleanArray;
+use arrow::buffer::BooleanBuffer;
 use datafusion::logical_expr::{Case, Expr, Operator, lit};
 use model::{DataType, Result, Zone};
 
@@ -11,20 +11,17 @@ use super::call::Call;
 use super::compare::{compare, to_condition};
 use super::kernel::Kernel;
 use super::registry::Registry;
+use super::vector::select;
 use super::{cast, coerce};
 use crate::expr::{Ty, Typed};
 
 /// A kernel rather than a CASE, which would contain each value twice and double with every level of nesting.
-const COALESCE: Kernel = Kernel::new("coalesce", |(), args| {
-    let first = |row| args.arrays.iter().position(|array| array.is_valid(row)).unwrap_or(0);
-    let indices: Vec<_> = (0..args.rows).map(|row| (first(row), row)).collect();
-    let arrays: Vec<&dyn Array> = args.arrays.iter().map(AsRef::as_ref).collect();
-    Ok(interleave(&arrays, &indices)?)
-});
+const COALESCE: Kernel = Kernel::new("coalesce", |(), args| select::coalesce(args.operands, args.rows));
 
 const ANY_NOT_NULL: Kernel = Kernel::new("any_not_null", |(), args| {
-    let any = |row| Some(args.arrays.iter().any(|array| array.is_valid(row)));
-    Ok(Arc::new((0..args.rows).map(any).collect::<BooleanArray>()))
+    let none = BooleanBuffer::new_unset(args.rows);
+    let any = args.operands.iter().fold(none, |any, operand| &any | &operand.valid(args.rows));
+    Ok(Arc::new(BooleanArray::from(any)))
 });
 
 const OPAQUE: Kernel = Kernel::new("opaque", |(), args| args.array(0).cloned());

@@ -5,13 +5,13 @@
 
 mod interval;
 mod text;
+mod ticks;
 pub(crate) mod time;
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _, Float64Array};
-use arrow::compute::cast;
 use arrow::datatypes::{Float64Type, Int64Type};
 use arrow_schema::{DataType as Arrow, IntervalUnit, TimeUnit};
 use datafusion::common::{Result as DfResult, ScalarValue, exec_err, internal_err};
@@ -25,6 +25,8 @@ use datafusion::logical_expr::{
 use model::{Precision, Zone, arrow_unit};
 use serde::{Deserialize, Serialize};
 
+use super::vector::floats::round_ties_even;
+use super::vector::widen::cast;
 use crate::calendar::{zone_serde, zone_text};
 
 /// The registered name of the UDF.
@@ -129,7 +131,7 @@ impl Conversion {
             Target::Varchar => text::within_limit(text::print(input, zone)?),
             Target::Rounded => {
                 let doubles = cast(input, &Arrow::Float64)?;
-                let rounded: Float64Array = doubles.as_primitive::<Float64Type>().unary(f64::round_ties_even);
+                let rounded: Float64Array = doubles.as_primitive::<Float64Type>().unary(round_ties_even);
                 Ok(Arc::new(rounded))
             }
             Target::OnlyRow => match last.as_primitive_opt::<Int64Type>().and_then(arrow::compute::max) {
@@ -207,7 +209,10 @@ impl ScalarUDFImpl for ConversionUdf {
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> DfResult<ColumnarValue> {
         let is_constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
-        let result = self.conversion.evaluate(&ColumnarValue::values_to_arrays(&args.args)?)?;
+        let result = match ticks::convert(self.conversion, &args.args, args.return_type()) {
+            Some(result) => result,
+            None => self.conversion.evaluate(&ColumnarValue::values_to_arrays(&args.args)?)?,
+        };
         Ok(match is_constant {
             true => ColumnarValue::Scalar(ScalarValue::try_from_array(&result, 0)?),
             false => ColumnarValue::Array(result),

@@ -12,7 +12,8 @@ use super::call::{Call, type_error};
 use super::cast::cast;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
-use super::string::{self, bind_text, texts};
+use super::string::{self, bind_text};
+use super::text_rows::texts;
 use crate::expr::{Ty, Typed};
 
 /// RFC 4648 with mandatory padding. Unused bits in the last symbol are ignored.
@@ -56,7 +57,7 @@ fn bind_char(call: &Call<'_>, kernel: &Kernel) -> Result<Typed> {
 
 /// Joins character codes into text. NULLs are skipped, and a large code gives several bytes.
 fn characters(args: &Args<'_>) -> Output {
-    let columns = (0..args.arrays.len()).map(|index| args.integers(index)).collect::<DfResult<Vec<_>>>()?;
+    let columns = (0..args.operands.len()).map(|index| args.integers(index)).collect::<DfResult<Vec<_>>>()?;
     let texts = (0..args.rows).map(|row| {
         let mut bytes = Vec::new();
         for codes in columns.iter().filter(|codes| codes.is_valid(row)) {

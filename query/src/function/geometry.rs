@@ -77,7 +77,7 @@ fn from_text(args: &Args<'_>) -> Output {
 }
 
 fn as_text(args: &Args<'_>) -> Output {
-    let mut budget = string::TextBudget::default();
+    let mut budget = super::text_rows::TextBudget::default();
     let texts = args.binaries(0)?.iter().map(|bytes| budget.spend(|| shape::text(bytes?)));
     let texts: StringArray = texts.collect();
     budget.check(args)?;

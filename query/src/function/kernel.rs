@@ -3,6 +3,7 @@
 //! A kernel is a function pointer, so it cannot capture anything. All that a call depends on is in its parameters, which
 //! therefore determine its name, equality, hash and encoding.
 
+use std::cell::OnceCell;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -11,6 +12,8 @@ use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, Float64Array, Int64Array, PrimitiveArray,
     StringArray,
 };
+use arrow::buffer::NullBuffer;
+use arrow::datatypes::Int64Type;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{
     DataFusionError, Result as DfResult, ScalarValue, internal_datafusion_err, internal_err,
@@ -22,6 +25,7 @@ use datafusion::logical_expr::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::vector::Operand;
 use crate::expr::{Ty, Typed};
 
 /// Constants of a call that are fixed at planning time, such as a time zone. Deserialization must reject values that
@@ -104,22 +108,52 @@ pub(super) fn encode(udf: &ScalarUDF) -> Option<String> {
     Some(format!("[{},{}]", to_json(&udf.ty), udf.params_json))
 }
 
-/// See [`Kernel::monotonic`].
-pub(crate) fn is_monotonic(udf: &ScalarUDF) -> bool {
-    udf.inner().downcast_ref::<KernelUdf>().is_some_and(|udf| udf.monotonic)
-}
-
 /// One batch of arguments. The accessors return an error for a missing or mistyped argument.
 pub(super) struct Args<'a> {
     pub(super) name: &'a str,
-    pub(super) arrays: &'a [ArrayRef],
+    pub(super) operands: &'a [Operand],
+    /// The operands with a value for each row, for the kernels that ask for them.
+    expanded: &'a [OnceCell<ArrayRef>],
     pub(super) rows: usize,
     pub(super) result: &'a Arrow,
 }
 
 impl<'a> Args<'a> {
+    pub(super) fn operand(&self, index: usize) -> DfResult<&'a Operand> {
+        self.operands.get(index).ok_or_else(|| self.invalid(index))
+    }
+
+    /// The values of an argument, including the slots of NULLs. A constant has one value.
+    pub(super) fn values<T: ArrowPrimitiveType>(&self, index: usize) -> DfResult<&'a [T::Native]> {
+        let array = self.operand(index)?.array.as_primitive_opt::<T>();
+        Ok(array.ok_or_else(|| self.invalid(index))?.values())
+    }
+
+    /// The validity of a result that is NULL if any argument is.
+    pub(super) fn nulls(&self) -> Option<NullBuffer> {
+        Operand::any_null(self.operands, self.rows)
+    }
+
+    /// The value of an argument that is a BIGINT constant other than NULL.
+    pub(super) fn constant_integer(&self, index: usize) -> Option<i64> {
+        let operand = self.operands.get(index).filter(|operand| operand.is_constant)?;
+        operand.array.as_primitive_opt::<Int64Type>()?.iter().next()?
+    }
+
+    /// The value of an argument that is a text constant other than NULL.
+    pub(super) fn constant_text(&self, index: usize) -> Option<&'a str> {
+        let operand = self.operands.get(index).filter(|operand| operand.is_constant)?;
+        operand.array.as_string_opt::<i32>()?.iter().next()?
+    }
+
+    /// An argument with a value for each row. This and the following accessors copy a constant that often.
     pub(super) fn array(&self, index: usize) -> DfResult<&'a ArrayRef> {
-        self.arrays.get(index).ok_or_else(|| self.invalid(index))
+        let cell = self.expanded.get(index).ok_or_else(|| self.invalid(index))?;
+        if let Some(array) = cell.get() {
+            return Ok(array);
+        }
+        let array = self.operand(index)?.expanded(self.rows)?;
+        Ok(cell.get_or_init(|| array))
     }
 
     pub(super) fn primitive<T: ArrowPrimitiveType>(&self, index: usize) -> DfResult<&'a PrimitiveArray<T>> {
@@ -154,7 +188,7 @@ impl<'a> Args<'a> {
         Ok(arrow::compute::cast(array, self.result)?)
     }
 
-    fn invalid(&self, index: usize) -> DataFusionError {
+    pub(super) fn invalid(&self, index: usize) -> DataFusionError {
         internal_datafusion_err!("missing or mistyped argument: function={} index={index}", self.name)
     }
 }
@@ -225,8 +259,9 @@ impl ScalarUDFImpl for KernelUdf {
             && args.args.iter().all(|a| matches!(a, ColumnarValue::Scalar(_)))
             && self.signature.volatility == Volatility::Immutable;
         let rows = if constant { 1 } else { args.number_rows };
-        let arrays = args.args.into_iter().map(|arg| arg.into_array(rows)).collect::<DfResult<Vec<_>>>()?;
-        let result = (self.eval)(&Args { name: &self.name, arrays: &arrays, rows, result: &self.result })?;
+        let operands = &args.args.into_iter().map(Operand::new).collect::<DfResult<Vec<_>>>()?;
+        let expanded = &vec![OnceCell::new(); operands.len()];
+        let result = (self.eval)(&Args { name: &self.name, operands, expanded, rows, result: &self.result })?;
         if result.len() != rows || *result.data_type() != self.result {
             return internal_err!("result has the wrong type or length: function={}", self.name);
         }

@@ -6,7 +6,8 @@ use super::call::{Call, range_error, value_error};
 use super::coerce::checked_bigint;
 use super::kernel::Kernel;
 use super::registry::Registry;
-use super::string::{self, bytes_max, texts};
+use super::string::{self, bytes_max};
+use super::text_rows::texts;
 use crate::expr::{Ty, Typed};
 
 pub(super) fn register(registry: &mut Registry) {

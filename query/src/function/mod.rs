@@ -11,6 +11,8 @@
 //! registry.scalar("sqrt", 1..=1, bind_doubles, |(), args| unary(args, f64::sqrt));
 //! ```
 //!
+//! A kernel computes on whole slices with the loops of `vector`, and keeps a constant argument as one value.
+//!
 //! Then add a call to a file in `src/tests/corpus`, which the codec test reads.
 
 mod aggregate;
@@ -24,13 +26,17 @@ pub(crate) mod coerce;
 mod column_cast;
 pub(crate) mod compare;
 pub(crate) mod conditional;
+#[cfg(test)]
+mod constant_tests;
 mod context;
 pub(crate) mod conversion;
 pub(crate) mod decimal;
 mod encoding;
+mod evaluator;
 pub(crate) mod geometry;
 pub(crate) mod hash;
 mod hyperloglog;
+mod iso8601;
 pub(crate) mod json;
 pub(crate) mod kernel;
 pub(crate) mod long_integers;
@@ -51,9 +57,11 @@ pub(crate) mod statistics;
 mod string;
 mod sum;
 mod system;
+mod text_rows;
 pub(crate) mod time;
 mod time_format;
 mod unsupported;
+mod vector;
 mod week;
 pub(crate) mod window;
 
@@ -64,5 +72,7 @@ pub(crate) use catalog::{category, is_aggregate, is_count, is_non_scalar, is_sel
 pub use codec::{decode_udaf, decode_udf, encode_udaf, encode_udf};
 pub use column_cast::ColumnCast;
 pub(crate) use context::BindContext;
+pub(crate) use evaluator::Compiled;
+pub use evaluator::Evaluator;
 pub(crate) use registry::{Category, Function, Kind};
 pub use standard::standard_function_names;

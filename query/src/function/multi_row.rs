@@ -12,7 +12,7 @@ use arrow::array::{ArrayRef, ListArray, StructArray, UInt64Array};
 use arrow::buffer::OffsetBuffer;
 use arrow_schema::{DataType as Arrow, Field, FieldRef, Fields};
 use datafusion::common::{Result as DfResult, exec_datafusion_err};
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::{AggregateUDF, Expr};
 use model::{Code, Error, Result};
 
 use super::call::{Call, range_error, type_error};
@@ -41,6 +41,16 @@ pub(super) fn register(registry: &mut Registry) {
 /// Whether the function `name` chooses input rows, whose other columns a query may then use.
 pub(crate) fn chooses_rows(name: &str) -> bool {
     is_selector(name) || matches!(name, "mode" | "top" | "bottom" | "sample")
+}
+
+/// For a UDAF that chooses the rows with the best keys, where NULL is the worst: whether the largest key is the best,
+/// and the number of rows.
+pub(crate) fn best_rows(function: &AggregateUDF) -> Option<(bool, usize)> {
+    let Some(top) = function.inner().downcast_ref::<ReductionUdaf<TopRows>>() else {
+        return selector::prefers_largest(function).map(|largest| (largest, 1));
+    };
+    let TopRows { ranking, rows, .. } = top.reduction;
+    (ranking != Ranking::Random).then_some((ranking == Ranking::Largest, rows.into()))
 }
 
 /// Which rows of a group a selection function chooses, given a key for each row.

@@ -143,7 +143,7 @@ where
     let Some(summaries) = args.array(0)?.as_binary_opt::<i32>() else {
         return internal_err!("a summary expected: function={}", args.name);
     };
-    let edges = if args.arrays.len() > 1 { Some((args.integers(1)?, args.integers(2)?)) } else { None };
+    let edges = if args.operands.len() > 1 { Some((args.integers(1)?, args.integers(2)?)) } else { None };
     let results = summaries.iter().enumerate().map(|(row, bytes)| {
         let edges = edges.map(|(starts, ends)| Edges { start: starts.value(row), end: ends.value(row) });
         f(&Group::decode(bytes), edges)

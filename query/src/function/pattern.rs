@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{BooleanArray, Int64Array};
+use arrow::array::{Array as _, BooleanArray, Int64Array, StringArray};
+use arrow::buffer::BooleanBuffer;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, lit};
 use model::{Code, DataType, Error, Result};
@@ -12,6 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::call::Call;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
+use super::text_rows::map_rows;
+use super::vector::like::{Like, LikeOptions};
 use super::{json, string};
 use crate::error::to_datafusion;
 use crate::expr::{Ty, Typed};
@@ -21,9 +24,15 @@ const LIKE_BYTES_MAX: usize = 100;
 /// Longest regular expression, in bytes.
 const REGEX_BYTES_MAX: usize = 128;
 
+/// From this many rows on, a batch gets its own copy of a regular expression. Threads that share one contend for its
+/// scratch memory in each row.
+const OWN_REGEX_ROWS: usize = 1024;
+
 const MATCH_CONSTANT: Kernel<Compiled> = Kernel::new("match_constant", |compiled, args| {
-    let Compiled { matcher, regex, .. } = compiled;
-    args.map_strings::<BooleanArray, _>(|text| Some(regex.is_match(text.as_bytes()) != matcher.negated))
+    let texts = args.strings(0)?;
+    let found = compiled.search.match_all(texts);
+    let found = if compiled.matcher.negated { !&found } else { found };
+    Ok(Arc::new(BooleanArray::new(found, texts.nulls().cloned())))
 });
 const MATCH_PER_ROW: Kernel<Matcher> = Kernel::new("match_per_row", match_per_row);
 
@@ -50,11 +59,39 @@ struct Matcher {
 }
 
 impl Matcher {
-    fn compile(self, pattern: &str) -> Result<Regex> {
-        match self.syntax {
-            Syntax::LikeBytes => like_regex(pattern, true),
-            Syntax::LikeChars => like_regex(pattern, false),
-            Syntax::Posix => match_regex(pattern),
+    fn compile(self, pattern: &str) -> Result<Search> {
+        let like = |counts_bytes| Like::new(pattern, LikeOptions { ignores_case: true, counts_bytes });
+        Ok(match self.syntax {
+            Syntax::LikeBytes => Search::Like(like(true)),
+            Syntax::LikeChars => Search::Like(like(false)),
+            Syntax::Posix => Search::Regex(match_regex(pattern)?),
+        })
+    }
+}
+
+/// A compiled pattern.
+#[derive(Clone)]
+enum Search {
+    Like(Like),
+    Regex(Regex),
+}
+
+impl Search {
+    fn is_match(&self, text: &str) -> bool {
+        match self {
+            Self::Like(like) => like.is_match(text),
+            Self::Regex(regex) => regex.is_match(text.as_bytes()),
+        }
+    }
+
+    fn match_all(&self, texts: &StringArray) -> BooleanBuffer {
+        match self {
+            Self::Like(like) => like.match_all(texts),
+            Self::Regex(shared) => {
+                let own = (texts.len() >= OWN_REGEX_ROWS).then(|| shared.clone());
+                let regex = own.as_ref().unwrap_or(shared);
+                BooleanBuffer::collect_bool(texts.len(), |row| regex.is_match(texts.value(row).as_bytes()))
+            }
         }
     }
 }
@@ -65,7 +102,7 @@ impl Matcher {
 struct Compiled {
     matcher: Matcher,
     pattern: String,
-    regex: Regex,
+    search: Search,
 }
 
 impl From<Compiled> for (Matcher, String) {
@@ -78,7 +115,7 @@ impl TryFrom<(Matcher, String)> for Compiled {
     type Error = Error;
 
     fn try_from((matcher, pattern): (Matcher, String)) -> Result<Self> {
-        Ok(Self { regex: matcher.compile(&pattern)?, matcher, pattern })
+        Ok(Self { search: matcher.compile(&pattern)?, matcher, pattern })
     }
 }
 
@@ -120,15 +157,15 @@ fn search(value: Typed, pattern: Typed, matcher: Matcher) -> Result<Expr> {
 
 /// Matches against a column of patterns.
 fn match_per_row(matcher: &Matcher, args: &Args<'_>) -> Output {
-    let mut last = LastRegex::default();
+    let mut last = LastPattern::default();
     let mut found = BooleanArray::builder(args.rows);
     for (value, pattern) in args.strings(0)?.iter().zip(args.strings(1)?) {
         let (Some(value), Some(pattern)) = (value, pattern) else {
             found.append_null();
             continue;
         };
-        let regex = last.compile(*matcher, pattern).map_err(to_datafusion)?;
-        found.append_value(regex.is_match(value.as_bytes()) != matcher.negated);
+        let search = last.compile(*matcher, pattern).map_err(to_datafusion)?;
+        found.append_value(search.is_match(value) != matcher.negated);
     }
     Ok(Arc::new(found.finish()))
 }
@@ -143,13 +180,12 @@ fn bind_in_set(call: &Call<'_>, kernel: &Kernel<Matcher>, syntax: Syntax) -> Res
 
 /// The position of the first item of a list that matches a pattern, or 0.
 fn position_in_set(matcher: &Matcher, args: &Args<'_>) -> Output {
-    let mut last = LastRegex::default();
-    let positions = string::map_rows(args, |row, _| {
+    let mut last = LastPattern::default();
+    let positions = map_rows(args, |row, _| {
         let (pattern, list) = (row.first()?, row.get(1)?);
         let mut items = list.split(row.get(2).copied().unwrap_or(","));
-        let found = last
-            .compile(*matcher, pattern)
-            .map(|regex| items.position(|item| regex.is_match(item.as_bytes())));
+        let found =
+            last.compile(*matcher, pattern).map(|search| items.position(|item| search.is_match(item)));
         Some(found.map(|index| index.and_then(|index| i64::try_from(index + 1).ok()).unwrap_or(0)))
     })?;
     let positions = positions.into_iter().map(Option::transpose).collect::<Result<Int64Array>>();
@@ -158,51 +194,15 @@ fn position_in_set(matcher: &Matcher, args: &Args<'_>) -> Output {
 
 /// The most recent pattern of a column. Adjacent rows usually share it.
 #[derive(Default)]
-struct LastRegex(Option<(String, Regex)>);
+struct LastPattern(Option<(String, Search)>);
 
-impl LastRegex {
-    fn compile(&mut self, matcher: Matcher, pattern: &str) -> Result<&Regex> {
+impl LastPattern {
+    fn compile(&mut self, matcher: Matcher, pattern: &str) -> Result<&Search> {
         let entry = match self.0.take() {
             Some(entry) if entry.0 == pattern => entry,
             _ => (pattern.to_owned(), matcher.compile(pattern)?),
         };
         Ok(&self.0.insert(entry).1)
-    }
-}
-
-/// `%` is any run, `_` one byte of a VARCHAR and one character of an NCHAR; ASCII letters match in either case.
-pub(crate) fn like_regex(pattern: &str, bytes: bool) -> Result<Regex> {
-    let mut text = String::from(if bytes { "(?s-u)^" } else { "(?s)^" });
-    let mut escaped = false;
-    for c in pattern.chars() {
-        match c {
-            '\\' if !escaped => {
-                escaped = true;
-                continue;
-            }
-            '%' if !escaped => text.push_str(".*"),
-            '_' if !escaped => text.push('.'),
-            c => {
-                if escaped && !matches!(c, '%' | '_' | '\\') {
-                    text.push_str("\\\\");
-                }
-                push_literal(&mut text, c);
-            }
-        }
-        escaped = false;
-    }
-    if escaped {
-        text.push_str("\\\\");
-    }
-    text.push('$');
-    Regex::new(&text).map_err(|e| Error::with(Code::RegexSyntax, e))
-}
-
-fn push_literal(text: &mut String, c: char) {
-    if c.is_ascii_alphabetic() {
-        text.extend(['[', c.to_ascii_lowercase(), c.to_ascii_uppercase(), ']']);
-    } else {
-        text.push_str(&regex::escape(c.encode_utf8(&mut [0; 4])));
     }
 }
 
@@ -236,30 +236,4 @@ fn posix(pattern: &str) -> String {
         }
     }
     text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn like_as_the_dialect_has_it() {
-        for (text, pattern, bytes, expected) in [
-            ("ABC", "a%", true, true),
-            ("50%", "50\\%", true, true),
-            ("500", "50\\%", true, false),
-            ("日本", "__", true, false),
-            ("日本", "__", false, true),
-            ("", "_", true, false),
-            ("a\nb", "a%b", true, true),
-            ("É", "é", false, false),
-            ("a_c", "a\\_c", true, true),
-        ] {
-            assert_eq!(
-                like_regex(pattern, bytes).unwrap().is_match(text.as_bytes()),
-                expected,
-                "{text} {pattern}"
-            );
-        }
-    }
 }

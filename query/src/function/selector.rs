@@ -3,6 +3,7 @@
 //! It returns a struct of values from the row with the best key, so that a query can show other columns of that row.
 
 mod accumulator;
+mod picker;
 mod rank;
 
 use std::sync::{Arc, LazyLock};
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use accumulator::field;
 use accumulator::{SelectorAccumulator, SelectorGroups, value_fields};
+pub(crate) use picker::{RowPicker, leading_rows};
 pub(crate) use rank::RowOrder;
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
@@ -41,6 +43,11 @@ pub(crate) fn by_time(function: &AggregateUDF) -> Option<bool> {
     let function = function.inner().downcast_ref::<SelectorUdaf>().filter(|function| !function.has_tie)?;
     let RowOrder { key_largest, time_largest } = function.order;
     (key_largest == time_largest).then_some(time_largest)
+}
+
+/// For a selector: true if it prefers the largest key, false if the smallest.
+pub(super) fn prefers_largest(function: &AggregateUDF) -> Option<bool> {
+    function.inner().downcast_ref::<SelectorUdaf>().map(|function| function.order.key_largest)
 }
 
 /// Whether `function` is a selector that prefers the largest key and time.

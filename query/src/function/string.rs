@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, Int64Array, StringArray, UInt8Array};
+use arrow::array::{Int64Array, UInt8Array};
 use arrow_schema::DataType as Arrow;
-use datafusion::common::{Result as DfResult, resources_err};
 use model::{DataType, Result};
 
 use super::blob;
@@ -12,39 +11,39 @@ use super::call::{Call, count_error, type_error, value_error};
 use super::coerce::checked_bigint;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
+use super::text_rows::{map_rows, write_texts};
+use super::vector::{text, widen};
 use crate::expr::{Ty, Typed};
-
-/// Bytes of text that a function may produce from one batch. This memory is not reserved, and nested calls multiply it.
-const TEXT_BYTES_MAX: usize = 256 << 20;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.scalar("length", 1..=1, bind_length, byte_lengths);
-    registry.scalar("char_length", 1..=1, bind_bigint, |(), args| lengths(args, |s| s.chars().count()));
+    registry.scalar("char_length", 1..=1, bind_bigint, |(), args| {
+        Ok(Arc::new(text::character_counts(args.strings(0)?)))
+    });
     registry.scalar(
         "ascii",
         1..=1,
         |c, k| bind(c, k, 1, DataType::UTinyInt),
         |(), args| args.map_strings::<UInt8Array, _>(|s| Some(s.bytes().next().unwrap_or(0))),
     );
-    registry.scalar("lower", 1..=1, bind_unary, |(), args| unary(args, str::to_ascii_lowercase));
-    registry.scalar("upper", 1..=1, bind_unary, |(), args| unary(args, str::to_ascii_uppercase));
-    registry.scalar("ltrim", 1..=1, bind_unary, |(), args| unary(args, |s| s.trim_start_matches(' ').into()));
-    registry.scalar("rtrim", 1..=1, bind_unary, |(), args| unary(args, |s| s.trim_end_matches(' ').into()));
-    registry.scalar("trim", 1..=3, bind_trim, |(), args| texts(args, trim_row));
-    registry.scalar(
-        "concat",
-        2..=8,
-        |c, k| bind_concat(c, k, 1),
-        |(), args| texts(args, |s, _| Some(s.concat())),
-    );
-    registry.scalar("concat_ws", 3..=9, bind_concat_ws, |(), args| texts(args, concat_ws_row));
-    registry.scalar("substr", 2..=3, bind_substr, |(), args| texts(args, substr_row));
-    registry.scalar("substring", 2..=3, bind_substr, |(), args| texts(args, substr_row));
-    registry.scalar("substring_index", 3..=3, bind_text::<2>, |(), args| {
-        texts(args, |s, n| Some(substring_index(s.first()?, s.get(1)?, *n.first()?).into()))
+    registry.scalar("lower", 1..=1, bind_unary, |(), args| {
+        Ok(Arc::new(text::map_bytes(args.strings(0)?, |byte| byte.to_ascii_lowercase())?))
     });
-    registry.scalar("replace", 3..=3, bind_replace, |(), args| texts(args, replace_row));
-    registry.scalar("repeat", 2..=2, bind_repeat, |(), args| texts(args, repeat_row));
+    registry.scalar("upper", 1..=1, bind_unary, |(), args| {
+        Ok(Arc::new(text::map_bytes(args.strings(0)?, |byte| byte.to_ascii_uppercase())?))
+    });
+    registry.scalar("ltrim", 1..=1, bind_unary, |(), args| parts(args, |s| s.trim_start_matches(' ')));
+    registry.scalar("rtrim", 1..=1, bind_unary, |(), args| parts(args, |s| s.trim_end_matches(' ')));
+    registry.scalar("trim", 1..=3, bind_trim, |(), args| trim_rows(args));
+    registry.scalar("concat", 2..=8, |c, k| bind_concat(c, k, 1), |(), args| write_texts(args, concat_row));
+    registry.scalar("concat_ws", 3..=9, bind_concat_ws, |(), args| write_texts(args, concat_ws_row));
+    registry.scalar("substr", 2..=3, bind_substr, |(), args| substr_rows(args));
+    registry.scalar("substring", 2..=3, bind_substr, |(), args| substr_rows(args));
+    registry.scalar("substring_index", 3..=3, bind_text::<2>, |(), args| {
+        write_texts(args, |s, n, out| push(out, substring_index(s.first()?, s.get(1)?, *n.first()?)))
+    });
+    registry.scalar("replace", 3..=3, bind_replace, |(), args| write_texts(args, replace_row));
+    registry.scalar("repeat", 2..=2, bind_repeat, |(), args| write_texts(args, repeat_row));
     registry.scalar("position", 2..=2, bind_bigint, |(), args| {
         integers(args, |s| Some(position(s.first()?, s.get(1)?)))
     });
@@ -163,104 +162,66 @@ fn bind_concat(call: &Call<'_>, kernel: &Kernel, first_times: u16) -> Result<Typ
     )
 }
 
-/// Calls `f` with the string and integer arguments of each row. Rows with a NULL give NULL.
-pub(super) fn map_rows<R>(
-    args: &Args<'_>,
-    mut f: impl FnMut(&[&str], &[i64]) -> Option<R>,
-) -> DfResult<Vec<Option<R>>> {
-    let split = args.arrays.iter().take_while(|array| *array.data_type() == Arrow::Utf8).count();
-    let strings = (0..split).map(|index| args.strings(index)).collect::<DfResult<Vec<_>>>()?;
-    let numbers =
-        (split..args.arrays.len()).map(|index| args.integers(index)).collect::<DfResult<Vec<_>>>()?;
-    let (mut row_strings, mut row_numbers) = (Vec::new(), Vec::new());
-    let results = (0..args.rows).map(|row| {
-        if strings.iter().any(|a| a.is_null(row)) || numbers.iter().any(|a| a.is_null(row)) {
-            return None;
-        }
-        row_strings.clear();
-        row_strings.extend(strings.iter().map(|a| a.value(row)));
-        row_numbers.clear();
-        row_numbers.extend(numbers.iter().map(|a| a.value(row)));
-        f(&row_strings, &row_numbers)
-    });
-    Ok(results.collect())
-}
-
-/// Evaluates a function that returns text, within [`TEXT_BYTES_MAX`].
-pub(super) fn texts(args: &Args<'_>, f: impl Fn(&[&str], &[i64]) -> Option<String>) -> Output {
-    let mut budget = TextBudget::default();
-    let values = map_rows(args, |strings, numbers| budget.spend(|| f(strings, numbers)))?;
-    budget.check(args)?;
-    Ok(Arc::new(StringArray::from(values)))
-}
-
-/// Counts the text produced from one batch against [`TEXT_BYTES_MAX`].
-#[derive(Default)]
-pub(super) struct TextBudget {
-    bytes: usize,
-}
-
-impl TextBudget {
-    /// Calls `produce` unless the limit is exceeded already.
-    pub(super) fn spend(&mut self, produce: impl FnOnce() -> Option<String>) -> Option<String> {
-        if self.bytes > TEXT_BYTES_MAX {
-            return None;
-        }
-        produce().inspect(|text| self.bytes = self.bytes.saturating_add(text.len()))
-    }
-
-    pub(super) fn check(self, Args { name, rows, .. }: &Args<'_>) -> DfResult<()> {
-        if self.bytes > TEXT_BYTES_MAX {
-            return resources_err!(
-                "{name} produced more than {TEXT_BYTES_MAX} bytes of text from {rows} rows"
-            );
-        }
-        Ok(())
-    }
-}
-
 fn integers(args: &Args<'_>, f: impl Fn(&[&str]) -> Option<i64>) -> Output {
     Ok(Arc::new(Int64Array::from(map_rows(args, |strings, _| f(strings))?)))
 }
 
-fn unary(args: &Args<'_>, f: fn(&str) -> String) -> Output {
-    texts(args, |strings, _| Some(f(strings.first()?)))
-}
-
-fn lengths(args: &Args<'_>, f: fn(&str) -> usize) -> Output {
-    args.map_strings::<Int64Array, _>(|text| i64::try_from(f(text)).ok())
+fn parts(args: &Args<'_>, f: impl Fn(&str) -> &str) -> Output {
+    Ok(Arc::new(text::map_parts(args.strings(0)?, f)?))
 }
 
 fn byte_lengths((): &(), args: &Args<'_>) -> Output {
-    args.cast_to_result(&arrow::compute::kernels::length::length(args.array(0)?)?)
+    Ok(widen::cast(&arrow::compute::kernels::length::length(args.array(0)?)?, &Arrow::Int64)?)
 }
 
-fn trim_row(strings: &[&str], _: &[i64]) -> Option<String> {
-    match strings {
-        [text] => Some(text.trim_matches(' ').to_owned()),
-        [side, what, text] => Some(trim(side, what, text).to_owned()),
-        _ => None,
+fn push(out: &mut String, text: &str) -> Option<()> {
+    out.push_str(text);
+    Some(())
+}
+
+fn trim_rows(args: &Args<'_>) -> Output {
+    if args.operands.len() == 1 {
+        return parts(args, |text| text.trim_matches(' '));
+    }
+    write_texts(args, |s, _, out| push(out, trim(s.first()?, s.get(1)?, s.get(2)?)))
+}
+
+fn concat_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
+    strings.iter().try_for_each(|part| push(out, part))
+}
+
+fn concat_ws_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
+    let [separator, first, others @ ..] = strings else { return None };
+    out.push_str(first);
+    others.iter().for_each(|part| out.extend([*separator, *part]));
+    Some(())
+}
+
+fn substr_rows(args: &Args<'_>) -> Output {
+    match (args.constant_integer(1), args.constant_integer(2)) {
+        (Some(start), length) if length.is_some() || args.operands.len() == 2 => {
+            parts(args, |text| substr(text, start, length))
+        }
+        _ => write_texts(args, |s, n, out| push(out, substr(s.first()?, *n.first()?, n.get(1).copied()))),
     }
 }
 
-fn concat_ws_row(strings: &[&str], _: &[i64]) -> Option<String> {
-    let (separator, parts) = strings.split_first()?;
-    Some(parts.join(separator))
-}
-
-fn substr_row(strings: &[&str], numbers: &[i64]) -> Option<String> {
-    Some(substr(strings.first()?, *numbers.first()?, numbers.get(1).copied()))
-}
-
-fn replace_row(strings: &[&str], _: &[i64]) -> Option<String> {
+fn replace_row(strings: &[&str], _: &[i64], out: &mut String) -> Option<()> {
     let [text, from, to] = strings else { return None };
-    Some(if from.is_empty() { (*text).to_owned() } else { text.replace(from, to) })
+    let mut copied = 0;
+    while let Some(at) = text::find(text.get(copied..)?, from).filter(|_| !from.is_empty()) {
+        out.extend([text.get(copied..copied + at)?, *to]);
+        copied += at + from.len();
+    }
+    push(out, text.get(copied..)?)
 }
 
 /// The result is limited to the size of the widest possible column.
-fn repeat_row(strings: &[&str], numbers: &[i64]) -> Option<String> {
-    let (text, times) = (strings.first()?, usize::try_from(*numbers.first()?).unwrap_or(0));
-    Some(text.repeat(times.min(usize::from(u16::MAX) / text.len().max(1))))
+fn repeat_row(strings: &[&str], numbers: &[i64], out: &mut String) -> Option<()> {
+    let (text, times) = (*strings.first()?, usize::try_from(*numbers.first()?).unwrap_or(0));
+    let times_max = usize::from(u16::MAX).checked_div(text.len()).unwrap_or(0);
+    out.extend(std::iter::repeat_n(text, times.min(times_max)));
+    Some(())
 }
 
 fn find_in_set_row(strings: &[&str]) -> Option<i64> {
@@ -302,9 +263,11 @@ fn trim<'t>(side: &str, what: &str, mut text: &'t str) -> &'t str {
     text
 }
 
-fn substr(text: &str, start: i64, length: Option<i64>) -> String {
-    let (skip, take) = substr_span(text.chars().count(), start, length.unwrap_or(i64::MAX));
-    text.chars().skip(skip).take(take).collect()
+#[inline]
+fn substr(text: &str, start: i64, length: Option<i64>) -> &str {
+    let total = if start < 0 { text.chars().count() } else { 0 };
+    let (skip, take) = substr_span(total, start, length.unwrap_or(i64::MAX));
+    text::split(text::split(text, skip).1, take).0
 }
 
 /// How many of `total` characters or bytes SUBSTR skips, and how many it takes at most.
@@ -317,7 +280,7 @@ pub(super) fn substr_span(total: usize, start: i64, length: i64) -> (usize, usiz
 }
 
 fn position(needle: &str, text: &str) -> i64 {
-    match text.find(needle) {
+    match text::find(text, needle) {
         None => 0,
         Some(at) => {
             let before = text.get(..at).map_or(0, |t| t.chars().count());

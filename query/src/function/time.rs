@@ -1,9 +1,11 @@
 //! Time functions and timestamp arithmetic.
 
+use std::fmt::Write as _;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use arrow::array::{Array, Int64Array, StringArray};
+use arrow::array::{Array, Int64Array};
+use arrow::datatypes::Int64Type;
 use datafusion::logical_expr::{Operator, ScalarUDF, lit};
 use model::{Code, DataType, DurationLiteral, Error, Precision, Result, TimeUnit, Value, Zone};
 
@@ -12,6 +14,8 @@ use super::cast::{self, rescaled, ticks};
 use super::coerce::{checked_bigint, finer, to_double};
 use super::kernel::{Args, Kernel, Output, base_name};
 use super::registry::Registry;
+use super::vector::integers;
+use super::vector::time::{Runs, all_within, floor_to_step};
 use crate::ast::Expr;
 use crate::calendar::{Calendar, WallClock, checked_add_months, local};
 use crate::error::to_datafusion;
@@ -37,12 +41,8 @@ pub(super) fn register(registry: &mut Registry) {
     registry.rewrite("to_unixtimestamp", 1..=2, to_unixtimestamp);
     registry.rewrite("timediff", 2..=3, time_difference).unit_at(2);
     registry.scalar("timetruncate", 2..=3, bind_truncate, truncate).unit_at(1);
-    registry.scalar("to_iso8601", 1..=2, bind_iso8601, |(Calendar { precision, zone }, suffix), args| {
-        format_ticks(args, |t| Some(iso8601(t, *precision, *zone, suffix.as_deref())))
-    });
-    registry.scalar("date", 1..=1, bind_date, |&Calendar { precision, zone }, args| {
-        format_ticks(args, |t| Some(local(t, precision, zone)?.format("%Y-%m-%d").to_string()))
-    });
+    registry.scalar("date", 1..=1, bind_date, dates);
+    super::iso8601::register(registry);
     registry.kernel(PARSE_TIME);
     registry.kernel(ADD_MONTHS);
     registry.kernel(ADD_TICKS);
@@ -67,8 +67,10 @@ fn bind_date(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
     Ok(kernel.call(calendar, Ty::plain(DataType::Varchar(10)), vec![ticks(value)?.expr]))
 }
 
-fn format_ticks(args: &Args<'_>, f: impl Fn(i64) -> Option<String>) -> Output {
-    Ok(Arc::new(args.integers(0)?.iter().map(|ticks| f(ticks?)).collect::<StringArray>()))
+fn dates(&calendar: &Calendar, args: &Args<'_>) -> Output {
+    Ok(Arc::new(Runs::days(args.integers(0)?, calendar).map_text(&mut |ticks, text| {
+        write!(text, "{}", local(ticks, calendar.precision, calendar.zone)?.format("%Y-%m-%d")).ok()
+    })))
 }
 
 /// Converts an argument to TIMESTAMP. Integers are ticks, and invalid text gives NULL.
@@ -133,6 +135,10 @@ fn plus_ticks(value: Typed, op: Operator, by: Typed) -> Result<Typed> {
 }
 
 fn shift_rows(args: &Args<'_>, op: Operator) -> Output {
+    let shift = if op == Operator::Minus { integers::differences } else { integers::sums };
+    if let Some(ticks) = shift(args.values::<Int64Type>(0)?, args.values::<Int64Type>(1)?) {
+        return args.cast_to_result(&Int64Array::new(ticks.into(), args.nulls()));
+    }
     let pairs = args.integers(0)?.iter().zip(args.integers(1)?);
     let sums = pairs.map(|(t, by)| t.zip(by).map(|(t, by)| checked_shift(t, op, by)).transpose());
     args.cast_to_result(&sums.collect::<Result<Int64Array>>().map_err(to_datafusion)?)
@@ -168,50 +174,6 @@ fn distance(a: Typed, b: Typed, per: i64) -> Result<Typed> {
     let (a, b) = (ticks(rescaled(a, precision)?)?, ticks(rescaled(b, precision)?)?);
     let difference = binary(a.expr, Operator::Minus, b.expr);
     Ok(Typed::bigint(if per == 1 { difference } else { binary(difference, Operator::Divide, lit(per)) }))
-}
-
-/// The parameters are the calendar and the offset as the user wrote it, if given.
-fn bind_iso8601(call: &Call<'_>, kernel: &Kernel<(Calendar, Option<String>)>) -> Result<Typed> {
-    let zone = call.zone();
-    let value = call.arg(0)?.clone();
-    if !value.ty.is_timestamp() && !value.ty.is_integer() {
-        return Err(type_error(call.name));
-    }
-    let value = if value.ty.is_timestamp() {
-        value
-    } else {
-        cast::cast(value, Ty::of(DataType::Timestamp, Precision::Ms), zone)?
-    };
-    let (zone, suffix) = match call.args.get(1) {
-        None => (zone, None),
-        Some(given) => {
-            let text = given.text().ok_or_else(|| type_error(call.name))?;
-            let offset = text.starts_with(['+', '-']) || matches!(text, "Z" | "z");
-            let given = Zone::parse(text).filter(|_| offset);
-            let given = given.ok_or_else(|| Error::text(Code::FunctionFailed, "Invalid timzone format"))?;
-            (given, Some(text.to_owned()))
-        }
-    };
-    let precision = value.ty.precision;
-    let params = (Calendar { precision, zone }, suffix);
-    Ok(kernel.call(params, Ty::plain(DataType::Varchar(64)), vec![ticks(value)?.expr]))
-}
-
-fn iso8601(ticks: i64, precision: Precision, zone: Zone, suffix: Option<&str>) -> String {
-    let per_second = precision.ticks_per_second();
-    let seconds = ticks.div_euclid(per_second);
-    let rest = ticks.rem_euclid(per_second);
-    let Some(time) = local(ticks, precision, zone) else { return ticks.to_string() };
-    let offset = match suffix {
-        Some(suffix) => suffix.to_owned(),
-        None => {
-            let offset = zone.offset_at(seconds);
-            let minutes = offset.abs() / 60;
-            let sign = if offset < 0 { '-' } else { '+' };
-            format!("{sign}{:02}{:02}", minutes / 60, minutes % 60)
-        }
-    };
-    format!("{}.{rest:0width$}{offset}", time.format("%Y-%m-%dT%H:%M:%S"), width = precision.digits())
 }
 
 fn to_unixtimestamp(call: &Call<'_>) -> Result<Typed> {
@@ -259,7 +221,13 @@ fn truncate(&(step, Calendar { precision, zone }): &(NonZeroU64, Calendar), args
 /// Rounds to a multiple of `step` on the wall clock. The dialect rounds times before 1970 toward 1970.
 fn truncated(values: &Int64Array, step: i64, clock: WallClock) -> Int64Array {
     if let WallClock::Fixed(shift) = clock {
-        return values.unary(|t| (t.saturating_add(shift) / step).saturating_mul(step).saturating_sub(shift));
+        let is_after_epoch = shift >= 0 || all_within(values.values(), -shift..i64::MAX);
+        return match is_after_epoch.then(|| floor_to_step(values.values(), -shift, step)).flatten() {
+            Some(starts) => Int64Array::new(starts.into(), values.nulls().cloned()),
+            None => {
+                values.unary(|t| (t.saturating_add(shift) / step).saturating_mul(step).saturating_sub(shift))
+            }
+        };
     }
     let step = i128::from(step);
     // Consecutive rows mostly fall on the same day, which saves the zone lookups.

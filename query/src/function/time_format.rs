@@ -1,6 +1,5 @@
 //! TO_CHAR and TO_TIMESTAMP: times by a format of codes.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use arrow::array::{Int64Array, StringArray};
@@ -11,6 +10,8 @@ use super::call::{Call, type_error};
 use super::cast::ticks;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
+use super::vector::text::push_digits;
+use super::vector::time::{DAY_S, Runs};
 use crate::calendar::{Calendar, local};
 use crate::error::to_datafusion;
 use crate::expr::{Ty, Typed};
@@ -118,73 +119,101 @@ fn bind_to_char(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
     Ok(kernel.call(calendar, Ty::plain(DataType::Varchar(1024)), args))
 }
 
-fn to_char(&Calendar { precision, zone }: &Calendar, args: &Args<'_>) -> Output {
+fn to_char(&calendar: &Calendar, args: &Args<'_>) -> Output {
+    let Calendar { precision, zone } = calendar;
+    if let Some(format) = args.constant_text(1) {
+        let pieces = pieces(format);
+        let runs = Runs::new(args.integers(0)?, calendar, resolution(&pieces, precision));
+        return Ok(Arc::new(runs.map_text(&mut |ticks, text| {
+            write_time(text, ticks, precision, zone, &pieces);
+            Some(())
+        })));
+    }
     // The format rarely changes between rows.
     let mut last = ("", Vec::new());
     let texts = args.integers(0)?.iter().zip(args.strings(1)?).map(|(ticks, format)| {
-        let (ticks, format) = (ticks?, format?);
+        let (ticks, format, mut text) = (ticks?, format?, String::new());
         if last.0 != format {
             last = (format, pieces(format));
         }
-        Some(written(ticks, precision, zone, &last.1))
+        write_time(&mut text, ticks, precision, zone, &last.1);
+        Some(text)
     });
     Ok(Arc::new(texts.collect::<StringArray>()))
 }
 
-pub(super) fn written(ticks: i64, precision: Precision, zone: Zone, pieces: &[Piece]) -> String {
-    let Some(t) = local(ticks, precision, zone) else { return ticks.to_string() };
-    let mut text = String::new();
+/// The period of the wall clock, in ticks, within which a format of either SQL mode gives one text.
+pub(super) fn resolution<'p>(pieces: impl IntoIterator<Item = &'p Piece>, precision: Precision) -> i64 {
+    let seconds = |piece: &Piece| match piece {
+        Piece::Code("ms" | "us" | "ns", _) => 0,
+        Piece::Code(code, _) if code.starts_with("ff") => 0,
+        Piece::Code("ss" | "ssss" | "sssss", _) => 1,
+        Piece::Code("mi", _) => 60,
+        Piece::Code("hh24" | "hh12" | "hh" | "am" | "pm" | "a.m." | "p.m.", _) => 3_600,
+        _ => DAY_S,
+    };
+    (pieces.into_iter().map(seconds).min().unwrap_or(DAY_S) * precision.ticks_per_second()).max(1)
+}
+
+/// Appends a time, or its ticks if it is outside the calendar.
+fn write_time(text: &mut String, ticks: i64, precision: Precision, zone: Zone, pieces: &[Piece]) {
+    let Some(time) = local(ticks, precision, zone) else { return text.push_str(&ticks.to_string()) };
+    let offset = || zone.offset_at(ticks.div_euclid(precision.ticks_per_second()));
     for piece in pieces {
-        let (code, word) = match piece {
-            Piece::Text(literal) => {
-                text.push_str(literal);
-                continue;
-            }
-            Piece::Code(code, word) => (*code, word.as_str()),
-        };
-        let month = MONTHS.get(usize::try_from(t.month0()).unwrap_or(0)).copied().unwrap_or_default();
-        let weekday = usize::try_from(t.weekday().num_days_from_sunday()).unwrap_or(0);
-        let day = DAYS.get(weekday).copied().unwrap_or_default();
-        // Writing to a string cannot fail.
-        let _ = match code {
-            "yyyy" => write!(text, "{:04}", t.year()),
-            "yyy" => write!(text, "{:03}", t.year().rem_euclid(1000)),
-            "yy" => write!(text, "{:02}", t.year().rem_euclid(100)),
-            "y" => write!(text, "{}", t.year().rem_euclid(10)),
-            "month" => write!(text, "{:<9}", cased(month, word)),
-            "mon" => write!(text, "{}", cased(month.get(..3).unwrap_or(month), word)),
-            "mm" => write!(text, "{:02}", t.month()),
-            "dd" => write!(text, "{:02}", t.day()),
-            "ddd" => write!(text, "{:03}", t.ordinal()),
-            "d" => write!(text, "{}", weekday + 1),
-            "day" => write!(text, "{:<9}", cased(day, word)),
-            "dy" => write!(text, "{}", cased(day.get(..3).unwrap_or(day), word)),
-            "hh24" => write!(text, "{:02}", t.hour()),
-            "hh12" | "hh" => write!(text, "{:02}", t.hour12().1),
-            "mi" => write!(text, "{:02}", t.minute()),
-            "ss" => write!(text, "{:02}", t.second()),
-            "ms" => write!(text, "{:03}", t.nanosecond() / 1_000_000),
-            "us" => write!(text, "{:06}", t.nanosecond() / 1_000),
-            "ns" => write!(text, "{:09}", t.nanosecond()),
-            "tzh" => {
-                let seconds = ticks.div_euclid(precision.ticks_per_second());
-                let offset = zone.offset_at(seconds);
-                let sign = if offset < 0 { '-' } else { '+' };
-                write!(text, "{sign}{:02}", offset.abs() / 3_600)
-            }
-            _ => {
-                let half = if t.hour() >= 12 { "pm" } else { "am" };
-                let half = if code.contains('.') {
-                    format!("{}.m.", half.get(..1).unwrap_or("a"))
-                } else {
-                    half.to_owned()
-                };
-                let upper = word.starts_with(char::is_uppercase);
-                write!(text, "{}", if upper { half.to_uppercase() } else { half })
-            }
-        };
+        match piece {
+            Piece::Text(literal) => text.push_str(literal),
+            Piece::Code(code, word) => write_code(text, code, word, time, &offset),
+        }
     }
-    text
+}
+
+/// Appends one field of a local time. `word` is the code as it was written, and `offset` gives the zone's in seconds.
+pub(super) fn write_code(
+    text: &mut String,
+    code: &str,
+    word: &str,
+    t: NaiveDateTime,
+    offset: &dyn Fn() -> i32,
+) {
+    let year = |modulus: i32| t.year().rem_euclid(modulus).cast_unsigned();
+    let (number, width) = match code {
+        "yyyy" if t.year() >= 0 => (t.year().cast_unsigned(), 4),
+        "yyy" => (year(1000), 3),
+        "yy" => (year(100), 2),
+        "y" => (year(10), 1),
+        "mm" => (t.month(), 2),
+        "dd" => (t.day(), 2),
+        "ddd" => (t.ordinal(), 3),
+        "d" => (t.weekday().number_from_sunday(), 1),
+        "hh24" => (t.hour(), 2),
+        "hh12" | "hh" => (t.hour12().1, 2),
+        "mi" => (t.minute(), 2),
+        "ss" => (t.second(), 2),
+        "ms" => (t.nanosecond() / 1_000_000, 3),
+        "us" => (t.nanosecond() / 1_000, 6),
+        "ns" => (t.nanosecond(), 9),
+        _ => return text.push_str(&other_code(code, word, t, offset)),
+    };
+    push_digits(text, number.into(), width);
+}
+
+/// The fields that are not plain digits.
+fn other_code(code: &str, word: &str, t: NaiveDateTime, offset: &dyn Fn() -> i32) -> String {
+    let month = MONTHS.get(t.month0() as usize).copied().unwrap_or_default();
+    let day = DAYS.get(t.weekday().num_days_from_sunday() as usize).copied().unwrap_or_default();
+    match code {
+        "yyyy" => format!("{:04}", t.year()),
+        "month" => format!("{:<9}", cased(month, word)),
+        "mon" => cased(month.get(..3).unwrap_or(month), word),
+        "day" => format!("{:<9}", cased(day, word)),
+        "dy" => cased(day.get(..3).unwrap_or(day), word),
+        "tzh" => format!("{}{:02}", if offset() < 0 { '-' } else { '+' }, offset().abs() / 3_600),
+        _ => {
+            let [morning, afternoon] = if code.contains('.') { ["a.m.", "p.m."] } else { ["am", "pm"] };
+            let half = if t.hour() >= 12 { afternoon } else { morning };
+            if word.starts_with(char::is_uppercase) { half.to_uppercase() } else { half.to_owned() }
+        }
+    }
 }
 
 fn bind_to_timestamp(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
@@ -193,10 +222,15 @@ fn bind_to_timestamp(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed
 }
 
 fn to_timestamp(&Calendar { precision, zone }: &Calendar, args: &Args<'_>) -> Output {
+    let mut last = ("", Vec::new());
     let ticks = args.strings(0)?.iter().zip(args.strings(1)?).map(|(text, format)| {
-        text.zip(format).map(|(text, format)| read(text, &pieces(format), precision, zone)).transpose()
+        let (text, format) = (text?, format?);
+        if last.0 != format {
+            last = (format, pieces(format));
+        }
+        Some(read(text, &last.1, precision, zone))
     });
-    args.cast_to_result(&ticks.collect::<Result<Int64Array>>().map_err(to_datafusion)?)
+    args.cast_to_result(&ticks.map(Option::transpose).collect::<Result<Int64Array>>().map_err(to_datafusion)?)
 }
 
 /// Fields as they are read; the last of a repeated one wins.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use arrow::array::Int64Array;
+use arrow::datatypes::Int64Type;
 use chrono::{Datelike, NaiveDate};
+use datafusion::common::DataFusionError;
 use datafusion::logical_expr::lit;
 use model::{DataType, Result};
 
@@ -13,6 +15,7 @@ use super::coerce::checked_bigint;
 use super::kernel::{Args, Kernel, Output};
 use super::registry::Registry;
 use super::time::instant;
+use super::vector::time::Runs;
 use crate::calendar::{Calendar, local};
 use crate::expr::{Ty, Typed};
 
@@ -46,12 +49,16 @@ fn bind_week(call: &Call<'_>, kernel: &Kernel<Calendar>) -> Result<Typed> {
     Ok(kernel.call(calendar, Ty::plain(DataType::BigInt), vec![ticks(value)?.expr, mode]))
 }
 
-fn map_dates(&Calendar { precision, zone }: &Calendar, args: &Args<'_>, f: fn(NaiveDate) -> i64) -> Output {
-    let numbers = args.integers(0)?.iter().map(|ticks| Some(f(local(ticks?, precision, zone)?.date())));
-    Ok(Arc::new(numbers.collect::<Int64Array>()))
+fn map_dates(&calendar: &Calendar, args: &Args<'_>, f: impl Fn(NaiveDate) -> i64) -> Output {
+    let mut of_day = |ticks| Ok(local(ticks, calendar.precision, calendar.zone).map(|time| f(time.date())));
+    Ok(Arc::new(Runs::days(args.integers(0)?, calendar).map::<Int64Type, DataFusionError>(&mut of_day)?))
 }
 
-fn weeks(&Calendar { precision, zone }: &Calendar, args: &Args<'_>) -> Output {
+fn weeks(calendar: &Calendar, args: &Args<'_>) -> Output {
+    if let Some(mode) = args.constant_integer(1) {
+        return map_dates(calendar, args, |date| week(date, mode));
+    }
+    let Calendar { precision, zone } = *calendar;
     let rows = args.integers(0)?.iter().zip(args.integers(1)?);
     let weeks =
         rows.map(|(ticks, mode)| Some(week(local(ticks?, precision, zone)?.date(), mode.unwrap_or(0))));

@@ -47,16 +47,28 @@ fn tumbling_starts(grid: &Grid, args: &Args<'_>) -> Output {
     // The cast is inside the kernel because DataFusion does not know that it preserves order.
     let array = arrow::compute::cast(args.array(0)?, &Arrow::Int64)?;
     let array = array.as_primitive::<Int64Type>();
-    // Rows are mostly in time order, so try the window of the previous row first.
-    let (mut start, mut end) = (0, i64::MIN);
-    let mut starts = Vec::with_capacity(array.len());
-    for &tick in array.values() {
-        if tick < start || tick >= end {
-            (start, end) = grid.holding(tick);
-        }
-        starts.push(start);
+    let (mut starts, mut rest) = (Vec::with_capacity(array.len()), &array.values()[..]);
+    // Rows are mostly in time order, so a window is computed once for each run of its rows.
+    while let Some((first, later)) = rest.split_first() {
+        let (start, end) = grid.holding(*first);
+        let rows = 1 + rows_within(later, start, end);
+        starts.resize(starts.len() + rows, start);
+        rest = &rest[rows..];
     }
     args.cast_to_result(&Int64Array::new(starts.into(), array.nulls().cloned()))
+}
+
+/// The number of leading ticks in `start..end`.
+fn rows_within(ticks: &[i64], start: i64, end: i64) -> usize {
+    const CHUNK: usize = 16;
+    let mut rows = 0;
+    if let Some(last) = end.checked_sub(start).filter(|length| *length > 0).map(|_| end - 1) {
+        // One of the two distances is negative exactly if a tick is outside. Unlike a comparison, this vectorizes.
+        let signs = |all: i64, tick: &i64| all | tick.wrapping_sub(start) | last.wrapping_sub(*tick);
+        let is_within = |chunk: &&[i64; CHUNK]| chunk[CHUNK - 1] < end && chunk.iter().fold(0, signs) >= 0;
+        rows = CHUNK * ticks.as_chunks().0.iter().take_while(is_within).count();
+    }
+    rows + ticks[rows..].iter().take_while(|tick| (start..end).contains(tick)).count()
 }
 
 fn all_starts(grid: &Grid, args: &Args<'_>) -> Output {

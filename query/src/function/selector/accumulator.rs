@@ -262,7 +262,7 @@ pub(crate) fn field(index: usize) -> String {
 }
 
 /// Arguments before the values.
-const fn heads(has_tie: bool) -> usize {
+pub(super) const fn heads(has_tie: bool) -> usize {
     if has_tie { 3 } else { 2 }
 }
 

@@ -50,7 +50,7 @@ pub(super) enum Rank {
 
 /// Key, time and tie of a batch, turned so that larger is better.
 pub(super) struct Numbers {
-    keys: Int64Array,
+    pub(super) keys: Int64Array,
     times: Int64Array,
     ties: Option<Int64Array>,
 }
@@ -83,7 +83,7 @@ impl Ranker {
 }
 
 impl Numbers {
-    fn rank(&self, row: usize) -> [i64; 4] {
+    pub(super) fn rank(&self, row: usize) -> [i64; 4] {
         let value = |array: &Int64Array| if array.is_null(row) { i64::MIN } else { array.value(row) };
         let has_key = i64::from(self.keys.is_valid(row));
         [has_key, value(&self.keys), value(&self.times), self.ties.as_ref().map_or(0, value)]
@@ -133,7 +133,7 @@ fn is_number(data_type: &Arrow) -> bool {
 }
 
 /// Values as integers of the same order, or of the opposite one.
-fn numbers(array: &ArrayRef, largest: bool) -> DfResult<Int64Array> {
+pub(super) fn numbers(array: &ArrayRef, largest: bool) -> DfResult<Int64Array> {
     let numbers: Int64Array = match array.data_type() {
         // The bits of a float have its order, but for those of a negative one.
         Arrow::Float32 => array.as_primitive::<Float32Type>().unary(|v| {

@@ -7,13 +7,15 @@ use arrow::array::{
     Array, ArrayAccessor, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BinaryBuilder, Float64Array,
     Int64Array, PrimitiveArray, PrimitiveBuilder, StringArray,
 };
-use arrow::compute::cast;
-use arrow::datatypes::{Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
+use arrow::buffer::NullBuffer;
+use arrow::datatypes::{ArrowNativeType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
 use arrow_schema::{DataType as Arrow, TimeUnit};
 use model::{Code, Error, Result, Zone};
 
 use super::definition::precision_of;
 use crate::calendar::Calendar;
+use crate::function::vector::widen::cast;
+use crate::function::vector::{Operand, array_of};
 
 /// The longest text or binary value that a function returns.
 const VALUE_BYTES_MAX: usize = model::VARCHAR_BYTES_MAX as usize;
@@ -27,8 +29,8 @@ pub(super) type Cell<T> = Option<Result<T>>;
 
 pub(super) struct Arguments<'a> {
     pub(super) name: &'static str,
-    /// Each argument, and whether it is a constant. A constant has one row, so a long one is not copied for each row.
-    pub(super) values: Vec<(ArrayRef, bool)>,
+    /// A constant has one row, so a long one is not copied for each row.
+    pub(super) values: Vec<Operand>,
     pub(super) rows: usize,
     pub(super) calendar: Calendar,
     pub(super) result: &'a Arrow,
@@ -36,7 +38,8 @@ pub(super) struct Arguments<'a> {
 
 /// One argument.
 pub(super) struct Column<A> {
-    array: A,
+    /// Has one row if it is a constant.
+    pub(super) array: A,
     is_constant: bool,
 }
 
@@ -49,15 +52,42 @@ impl<A> Column<A> {
         let (array, row) = (&self.array, if self.is_constant { 0 } else { row });
         Array::is_valid(&array, row).then(|| ArrayAccessor::value(&array, row))
     }
+
+    /// The value of a constant other than NULL.
+    pub(super) fn constant<'a>(&'a self) -> Option<<&'a A as ArrayAccessor>::Item>
+    where
+        &'a A: ArrayAccessor,
+    {
+        self.is_constant.then(|| self.get(0)).flatten()
+    }
+
+    /// The array, unless it is a constant.
+    pub(super) fn rows(&self) -> Option<&A> {
+        (!self.is_constant).then_some(&self.array)
+    }
 }
 
 impl Arguments<'_> {
     pub(super) fn array(&self, index: usize) -> Result<&ArrayRef> {
-        self.values.get(index).map(|(array, _)| array).ok_or_else(|| self.mistyped(index))
+        Ok(&self.operand(index)?.array)
+    }
+
+    pub(super) fn operand(&self, index: usize) -> Result<&Operand> {
+        self.values.get(index).ok_or_else(|| self.mistyped(index))
+    }
+
+    /// The validity of a result that is NULL if any argument is.
+    pub(super) fn nulls(&self) -> Option<NullBuffer> {
+        Operand::any_null(&self.values, self.rows)
+    }
+
+    /// The result with a value for each row, which is NULL if any argument is.
+    pub(super) fn finish<T: ArrowNativeType>(&self, values: Vec<T>) -> Result<ArrayRef> {
+        array_of(self.result, values, self.nulls()).map_err(Error::internal)
     }
 
     fn column<A>(&self, index: usize, read: impl FnOnce(&ArrayRef) -> Option<A>) -> Result<Column<A>> {
-        let (array, is_constant) = self.values.get(index).ok_or_else(|| self.mistyped(index))?;
+        let Operand { array, is_constant } = self.operand(index)?;
         Ok(Column { array: read(array).ok_or_else(|| self.mistyped(index))?, is_constant: *is_constant })
     }
 
@@ -133,7 +163,12 @@ impl Arguments<'_> {
 
     /// Computes the ticks of a timestamp for each row.
     pub(super) fn map_times(&self, compute: impl FnMut(usize) -> Cell<i64>) -> Result<ArrayRef> {
-        let ticks = self.map::<Int64Type>(compute)?.to_data().into_builder();
+        self.as_times(&self.map::<Int64Type>(compute)?)
+    }
+
+    /// Gives ticks the type of the result.
+    pub(super) fn as_times(&self, ticks: &dyn Array) -> Result<ArrayRef> {
+        let ticks = ticks.to_data().into_builder();
         Ok(arrow::array::make_array(ticks.data_type(self.result.clone()).build().map_err(Error::internal)?))
     }
 
@@ -142,11 +177,20 @@ impl Arguments<'_> {
         &self,
         mut compute: impl FnMut(usize) -> Cell<V>,
     ) -> Result<ArrayRef> {
-        let mut values = BinaryBuilder::with_capacity(self.rows, 0);
+        self.write_bytes(|row, out| Some(compute(row)?.map(|value| out.extend_from_slice(value.as_ref()))))
+    }
+
+    /// Like [`Self::map_bytes`], without an allocation for each row: `write` appends to an empty buffer.
+    pub(super) fn write_bytes(
+        &self,
+        mut write: impl FnMut(usize, &mut Vec<u8>) -> Cell<()>,
+    ) -> Result<ArrayRef> {
+        let (mut values, mut value) = (BinaryBuilder::with_capacity(self.rows, 0), Vec::new());
         for row in 0..self.rows {
-            let value = compute(row).transpose()?;
-            self.check_length(value.as_ref().map_or(0, |value| value.as_ref().len()))?;
-            values.append_option(value);
+            value.clear();
+            let written = write(row, &mut value).transpose()?;
+            self.check_length(value.len())?;
+            values.append_option(written.map(|()| &value));
             if values.values_slice().len() > BATCH_BYTES_MAX {
                 let text =
                     format!("results of {} exceed {BATCH_BYTES_MAX} bytes in one batch of rows", self.name);
@@ -155,15 +199,26 @@ impl Arguments<'_> {
                 );
             }
         }
-        cast(&values.finish(), self.result).map_err(Error::internal)
+        arrow::compute::cast(&values.finish(), self.result).map_err(Error::internal)
     }
 
+    #[inline]
     pub(super) fn check_length(&self, bytes: usize) -> Result<()> {
-        if bytes <= VALUE_BYTES_MAX {
-            return Ok(());
-        }
+        if bytes <= VALUE_BYTES_MAX { Ok(()) } else { Err(self.too_long()) }
+    }
+
+    /// Whether `texts` are so short that no parts of them exceed the limits.
+    pub(super) fn is_within_limits(texts: &StringArray) -> bool {
+        let offsets = texts.value_offsets();
+        let longest = offsets.iter().zip(&offsets[1..]).map(|(start, end)| end - start).max().unwrap_or(0);
+        let longest = longest.cast_unsigned() as usize;
+        longest <= VALUE_BYTES_MAX && longest * texts.len() <= BATCH_BYTES_MAX
+    }
+
+    #[cold]
+    fn too_long(&self) -> Error {
         let text = format!("result of {} is longer than {VALUE_BYTES_MAX} bytes", self.name);
-        Err(Error::text(Code::ValueTooLong, text).hint("compute a shorter value"))
+        Error::text(Code::ValueTooLong, text).hint("compute a shorter value")
     }
 
     pub(super) fn invalid(&self, reason: impl Display) -> Error {

@@ -1,10 +1,13 @@
 //! Arithmetic that fails on overflow and on division by zero. DataFusion's integer operators wrap, and its setting to
 //! check them does not reach other nodes.
 
-use arrow::array::{ArrayRef, Datum, Scalar};
+use arrow::array::{ArrayRef, AsArray as _, Datum};
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::kernels::numeric;
 use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{Decimal128Type, IntervalMonthDayNano, IntervalMonthDayNanoType, UInt64Type};
+use arrow::datatypes::{
+    Decimal128Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, UInt64Type,
+};
 use arrow_schema::{ArrowError, DataType as Arrow};
 use datafusion::logical_expr::Operator;
 use model::{Code, Error, Result};
@@ -12,6 +15,7 @@ use model::{Code, Error, Result};
 use super::arguments::{Arguments, NS_PER_DAY};
 use super::definition::Param::{Any, Double, Interval};
 use super::definition::{Definition, Eval, Returns};
+use crate::function::vector::{bits, floats, integers};
 
 pub(super) const NEGATE: &str = "checked_negate";
 pub(super) const NARROW: &str = "checked_aggregate";
@@ -19,9 +23,9 @@ pub(super) const INTERVAL_MULTIPLY: &str = "interval_multiply";
 pub(super) const INTERVAL_DIVIDE: &str = "interval_divide";
 
 pub(super) const OPERATORS: &[Definition] = &[
-    binary("checked_add", |args| apply(args, numeric::add, i128::checked_add)),
-    binary("checked_subtract", |args| apply(args, numeric::sub, i128::checked_sub)),
-    binary("checked_multiply", |args| apply(args, numeric::mul, i128::checked_mul)),
+    binary("checked_add", |args| apply(args, integers::sums, numeric::add, i128::checked_add)),
+    binary("checked_subtract", |args| apply(args, integers::differences, numeric::sub, i128::checked_sub)),
+    binary("checked_multiply", |args| apply(args, integers::products, numeric::mul, i128::checked_mul)),
     binary("checked_divide", divide),
     binary("checked_remainder", remainder),
     Definition::new(NEGATE, &[Any], Returns::Operands, |args| {
@@ -55,35 +59,49 @@ pub(super) fn checked(operator: Operator) -> Option<&'static str> {
 
 pub(super) fn divide(args: &Arguments<'_>) -> Result<ArrayRef> {
     check_divisor(args)?;
-    apply(args, numeric::div, i128::checked_div)
+    apply(args, integers::quotients, numeric::div, i128::checked_div)
 }
 
 pub(super) fn remainder(args: &Arguments<'_>) -> Result<ArrayRef> {
     check_divisor(args)?;
-    apply(args, numeric::rem, i128::checked_rem)
+    if *args.result == Arrow::Float64 {
+        let (dividends, divisors) = (args.doubles(0)?, args.doubles(1)?);
+        return args.finish(floats::remainders(dividends.array.values(), divisors.array.values()));
+    }
+    apply(args, integers::remainders, numeric::rem, i128::checked_rem)
 }
 
 /// NULL divided by zero is NULL.
 fn check_divisor(args: &Arguments<'_>) -> Result<()> {
-    let (dividends, divisors) = (args.array(0)?, args.doubles(1)?);
-    let is_present = |row: usize| dividends.is_valid(if dividends.len() == 1 { 0 } else { row });
-    if (0..args.rows).any(|row| divisors.get(row) == Some(0.0) && is_present(row)) {
-        return Err(Error::of(Code::DivisionByZero));
+    let divisors = args.doubles(1)?;
+    if !bits::any(divisors.array.values(), |divisor| divisor == 0.0) {
+        return Ok(());
     }
-    Ok(())
+    let mut failing = args.nulls().map_or_else(|| BooleanBuffer::new_set(args.rows), NullBuffer::into_inner);
+    if let Some(divisors) = divisors.rows() {
+        failing = &failing & &bits::pack(divisors.values(), |divisor| divisor == 0.0);
+    }
+    if failing.count_set_bits() > 0 { Err(Error::of(Code::DivisionByZero)) } else { Ok(()) }
 }
 
+type Vectorized = fn(&[i64], &[i64]) -> Option<Vec<i64>>;
 type Kernel = fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError>;
 
-/// Operands of one type use `kernel`. BIGINT UNSIGNED beside a signed integer uses `wide`.
-fn apply(args: &Arguments<'_>, kernel: Kernel, wide: fn(i128, i128) -> Option<i128>) -> Result<ArrayRef> {
-    let datum = |(array, is_constant): &(ArrayRef, bool)| -> Box<dyn Datum> {
-        if *is_constant { Box::new(Scalar::new(array.clone())) } else { Box::new(array.clone()) }
-    };
-    if let [left, right] = args.values.as_slice()
-        && left.0.data_type() == right.0.data_type()
-    {
-        return kernel(&*datum(left), &*datum(right)).map_err(|error| failure(args, &error));
+/// BIGINT operands try `vectorized` first. Operands of one type use `kernel`, and BIGINT UNSIGNED beside a signed
+/// integer uses `wide`.
+fn apply(
+    args: &Arguments<'_>,
+    vectorized: Vectorized,
+    kernel: Kernel,
+    wide: fn(i128, i128) -> Option<i128>,
+) -> Result<ArrayRef> {
+    let (left, right) = (args.operand(0)?, args.operand(1)?);
+    let bigints = left.array.as_primitive_opt::<Int64Type>().zip(right.array.as_primitive_opt::<Int64Type>());
+    if let Some(results) = bigints.and_then(|(left, right)| vectorized(left.values(), right.values())) {
+        return args.finish(results);
+    }
+    if left.data_type() == right.data_type() {
+        return kernel(left, right).map_err(|error| failure(args, &error));
     }
     // The default type of this array has 28 digits before the point and 10 after it.
     let (left, right) = (args.primitive::<Decimal128Type>(0)?, args.primitive::<Decimal128Type>(1)?);

@@ -1,15 +1,19 @@
 //! `date_part` and EXTRACT. Unlike DataFusion's, seconds keep their fraction.
 
-use arrow::array::ArrayRef;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array};
 use arrow::datatypes::{Float64Type, IntervalMonthDayNano};
 use chrono::{Datelike, Timelike};
-use model::Result;
+use model::{Error, Result};
 
 use super::arguments::Arguments;
 use super::definition::Param::{Interval, Text, Time};
 use super::definition::{Definition, Returns};
 use super::time::{Memo, Unit};
 use crate::calendar::{Calendar, local};
+use crate::function::vector::integers::Divisor;
+use crate::function::vector::time::{DAY_S, Runs, map_elapsed};
 
 pub(super) const NAME: &str = "date_part";
 
@@ -53,6 +57,11 @@ fn field(args: &Arguments<'_>, name: &str) -> Result<Field> {
 
 fn of_times(args: &Arguments<'_>) -> Result<ArrayRef> {
     let (names, (times, calendar)) = (args.texts(0)?, args.times(1)?);
+    if let (Some(Ok(field)), Some(times)) = (names.constant().map(|name| field(args, name)), times.rows())
+        && let Some(parts) = of_all_times(args, field, times, calendar)
+    {
+        return parts;
+    }
     let mut last = Memo(None);
     args.map::<Float64Type>(|row| {
         let ticks = times.get(row)?;
@@ -63,6 +72,46 @@ fn of_times(args: &Arguments<'_>) -> Result<ArrayRef> {
             }),
         )
     })
+}
+
+/// [`of_time`] for a constant field. Declines unusual times.
+fn of_all_times(
+    args: &Arguments<'_>,
+    field: Field,
+    times: &Int64Array,
+    calendar: Calendar,
+) -> Option<Result<ArrayRef>> {
+    let (values, per_second) = (times.values(), calendar.precision.ticks_per_second());
+    let count = |unit_s: i64, period_s: i64| {
+        let unit = Divisor::new(unit_s * per_second)?;
+        let units = move |_, elapsed: i64| unit.div_rem(elapsed.cast_unsigned()).0.cast_signed() as f64;
+        map_elapsed(values, calendar, period_s * per_second, units)
+    };
+    let parts = match field {
+        Field::Epoch => {
+            let second = Divisor::new(per_second)?;
+            map_elapsed(values, calendar, per_second, |ticks, fraction| {
+                second.div_rem(ticks.cast_unsigned()).0.cast_signed() as f64
+                    + fraction as f64 / per_second as f64
+            })
+        }
+        Field::Unit(Unit::Fraction(ns)) => {
+            let tick_ns = calendar.precision.ns_per_tick();
+            map_elapsed(values, calendar, 60 * per_second, |_, elapsed| {
+                (elapsed * tick_ns) as f64 / ns as f64
+            })
+        }
+        Field::Unit(Unit::Minute) => count(60, 3_600),
+        Field::Unit(Unit::Hour) => count(3_600, DAY_S),
+        _ => {
+            let mut of_day = |ticks| {
+                of_time(field, ticks, calendar).map(Some).ok_or_else(|| args.out_of_range("timestamp"))
+            };
+            let parts = Runs::days(times, calendar).map::<Float64Type, Error>(&mut of_day);
+            return Some(parts.map(|parts| Arc::new(parts) as ArrayRef));
+        }
+    };
+    Some(args.finish(parts?))
 }
 
 fn of_time(field: Field, ticks: i64, Calendar { precision, zone }: Calendar) -> Option<f64> {

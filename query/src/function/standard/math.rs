@@ -1,30 +1,31 @@
 //! Mathematical functions that fail outside their domain, where DataFusion's return NaN or infinity.
 
+use std::sync::Arc;
+
 use arrow::array::ArrayRef;
-use arrow::datatypes::{Float64Type, Int64Type};
 use model::Result;
 
 use super::arguments::Arguments;
 use super::arithmetic::{divide, remainder};
 use super::definition::Param::{Double, Integer};
 use super::definition::{Definition, Eval, Returns};
+use crate::function::vector::{floats, zip_map};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     of_one("sqrt", |args| unary(args, f64::sqrt)),
     of_one("exp", |args| unary(args, f64::exp)),
     of_one("ln", |args| unary(args, f64::ln)),
     of_one("log", |args| unary(args, f64::log10)),
-    of_two("log", |args| binary(args, logarithm)),
+    of_two("log", |args| binary(args, |bases, values| zip_map(bases, values, logarithm))),
     of_one("log10", |args| unary(args, f64::log10)),
     of_one("log2", |args| unary(args, f64::log2)),
     of_one("asin", |args| unary(args, f64::asin)),
     of_one("acos", |args| unary(args, f64::acos)),
     of_one("acosh", |args| unary(args, f64::acosh)),
-    of_two("power", |args| binary(args, f64::powf)),
-    of_two("pow", |args| binary(args, f64::powf)),
+    of_two("power", |args| binary(args, floats::powers)),
+    of_two("pow", |args| binary(args, floats::powers)),
     Definition::new("sign", &[Integer], Returns::Integer, |args| {
-        let values = args.integers(0)?;
-        args.map::<Int64Type>(|row| Some(Ok(values.get(row)?.signum())))
+        args.finish(args.integers(0)?.array.values().iter().map(|value| value.signum()).collect())
     }),
     of_one("sign", |args| unary(args, |value| if value == 0.0 { 0.0 } else { value.signum() })),
     Definition::new("mod", &[Integer, Integer], Returns::Integer, remainder),
@@ -52,26 +53,29 @@ fn logarithm(base: f64, value: f64) -> f64 {
 }
 
 fn unary(args: &Arguments<'_>, f: impl Fn(f64) -> f64) -> Result<ArrayRef> {
-    let values = args.doubles(0)?;
-    args.map::<Float64Type>(|row| {
-        let value = values.get(row)?;
-        Some(finite(args, f(value), &[value]))
-    })
+    finite(args, args.doubles(0)?.array.values().iter().map(|value| f(*value)).collect())
 }
 
-fn binary(args: &Arguments<'_>, f: impl Fn(f64, f64) -> f64) -> Result<ArrayRef> {
-    let (left, right) = (args.doubles(0)?, args.doubles(1)?);
-    args.map::<Float64Type>(|row| {
-        let (left, right) = (left.get(row)?, right.get(row)?);
-        Some(finite(args, f(left, right), &[left, right]))
-    })
+fn binary(args: &Arguments<'_>, f: fn(&[f64], &[f64]) -> Vec<f64>) -> Result<ArrayRef> {
+    finite(args, f(args.doubles(0)?.array.values(), args.doubles(1)?.array.values()))
 }
 
 /// Finite arguments must have a finite result.
-fn finite(args: &Arguments<'_>, result: f64, arguments: &[f64]) -> Result<f64> {
-    if result.is_finite() || !arguments.iter().all(|argument| argument.is_finite()) {
-        return Ok(result);
+fn finite(args: &Arguments<'_>, results: Vec<f64>) -> Result<ArrayRef> {
+    let Some(mut suspects) = floats::not_finite(&results) else { return args.finish(results) };
+    let nulls = args.nulls();
+    let unused = nulls.as_ref().map(|nulls| &suspects & &!nulls.inner());
+    if let Some(nulls) = &nulls {
+        suspects = &suspects & nulls.inner();
     }
-    let error = args.invalid(format_args!("the result for {arguments:?} is undefined or out of range"));
-    Err(error.hint("exclude such values with WHERE, CASE or NULLIF"))
+    let columns = (0..args.values.len()).map(|index| args.doubles(index)).collect::<Result<Vec<_>>>()?;
+    for row in suspects.set_indices() {
+        let arguments: Vec<f64> = columns.iter().filter_map(|column| column.get(row)).collect();
+        if arguments.iter().all(|argument| argument.is_finite()) {
+            let error =
+                args.invalid(format_args!("the result for {arguments:?} is undefined or out of range"));
+            return Err(error.hint("exclude such values with WHERE, CASE or NULLIF"));
+        }
+    }
+    Ok(Arc::new(floats::rejecting(results, nulls, unused)))
 }

@@ -1,6 +1,6 @@
 //! `mode()` and `percentile_disc(fraction)` with `WITHIN GROUP (ORDER BY value)`.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
@@ -8,6 +8,7 @@ use arrow::datatypes::Float64Type;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, internal_datafusion_err, internal_err};
 use datafusion::logical_expr::AggregateUDF;
+use hashbrown::DefaultHashBuilder;
 use model::{Code, Error};
 use serde::{Deserialize, Serialize};
 
@@ -33,11 +34,9 @@ impl OrderedSet {
 
     /// Ties go to the value that comes first.
     fn pick<'a>(&self, state: &'a Counts) -> Option<&'a [u8]> {
-        let mut values: Box<dyn Iterator<Item = _>> = if self.is_descending {
-            Box::new(state.by_value.iter().rev())
-        } else {
-            Box::new(state.by_value.iter())
-        };
+        let mut values: Vec<_> = state.by_value.iter().collect();
+        values.sort_unstable_by(|a, b| if self.is_descending { b.0.cmp(a.0) } else { a.0.cmp(b.0) });
+        let mut values = values.into_iter();
         let picked = if self.is_percentile {
             let position = state.fraction? * state.by_value.values().sum::<u64>() as f64;
             let mut seen = 0;
@@ -54,7 +53,7 @@ impl OrderedSet {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::function) struct Counts {
-    by_value: BTreeMap<Vec<u8>, u64>,
+    by_value: HashMap<Vec<u8>, u64, DefaultHashBuilder>,
     fraction: Option<f64>,
     bytes: usize,
 }
@@ -64,7 +63,7 @@ impl Counts {
         if let Some(known) = self.by_value.get_mut(value) {
             *known += count;
         } else {
-            // Nodes of the tree can be half empty.
+            // The table can be half empty.
             self.bytes += value.len() + 2 * size_of::<(Vec<u8>, u64)>();
             self.by_value.insert(value.to_vec(), count);
         }

@@ -1,5 +1,8 @@
 //! Functions that return text found by a regular expression.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use arrow::array::ArrayRef;
 use model::{Code, Error, Result};
 use regex::{Captures, Regex, RegexBuilder};
@@ -18,15 +21,39 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     Definition::new("substr", &[Text, Text], Returns::Text, |args| find(args, 1)),
 ];
 
+/// Patterns that each thread keeps compiled between batches.
+const CACHED_MAX: usize = 4;
+
+/// A pattern, its flags and its compiled form.
+type Entry = (String, String, Rc<Regex>);
+
+thread_local! {
+    /// The most recently used pattern is first.
+    static CACHE: RefCell<Vec<Entry>> = const { RefCell::new(Vec::new()) };
+}
+
+fn cached(args: &Arguments<'_>, pattern: &str, flags: &str) -> Result<Rc<Regex>> {
+    CACHE.with_borrow_mut(|cache| {
+        let entry = match cache.iter().position(|entry| entry.0 == pattern && entry.1 == flags) {
+            Some(index) => cache.remove(index),
+            None => (pattern.to_owned(), flags.to_owned(), Rc::new(compile(args, pattern, flags)?)),
+        };
+        let regex = Rc::clone(&entry.2);
+        cache.truncate(CACHED_MAX - 1);
+        cache.insert(0, entry);
+        Ok(regex)
+    })
+}
+
 /// The pattern of the previous row, which rarely changes.
 #[derive(Default)]
-struct LastPattern<'a>(Option<((&'a str, &'a str), Regex)>);
+struct LastPattern<'a>(Option<((&'a str, &'a str), Rc<Regex>)>);
 
 impl<'a> LastPattern<'a> {
     fn compile(&mut self, args: &Arguments<'_>, pattern: &'a str, flags: &'a str) -> Result<&Regex> {
         let entry = match self.0.take().filter(|(key, _)| *key == (pattern, flags)) {
             Some(entry) => entry,
-            None => ((pattern, flags), compile(args, pattern, flags)?),
+            None => ((pattern, flags), cached(args, pattern, flags)?),
         };
         Ok(&self.0.insert(entry).1)
     }
@@ -58,8 +85,11 @@ fn find(args: &Arguments<'_>, group: usize) -> Result<ArrayRef> {
     args.map_bytes(|row| {
         let text = texts.get(row)?;
         let found = last.compile(args, patterns.get(row)?, "").map(|regex| {
+            if group == 0 || regex.captures_len() == 1 {
+                return Some(regex.find(text)?.as_str());
+            }
             let captures = regex.captures(text)?;
-            Some(captures.get(group.min(captures.len() - 1))?.as_str())
+            Some(captures.get(group)?.as_str())
         });
         found.transpose()
     })

@@ -1,17 +1,18 @@
 //! Text functions that can lengthen a value, or that DataFusion lacks or answers differently.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::Int64Type;
 use base64::Engine as _;
 use md5::{Digest as _, Md5};
-use model::Result;
+use model::{Error, Result};
 
 use super::arguments::Arguments;
 use super::definition::Param::{Bytes, Integer, Printed, Text};
 use super::definition::{Definition, Returns};
 use crate::function::json::member_of;
+use crate::function::vector::text::{character_counts, find, map_parts, split};
 
 /// The `||` operator.
 pub(super) const CONCATENATE: &str = "textcat";
@@ -55,25 +56,29 @@ fn count(value: i64) -> usize {
     usize::try_from(value.max(0)).unwrap_or(usize::MAX)
 }
 
-/// Splits `text` after `characters`, or at its end.
-fn split(text: &str, characters: usize) -> (&str, &str) {
-    text.char_indices().nth(characters).map_or((text, ""), |(at, _)| text.split_at(at))
-}
-
 fn concatenate(args: &Arguments<'_>) -> Result<ArrayRef> {
     let (left, right) = (args.bytes(0)?, args.bytes(1)?);
-    args.map_bytes(|row| Some(Ok([left.get(row)?, right.get(row)?].concat())))
+    args.write_bytes(|row, out| {
+        let (left, right) = (left.get(row)?, right.get(row)?);
+        out.extend_from_slice(left);
+        out.extend_from_slice(right);
+        Some(Ok(()))
+    })
 }
 
 /// Skips NULL values.
 fn join(args: &Arguments<'_>, has_separator: bool) -> Result<ArrayRef> {
     let columns = (0..args.values.len()).map(|index| args.texts(index)).collect::<Result<Vec<_>>>()?;
-    args.map_bytes(|row| {
+    args.write_bytes(|row, out| {
         let mut values = columns.iter().map(|column| column.get(row));
         let separator = if has_separator { values.next()?? } else { "" };
-        let parts: Vec<&str> = values.flatten().collect();
-        let bytes = parts.iter().map(|part| part.len() + separator.len()).sum::<usize>();
-        Some(args.check_length(bytes.saturating_sub(separator.len())).map(|()| parts.join(separator)))
+        Some(values.flatten().enumerate().try_for_each(|(index, part)| {
+            if index > 0 && has_separator {
+                out.extend_from_slice(separator.as_bytes());
+            }
+            out.extend_from_slice(part.as_bytes());
+            args.check_length(out.len())
+        }))
     })
 }
 
@@ -100,13 +105,17 @@ fn pad(args: &Arguments<'_>, is_left: bool) -> Result<ArrayRef> {
 
 fn replace(args: &Arguments<'_>) -> Result<ArrayRef> {
     let (texts, patterns, replacements) = (args.texts(0)?, args.texts(1)?, args.texts(2)?);
-    args.map_bytes(|row| {
-        let (text, from, to) = (texts.get(row)?, patterns.get(row)?, replacements.get(row)?);
-        if from.is_empty() {
-            return Some(Ok(text.to_owned()));
+    args.write_bytes(|row, out| {
+        let (mut rest, from, to) = (texts.get(row)?, patterns.get(row)?, replacements.get(row)?);
+        while let Some(at) =
+            find(rest, from).filter(|_| !from.is_empty() && args.check_length(out.len()).is_ok())
+        {
+            out.extend_from_slice(rest.get(..at)?.as_bytes());
+            out.extend_from_slice(to.as_bytes());
+            rest = rest.get(at + from.len()..)?;
         }
-        let inserted = text.matches(from).count().saturating_mul(to.len());
-        Some(args.check_length(inserted).map(|()| text.replace(from, to)))
+        out.extend_from_slice(rest.as_bytes());
+        Some(Ok(()))
     })
 }
 
@@ -132,6 +141,13 @@ fn substr(args: &Arguments<'_>) -> Result<ArrayRef> {
     let (values, starts) = (args.bytes(0)?, args.integers(1)?);
     let texts = args.texts(0).ok();
     let lengths = args.has(2).then(|| args.integers(2)).transpose()?;
+    let length = lengths.as_ref().map_or(Some(i64::MAX), |lengths| lengths.constant());
+    if let (Some(texts), Some(start @ 1..), Some(length @ 0..)) = (&texts, starts.constant(), length)
+        && let Some(texts) = texts.rows().filter(|texts| Arguments::is_within_limits(texts))
+    {
+        let parts = map_parts(texts, |text| split(split(text, count(start - 1)).1, count(length)).0);
+        return Ok(Arc::new(parts.map_err(Error::internal)?));
+    }
     args.map_bytes(|row| {
         let (value, start) = (values.get(row)?, starts.get(row)?.saturating_sub(1));
         let end = match lengths.as_ref().map_or(Some(None), |lengths| lengths.get(row).map(Some))? {
@@ -147,13 +163,13 @@ fn substr(args: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 fn characters(args: &Arguments<'_>) -> Result<ArrayRef> {
-    let texts = args.texts(0)?;
-    args.map::<Int64Type>(|row| i64::try_from(texts.get(row)?.chars().count()).ok().map(Ok))
+    Ok(Arc::new(character_counts(&args.texts(0)?.array)))
 }
 
 fn octets(args: &Arguments<'_>) -> Result<ArrayRef> {
-    let values = args.bytes(0)?;
-    args.map::<Int64Type>(|row| i64::try_from(values.get(row)?.len()).ok().map(Ok))
+    let values = args.bytes(0)?.array;
+    let offsets = values.value_offsets();
+    args.finish(offsets.iter().zip(&offsets[1..]).map(|(start, end)| i64::from(end - start)).collect())
 }
 
 fn encode(args: &Arguments<'_>) -> Result<ArrayRef> {

@@ -1,15 +1,16 @@
 //! Rounds timestamps down to calendar units and to bins.
 
-use arrow::array::ArrayRef;
-use arrow::datatypes::IntervalMonthDayNano;
+use arrow::array::{ArrayRef, Int64Array};
+use arrow::datatypes::{Int64Type, IntervalMonthDayNano};
 use chrono::{Datelike, Days, NaiveDate, NaiveTime};
-use model::{Error, Result, Zone};
+use model::{Error, Precision, Result, Zone};
 
 use super::arguments::{Arguments, NS_PER_DAY};
 use super::arithmetic::whole;
 use super::definition::Param::{Double, Interval, Text, Time};
 use super::definition::{Definition, Returns};
 use crate::calendar::{Calendar, WallClock, checked_add_months, local};
+use crate::function::vector::time::{Runs, floor_to_step, map_elapsed};
 
 /// Monday 2000-01-03, so that weekly buckets start on Mondays.
 const BUCKET_ORIGIN_S: i64 = 946_857_600;
@@ -64,6 +65,17 @@ impl Unit {
         })
     }
 
+    /// The length in ticks of a unit below a day.
+    fn ticks(self, precision: Precision) -> Option<i64> {
+        let ns = match self {
+            Self::Fraction(ns) => ns,
+            Self::Minute => 60_000_000_000,
+            Self::Hour => 3_600_000_000_000,
+            _ => return None,
+        };
+        Some((ns / precision.ns_per_tick()).max(1))
+    }
+
     /// The first day of the unit that contains `date`.
     fn first_day(self, date: NaiveDate) -> Option<NaiveDate> {
         let year = date.year();
@@ -112,6 +124,13 @@ fn date_trunc(args: &Arguments<'_>) -> Result<ArrayRef> {
         let unknown = || args.invalid(format_args!("unknown time zone {name:?}"));
         Zone::parse(name).ok_or_else(|| unknown().hint("use a name such as 'Europe/Berlin'"))
     };
+    let constant_zone = zones.as_ref().map_or(Some(calendar.zone), |zones| Zone::parse(zones.constant()?));
+    if let (Some(Ok(unit)), Some(zone), Some(times)) =
+        (units.constant().map(unit), constant_zone, times.rows())
+        && let Some(starts) = truncate_all(args, times, unit, Calendar { zone, ..calendar })
+    {
+        return starts;
+    }
     args.map_times(|row| {
         let (name, ticks) = (units.get(row)?, times.get(row)?);
         let zone = match &zones {
@@ -125,21 +144,45 @@ fn date_trunc(args: &Arguments<'_>) -> Result<ArrayRef> {
     })
 }
 
+/// [`truncate`] for a constant unit and zone. Declines unusual times.
+fn truncate_all(
+    args: &Arguments<'_>,
+    times: &Int64Array,
+    unit: Unit,
+    calendar: Calendar,
+) -> Option<Result<ArrayRef>> {
+    let Some(length) = unit.ticks(calendar.precision) else {
+        return Some(map_days(args, times, calendar, |ticks| truncate(ticks, unit, calendar)));
+    };
+    let starts = match WallClock::new(calendar.zone, calendar.precision) {
+        WallClock::Fixed(offset) => floor_to_step(times.values(), -offset, length),
+        WallClock::Named(..) => {
+            map_elapsed(times.values(), calendar, length, |ticks, elapsed| ticks - elapsed)
+        }
+    };
+    Some(args.finish(starts?))
+}
+
+/// Maps timestamps with a function that depends only on their local date.
+fn map_days(
+    args: &Arguments<'_>,
+    times: &Int64Array,
+    calendar: Calendar,
+    f: impl Fn(i64) -> Option<i64>,
+) -> Result<ArrayRef> {
+    let mut of_day = |ticks| f(ticks).map(Some).ok_or_else(|| args.out_of_range("timestamp"));
+    args.as_times(&Runs::days(times, calendar).map::<Int64Type, Error>(&mut of_day)?)
+}
+
 /// Units below a day keep the offset of `ticks`, so the two hours that a clock repeats stay apart.
 fn truncate(ticks: i64, unit: Unit, Calendar { precision, zone }: Calendar) -> Option<i64> {
     let clock = WallClock::new(zone, precision);
-    let length_ns = match unit {
-        Unit::Fraction(ns) => ns,
-        Unit::Minute => 60_000_000_000,
-        Unit::Hour => 3_600_000_000_000,
-        _ => {
-            let first = unit.first_day(local(ticks, precision, zone)?.date())?;
-            let seconds = first.and_time(NaiveTime::MIN).and_utc().timestamp();
-            return Some(clock.instant(seconds.checked_mul(precision.ticks_per_second())?.into()));
-        }
-    };
-    let length = (length_ns / precision.ns_per_tick()).max(1);
-    ticks.checked_sub(i64::try_from(clock.reading(ticks)).ok()?.rem_euclid(length))
+    if let Some(length) = unit.ticks(precision) {
+        return ticks.checked_sub(i64::try_from(clock.reading(ticks)).ok()?.rem_euclid(length));
+    }
+    let first = unit.first_day(local(ticks, precision, zone)?.date())?;
+    let seconds = first.and_time(NaiveTime::MIN).and_utc().timestamp();
+    Some(clock.instant(seconds.checked_mul(precision.ticks_per_second())?.into()))
 }
 
 /// The length of a bin.
@@ -175,15 +218,35 @@ fn bin(args: &Arguments<'_>, origin_s: i64) -> Result<ArrayRef> {
     let is_instant = |index| args.array(index).is_ok_and(|array| has_zone(array.data_type()));
     // An origin without a zone is a local time.
     let is_origin_local = is_instant(1) && !is_instant(2);
+    let to_ticks = |origin: i64, of: &Calendar| {
+        let ns = i128::from(origin) * i128::from(of.precision.ns_per_tick());
+        let origin = ns.div_euclid(precision.ns_per_tick().into());
+        if is_origin_local { clock.instant(origin).into() } else { origin }
+    };
+    let all_at_once = || match stride(args, intervals.constant()?, precision.ns_per_tick()).ok()? {
+        Stride::Ticks(length) => {
+            let origin = match &origins {
+                Some((origins, of)) => i64::try_from(to_ticks(origins.constant()?, of)).ok()?,
+                None => origin_s * precision.ticks_per_second(),
+            };
+            Some(args.finish(floor_to_step(times.rows()?.values(), origin, length)?))
+        }
+        // These bins begin at local midnight.
+        Stride::Months(months) if origins.is_none() => {
+            Some(map_days(args, times.rows()?, calendar, |ticks| {
+                month_bin(ticks, year_2000, months, calendar)
+            }))
+        }
+        Stride::Months(_) => None,
+    };
+    if let Some(starts) = all_at_once() {
+        return starts;
+    }
     let mut last = (IntervalMonthDayNano::ZERO, None);
     args.map_times(|row| {
         let (interval, ticks) = (intervals.get(row)?, times.get(row)?);
         let origin = match &origins {
-            Some((origins, of)) => {
-                let ns = i128::from(origins.get(row)?) * i128::from(of.precision.ns_per_tick());
-                let origin = ns.div_euclid(precision.ns_per_tick().into());
-                Some(if is_origin_local { clock.instant(origin).into() } else { origin })
-            }
+            Some((origins, of)) => Some(to_ticks(origins.get(row)?, of)),
             None => None,
         };
         if last.0 != interval || last.1.is_none() {

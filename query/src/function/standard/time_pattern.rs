@@ -1,8 +1,8 @@
 //! `to_char`, `to_timestamp` and `to_date` with PostgreSQL's patterns, which extend those of the dialect.
 
-use arrow::array::ArrayRef;
+use arrow::array::{Array as _, ArrayRef};
 use arrow::datatypes::Date32Type;
-use chrono::{Datelike, Timelike};
+use chrono::{Datelike, NaiveDateTime, Timelike};
 use model::{Precision, Result, Zone};
 
 use super::arguments::{Arguments, Cell};
@@ -10,7 +10,8 @@ use super::definition::Param::{Text, Time};
 use super::definition::{Definition, Returns};
 use super::time::Memo;
 use crate::calendar::{Calendar, local};
-use crate::function::time_format::{CODES, Piece, push_quoted, read_strictly, written};
+use crate::function::time_format::{CODES, Piece, push_quoted, read_strictly, resolution, write_code};
+use crate::function::vector::time::Runs;
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     Definition::new("to_char", &[Time, Text], Returns::Text, to_char),
@@ -70,24 +71,65 @@ fn parse(args: &Arguments<'_>, pattern: &str) -> Result<Vec<Item>> {
 
 fn to_char(args: &Arguments<'_>) -> Result<ArrayRef> {
     let ((times, calendar), patterns) = (args.times(0)?, args.texts(1)?);
+    let mut text = String::new();
+    if let (Some(Ok(items)), Some(times)) = (patterns.constant().map(|text| parse(args, text)), times.rows())
+    {
+        let length = resolution(items.iter().map(|(piece, _)| piece), calendar.precision);
+        let (mut runs, mut end) = (Runs::new(times, calendar, length), 0);
+        return args.write_bytes(|row, out| {
+            if row == end {
+                let (first, rows) = runs.next()?;
+                end = rows.end;
+                if write(&mut text, &items, first?, calendar).is_none() {
+                    return Some(Err(args.out_of_range("timestamp")));
+                }
+            }
+            out.extend_from_slice(text.as_bytes());
+            times.is_valid(row).then_some(Ok(()))
+        });
+    }
     let mut last = Memo(None);
-    args.map_bytes(|row| {
+    args.write_bytes(|row, out| {
         let ticks = times.get(row)?;
         Some(last.get(patterns.get(row)?, |pattern| parse(args, pattern)).and_then(|items| {
-            let text: Option<String> = items.iter().map(|item| write(item, ticks, calendar)).collect();
-            text.ok_or_else(|| args.out_of_range("timestamp"))
+            write(&mut text, items, ticks, calendar).ok_or_else(|| args.out_of_range("timestamp"))?;
+            out.extend_from_slice(text.as_bytes());
+            Ok(())
         }))
     })
 }
 
-fn write((piece, is_trimmed): &Item, ticks: i64, Calendar { precision, zone }: Calendar) -> Option<String> {
-    let code = match piece {
-        Piece::Text(text) => return Some(text.clone()),
-        Piece::Code(code, _) => *code,
-    };
-    let time = local(ticks, precision, zone)?;
+/// Replaces `text` with a formatted time. `None` if the pattern has a code and the time is outside the calendar.
+fn write(
+    text: &mut String,
+    items: &[Item],
+    ticks: i64,
+    Calendar { precision, zone }: Calendar,
+) -> Option<()> {
+    let time = local(ticks, precision, zone);
     let offset = || zone.offset_at(ticks.div_euclid(precision.ticks_per_second()));
-    let text = match code {
+    text.clear();
+    for (piece, is_trimmed) in items {
+        let start = text.len();
+        match piece {
+            Piece::Text(literal) => text.push_str(literal),
+            Piece::Code(code, word) => match output_code(code, time?, &offset) {
+                Some(field) => text.push_str(&field),
+                None => write_code(text, code, word, time?, &offset),
+            },
+        }
+        if *is_trimmed {
+            let field = text.split_off(start);
+            let trimmed = field.trim_end().trim_start_matches('0');
+            text.push_str(if trimmed.is_empty() { "0" } else { trimmed });
+        }
+    }
+    Some(())
+}
+
+/// The text of one of [`OUTPUT_CODES`].
+fn output_code(code: &str, time: NaiveDateTime, offset: &dyn Fn() -> i32) -> Option<String> {
+    Some(match code {
         "sssss" | "ssss" => time.num_seconds_from_midnight().to_string(),
         "iyyy" => format!("{:04}", time.iso_week().year()),
         "iw" => format!("{:02}", time.iso_week().week()),
@@ -102,16 +144,11 @@ fn write((piece, is_trimmed): &Item, ticks: i64, Calendar { precision, zone }: C
             let hours = format!("{sign}{:02}", minutes / 60);
             if minutes % 60 == 0 { hours } else { format!("{hours}:{:02}", minutes % 60) }
         }
-        _ => match code.strip_prefix("ff") {
-            Some(digits) => format!("{:09}", time.nanosecond()).get(..digits.parse().ok()?)?.to_owned(),
-            None => written(ticks, precision, zone, std::slice::from_ref(piece)),
-        },
-    };
-    if !is_trimmed {
-        return Some(text);
-    }
-    let trimmed = text.trim_end().trim_start_matches('0');
-    Some(if trimmed.is_empty() { "0" } else { trimmed }.to_owned())
+        _ => {
+            let digits = code.strip_prefix("ff")?.parse().ok()?;
+            format!("{:09}", time.nanosecond()).get(..digits)?.to_owned()
+        }
+    })
 }
 
 fn input_pieces(args: &Arguments<'_>, pattern: &str) -> Result<Vec<Piece>> {

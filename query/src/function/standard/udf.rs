@@ -15,6 +15,7 @@ use super::definition::{Definition, Returns};
 use super::{arithmetic, date_part, math, regex, text, time, time_pattern};
 use crate::calendar::Calendar;
 use crate::error::to_datafusion;
+use crate::function::vector::Operand;
 use crate::session::Session;
 
 /// The functions that a query can call by name.
@@ -115,13 +116,9 @@ impl ScalarUDFImpl for StandardUdf {
         let (definition, _) = self.select(&types)?;
         let is_scalar = |value: &ColumnarValue| matches!(value, ColumnarValue::Scalar(_));
         let is_constant = args.args.iter().all(is_scalar);
-        let values = args.args.iter().map(|value| match value {
-            ColumnarValue::Array(array) => Ok((Arc::clone(array), false)),
-            ColumnarValue::Scalar(scalar) => Ok((scalar.to_array()?, true)),
-        });
         let arguments = Arguments {
             name: self.name,
-            values: values.collect::<DfResult<_>>()?,
+            values: args.args.into_iter().map(Operand::new).collect::<DfResult<_>>()?,
             rows: if is_constant { 1 } else { args.number_rows },
             calendar: self.calendar,
             result: args.return_field.data_type(),

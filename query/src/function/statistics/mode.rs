@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, StructArray};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, internal_err};
+use hashbrown::DefaultHashBuilder;
 use serde::{Deserialize, Serialize};
 
 use super::reduction::Reduction;
@@ -20,7 +21,7 @@ pub(in crate::function) struct Mode {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::function) struct Frequencies {
-    by_key: HashMap<Vec<u8>, Occurrences>,
+    by_key: HashMap<Vec<u8>, Occurrences, DefaultHashBuilder>,
     bytes: usize,
 }
 

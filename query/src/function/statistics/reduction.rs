@@ -148,10 +148,16 @@ impl<R: Reduction> States<R> {
     }
 
     fn add_rows(&mut self, arguments: &[ArrayRef], groups: &[usize]) -> DfResult<()> {
-        let mut touched = groups.to_vec();
-        touched.dedup();
-        touched.sort_unstable();
-        touched.dedup();
+        // The groups whose size may change.
+        let mut touched: Vec<usize>;
+        if self.groups.len() <= groups.len() {
+            touched = (0..self.groups.len()).collect();
+        } else {
+            touched = groups.to_vec();
+            touched.dedup();
+            touched.sort_unstable();
+            touched.dedup();
+        }
         let bytes = |states: &[R::State]| -> usize {
             touched.iter().filter_map(|group| states.get(*group)).map(R::heap_bytes).sum()
         };

@@ -1,0 +1,122 @@
+//! Finds the row that a selector would choose among some rows of a batch, so that only that row is evaluated and copied.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use arrow::array::{Array as _, ArrayRef};
+use arrow_schema::DataType as Arrow;
+use datafusion::common::{Result as DfResult, internal_err};
+use datafusion::logical_expr::AggregateUDF;
+
+use super::SelectorUdaf;
+use super::accumulator::heads;
+use super::rank::{Numbers, Ranker, Ranks, RowOrder, numbers};
+
+/// Takes the key, the time and perhaps the composite key of each row. Of equal rows it picks the first.
+pub(crate) struct RowPicker(RowOrder);
+
+/// The best row of a group so far.
+#[derive(Clone, Copy)]
+struct Best {
+    row: Option<usize>,
+    /// A row with a smaller key loses. Most rows need only this comparison.
+    key: i64,
+}
+
+impl Best {
+    const NONE: Self = Self { row: None, key: i64::MIN };
+
+    fn offer(&mut self, ranks: &Numbers, row: usize, key: i64) {
+        if key >= self.key {
+            self.compare(ranks, row, key);
+        }
+    }
+
+    #[inline(never)]
+    fn compare(&mut self, ranks: &Numbers, row: usize, key: i64) {
+        let has_key = ranks.keys.is_valid(row);
+        let is_better = |best: usize| (ranks.rank(row), best) > (ranks.rank(best), row);
+        if (has_key && key > self.key) || self.row.is_none_or(is_better) {
+            *self = Self { row: Some(row), key: if has_key { key } else { i64::MIN } };
+        }
+    }
+}
+
+impl RowPicker {
+    /// How many arguments rank the rows, if `function` is a selector.
+    pub(crate) fn heads(function: &AggregateUDF) -> Option<usize> {
+        function.inner().downcast_ref::<SelectorUdaf>().map(|function| heads(function.has_tie))
+    }
+
+    /// `None` unless `function` is a selector and these arguments, of `types`, are all numeric.
+    pub(crate) fn new(function: &AggregateUDF, types: &[Arrow]) -> Option<Self> {
+        let order = function.inner().downcast_ref::<SelectorUdaf>()?.order;
+        matches!(Ranker::new(order, types), Ok(Ranker::Numbers(_))).then_some(Self(order))
+    }
+
+    /// The best row of each run. Runs end at `ends` and are not empty.
+    pub(crate) fn of_runs(&self, heads: &[ArrayRef], ends: &[usize]) -> DfResult<Vec<usize>> {
+        let (ranks, mut start) = (self.ranks(heads)?, 0);
+        let pick = |end: &usize| {
+            let mut best = Best::NONE;
+            let rows = (start..*end).zip(&ranks.keys.values()[start..*end]);
+            self.visit(rows, |(row, key)| best.offer(&ranks, row, *key));
+            start = *end;
+            best.row.unwrap_or_default()
+        };
+        Ok(ends.iter().map(pick).collect())
+    }
+
+    /// The best row of each of `count` groups, given the group of each row. No group is empty.
+    pub(crate) fn of_groups(&self, heads: &[ArrayRef], groups: &[u16], count: usize) -> DfResult<Vec<usize>> {
+        let (ranks, mut best) = (self.ranks(heads)?, vec![Best::NONE; count]);
+        let rows = groups.iter().zip(ranks.keys.values().iter()).enumerate();
+        self.visit(rows, |(row, (group, key))| best[usize::from(*group)].offer(&ranks, row, *key));
+        Ok(best.iter().map(|best| best.row.unwrap_or_default()).collect())
+    }
+
+    /// Rows are mostly in time order, so this meets the best one early.
+    fn visit<T>(&self, rows: impl DoubleEndedIterator<Item = T>, offer: impl FnMut(T)) {
+        if self.0.time_largest { rows.rev().for_each(offer) } else { rows.for_each(offer) }
+    }
+
+    fn ranks(&self, heads: &[ArrayRef]) -> DfResult<Box<Numbers>> {
+        match Ranker::Numbers(self.0).ranks(heads)? {
+            Ranks::Numbers(numbers) => Ok(numbers),
+            Ranks::Bytes(_) => internal_err!("numeric ranks expected"),
+        }
+    }
+}
+
+/// The rows whose numeric `keys` are among the `rows_max` best of their group, with ties. Of a group without any key,
+/// all rows. `groups` has the group of each row, which is below `count`.
+pub(crate) fn leading_rows(
+    keys: &ArrayRef,
+    is_largest_best: bool,
+    rows_max: usize,
+    groups: &[usize],
+    count: usize,
+) -> DfResult<Vec<usize>> {
+    let keys = numbers(keys, is_largest_best)?;
+    let (mut bounds, mut best) = (vec![i64::MIN; count], vec![BinaryHeap::new(); count]);
+    let mut rows = Vec::new();
+    for (row, (key, group)) in keys.values().iter().zip(groups).enumerate() {
+        if *key < bounds[*group] {
+            continue;
+        }
+        rows.push(row);
+        if keys.is_valid(row) {
+            let best = &mut best[*group];
+            best.push(Reverse(*key));
+            if best.len() > rows_max {
+                best.pop();
+            }
+            bounds[*group] = best.peek().filter(|_| best.len() == rows_max).map_or(i64::MIN, |worst| worst.0);
+        }
+    }
+    rows.retain(|row| match groups[*row] {
+        group if keys.is_valid(*row) => keys.value(*row) >= bounds[group],
+        group => best[group].is_empty(),
+    });
+    Ok(rows)
+}
