@@ -72,7 +72,7 @@ pub(super) fn data_column(expr: &Arc<dyn PhysicalExpr>, columns: &[ScanColumn]) 
 }
 
 /// Matches `CASE WHEN x IS NOT NULL THEN time END`, the key of FIRST(x) and LAST(x), and returns `x`.
-pub(super) fn non_null_operand<'a>(
+pub(crate) fn non_null_operand<'a>(
     key: &'a Arc<dyn PhysicalExpr>,
     time: &Arc<dyn PhysicalExpr>,
 ) -> Option<&'a Arc<dyn PhysicalExpr>> {

@@ -2,7 +2,6 @@
 
 mod block_sums;
 mod exec;
-mod fold;
 mod latest_rows;
 mod lineage;
 mod per_vnode;
@@ -12,8 +11,10 @@ mod scan_pushdown;
 mod strategy_kind;
 mod union_pushdown;
 
+pub(crate) use lineage::non_null_operand;
 pub(crate) use per_vnode::FINALIZE_PER_VNODE;
-pub(crate) use run_length::RUN_LENGTH;
+pub(crate) use rewrite::reads_unordered_rows;
+pub(crate) use run_length::{RUN_LENGTH, groups_accumulator};
 pub(crate) use scan_pushdown::PUSH_INTO_SCAN;
 pub(crate) use strategy_kind::StrategyKind;
 pub(crate) use union_pushdown::PUSH_BELOW_UNION;

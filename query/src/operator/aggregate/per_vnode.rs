@@ -1,6 +1,7 @@
 //! Finalizes aggregations by table name without repartitioning.
 //!
-//! A table lives in one vnode, so no group spans two partitions when the table name is a grouping key.
+//! A table lives in one vnode, so no group spans two partitions when the table name is a grouping key. Percentiles by
+//! other keys are not repartitioned either, but finalized in one partition.
 
 use std::sync::Arc;
 
@@ -14,19 +15,25 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning, PhysicalExpr, PlanP
 
 use super::exec::{Strategy, StrategyExec};
 use super::lineage::scan_columns;
-use super::rewrite::{AggregateRule, Replacement, rebuild, swap_input};
-use crate::operator::stream_input::StreamInput;
+use super::rewrite::{AggregateRule, Replacement, execute_final, rebuild};
+use super::run_length::{RunLength, lists_values};
+use crate::operator::cooperative::YieldExec;
 use crate::source::ScanColumn;
 
 /// Must run before `EnsureRequirements`, which would add the repartitioning.
 pub(crate) const FINALIZE_PER_VNODE: AggregateRule = AggregateRule { name: "FinalizePerVnode", rewrite };
 
 fn rewrite(aggregate: &AggregateExec) -> Replacement {
-    if !is_by_table(aggregate) {
-        return Ok(None);
+    let last = || rebuild(aggregate, AggregateMode::Final, Arc::clone(aggregate.input()));
+    if is_by_table(aggregate) {
+        return Ok(Some(StrategyExec::plan(last()?, PerVnode)));
     }
-    let aggregate = rebuild(aggregate, AggregateMode::Final, Arc::clone(aggregate.input()))?;
-    Ok(Some(StrategyExec::plan(aggregate, PerVnode)))
+    // Repartitioning would copy all values twice, which takes longer than one final stage for all groups.
+    let is_merged = *aggregate.mode() == AggregateMode::FinalPartitioned
+        && aggregate.limit_options().is_none()
+        && !aggregate.group_expr().has_grouping_set()
+        && lists_values(aggregate);
+    Ok(if is_merged { Some(Arc::new(last()?)) } else { None })
 }
 
 /// Whether `last` is the final stage of an aggregation that groups a scan by table name.
@@ -72,7 +79,14 @@ impl Strategy for PerVnode {
         partition: usize,
         context: Arc<TaskContext>,
     ) -> DfResult<SendableRecordBatchStream> {
-        let states = node.aggregate.input().execute(partition, Arc::clone(&context))?;
-        swap_input(&node.aggregate, StreamInput::plan(states)?)?.execute(0, context)
+        let input = node.aggregate.input();
+        if let Some(partial) = YieldExec::below(input).downcast_ref::<StrategyExec<RunLength>>()
+            && let Some(results) =
+                partial.execute_with_final(&node.aggregate, partition, Arc::clone(&context))
+        {
+            return results;
+        }
+        let states = input.execute(partition, Arc::clone(&context))?;
+        execute_final(&node.aggregate, states, context, &node.metrics, partition)
     }
 }

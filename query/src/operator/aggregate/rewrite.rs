@@ -5,10 +5,15 @@ use std::sync::Arc;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
 use datafusion::common::{Result as DfResult, internal_datafusion_err};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
+use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::{ExecutionPlan, InputOrderMode};
+
+use crate::operator::spill;
+use crate::operator::stream_input::StreamInput;
 
 /// The node that replaces an aggregation, or `None` if the rule does not apply.
 pub(super) type Replacement = DfResult<Option<Arc<dyn ExecutionPlan>>>;
@@ -50,7 +55,7 @@ pub(super) fn is_simple(aggregate: &AggregateExec) -> bool {
 }
 
 /// Whether `aggregate` is simple, reads rows rather than states, and does not rely on their order.
-pub(super) fn reads_unordered_rows(aggregate: &AggregateExec) -> bool {
+pub(crate) fn reads_unordered_rows(aggregate: &AggregateExec) -> bool {
     matches!(aggregate.mode(), AggregateMode::Partial | AggregateMode::Single)
         && *aggregate.input_order_mode() == InputOrderMode::Linear
         && is_simple(aggregate)
@@ -82,6 +87,20 @@ pub(super) fn swap_input(
     let swapped = Arc::new(aggregate.clone()).replace_children(vec![input], keep)?;
     let swapped = swapped.downcast_ref::<AggregateExec>().cloned();
     swapped.ok_or_else(|| internal_datafusion_err!("replacing the input of an aggregation changed its type"))
+}
+
+/// Executes `last`, a final stage, over the states of one partition.
+pub(super) fn execute_final(
+    last: &AggregateExec,
+    states: SendableRecordBatchStream,
+    context: Arc<TaskContext>,
+    metrics: &ExecutionPlanMetricsSet,
+    partition: usize,
+) -> DfResult<SendableRecordBatchStream> {
+    if spill::can_aggregate(last) {
+        return spill::aggregate(last, states, &context, metrics, partition);
+    }
+    swap_input(last, StreamInput::plan(states)?)?.execute(0, context)
 }
 
 /// Replaces the partial stage of `aggregate`. A single-stage aggregation is split into two stages for this.

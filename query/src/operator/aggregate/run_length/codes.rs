@@ -1,0 +1,140 @@
+//! Numbers the distinct combinations of columns that have few values, with lookup tables that fit the CPU's cache.
+
+use arrow::array::{Array, ArrayRef, AsArray as _};
+
+use super::runs::{bit_width, natives};
+
+/// The most rows in a batch, so that group numbers fit 16 bits.
+pub(super) const ROWS_MAX: usize = 1 << 14;
+/// The most entries of a table that is indexed by code.
+const CODES_MAX: usize = 1 << 14;
+/// The hash table is at most half full, because there are at most a quarter as many groups as rows.
+const HASH_BITS: u32 = 13;
+const UNUSED: u16 = u16::MAX;
+
+/// The groups of a batch, numbered in the order of their first rows.
+pub(super) struct Numbered {
+    pub(super) groups: Vec<u16>,
+    pub(super) firsts: Vec<u32>,
+}
+
+/// A number below `bound` for each row. Rows with the same code have the same values.
+struct Codes {
+    codes: Vec<u16>,
+    bound: usize,
+}
+
+/// Groups rows by `columns` within the runs that begin at `starts`. `None` for more than `groups_max` groups, or a
+/// column of an unsuitable type.
+pub(super) fn number(
+    starts: &[u32],
+    columns: &[&ArrayRef],
+    rows: usize,
+    groups_max: usize,
+) -> Option<Numbered> {
+    let groups_max = groups_max.min(1 << (HASH_BITS - 1));
+    if starts.len() > groups_max {
+        return None;
+    }
+    let mut all = (starts.len() > 1).then(|| Codes::of_runs(starts, rows));
+    for column in columns {
+        let codes = Codes::of_column(column, groups_max)?;
+        all = Some(match all {
+            Some(all) => all.combined(&codes, groups_max)?,
+            None => codes,
+        });
+    }
+    all?.numbered(groups_max)
+}
+
+impl Codes {
+    fn of_runs(starts: &[u32], rows: usize) -> Self {
+        let mut codes = Vec::with_capacity(rows);
+        let ends = starts.iter().skip(1).map(|start| *start as usize).chain([rows]);
+        ends.zip(0..UNUSED).for_each(|(end, code)| codes.resize(end, code));
+        Self { codes, bound: starts.len() }
+    }
+
+    fn of_column(column: &ArrayRef, groups_max: usize) -> Option<Self> {
+        let dictionary = column.as_any_dictionary_opt();
+        let plain: &dyn Array = dictionary.map_or(column.as_ref(), |dictionary| dictionary.keys());
+        let mut all = match (bit_width(plain.data_type()), dictionary.map(|all| all.values().len())) {
+            (Some(32), Some(bound)) if bound < CODES_MAX => Self::offsets(&natives(plain), 0, bound),
+            (Some(8), _) => {
+                Self { codes: natives::<u8>(plain).iter().map(|v| u16::from(*v)).collect(), bound: 256 }
+            }
+            (Some(16), _) => Self::hashed(natives::<u16>(plain).iter().map(|v| u64::from(*v)), groups_max)?,
+            (Some(32), _) => Self::of_integers(&natives(plain), groups_max)?,
+            (Some(64), _) => Self::hashed(natives::<u64>(plain).iter().copied(), groups_max)?,
+            _ => Self { codes: plain.as_boolean_opt()?.values().iter().map(u16::from).collect(), bound: 2 },
+        };
+        if let Some(nulls) = plain.nulls().filter(|nulls| nulls.null_count() > 0) {
+            let code = u16::try_from(all.bound).ok()?;
+            (!nulls.inner()).set_indices().for_each(|row| all.codes[row] = code);
+            all.bound += 1;
+        }
+        Some(all)
+    }
+
+    fn of_integers(values: &[i32], groups_max: usize) -> Option<Self> {
+        let (min, max) = values.iter().fold((i32::MAX, i32::MIN), |(min, max), v| (min.min(*v), max.max(*v)));
+        match max.abs_diff(min) as usize {
+            range if range < groups_max => Some(Self::offsets(values, min, range + 1)),
+            _ => Self::hashed(values.iter().map(|v| u64::from(v.cast_unsigned())), groups_max),
+        }
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "offsets are below the bound, except under NULLs")]
+    fn offsets(values: &[i32], min: i32, bound: usize) -> Self {
+        Self { codes: values.iter().map(|v| v.wrapping_sub(min) as u16).collect(), bound }
+    }
+
+    fn hashed(values: impl ExactSizeIterator<Item = u64>, groups_max: usize) -> Option<Self> {
+        let mut table = [UNUSED; 1 << HASH_BITS];
+        let (mut distinct, mut codes) = (Vec::<u64>::new(), vec![0; values.len()]);
+        for (value, code) in values.zip(&mut codes) {
+            let hash = (value ^ (value >> 32)).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> (64 - HASH_BITS);
+            let mut slot = usize::try_from(hash).ok()?;
+            *code = loop {
+                let entry = &mut table[slot % (1 << HASH_BITS)];
+                match distinct.get(usize::from(*entry)) {
+                    Some(known) if *known == value => break *entry,
+                    Some(_) => slot += 1,
+                    None if distinct.len() >= groups_max => return None,
+                    None => {
+                        *entry = u16::try_from(distinct.len()).ok()?;
+                        distinct.push(value);
+                        break *entry;
+                    }
+                }
+            };
+        }
+        Some(Self { codes, bound: distinct.len() })
+    }
+
+    fn combined(mut self, other: &Self, groups_max: usize) -> Option<Self> {
+        let bound = self.bound * other.bound;
+        if bound > CODES_MAX {
+            let pairs = self.codes.iter().zip(&other.codes);
+            return Self::hashed(pairs.map(|(a, b)| u64::from(*a) << 16 | u64::from(*b)), groups_max);
+        }
+        let radix = u16::try_from(other.bound).ok()?;
+        for (code, other) in self.codes.iter_mut().zip(&other.codes) {
+            *code = code.wrapping_mul(radix).wrapping_add(*other);
+        }
+        Some(Self { codes: self.codes, bound })
+    }
+
+    fn numbered(mut self, groups_max: usize) -> Option<Numbered> {
+        let (mut table, mut firsts) = (vec![UNUSED; self.bound], Vec::new());
+        for (code, row) in self.codes.iter_mut().zip(0..u32::MAX) {
+            let group = table.get_mut(usize::from(*code))?;
+            if *group == UNUSED {
+                *group = u16::try_from(firsts.len()).ok().filter(|_| firsts.len() < groups_max)?;
+                firsts.push(row);
+            }
+            *code = *group;
+        }
+        Some(Numbered { groups: self.codes, firsts })
+    }
+}

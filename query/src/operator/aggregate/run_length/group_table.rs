@@ -1,0 +1,183 @@
+//! Numbers the groups of an aggregation, and assigns the rows of each batch to them.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef};
+use arrow::compute::concat;
+use arrow_schema::{Field, Schema};
+use datafusion::common::Result as DfResult;
+use datafusion::common::config::ExecutionOptions;
+use datafusion::logical_expr::EmitTo;
+use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
+use datafusion::physical_plan::aggregates::order::GroupOrdering;
+
+use super::dictionary_expr::{decoded, value_type};
+use super::key_cache::KeyCache;
+use super::local_groups::{LocalGroups, Splitter};
+use super::operands::{OperandsBuilder, Rows, Sampled};
+
+/// The groups of the rows of one batch.
+pub(super) struct Assignment<'a> {
+    /// The columns that determine the keys.
+    pub(super) sources: Vec<&'a ArrayRef>,
+    pub(super) local: Option<LocalGroups>,
+    /// The group of each local group, or without them of each row.
+    pub(super) groups: &'a [usize],
+    /// The number of groups so far.
+    pub(super) total: usize,
+}
+
+impl Assignment<'_> {
+    /// The group of each row.
+    pub(super) fn of_rows(&self) -> Cow<'_, [usize]> {
+        self.local.as_ref().map_or(Cow::Borrowed(self.groups), |local| local.spread(self.groups).into())
+    }
+
+    /// The group of each of `rows`.
+    pub(super) fn of(&self, rows: &[u32]) -> Vec<usize> {
+        let index = |row: usize| self.local.as_ref().map_or(row, |local| local.group_of(row));
+        rows.iter().map(|row| self.groups[index(*row as usize)]).collect()
+    }
+}
+
+pub(super) struct GroupTable {
+    keys: Sampled,
+    splitter: Splitter,
+    cache: KeyCache,
+    /// `None` without keys, when there is always one group. Holds dictionary keys as plain values, which hash faster.
+    values: Option<Box<dyn GroupValues>>,
+    groups: Vec<usize>,
+    probe: Option<Probe>,
+    /// Set once lookups have been given up.
+    passed: Option<Passed>,
+}
+
+/// Measures whether lookups reduce the number of states enough to be worth their time.
+struct Probe {
+    lookups: usize,
+    new_groups: usize,
+    lookups_min: usize,
+    new_share_max: f64,
+}
+
+/// Keys that became groups of their own without a lookup. The final stage merges them.
+#[derive(Default)]
+struct Passed {
+    chunks: Vec<Vec<ArrayRef>>,
+    groups: usize,
+    bytes: usize,
+}
+
+impl GroupTable {
+    pub(super) fn new(aggregate: &AggregateExec, operands: &mut OperandsBuilder) -> DfResult<Self> {
+        let schema = aggregate.group_expr().group_schema(&aggregate.input().schema())?;
+        let plain = schema.fields().iter().map(|field| {
+            Field::new(field.name(), value_type(field.data_type()).clone(), field.is_nullable())
+        });
+        let plain = Arc::new(Schema::new(plain.collect::<Vec<_>>()));
+        let ordering = GroupOrdering::try_new(aggregate.input_order_mode())?;
+        Ok(Self {
+            keys: operands.keys(&aggregate.group_expr().input_exprs())?,
+            splitter: Splitter::default(),
+            cache: KeyCache::default(),
+            values: (!schema.fields().is_empty()).then(|| new_group_values(plain, &ordering)).transpose()?,
+            groups: Vec::new(),
+            probe: None,
+            passed: None,
+        })
+    }
+
+    /// Lets a partial stage stop looking up keys if most of them are new, by DataFusion's thresholds.
+    pub(super) fn allow_pass_through(&mut self, options: &ExecutionOptions) {
+        self.probe = Some(Probe {
+            lookups: 0,
+            new_groups: 0,
+            lookups_min: options.skip_partial_aggregation_probe_rows_threshold,
+            new_share_max: options.skip_partial_aggregation_probe_ratio_threshold,
+        });
+    }
+
+    pub(super) fn passes_through(&self) -> bool {
+        self.passed.is_some()
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        self.values.is_some()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.values.as_ref().map_or(1, |values| values.len())
+            + self.passed.as_ref().map_or(0, |passed| passed.groups)
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.values.as_ref().map_or(0, |values| values.size() + self.cache.size())
+            + self.passed.as_ref().map_or(0, |passed| passed.bytes)
+    }
+
+    pub(super) fn assign<'a>(&'a mut self, rows: &'a Rows<'_>) -> DfResult<Assignment<'a>> {
+        let (known, sources) = (self.len(), self.keys.sources(rows));
+        let Some(values) = &mut self.values else {
+            return Ok(Assignment {
+                sources,
+                local: Some(LocalGroups::whole(rows.len())),
+                groups: &[0],
+                total: 1,
+            });
+        };
+        let local = self.splitter.split(&sources, rows.len());
+        let keys = |sample: Option<&[u32]>| -> DfResult<Vec<ArrayRef>> {
+            self.keys.values(rows, sample)?.iter().map(decoded).collect()
+        };
+        let firsts = local.as_ref().map(LocalGroups::firsts);
+        if let Some(passed) = &mut self.passed {
+            let (keys, count) = (keys(firsts)?, firsts.map_or(rows.len(), <[u32]>::len));
+            self.groups.clear();
+            self.groups.extend(known..known + count);
+            passed.groups += count;
+            passed.bytes += keys.iter().map(Array::get_array_memory_size).sum::<usize>();
+            passed.chunks.push(keys);
+        } else {
+            let cached = if local.is_none() { self.cache.look_up(&sources, rows.len())? } else { None };
+            let sample = cached.as_ref().map(|cached| cached.new_rows.as_slice()).or(firsts);
+            if sample.is_none_or(|sample| !sample.is_empty()) {
+                values.intern(&keys(sample)?, &mut self.groups)?;
+            }
+            if let Some(cached) = &cached {
+                self.cache.assign(cached, &mut self.groups);
+            }
+            if self.probe.as_mut().is_some_and(|probe| probe.fails(self.groups.len(), values.len() - known)) {
+                self.passed = Some(Passed::default());
+            }
+        }
+        Ok(Assignment { sources, local, groups: &self.groups, total: self.len() })
+    }
+
+    /// Removes groups and returns their keys as plain values.
+    pub(super) fn emit(&mut self, emit_to: EmitTo) -> DfResult<Vec<ArrayRef>> {
+        let Some(values) = &mut self.values else { return Ok(Vec::new()) };
+        let mut chunks = Vec::new();
+        self.cache = KeyCache::default();
+        if !values.is_empty() {
+            chunks.push(values.emit(emit_to)?);
+            if emit_to == EmitTo::All {
+                // Emitting leaves the hash table of several keys filled.
+                values.clear_shrink(0);
+            }
+        }
+        chunks.extend(self.passed.iter_mut().flat_map(|passed| std::mem::take(passed).chunks));
+        let column =
+            |index: usize| Ok(concat(&chunks.iter().map(|keys| keys[index].as_ref()).collect::<Vec<_>>())?);
+        (0..chunks.first().map_or(0, Vec::len)).map(column).collect()
+    }
+}
+
+impl Probe {
+    fn fails(&mut self, lookups: usize, new_groups: usize) -> bool {
+        self.lookups += lookups;
+        self.new_groups += new_groups;
+        self.lookups >= self.lookups_min && self.new_groups as f64 > self.new_share_max * self.lookups as f64
+    }
+}

@@ -1,0 +1,93 @@
+//! Shows which path a batch takes. `tests/dialect/grouping.rs` compares the answers with DataFusion's.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use arrow::array::{
+    ArrayRef, AsArray as _, DictionaryArray, Float64Array, Int32Array, Int64Array, StringArray,
+};
+use arrow::datatypes::Float64Type;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use super::fold::Fold;
+use super::key_cache::KeyCache;
+use super::local_groups::{Layout, LocalGroups, Splitter};
+use super::selection::Selection;
+
+const ROWS: i32 = 4_000;
+
+fn integers(value: impl FnMut(i32) -> Option<i32>) -> ArrayRef {
+    Arc::new((0..ROWS).map(value).collect::<Int32Array>())
+}
+
+fn dictionary(keys: &ArrayRef, entries: i32) -> ArrayRef {
+    let values = StringArray::from_iter_values((0..entries).map(|entry| entry.to_string()));
+    Arc::new(DictionaryArray::new(
+        keys.as_primitive::<arrow::datatypes::Int32Type>().clone(),
+        Arc::new(values),
+    ))
+}
+
+/// Whether the groups are runs, and their number. Checks that each row equals the first of its group.
+fn split(columns: &[&ArrayRef]) -> Option<(bool, usize)> {
+    let rows = columns[0].len();
+    let groups = Splitter::default().split(columns, rows)?;
+    assert!(groups.firsts().is_sorted());
+    for (column, row) in columns.iter().flat_map(|column| (0..rows).map(move |row| (column, row))) {
+        let first = groups.firsts()[groups.group_of(row)] as usize;
+        assert_eq!(&column.slice(row, 1), &column.slice(first, 1), "row {row}");
+    }
+    Some((matches!(groups.layout, Layout::Runs(_)), groups.len()))
+}
+
+#[test]
+fn batches_are_split_by_the_cheapest_method() {
+    let mut random = StdRng::seed_from_u64(23);
+    let tag = dictionary(&integers(|row| (row >= 1_000).then_some(row / 1_000)), 9);
+    let status = dictionary(&integers(|_| Some(random.random_range(0..5)).filter(|key| *key > 0)), 7);
+    let window: ArrayRef = Arc::new(Int64Array::from_iter_values((0..ROWS).map(|row| i64::from(row / 5))));
+    let bucket: ArrayRef = Arc::new((0..ROWS).map(|row| f64::from(row % 7) * 1e9).collect::<Float64Array>());
+    let limits = integers(|row| Some(if row % 2 == 0 { i32::MIN } else { i32::MAX }));
+    assert_eq!(split(&[&tag]), Some((true, 4)));
+    assert_eq!(split(&[&tag.slice(999, 1_002)]), Some((true, 3)));
+    assert_eq!(split(&[&tag, &window]), Some((true, 800)));
+    assert_eq!(split(&[&tag, &status]), Some((false, 20)));
+    assert_eq!(split(&[&status.slice(3, 3_000), &bucket.slice(5, 3_000)]), Some((false, 35)));
+    assert_eq!(split(&[&limits]), Some((false, 2)));
+    assert_eq!(split(&[&integers(Some)]), None);
+}
+
+#[test]
+fn the_key_cache_looks_up_each_value_once() {
+    let (mut cache, mut known) = (KeyCache::default(), Vec::new());
+    let tag = |row: i32| Some(row / 1_500 % 2);
+    for first in [0, -2_500, 3_000, 0] {
+        let value = |row: i32| (row % 9 != 0).then_some(first + row % 1_700);
+        let lookup =
+            cache.look_up(&[&dictionary(&integers(tag), 2), &integers(value)], 4_000).unwrap().unwrap();
+        let mut groups = (known.len()..known.len() + lookup.new_rows.len()).collect();
+        known.extend(lookup.new_rows.iter().map(|row| (tag(row.cast_signed()), value(row.cast_signed()))));
+        cache.assign(&lookup, &mut groups);
+        assert!(groups.iter().map(|group| known[*group]).eq((0..ROWS).map(|row| (tag(row), value(row)))));
+    }
+    assert_eq!(known.iter().collect::<BTreeSet<_>>().len(), known.len());
+    assert!(cache.look_up(&[&integers(|row| Some(row * 1_000))], 4_000).unwrap().is_none());
+}
+
+#[test]
+fn folds_order_zeros_and_leave_nan_to_the_accumulator() {
+    let groups = LocalGroups::whole(40);
+    let fold = |fold: Fold, usual: f64, odd: f64| {
+        let values: Float64Array = (0..40).map(|row| if row == 11 { odd } else { usual }).collect();
+        let states = fold.states(Some(&values), &Selection::new(&groups, None))?;
+        Some(states.last()?.as_primitive::<Float64Type>().value(0).to_bits())
+    };
+    assert_eq!(fold(Fold::Min, 0.0, -0.0), Some((-0.0_f64).to_bits()));
+    assert_eq!(fold(Fold::Max, -0.0, 0.0), Some(0));
+    assert_eq!(fold(Fold::Max, 1.0, f64::INFINITY), Some(f64::INFINITY.to_bits()));
+    assert_eq!(fold(Fold::Variance, 1e9 + 0.1, 1e9 + 0.1), Some(0));
+    for function in [Fold::Min, Fold::Max, Fold::Variance] {
+        assert_eq!(fold(function, 1.0, f64::NAN), None);
+    }
+}

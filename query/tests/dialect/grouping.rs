@@ -1,0 +1,165 @@
+//! Our aggregation gives the answers of DataFusion's, on seeded rows in batches that are large enough to be folded.
+
+use query::engine::{Engine, EngineSettings};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::{Value, json};
+
+use crate::acceptance::answer;
+use crate::oracle::rows;
+use crate::store::Store;
+
+const RULES: [&str; 3] = ["RunLengthAggregate", "PushAggregateIntoScan", "FinalizePerVnode"];
+
+/// No two rows have the same time, so each selector has one right answer.
+fn store() -> Store {
+    let columns = "ts TIMESTAMP, i INT, big BIGINT, u TINYINT UNSIGNED, f FLOAT, d DOUBLE, rare DOUBLE, b BOOL, w VARCHAR(9)";
+    let mut store = Store::with("UTC", &[&format!("CREATE STABLE s ({columns}) TAGS (g INT, p VARCHAR(9))")]);
+    let mut random = StdRng::seed_from_u64(23);
+    for (table, tags) in ["1, 'x'", "1, NULL", "NULL, 'x'", "2, 'yy'"].iter().enumerate() {
+        let row = |row: usize| {
+            let values = [
+                (0.05, random.random_range(-150..150).to_string()),
+                (0.0, (random.random_range(-3..4_i64) << 50).to_string()),
+                (0.5, random.random_range(250..=255).to_string()),
+                (0.0, format!("{}.5", random.random_range(-9..9))),
+                (0.1, format!("{:.2}", random.random_range(1_000.0..1_050.0))),
+                (0.97, random.random_range(0..9).to_string()),
+                (0.2, random.random_bool(0.3).to_string()),
+                (0.1, format!("'{}'", ["ok", "OK", "", "17", "failed"].choose(&mut random).unwrap())),
+            ];
+            let values = values
+                .map(|(nulls, value)| if random.random_bool(nulls) { "NULL".to_owned() } else { value });
+            format!("({}, {})", row * 1_000 + table, values.join(", "))
+        };
+        let values: String = (0..500).map(row).collect();
+        store.run(&format!("INSERT INTO t{table} USING s TAGS ({tags}) VALUES {values}")).unwrap();
+    }
+    store.set_batch_rows(230);
+    store
+}
+
+fn is_close(a: &Value, b: &Value) -> bool {
+    match (a, b) {
+        (Value::Array(a), Value::Array(b)) => {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_close(a, b))
+        }
+        _ if a.is_f64() && b.is_f64() => {
+            let (a, b) = (a.as_f64().unwrap(), b.as_f64().unwrap());
+            (a - b).abs() <= 1e-9 * a.abs().max(1.0)
+        }
+        _ => a == b,
+    }
+}
+
+/// Each statement must order its rows.
+fn compare(store: &mut Store, statements: &[String]) {
+    let settings = |parallelism| EngineSettings { parallelism, memory_bytes: 1 << 28 };
+    let plain = Engine::without_rules(&settings(1), &RULES).unwrap();
+    let ours = [1, 2].map(|cores| Engine::without_rules(&settings(cores), &RULES[1..2]).unwrap());
+    for (number, sql) in statements.iter().enumerate() {
+        let [expected, found] = [&plain, &ours[number % 2]].map(|engine| {
+            store.engine = engine.clone();
+            json!(rows(&store.query_anew(sql).unwrap_or_else(|error| panic!("{sql}: {error}"))))
+        });
+        assert!(store.explain(sql).iter().any(|line| line.contains("ByRuns: ")), "{sql}");
+        assert!(is_close(&found, &expected), "{sql}\n{found}\n{expected}");
+    }
+}
+
+const KEYS: [&str; 14] = [
+    "g",
+    "tbname",
+    "p, w",
+    "UPPER(w)",
+    "w IS NULL, g + 1",
+    "CONCAT(w, p)",
+    "b, u",
+    "i",
+    "p, i",
+    "big, tbname",
+    "FLOOR(d / 10), w",
+    "d, i",
+    "f",
+    "CASE WHEN w = 'ok' THEN u END",
+];
+
+const CALLS: [&str; 3] = [
+    "COUNT(*), COUNT(w), COUNT(p), SUM(i), SUM(big), SUM(u), AVG(d), AVG(rare), SUM(CASE WHEN w = 'ok' THEN f END)",
+    "MIN(i), MAX(u), MIN(f), MAX(d), MAX(rare), MIN(ts), MAX(w), STDDEV(d), VAR_POP(rare), VAR_SAMP(LENGTH(w))",
+    "COUNT(DISTINCT w), COUNT(DISTINCT g), COUNT(DISTINCT f), COUNT(DISTINCT i), SUM(DISTINCT u), CORR(d, i)",
+];
+
+fn grouped(calls: &[&str]) -> Vec<String> {
+    let mut statements = Vec::new();
+    for calls in calls {
+        statements.push(format!("SELECT {calls} FROM s"));
+        statements.push(format!("SELECT {calls} FROM t1 WHERE i > 1000"));
+        statements.push(format!("SELECT p, {calls} FROM s WHERE i > g OR w = p GROUP BY p ORDER BY p"));
+        for keys in KEYS {
+            let order = if keys.contains(", ") && !keys.starts_with("CONCAT") { "1, 2" } else { "1" };
+            statements.push(format!("SELECT {keys}, {calls} FROM s GROUP BY {keys} ORDER BY {order}"));
+        }
+    }
+    statements
+}
+
+#[test]
+fn the_dialect_agrees_with_datafusion() {
+    let selectors =
+        "FIRST(rare), LAST(w), LAST(rare), LAST_ROW(i), FIRST(p), SPREAD(i), HYPERLOGLOG(w), MODE(u)";
+    let mut statements = grouped(&[CALLS[0], CALLS[1], CALLS[2], selectors]);
+    for calls in CALLS.iter().chain([&selectors, &"MAX(u), ts, w", &"MIN(rare), ts, tbname"]) {
+        statements.extend([
+            format!("SELECT _wstart, {calls} FROM t2 INTERVAL(50s)"),
+            format!("SELECT _wstart, {calls} FROM s INTERVAL(5s)"),
+            format!("SELECT tbname, _wstart, {calls} FROM s PARTITION BY tbname INTERVAL(1m) ORDER BY 1, 2"),
+            format!("SELECT w, _wstart, {calls} FROM t0 PARTITION BY w INTERVAL(3m) ORDER BY 1, 2"),
+        ]);
+    }
+    for call in ["TOP(d, 3)", "BOTTOM(u, 5)", "TOP(rare, 4)"] {
+        for keys in ["tbname", "w", "b, u"] {
+            statements.push(format!("SELECT ts, {call}, p FROM s PARTITION BY {keys} ORDER BY ts"));
+        }
+    }
+    statements.push("SELECT DISTINCT w, p FROM s ORDER BY 1, 2".to_owned());
+    compare(&mut store(), &statements);
+}
+
+#[test]
+fn standard_sql_agrees_with_datafusion() {
+    let filtered = "count(*) FILTER (WHERE w = 'ok'), avg(big) FILTER (WHERE b), stddev(d) FILTER (WHERE i > 0), \
+        count(DISTINCT u) FILTER (WHERE p = 'x'), median(i), median(d), percentile_cont(0.3) WITHIN GROUP (ORDER BY d DESC), \
+        percentile_cont(0.9) WITHIN GROUP (ORDER BY d) FILTER (WHERE b), last_value(d ORDER BY ts), bool_or(b)";
+    let mut statements = grouped(&[CALLS[0], CALLS[1], filtered]);
+    // The cast fails for entries of the dictionary that the condition excludes.
+    statements.push("SELECT sum(CASE WHEN w = '17' AND i > 0 THEN CAST(w AS INT) END) FROM s".to_owned());
+    statements.push("SELECT sum(CAST(w AS INT)) FROM s WHERE w = '17' OR i > 1000 + g".to_owned());
+    statements.push(
+        "SELECT x, count(DISTINCT i) FROM (SELECT w AS x, i + 1 AS i FROM s) GROUP BY x ORDER BY x"
+            .to_owned(),
+    );
+    compare(&mut store().standard(), &statements);
+}
+
+#[test]
+fn a_constant_has_no_deviation_however_it_is_batched() {
+    answer(
+        &store(),
+        "SELECT STDDEV(f * 0 + 1000000.1) = 0, CORR(f * 0 + 0.1, i) FROM t0",
+        json!([[true, null]]),
+    );
+}
+
+/// There are more groups than a partial stage looks up before it passes keys through.
+#[test]
+fn many_groups_that_repeat_late_are_merged() {
+    let groups = "SELECT k % 150000 * 1000 AS k, count(*) AS n FROM (SELECT k FROM generate_series(1, 200000) AS a(k) \
+        UNION ALL SELECT k FROM generate_series(1, 10) AS b(k)) GROUP BY 1";
+    answer(
+        &store().standard(),
+        &format!("SELECT count(*), sum(n), max(n) FROM ({groups})"),
+        json!([[150_000, 200_010, 3]]),
+    );
+}
