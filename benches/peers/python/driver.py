@@ -13,6 +13,8 @@ import time
 import pyarrow as pa
 import pyarrow.compute  # noqa: F401, is pa.compute from here on
 
+import fleet_data
+
 
 def number(value):
     """What a cell adds to the sum by which answers are compared."""
@@ -29,6 +31,17 @@ def checked(answer, tags):
     names, rows = answer
     counted = [place for place, name in enumerate(names) if name not in tags]
     return len(rows), sum(number(row[place]) for row in rows for place in counted)
+
+
+def cells(answer: pa.Table) -> list[tuple[object, ...]]:
+    """The rows as JSON values, with timestamps in milliseconds."""
+
+    def plain(column: pa.ChunkedArray) -> pa.ChunkedArray:
+        if pa.types.is_temporal(column.type):
+            return column.cast(pa.timestamp("ms")).cast(pa.int64())
+        return column.cast(pa.float64()) if pa.types.is_decimal(column.type) else column
+
+    return list(zip(*(plain(column).to_pylist() for column in answer.columns), strict=True))
 
 
 class Calls:
@@ -75,6 +88,30 @@ class Calls:
             rows += count
             total += value
         return {"ms": ms, "rows": rows, "sum": total}
+
+    def write_fleet(self, file: str, minutes: int) -> dict[str, object]:
+        fleet_data.write(file, minutes)
+        return {}
+
+    def load_fleet(self, file: str) -> dict[str, object]:
+        self.table = "readings"
+        self.database.drop(self.table)
+        started = time.perf_counter()
+        self.database.load_fleet(file)
+        return {"seconds": time.perf_counter() - started}
+
+    def fleet_parquet(self, file: str) -> dict[str, object]:
+        return {"bytes": self.database.fleet_parquet(file)}
+
+    def reopen(self) -> dict[str, object]:
+        self.database.reopen()
+        return {}
+
+    def sql(self, text: str, with_rows: bool) -> dict[str, object]:
+        started = time.perf_counter()
+        answer = self.database.answer(text)
+        seconds = time.perf_counter() - started
+        return {"seconds": seconds, "cells": cells(answer) if with_rows else []}
 
 
 def serve(calls):

@@ -35,15 +35,33 @@ TYPES = {
     "DOUBLE": "Float64",
 }
 
+FLEET_COLUMNS = """ts DateTime64(3, 'UTC'), name LowCardinality(String), fleet LowCardinality(String),
+    model LowCardinality(String), load_capacity Int64, latitude Float64, longitude Float64, velocity Float64,
+    fuel_consumption Nullable(Float64), fuel_state Float64, temperature Nullable(Float64), current_load Int64,
+    status LowCardinality(Nullable(String))"""
+
 
 class Database:
     def __init__(self, folder):
+        self.folder = folder
         self.session = Session(folder)
         self.session.query("CREATE DATABASE peers")
         self.session.query("USE peers")
 
-    def create(self, table, columns):
+    def reopen(self) -> None:
+        self.session.close()
+        self.session = Session(self.folder)
+        self.session.query("USE peers")
+
+    def drop(self, table: str) -> None:
         self.session.query(f"DROP TABLE IF EXISTS {table} SYNC")
+
+    def load_fleet(self, file: str) -> None:
+        self.session.query(f"CREATE TABLE readings ({FLEET_COLUMNS}) ENGINE = MergeTree ORDER BY (name, ts)")
+        self.session.query(f"INSERT INTO readings FROM INFILE '{file}' FORMAT CSVWithNames")
+
+    def create(self, table, columns):
+        self.drop(table)
         columns = ", ".join(f"{name} {TYPES[kind]}" for name, kind in columns)
         self.session.query(f"CREATE TABLE {table} ({columns}) ENGINE = MergeTree ORDER BY (device, ts)")
 

@@ -37,8 +37,23 @@ class Database:
         self.path = os.path.join(folder, "rows.duckdb")
         self.connection = duckdb.connect(self.path)
 
-    def create(self, table, columns):
+    def reopen(self) -> None:
+        self.connection.close()
+        self.connection = duckdb.connect(self.path)
+
+    def drop(self, table: str) -> None:
         self.connection.execute(f"DROP TABLE IF EXISTS {table}")
+
+    def load_fleet(self, file: str) -> None:
+        self.connection.execute("CREATE TABLE readings AS FROM read_csv(?)", [file])
+
+    def fleet_parquet(self, file: str) -> int:
+        rows = "SELECT * EXCLUDE (fleet, model, load_capacity) FROM readings ORDER BY name, ts"
+        self.connection.execute(f"COPY ({rows}) TO '{file}' (FORMAT parquet, COMPRESSION zstd)")
+        return os.path.getsize(file)
+
+    def create(self, table, columns):
+        self.drop(table)
         columns = ", ".join(f"{name} {kind}" for name, kind in columns)
         self.connection.execute(f"CREATE TABLE {table} ({columns})")
 

@@ -23,8 +23,8 @@ use crate::data::Kind;
 use crate::error::{Error, Result};
 use crate::figures::{note, print_head, print_line};
 use crate::workload::{
-    Bench, acked, backup, cluster, filter, hanging_sink, idle, join, latency, mqtt, publish, rebalance,
-    rules, series, sinks, storage, stream, streams,
+    Bench, acked, backup, cluster, filter, fleet, hanging_sink, idle, join, latency, mqtt, publish,
+    rebalance, rules, series, sinks, storage, stream, streams,
 };
 
 /// That of `tidemark` itself. The clients of all peers are in this process, and allocate from it.
@@ -88,6 +88,8 @@ enum Row {
     Children,
     /// All of those four.
     Storage,
+    /// Import, size and 35 varied queries over noisy readings, against DuckDB and chDB.
+    Fleet,
     /// Windows, DIFF, INTERP and ASOF JOIN, against DuckDB.
     Series,
     /// Three nodes: replicated writes against NATS, the cost of replicas, failover, and idle CPU.
@@ -145,7 +147,7 @@ async fn run(args: Args) -> Result<()> {
         Row::All => [
             &QUEUE[..],
             &STORAGE,
-            &[Row::Series, Row::Cluster],
+            &[Row::Fleet, Row::Series, Row::Cluster],
             &INTEGRATIONS,
             &[Row::Rules, Row::Streams, Row::Backup],
         ]
@@ -176,6 +178,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<()> {
         Row::Hosts => storage::run(bench, Kind::Cpu).await?,
         Row::TimeOrder => storage::by_time(bench).await?,
         Row::Children => vec![storage::create_children(bench).await?],
+        Row::Fleet => fleet::run(bench).await?,
         Row::Series => series::run(bench).await?,
         Row::Cluster => cluster::run(bench).await?,
         Row::Mqtt => mqtt::ingest(bench).await?,

@@ -44,6 +44,44 @@ pub enum Call<'a> {
         /// Its parameters.
         params: &'a [Params],
     },
+    /// Generates the CSV file of the `fleet` workload.
+    WriteFleet {
+        /// Where to.
+        file: &'a Path,
+        /// Rows per truck.
+        minutes: u64,
+    },
+    /// Replaces the table `readings` with the rows of that file.
+    LoadFleet {
+        /// Where it is.
+        file: &'a Path,
+    },
+    /// Writes `readings` into a sorted Parquet file, with the truck's name but no other tag.
+    FleetParquet {
+        /// Where to.
+        file: &'a Path,
+    },
+    /// Closes and opens the database, which empties its caches.
+    Reopen {},
+    /// Runs a query once.
+    Sql {
+        /// The query.
+        text: &'a str,
+        /// Whether to return its cells.
+        with_rows: bool,
+    },
+}
+
+/// A value of an answer. Timestamps are milliseconds.
+#[derive(Clone, Debug, PartialEq, PartialOrd, Deserialize)]
+#[serde(untagged)]
+pub enum Cell {
+    /// NULL.
+    Null,
+    /// Any number.
+    Number(f64),
+    /// Any text.
+    Text(String),
 }
 
 /// What a query is about.
@@ -64,7 +102,7 @@ pub struct Params {
 #[serde(default)]
 pub struct Answer {
     error: Option<String>,
-    /// How long writing took.
+    /// How long writing, or the query of [`Call::Sql`], took.
     pub seconds: f64,
     /// The program's CPU seconds meanwhile.
     pub cpu_s: f64,
@@ -76,6 +114,8 @@ pub struct Answer {
     pub rows: u64,
     /// The sum of their numbers.
     pub sum: f64,
+    /// The rows of [`Call::Sql`].
+    pub cells: Vec<Vec<Cell>>,
 }
 
 /// The program, and the connection over which it is asked.

@@ -6,6 +6,7 @@ pub mod backlog;
 pub mod backup;
 pub mod cluster;
 pub mod filter;
+pub mod fleet;
 pub mod hanging_sink;
 pub mod idle;
 pub mod join;

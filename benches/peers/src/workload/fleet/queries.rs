@@ -1,0 +1,48 @@
+//! The queries of `queries.toml`, as each system is sent them.
+
+use model::SqlDialect;
+use serde::Deserialize;
+
+use crate::error::{Error, Result};
+use crate::peer::database::Kind;
+
+const TEN_MINUTES: &str = "$ten_minutes";
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Query {
+    pub name: String,
+    sql: String,
+    dialect: Option<String>,
+    chdb: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct File {
+    query: Vec<Query>,
+}
+
+pub fn all() -> Result<Vec<Query>> {
+    let file = toml::from_str::<File>(include_str!("queries.toml"));
+    Ok(file.map_err(|error| Error::Odd(format!("queries.toml: {error}")))?.query)
+}
+
+impl Query {
+    pub fn for_tidemark(&self) -> (SqlDialect, String) {
+        match &self.dialect {
+            Some(sql) => (SqlDialect::Tdengine, sql.clone()),
+            None => {
+                (SqlDialect::Standard, self.sql.replace(TEN_MINUTES, "date_bin(INTERVAL '10 minutes', ts)"))
+            }
+        }
+    }
+
+    pub fn for_peer(&self, kind: Kind) -> String {
+        match kind {
+            Kind::Chdb => {
+                self.chdb.as_ref().unwrap_or(&self.sql).replace(TEN_MINUTES, "toStartOfTenMinutes(ts)")
+            }
+            _ => self.sql.replace(TEN_MINUTES, "time_bucket(INTERVAL '10 minutes', ts)"),
+        }
+    }
+}
