@@ -1,5 +1,6 @@
 //! What an engine is built from.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,8 @@ pub struct Limits {
     pub memory_bytes: usize,
     /// The queries' share of that budget, and their parallelism.
     pub queries: EngineSettings,
+    /// The most bytes in the spill files of all queries. Zero forbids spilling.
+    pub query_spill_bytes: u64,
     /// Queries whose results stay unread this long are cancelled.
     pub result_idle_timeout: Duration,
     /// Sessions that are unused for this long end. Zero turns that off.
@@ -71,6 +74,8 @@ pub struct Components {
     pub clock: Arc<SystemClock>,
     /// Memory use of this node's vnodes, for SHOW VARIABLES.
     pub storage_memory: Arc<VnodeMemory>,
+    /// The directory of spill files.
+    pub spill_dir: PathBuf,
     /// The address at which clients reach this node, for SHOW DNODES.
     pub endpoint: String,
     /// Reaches the MQTT listeners of other nodes.

@@ -75,10 +75,12 @@ impl Engine {
             dnodes,
             clock,
             storage_memory,
+            spill_dir,
             endpoint,
             mqtt_relay,
         } = components;
-        let mut queries = QueryRuntime::new(&limits.queries, limits.blocking_threads)?;
+        let spill = query::memory::SpillSettings { dir: spill_dir, bytes_max: limits.query_spill_bytes };
+        let mut queries = QueryRuntime::new(&limits.queries, spill, limits.blocking_threads)?;
         if let Some(dnodes) = dnodes {
             queries = queries.in_cluster(dnodes);
         }

@@ -35,6 +35,7 @@ const COUNTERS: &[&str] = &[
     "tidemark_queries_total",
     "tidemark_query_failures_total",
     "tidemark_query_retries_total",
+    "tidemark_query_spilled_bytes_total",
     "tidemark_rebalances_total",
     "tidemark_stream_errors_total",
     "tidemark_subscribe_gaps_total",

@@ -27,7 +27,7 @@ use tokio::runtime::Handle;
 use crate::ast::Query;
 use crate::distributed::{Distributor, Dnodes, Executable, WorkerService, with_task_metrics};
 use crate::error::{from_datafusion, to_datafusion};
-use crate::memory::{Budget, QueryMemory};
+use crate::memory::{Budget, QueryMemory, SpillSettings};
 use crate::opaque::Opaque;
 use crate::operator::cooperative::hide_yields;
 use crate::operator::scan::VnodeTable;
@@ -40,6 +40,10 @@ use states::States;
 /// no more than this if all values are as long as their columns allow. Values that long are rare, batches of few rows
 /// are slow: more than what a scan puts into a batch.
 const BATCH_BYTES_MAX: usize = 16 << 20;
+/// It also takes at most the memory of queries divided by this, because a query holds about ten at a time,
+const BATCH_BUDGET_PART: usize = 64;
+/// unless that is less than a scan's batch.
+const BATCH_BYTES_MIN: usize = 1 << 20;
 /// And no fewer rows than this, which is the number of the largest BLOB values that fit.
 const BATCH_ROWS_MIN: usize = 4;
 
@@ -48,7 +52,7 @@ const BATCH_ROWS_MIN: usize = 4;
 pub struct EngineSettings {
     /// Threads that one query may keep busy.
     pub parallelism: usize,
-    /// Memory of all queries together; past it a query fails with `Code::OutOfMemory`.
+    /// Memory of all queries together. Past it sorts and aggregations spill, and others fail with `Code::OutOfMemory`.
     pub memory_bytes: usize,
 }
 
@@ -132,16 +136,26 @@ impl QueryStream {
 }
 
 impl Engine {
-    /// Sets DataFusion up.
+    /// An engine that does not spill.
     pub fn new(settings: &EngineSettings) -> Result<Self> {
         Self::without_rules(settings, &[])
     }
 
+    /// An engine whose queries spill to disk when they exceed its memory.
+    pub fn with_spill(settings: &EngineSettings, spill: SpillSettings) -> Result<Self> {
+        Self::build(settings, spill, &[])
+    }
+
     /// An engine without the named optimizer rules, for tests that compare answers with a rule on and off.
     pub fn without_rules(settings: &EngineSettings, disabled: &[&str]) -> Result<Self> {
-        let runtime = RuntimeEnvBuilder::new().build_arc().map_err(from_datafusion)?;
-        let states = |dialect| Opaque::new(States::new(dialect, settings.parallelism, &runtime, disabled));
-        let budget = Budget::new(settings.memory_bytes);
+        Self::build(settings, SpillSettings::default(), disabled)
+    }
+
+    fn build(settings: &EngineSettings, spill: SpillSettings, disabled: &[&str]) -> Result<Self> {
+        let budget = Budget::new(settings.memory_bytes, spill);
+        let runtime = RuntimeEnvBuilder::new().with_disk_manager_builder(budget.disk_manager());
+        let runtime = runtime.build_arc().map_err(from_datafusion)?;
+        let states = |dialect| Opaque::new(States::new(dialect, settings, &runtime, disabled));
         let (dialect, standard) = (states(SqlDialect::Tdengine), states(SqlDialect::Standard));
         Ok(Self { dialect, standard, budget, plans: Arc::default(), distributor: None })
     }
@@ -196,8 +210,10 @@ impl Engine {
             state.analyzer().execute_and_check((*plan.logical).clone(), state.config_options(), |_, _| {})?;
         tokio::task::yield_now().await;
         let optimized = state.optimizer().optimize(analyzed, state, |_, _| {})?;
+        let optimized = if plan.has_standard { crate::plan::use_shifts(&optimized)? } else { optimized };
         tokio::task::yield_now().await;
-        let rows = (BATCH_BYTES_MAX / row_bytes_max(&optimized)?.max(1)).max(BATCH_ROWS_MIN);
+        let bytes = (self.budget.bytes() / BATCH_BUDGET_PART).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX);
+        let rows = (bytes / row_bytes_max(&optimized)?.max(1)).max(BATCH_ROWS_MIN);
         let (columns, has_standard) = (plan.columns.clone(), plan.has_standard);
         if rows >= state.config().batch_size() {
             let physical = state.query_planner().create_physical_plan(&optimized, state).await?;
@@ -377,11 +393,15 @@ mod tests {
     /// The physical plan of `aggregates` averages of a column each.
     fn averages(aggregates: usize) -> Arc<dyn ExecutionPlan> {
         let calls: Vec<String> = (0..aggregates).map(|column| format!("AVG(c{column})")).collect();
-        physical_of(&calls.join(", "), aggregates).0
+        physical_of(&calls.join(", "), aggregates, &[]).0
     }
 
-    /// That of a SELECT of a table with so many columns.
-    fn physical_of(items: &str, columns: usize) -> (Arc<dyn ExecutionPlan>, Arc<SessionState>) {
+    /// That of a SELECT of a table with so many columns, without the `disabled` rules.
+    fn physical_of(
+        items: &str,
+        columns: usize,
+        disabled: &[&str],
+    ) -> (Arc<dyn ExecutionPlan>, Arc<SessionState>) {
         let columns = (0..columns).map(|column| {
             let values: ArrayRef = Arc::new(Int32Array::from(vec![1, 2]));
             (format!("c{column}"), values)
@@ -403,7 +423,9 @@ mod tests {
             relations.insert(name, Relation { database: Arc::new(database.clone()), kind, vnodes: vec![] });
         }
         let plan = plan(&query, &relations, &Session::default()).unwrap();
-        let engine = Engine::new(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }).unwrap();
+        let engine =
+            Engine::without_rules(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }, disabled)
+                .unwrap();
         (
             futures::executor::block_on(engine.prepare(&plan)).unwrap().physical,
             Arc::new(engine.dialect.narrow.clone()),
@@ -447,7 +469,7 @@ mod tests {
         for items in
             ["DISTINCT c0", "DISTINCT c0, c1", "c0, SUM(c1) FROM information_schema.w GROUP BY c0 --"]
         {
-            let (plan, state) = physical_of(items, 2);
+            let (plan, state) = physical_of(items, 2, &["RunLengthAggregate", "UseSpilling"]);
             let pool = Arc::new(Holders::default());
             let runtime =
                 RuntimeEnv { memory_pool: Arc::clone(&pool) as _, ..state.runtime_env().as_ref().clone() };

@@ -35,6 +35,9 @@ const REPLACEMENTS: &[(&str, &str)] = &[
 /// Converts a DataFusion error. One of our errors that passed through DataFusion comes back unchanged.
 #[must_use]
 pub fn from_datafusion(error: DataFusionError) -> Error {
+    if let Some(ours) = wrapped_in_io(error.find_root()) {
+        return ours.clone();
+    }
     match error.find_root() {
         DataFusionError::External(inner) => match inner.downcast_ref::<Error>() {
             Some(ours) => ours.clone(),
@@ -50,6 +53,19 @@ pub fn from_datafusion(error: DataFusionError) -> Error {
         }
         _ => Error::internal(&error),
     }
+}
+
+/// Our error, if it has passed through [`std::io::Write`], as that of a spill file does.
+fn wrapped_in_io(error: &DataFusionError) -> Option<&Error> {
+    let io = match error {
+        DataFusionError::IoError(io) => io,
+        DataFusionError::ArrowError(inner, _) => match &**inner {
+            ArrowError::IoError(_, io) => io,
+            _ => return None,
+        },
+        _ => return None,
+    };
+    io.get_ref()?.downcast_ref()
 }
 
 /// The error for a value that an Arrow kernel refuses.

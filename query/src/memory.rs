@@ -1,9 +1,13 @@
 //! The memory that all queries share: whoever holds rows for one says how many bytes, and is refused past the budget.
 //!
 //! DataFusion's operators say so themselves. What is ours does it here: scans of vnodes and the operators of
-//! [`crate::operator`].
+//! [`crate::operator`]. Sorts and aggregations are never refused: they are told when to spill to a [`SpillFile`].
 
+mod disk_manager;
 mod pool;
+mod spill_file;
+mod spillable;
+mod spilled;
 
 use std::sync::Arc;
 
@@ -11,7 +15,7 @@ use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{
     MemoryConsumer, MemoryPool, MemoryReservation, UnboundedMemoryPool,
 };
-use model::Result;
+use model::{Error, Result};
 
 use crate::error::from_datafusion;
 
@@ -19,6 +23,10 @@ use crate::error::from_datafusion;
 pub(crate) use pool::GROUPS;
 pub use pool::Waiting;
 pub(crate) use pool::{Budget, QueryPool};
+pub use spill_file::{SPILL_BYTES_DEFAULT, SPILL_FILE_PREFIX, SpillFile, SpillSettings};
+pub(crate) use spillable::Spillable;
+pub use spilled::SpilledBatches;
+pub(crate) use spilled::{plain_schema, with_schema};
 
 /// Bytes that the server holds, by `holder`: here `queries`, of vnodes `memtables`, `last_caches` and `merges`. Through the `metrics`
 /// facade, for whatever recorder the process has when the server starts.
@@ -58,6 +66,35 @@ impl QueryMemory {
     #[must_use]
     pub fn wait(&self) -> Waiting {
         QueryPool::of(&self.0).map(Waiting::new).unwrap_or_default()
+    }
+
+    /// Whether the query may add `bytes` to the cache of decoded blocks. All its scans together may add `bytes_max` or a
+    /// quarter of the budget, whichever is less, so that a large scan neither evicts the cache nor grows the process.
+    #[must_use]
+    pub fn admit_to_cache(&self, bytes: u64, bytes_max: u64) -> bool {
+        QueryPool::of(&self.0).map_or(bytes <= bytes_max, |pool| pool.admit_to_cache(bytes, bytes_max))
+    }
+
+    fn budget(&self) -> Option<&Arc<Budget>> {
+        self.0.downcast_ref::<QueryPool>().map(QueryPool::budget)
+    }
+
+    /// The size of the shared budget.
+    pub(crate) fn budget_bytes(&self) -> usize {
+        self.budget().map_or(usize::MAX, |budget| budget.bytes())
+    }
+
+    /// Memory for an operator that can release it.
+    pub(crate) fn spillable(&self) -> Spillable {
+        Spillable::new(self.budget().cloned())
+    }
+
+    /// Creates a temporary file. Blocks.
+    ///
+    /// # Errors
+    /// If spilling is turned off, or the file cannot be created.
+    pub fn spill_file(&self) -> Result<Arc<SpillFile>> {
+        self.budget().ok_or_else(|| Error::internal("a read outside a query cannot spill"))?.space().create()
     }
 
     /// A reservation of nothing yet, under a name that the error of a refusal shows.

@@ -44,9 +44,12 @@ pub struct ServeArgs {
     /// Memory budget for memtables, caches and queries [default: half of the machine's memory]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub memory_bytes: Option<usize>,
-    /// Share of that budget for all queries; a query that exceeds it fails [default: half, up to 1 GiB]
+    /// Share of that budget for all queries; beyond it a query spills or fails [default: half, up to 1 GiB]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub query_memory_bytes: Option<usize>,
+    /// Disk space for queries that exceed their memory; 0 for none [default: 100 GiB]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    pub query_spill_bytes: Option<usize>,
     /// Cancel queries whose results stay unread this long [default: 600000]
     #[arg(long, value_name = "MS")]
     pub result_idle_timeout_ms: Option<u64>,

@@ -45,6 +45,7 @@ pub async fn run(args: ServeArgs) -> Result<()> {
     let limits = Limits {
         memory_bytes: config.memory_bytes.value,
         queries: EngineSettings { memory_bytes: query_memory_bytes, ..EngineSettings::default() },
+        query_spill_bytes: config.query_spill_bytes.value,
         result_idle_timeout: Duration::from_millis(config.result_idle_timeout_ms.value),
         session_idle_timeout: Duration::from_millis(config.session_idle_timeout_ms.value),
         blocking_threads: super::descriptors::blocking_threads(),
@@ -108,6 +109,7 @@ fn load(args: &ServeArgs) -> Result<Config> {
         insecure: args.insecure.then_some(true),
         memory_bytes: args.memory_bytes,
         query_memory_bytes: args.query_memory_bytes,
+        query_spill_bytes: args.query_spill_bytes.map(|bytes| bytes as u64),
         result_idle_timeout_ms: args.result_idle_timeout_ms,
         session_idle_timeout_ms: args.session_idle_timeout_ms,
         wal_read_mode: args.wal_read_mode.clone(),

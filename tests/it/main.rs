@@ -67,6 +67,7 @@ mod security;
 mod seek_by_time;
 mod shell;
 mod snapshot_mode;
+mod spill;
 mod sql_cases;
 mod standard_sql;
 mod storage;

@@ -175,6 +175,7 @@ impl ClusterNode {
             dnodes: Some(Arc::new(QueryPeers::new(Arc::clone(peers), Arc::clone(vnodes)))),
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(vnodes.memory()),
+            spill_dir: vnodes.data_dir().spill_dir(),
             endpoint: self.endpoint.clone(),
             mqtt_relay: Arc::clone(&self.mqtt_relay),
         }

@@ -16,7 +16,7 @@ use model::{Error, Result};
 use proto::size::batch_bytes;
 use query::distributed::{Dnodes, WorkerService, is_transient};
 use query::engine::{EngineSettings, QueryRequest, QueryStream};
-use query::memory::QueryMemory;
+use query::memory::{QueryMemory, SpillSettings};
 use query::plan::{OutputColumn, Plan};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
@@ -37,6 +37,8 @@ const GLOBAL_QUEUE_INTERVAL: u32 = 2;
 /// The query engine and its threads.
 pub(crate) struct QueryRuntime {
     engine: query::engine::Engine,
+    /// The cores that one query may use.
+    pub(crate) parallelism: usize,
     /// Taken on drop, to shut it down without blocking.
     runtime: Option<Runtime>,
 }
@@ -49,12 +51,16 @@ impl fmt::Debug for QueryRuntime {
 
 impl QueryRuntime {
     /// Starts the threads.
-    pub(crate) fn new(settings: &EngineSettings, blocking_threads: usize) -> Result<Self> {
-        Self::with_threads(settings, settings.parallelism.max(1) * THREADS_PER_CORE, blocking_threads)
+    pub(crate) fn new(
+        settings: &EngineSettings,
+        spill: SpillSettings,
+        blocking_threads: usize,
+    ) -> Result<Self> {
+        let engine = query::engine::Engine::with_spill(settings, spill)?;
+        Self::with_threads(engine, settings.parallelism.max(1) * THREADS_PER_CORE, blocking_threads)
     }
 
-    fn with_threads(settings: &EngineSettings, threads: usize, blocking_threads: usize) -> Result<Self> {
-        let engine = query::engine::Engine::new(settings)?;
+    fn with_threads(engine: query::engine::Engine, threads: usize, blocking_threads: usize) -> Result<Self> {
         let runtime = Builder::new_multi_thread()
             .max_blocking_threads(blocking_threads)
             .worker_threads(threads)
@@ -64,7 +70,7 @@ impl QueryRuntime {
             .enable_all()
             .build()
             .map_err(|e| Error::internal("cannot start the query threads").caused_by(e))?;
-        Ok(Self { engine, runtime: Some(runtime) })
+        Ok(Self { engine, parallelism: threads.div_ceil(THREADS_PER_CORE), runtime: Some(runtime) })
     }
 
     /// Lets queries read the vgroups of other nodes, and serves the tasks of their queries.
@@ -308,7 +314,8 @@ mod tests {
 
     /// A runtime with one thread.
     fn queries() -> QueryRuntime {
-        QueryRuntime::with_threads(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 }, 1, 1).unwrap()
+        let engine = query::engine::Engine::new(&EngineSettings { parallelism: 1, memory_bytes: 1 << 20 });
+        QueryRuntime::with_threads(engine.unwrap(), 1, 1).unwrap()
     }
 
     /// A source with many batches that are always ready.

@@ -72,6 +72,7 @@ impl LocalNode {
             dnodes: None,
             clock: Arc::clone(&self.clock),
             storage_memory: Arc::clone(self.vnodes.memory()),
+            spill_dir: self.vnodes.data_dir().spill_dir(),
             endpoint,
             mqtt_relay: Arc::default(),
         }

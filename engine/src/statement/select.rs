@@ -62,7 +62,8 @@ impl Engine {
         let (mut deadline, mut pause) = (None, RETRY_PAUSE_MIN);
         loop {
             // This waits for leaders by itself, so its errors are final.
-            let relations = self.relations(session, cx, query, Purpose::Read).await?;
+            let mut relations = self.relations(session, cx, query, Purpose::Read).await?;
+            relations.split_vnodes(self.queries.parallelism);
             let error = match attempt(query.clone(), relations).await {
                 Err(error) if is_transient(&error) => error,
                 outcome => return outcome,

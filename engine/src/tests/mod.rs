@@ -43,6 +43,7 @@ impl Fixture {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
+            query_spill_bytes: 1 << 30,
             result_idle_timeout: Duration::from_secs(600),
             session_idle_timeout: Duration::from_secs(3_600),
             blocking_threads: 4,

@@ -20,7 +20,10 @@ use model::Error;
 use prost::Message as _;
 
 use crate::error::to_datafusion;
-use crate::function::{decode_udaf, decode_udf, encode_udaf, encode_udf};
+use crate::function::{Compiled, decode_udaf, decode_udf, encode_udaf, encode_udf};
+
+/// Marks an expression that is wrapped in [`Compiled`].
+const COMPILED: &[u8] = b"compiled";
 
 pub(super) fn encode_schema(schema: &Schema) -> DfResult<Vec<u8>> {
     Ok(protobuf::Schema::try_from(schema)?.encode_to_vec())
@@ -95,12 +98,16 @@ impl PhysicalProtoConverterExtension for Converter {
         expr: &Arc<dyn PhysicalExpr>,
         codec: &dyn PhysicalExtensionCodec,
     ) -> DfResult<PhysicalExprNode> {
-        let operands = Operands(RefCell::new(vec![Some(Arc::clone(expr))]));
+        let source = Compiled::source(expr);
+        let operands = Operands(RefCell::new(vec![Some(Arc::clone(source.unwrap_or(expr)))]));
         let mut nodes = Vec::new();
         while let Some(expr) = operands.take(nodes.len()) {
             nodes.push(serialize_physical_expr_with_converter(&expr, codec, &operands)?);
         }
-        let list = PhysicalExtensionExprNode { expr: Vec::new(), inputs: nodes };
+        let list = PhysicalExtensionExprNode {
+            expr: source.map_or_else(Vec::new, |_| COMPILED.to_vec()),
+            inputs: nodes,
+        };
         Ok(PhysicalExprNode { expr_id: None, expr_type: Some(ExprType::Extension(list)) })
     }
 
@@ -120,7 +127,8 @@ impl PhysicalProtoConverterExtension for Converter {
                 *slot = Some(expr);
             }
         }
-        operands.take(0).ok_or_else(|| malformed("an expression is empty"))
+        let expr = operands.take(0).ok_or_else(|| malformed("an expression is empty"))?;
+        Ok(if list.expr == COMPILED { Compiled::wrap(expr) } else { expr })
     }
 }
 

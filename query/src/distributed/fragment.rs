@@ -25,9 +25,10 @@ use crate::function::encode_udf;
 use crate::operator::aggregate::StrategyKind;
 use crate::operator::cooperative::{InsertYields, YieldExec};
 use crate::operator::scan::{Reading, ScanParts, VnodeScan};
+use crate::operator::spill::{SpillExec, UseSpilling};
 use crate::source::VnodeSource;
 
-/// A chain of operators over one scan, without its yield nodes.
+/// A chain of operators over one scan, without its yield and spill nodes.
 #[derive(Debug)]
 pub(super) struct Fragment {
     scan: ScanParts,
@@ -41,7 +42,7 @@ impl Fragment {
     /// `plan` as a fragment, with the vnodes of its scan. `None` if part of it must run on the coordinator.
     pub(super) fn of(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Option<(Self, &Sources)>> {
         let mut operators = Vec::new();
-        let mut node = YieldExec::below(plan);
+        let mut node = SpillExec::inner(YieldExec::below(plan));
         loop {
             if let Some(scan) = node.downcast_ref::<VnodeScan>() {
                 operators.reverse();
@@ -52,7 +53,7 @@ impl Fragment {
                 return Ok(None);
             }
             operators.push(Arc::clone(node));
-            node = YieldExec::below(input);
+            node = SpillExec::inner(YieldExec::below(input));
         }
     }
 
@@ -63,7 +64,7 @@ impl Fragment {
             let recompute = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
             plan = Arc::clone(operator).replace_children(vec![plan], recompute)?.reset_state()?;
         }
-        InsertYields.optimize(plan, &ConfigOptions::default())
+        executable(plan)
     }
 
     pub(super) fn encode(&self) -> DfResult<Vec<u8>> {
@@ -106,8 +107,14 @@ impl Fragment {
                 plan = strategy.apply(plan)?;
             }
         }
-        InsertYields.optimize(plan, &ConfigOptions::default())
+        executable(plan)
     }
+}
+
+/// Restores the nodes that a fragment omits.
+fn executable(plan: Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan>> {
+    let config = ConfigOptions::default();
+    InsertYields.optimize(UseSpilling.optimize(plan, &config)?, &config)
 }
 
 #[derive(Serialize, Deserialize)]

@@ -11,6 +11,7 @@ use crate::error::from_datafusion;
 use crate::memory::QueryMemory;
 use crate::source::{
     RowFilter, ScanColumn, ScanOrder, ScanRequest, TableFilter, TableListRequest, TagCondition, TimeRange,
+    TopN,
 };
 
 impl TableListRequest {
@@ -47,6 +48,7 @@ pub(super) struct WireScanRequest {
     row_filters: Vec<WireCondition<Vec<ColumnId>>>,
     order: ScanOrder,
     limit: Option<usize>,
+    top: Option<TopN>,
     as_of: Option<Version>,
 }
 
@@ -66,6 +68,7 @@ impl WireScanRequest {
             row_filters: request.row_filters.iter().map(row_filter).collect::<DfResult<_>>()?,
             order: request.order,
             limit: request.limit,
+            top: request.top.clone(),
             as_of: request.as_of,
         })
     }
@@ -86,6 +89,7 @@ impl WireScanRequest {
             row_filters: self.row_filters.into_iter().map(row_filter).collect::<DfResult<_>>()?,
             order: self.order,
             limit: self.limit,
+            top: self.top,
             as_of: self.as_of,
             memory: QueryMemory::default(),
         })

@@ -36,11 +36,15 @@ use datafusion::physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner as _}
 use datafusion::prelude::SessionConfig;
 use model::SqlDialect;
 
+use super::EngineSettings;
 use crate::operator::aggregate;
+use crate::operator::compile::CompileExpressions;
 use crate::operator::cooperative::InsertYields;
 use crate::operator::input_guard::GuardInputs;
 use crate::operator::join::MergeJoinPlanner;
 use crate::operator::node::{OperatorPlanner, ScanInTableOrder};
+use crate::operator::spill::{LimitConcurrency, UseSpilling, partitions_max};
+use crate::operator::top_n::PushTopNIntoScan;
 use crate::plan::MarkJoins;
 
 /// The states for the plans of one SQL mode.
@@ -55,7 +59,7 @@ impl States {
     /// `disabled` names optimizer rules to leave out.
     pub(super) fn new(
         dialect: SqlDialect,
-        parallelism: usize,
+        settings: &EngineSettings,
         runtime: &Arc<RuntimeEnv>,
         disabled: &[&str],
     ) -> Self {
@@ -63,7 +67,7 @@ impl States {
             SqlDialect::Tdengine => dialect_rules(),
             SqlDialect::Standard => standard_rules(),
         };
-        let mut physical = physical_rules(dialect);
+        let mut physical = physical_rules(dialect, settings.memory_bytes);
         logical.retain(|rule| !disabled.contains(&rule.name()));
         physical.retain(|rule| !disabled.contains(&rule.name()));
         let state = |partitions: usize| {
@@ -77,7 +81,8 @@ impl States {
                 .with_aggregate_functions(vec![first_value_udaf()])
                 .build()
         };
-        Self { narrow: state(1), wide: state(parallelism.max(1)) }
+        let partitions = settings.parallelism.clamp(1, partitions_max(settings.memory_bytes, usize::MAX));
+        Self { narrow: state(1), wide: state(partitions) }
     }
 }
 
@@ -137,7 +142,10 @@ fn standard_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
 }
 
 /// The rules over physical plans. DataFusion's others concern files, statistics and dynamic filters.
-fn physical_rules(dialect: SqlDialect) -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
+fn physical_rules(
+    dialect: SqlDialect,
+    budget_bytes: usize,
+) -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     let mut rules: Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> = vec![
         Arc::new(OutputRequirements::new_add_mode()),
         Arc::new(JoinSelection::new()),
@@ -151,8 +159,12 @@ fn physical_rules(dialect: SqlDialect) -> Vec<Arc<dyn PhysicalOptimizerRule + Se
         Arc::new(ProjectionPushdown::new()),
         Arc::new(aggregate::PUSH_BELOW_UNION),
         Arc::new(aggregate::PUSH_INTO_SCAN),
+        Arc::new(PushTopNIntoScan),
         Arc::new(aggregate::RUN_LENGTH),
     ];
+    rules.push(Arc::new(LimitConcurrency { budget_bytes }));
+    rules.push(Arc::new(UseSpilling));
+    rules.push(Arc::new(CompileExpressions));
     if dialect == SqlDialect::Standard {
         rules.push(Arc::new(GuardInputs));
     }

@@ -6,13 +6,28 @@ use std::future;
 use std::sync::{Arc, Weak};
 
 use datafusion::common::{DataFusionError, Result as DfResult};
+use datafusion::execution::disk_manager::DiskManagerBuilder;
 use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool, MemoryReservation};
 use metrics::Gauge;
 use model::{Code, Error};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::disk_manager::disk_manager;
+use super::spill_file::{SpillSettings, SpillSpace};
 use super::{MEMORY_BYTES, WAITING_ROWS};
+
+/// Holders that can spill may take the budget divided by this, all together.
+const SPILLABLE_PART: usize = 2;
+/// One of them may always keep the budget divided by this, so that it spills in large pieces and small queries never do,
+const SPILLABLE_FLOOR_PART: usize = 32;
+/// or this much if that is less.
+const SPILLABLE_FLOOR_BYTES_MAX: usize = 4 << 20;
+
+/// How the names of a repartitioning's queues begin. They have no bound of their own, and spill when they are refused.
+const QUEUE: &str = "RepartitionExec";
+/// One queue may take the budget divided by this.
+const QUEUE_PART: usize = 16;
 
 /// Rows that wait for clients may take the budget divided by this, all together.
 const WAITING_PART: usize = 2;
@@ -30,18 +45,24 @@ const FIRST_STEP: &str = "PartialHashAggregateStream";
 /// Its tables may take the budget divided by this.
 const FIRST_STEP_PART: usize = 64;
 
+/// One query may add 1/n of the budget to the cache of decoded blocks.
+const CACHE_FILL_DIVISOR: usize = 4;
+
 /// Bytes that all queries share.
 #[derive(Debug)]
 pub(crate) struct Budget {
     bytes: usize,
     used: Mutex<Used>,
     gauge: Gauge,
+    space: Arc<SpillSpace>,
 }
 
 #[derive(Debug, Default)]
 struct Used {
     /// Reserved by all queries.
     bytes: usize,
+    /// Of these, what can be spilled. It does not count against the other holders.
+    spillable_bytes: usize,
     /// Of these, rows of queries that wait for their clients.
     waiting_bytes: usize,
     /// Queries that wait for their clients, by their turn: whose rows they are, and how it is told that it is to end.
@@ -70,6 +91,8 @@ struct Own {
     rows_bytes: usize,
     /// Its turn among those that wait, if it does; another one may have ended that.
     turn: Option<u64>,
+    /// What its scans were allowed to add to the cache of decoded blocks.
+    cached_bytes: u64,
     /// By the ids of their holders.
     first_steps: HashMap<usize, FirstStep>,
 }
@@ -100,9 +123,47 @@ impl FirstStep {
 }
 
 impl Budget {
-    pub(crate) fn new(bytes: usize) -> Arc<Self> {
+    pub(crate) fn new(bytes: usize, spill: SpillSettings) -> Arc<Self> {
         let gauge = metrics::gauge!(MEMORY_BYTES, "holder" => "queries");
-        Arc::new(Self { bytes, used: Mutex::default(), gauge })
+        Arc::new(Self { bytes, used: Mutex::default(), gauge, space: SpillSpace::new(spill) })
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) const fn space(&self) -> &Arc<SpillSpace> {
+        &self.space
+    }
+
+    /// Makes DataFusion's operators spill to the same space as ours.
+    pub(crate) fn disk_manager(&self) -> DiskManagerBuilder {
+        disk_manager(Arc::clone(&self.space))
+    }
+
+    /// Records the new size of a holder that can spill. Returns whether it may keep that much.
+    pub(super) fn resize_spillable(&self, before: usize, bytes: usize) -> bool {
+        let mut used = self.used.lock();
+        used.bytes = used.bytes.saturating_sub(before).saturating_add(bytes);
+        used.spillable_bytes = used.spillable_bytes.saturating_sub(before).saturating_add(bytes);
+        self.show(&used);
+        let share = self.bytes / SPILLABLE_PART;
+        if bytes <= (self.bytes / SPILLABLE_FLOOR_PART).min(SPILLABLE_FLOOR_BYTES_MAX) {
+            used.bytes <= self.bytes.saturating_add(share)
+        } else {
+            used.spillable_bytes <= share && used.bytes <= self.bytes
+        }
+    }
+
+    /// Adds `bytes` to a queue that holds `before`, under the limits where `limited`.
+    fn grow_queue(&self, before: usize, bytes: usize, limited: bool) -> DfResult<()> {
+        let wanted = before.saturating_add(bytes);
+        let fits = self.resize_spillable(0, bytes) && wanted <= self.bytes / QUEUE_PART;
+        if limited && !fits {
+            self.resize_spillable(bytes, 0);
+            return Err(DataFusionError::ResourcesExhausted(format!("holder={QUEUE} wants={wanted}")));
+        }
+        Ok(())
     }
 
     /// The part of a query that begins.
@@ -152,6 +213,21 @@ impl Used {
 }
 
 impl QueryPool {
+    /// See [`super::QueryMemory::admit_to_cache`].
+    pub(super) fn admit_to_cache(&self, bytes: u64, bytes_max: u64) -> bool {
+        let mut own = self.own.lock();
+        let total = own.cached_bytes.saturating_add(bytes);
+        let fits = total <= bytes_max.min((self.budget.bytes / CACHE_FILL_DIVISOR) as u64);
+        if fits {
+            own.cached_bytes = total;
+        }
+        fits
+    }
+
+    pub(super) const fn budget(&self) -> &Arc<Budget> {
+        &self.budget
+    }
+
     pub(super) fn of(pool: &Arc<dyn MemoryPool>) -> Option<Arc<Self>> {
         pool.downcast_ref::<Self>().and_then(|pool| pool.this.upgrade())
     }
@@ -159,6 +235,9 @@ impl QueryPool {
     /// Adds to what is used, under the limits where `limited`.
     fn add(&self, reservation: &MemoryReservation, bytes: usize, limited: bool) -> DfResult<()> {
         let name = reservation.consumer().name();
+        if name.starts_with(QUEUE) {
+            return self.budget.grow_queue(reservation.size(), bytes, limited);
+        }
         let is_rows = WAITING_ROWS.contains(&name);
         let wanted = reservation.size().saturating_add(bytes);
         let bytes = counted(name, bytes);
@@ -172,8 +251,8 @@ impl QueryPool {
         let mut used = self.budget.used.lock();
         let used = &mut *used;
         let total = used.bytes.saturating_add(bytes);
-        if limited && total > self.budget.bytes {
-            let free = self.budget.bytes.saturating_sub(used.bytes);
+        let free = self.budget.bytes.saturating_sub(used.bytes.saturating_sub(used.spillable_bytes));
+        if limited && bytes > free {
             if let Some(step) = own.first_steps.get_mut(&reservation.consumer().id()) {
                 step.hands_on = true;
             }
@@ -223,6 +302,10 @@ impl MemoryPool for QueryPool {
 
     fn shrink(&self, reservation: &MemoryReservation, shrink: usize) {
         let name = reservation.consumer().name();
+        if name.starts_with(QUEUE) {
+            self.budget.resize_spillable(shrink, 0);
+            return;
+        }
         let shrink = counted(name, shrink);
         let mut own = self.own.lock();
         if let Some(step) = own.first_steps.get_mut(&reservation.consumer().id()) {
@@ -327,7 +410,7 @@ mod tests {
 
     #[test]
     fn all_queries_share_one_budget() {
-        let budget = Budget::new(100);
+        let budget = Budget::new(100, SpillSettings::default());
         let [a, b] = [query(&budget), query(&budget)];
         let of_a = a.reservation("groups");
         of_a.grow(70).unwrap();
@@ -341,8 +424,34 @@ mod tests {
     }
 
     #[test]
+    fn spillable_memory_has_half_and_never_causes_a_refusal() {
+        let budget = Budget::new(3_200, SpillSettings::default());
+        let [mut large, mut small] = [query(&budget).spillable(), query(&budget).spillable()];
+        assert!(large.resize(1_600));
+        assert!(small.resize(100), "a small query does not spill because of a large one");
+        assert!(!small.resize(101));
+        drop(small);
+        let rows = query(&budget).reservation(SCAN_ROWS);
+        rows.grow(3_200).unwrap();
+        assert!(!large.resize(1_600), "it makes room");
+        drop((large, rows));
+        assert_eq!(budget.used_bytes(), 0);
+    }
+
+    #[test]
+    fn queues_of_a_repartitioning_are_bounded() {
+        let budget = Budget::new(QUEUE_PART * 100, SpillSettings::default());
+        let queue = query(&budget).reservation("RepartitionExec[0]");
+        queue.grow(100).unwrap();
+        assert_eq!(code(queue.grow(1)), Code::OutOfMemory);
+        assert_eq!(budget.used_bytes(), 100);
+        drop(queue);
+        assert_eq!(budget.used_bytes(), 0);
+    }
+
+    #[test]
     fn groups_count_twice() {
-        let budget = Budget::new(100);
+        let budget = Budget::new(100, SpillSettings::default());
         let groups = query(&budget).reservation("SingleHashAggregateStream[0] ()");
         groups.grow(50).unwrap();
         assert_eq!(code(groups.grow(1)), Code::OutOfMemory);
@@ -354,7 +463,7 @@ mod tests {
 
     #[test]
     fn first_steps_of_aggregates_hand_on_before_they_are_large() {
-        let budget = Budget::new(FIRST_STEP_PART * 100);
+        let budget = Budget::new(FIRST_STEP_PART * 100, SpillSettings::default());
         let groups = query(&budget).reservation("PartialHashAggregateStream[0]");
         groups.resize(100).unwrap();
         assert_eq!(code(groups.resize(101)), Code::OutOfMemory, "it hands on what it has");
@@ -371,7 +480,7 @@ mod tests {
 
     #[test]
     fn what_waits_for_clients_leaves_half_to_others() {
-        let budget = Budget::new(100);
+        let budget = Budget::new(100, SpillSettings::default());
         let [a, b] = [query(&budget), query(&budget)];
         let of_a = a.reservation(RESULT_ROWS);
         of_a.grow(30).unwrap();
@@ -390,7 +499,7 @@ mod tests {
 
     #[test]
     fn who_has_waited_longest_makes_room() {
-        let budget = Budget::new(100);
+        let budget = Budget::new(100, SpillSettings::default());
         let queries = [query(&budget), query(&budget), query(&budget)];
         let rows = queries.each_ref().map(|query| query.reservation(RESULT_ROWS));
         for rows in &rows {
@@ -418,7 +527,7 @@ mod tests {
 
     #[test]
     fn who_waits_alone_goes_on_however_large_it_is() {
-        let budget = Budget::new(100);
+        let budget = Budget::new(100, SpillSettings::default());
         let [a, b] = [query(&budget), query(&budget)];
         let of_b = b.reservation(RESULT_ROWS);
         of_b.grow(10).unwrap();

@@ -3,6 +3,7 @@
 
 pub(crate) mod aggregate;
 pub(crate) mod barrier;
+pub(crate) mod compile;
 pub(crate) mod cooperative;
 pub(crate) mod fill;
 pub(crate) mod input_guard;
@@ -13,8 +14,10 @@ pub(crate) mod pushdown;
 mod run_sort;
 pub(crate) mod scan;
 pub(crate) mod sequence;
+pub(crate) mod spill;
 mod stored_time;
 mod stream_input;
+pub(crate) mod top_n;
 mod values;
 pub(crate) mod window;
 

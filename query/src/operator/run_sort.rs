@@ -1,7 +1,7 @@
 //! Sorts rows by keys and time when they arrive in long runs of equal keys, as the tables of a scan do.
 //!
 //! It orders the runs instead of the rows, and merges only the runs of one key that overlap in time. Like any sort, it
-//! holds its whole input. If query memory has no room for that, DataFusion's sort takes over and spills.
+//! holds its whole input. If query memory has no room for that, the external sort takes over.
 
 mod buffer;
 
@@ -14,7 +14,7 @@ use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::{EquivalenceProperties, LexOrdering};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
-use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PhysicalExpr, PlanProperties,
@@ -22,9 +22,8 @@ use datafusion::physical_plan::{
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use crate::error::to_datafusion;
 use crate::memory::QueryMemory;
-use crate::operator::stream_input::StreamInput;
+use crate::operator::spill::{partitions_max, sort};
 use buffer::RunBuffer;
 
 /// Sorts all partitions of its input into one. Equal rows keep the order of their partitions and of their arrival.
@@ -53,23 +52,26 @@ impl RunSortExec {
             let batches = self.input.execute(partition, Arc::clone(&context))?;
             partitions.push(batches.map_ok(move |batch| (partition, batch)).boxed());
         }
-        let mut input = stream::select_all(partitions);
-        let memory = QueryMemory::of(&context).reservation("rows of a sort");
+        let (memory, rows_max) = (QueryMemory::of(&context), context.session_config().batch_size().max(1));
+        let mut input =
+            stream::iter(partitions).flatten_unordered(partitions_max(memory.budget_bytes(), rows_max));
+        let mut memory = memory.spillable();
         let mut buffer = RunBuffer::new(&self.sort, &self.schema())?;
         while let Some((partition, batch)) = input.try_next().await? {
             buffer.push(partition, batch)?;
-            // The spilling sort needs room for a sorted copy of the rows that it takes over.
-            if memory.resize(buffer.bytes().saturating_mul(2)).is_err() {
+            if !memory.resize(buffer.bytes()) {
                 let held = stream::iter(buffer.into_batches().map(Ok));
                 let rest = input.map(|next| next.map(|(_, batch)| batch));
                 let rows = Box::pin(RecordBatchStreamAdapter::new(self.schema(), held.chain(rest)));
-                return Ok(SortExec::new(self.sort, StreamInput::plan(rows)?).execute(0, context)?.boxed());
+                return Ok(
+                    sort(&self.sort, None, rows, &context, &ExecutionPlanMetricsSet::new(), 0)?.boxed()
+                );
             }
         }
-        let rows_max = context.session_config().batch_size().max(1);
         let batches = std::iter::from_fn(move || {
             let batch = buffer.pop(rows_max).transpose();
-            memory.resize(buffer.bytes()).map_or_else(|error| Some(Err(to_datafusion(error))), |()| batch)
+            memory.resize(buffer.bytes());
+            batch
         });
         Ok(stream::iter(batches).boxed())
     }

@@ -27,6 +27,7 @@ mod result;
 mod row_query;
 mod select_list;
 mod series;
+mod shifts;
 mod source;
 mod subqueries;
 mod syntax;
@@ -43,6 +44,7 @@ use sqlparser::ast::Statement;
 pub(crate) use errors::standard_error;
 pub(crate) use mark_joins::MarkJoins;
 pub(crate) use row_query::{RowQuery, plan_row_query};
+pub(crate) use shifts::use_shifts;
 
 use crate::ast::StandardQuery;
 use crate::expr::Ty;

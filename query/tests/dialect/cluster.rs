@@ -43,13 +43,19 @@ impl Cluster {
     }
 
     pub(crate) fn with_worker(memory_bytes: usize, threads: &Runtime) -> Self {
+        Self::build(engine(memory_bytes), threads)
+    }
+
+    pub(crate) fn with_worker_engine(worker: Engine) -> Self {
+        Self::build(worker, &THREADS)
+    }
+
+    fn build(worker: Engine, threads: &Runtime) -> Self {
         let state = Arc::new(State::default());
-        let engine = |id, memory_bytes, service| {
-            let node = Node { id: DnodeId(id), state: Arc::clone(&state), service };
-            Engine::new(&EngineSettings { parallelism: 2, memory_bytes }).unwrap().in_cluster(Arc::new(node))
-        };
-        let worker = engine(2, memory_bytes, None);
-        let coordinator = engine(1, 1 << 28, worker.worker_service(threads.handle().clone()));
+        let node = |id, service| Arc::new(Node { id: DnodeId(id), state: Arc::clone(&state), service });
+        let worker = worker.in_cluster(node(2, None));
+        let coordinator =
+            engine(1 << 28).in_cluster(node(1, worker.worker_service(threads.handle().clone())));
         Self { coordinator, worker, state }
     }
 
@@ -60,6 +66,10 @@ impl Cluster {
         vnodes.push(vnode);
         Arc::new(RemoteVnode { vgroup, dnode: DnodeId(2) })
     }
+}
+
+fn engine(memory_bytes: usize) -> Engine {
+    Engine::new(&EngineSettings { parallelism: 2, memory_bytes }).unwrap()
 }
 
 #[derive(Debug)]

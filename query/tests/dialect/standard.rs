@@ -3,6 +3,7 @@
 //! The cases are in `standard/*.sql`. Each is a query, a line `----`, and the expected rows or `error CODE: text`.
 
 mod limits;
+mod plans;
 mod pushdown;
 mod results;
 

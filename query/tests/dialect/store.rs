@@ -82,6 +82,13 @@ impl Store {
         }
     }
 
+    /// As [`Self::distribute`], with `worker` as the other node's engine.
+    pub(crate) fn distribute_to(&mut self, layout: Layout, worker: Engine) {
+        let cluster = Cluster::with_worker_engine(worker);
+        self.engine = cluster.coordinator.clone();
+        self.cluster = Some((cluster, layout));
+    }
+
     /// Sets the most rows in one batch of a scan, for the databases that exist. The default is 3.
     pub(crate) fn set_batch_rows(&mut self, rows: usize) {
         let vnodes = self.databases.values_mut().flat_map(|database| &mut database.vnodes);

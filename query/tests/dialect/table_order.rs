@@ -5,6 +5,7 @@ use serde_json::json;
 
 use crate::acceptance::answer;
 use crate::oracle::rows;
+use crate::spill::{files, spilling};
 use crate::store::{Layout, Store};
 
 /// Neither names nor tags are in the order of creation. Some tables share a tag, and one has none.
@@ -83,10 +84,12 @@ fn runs_beyond_query_memory_are_spilled() {
     // With their notes, the rows take 70 MB.
     let mut store = fixture(10_000);
     store.set_batch_rows(500);
-    store.engine = Engine::new(&EngineSettings { parallelism: 2, memory_bytes: 100 << 20 }).unwrap();
+    let dir;
+    (store.engine, dir) = spilling(100 << 20, 1 << 30);
     let sql =
         "SELECT COUNT(note), MIN(step), MAX(step) FROM (SELECT note, DIFF(ts) step FROM m PARTITION BY g)";
     answer(&store, sql, json!([[69_995, 2, 10]]));
+    assert_eq!(files(&dir), Some(0));
 }
 
 #[test]

@@ -38,6 +38,16 @@ impl Default for MemoryVnode {
 }
 
 impl VnodeSource for MemoryVnode {
+    fn size(&self, relation: model::TableUid) -> Option<query::source::RelationSize> {
+        let tables = self.tables.lock().unwrap();
+        let is_part = |table: &&MemoryTable| match &table.info.kind {
+            TableKind::Normal { .. } => table.info.uid == relation,
+            TableKind::Child { stable, .. } => *stable == relation,
+        };
+        let rows: Vec<u64> = tables.values().filter(is_part).map(|table| table.rows.len() as u64).collect();
+        Some(query::source::RelationSize { tables: rows.len() as u64, rows: rows.iter().sum() })
+    }
+
     fn scan(&self, request: ScanRequest) -> Result<SendableRecordBatchStream> {
         let tables = self.tables.lock().unwrap();
         let mut batches = Vec::new();
@@ -51,12 +61,21 @@ impl VnodeSource for MemoryVnode {
             if !wanted || !filter_passes(table, request.table_filter.as_ref())? {
                 continue;
             }
-            let rows: Vec<&Vec<Value>> = table
+            let mut rows: Vec<&Vec<Value>> = table
                 .rows
                 .iter()
                 .filter(|((ts, _), _)| request.time.contains(*ts))
                 .map(|(_, row)| row)
                 .collect();
+            for filter in &request.row_filters {
+                match passing_rows(table, &rows, filter, &request) {
+                    Ok(passing) => rows = passing,
+                    Err(error) => {
+                        batches.push(Err(error));
+                        rows.clear();
+                    }
+                }
+            }
             for chunk in rows.chunks(self.batch_rows) {
                 batches.push(Ok(batch(table, chunk, &request)));
             }
@@ -78,6 +97,22 @@ impl VnodeSource for MemoryVnode {
         found.sort_by_key(|t| t.uid);
         Ok(Box::new(std::iter::once(Ok(found))))
     }
+}
+
+fn passing_rows<'r>(
+    table: &MemoryTable,
+    rows: &[&'r Vec<Value>],
+    filter: &query::source::RowFilter,
+    request: &ScanRequest,
+) -> datafusion::error::Result<Vec<&'r Vec<Value>>> {
+    if rows.is_empty() {
+        return Ok(Vec::new());
+    }
+    let columns = filter.columns.iter().copied().map(ScanColumn::Column).collect();
+    let request = ScanRequest { columns, schema: Arc::clone(&filter.schema), ..request.clone() };
+    let mask = filter.predicate.evaluate(&batch(table, rows, &request))?.into_array(rows.len())?;
+    let passing = rows.iter().zip(mask.as_boolean()).filter(|(_, passes)| *passes == Some(true));
+    Ok(passing.map(|(row, _)| *row).collect())
 }
 
 fn filter_passes(table: &MemoryTable, filter: Option<&query::source::TableFilter>) -> Result<bool> {

@@ -85,8 +85,10 @@ pub struct Config {
     pub insecure: Setting<bool>,
     /// Memory for rows that are not yet in files, caches and queries together, in bytes.
     pub memory_bytes: Setting<usize>,
-    /// The share of `memory_bytes` for queries. A query that exceeds it fails with [`Code::OutOfMemory`].
+    /// The share of `memory_bytes` for queries. A query that exceeds it spills, or fails with [`Code::OutOfMemory`].
     pub query_memory_bytes: Setting<usize>,
+    /// The most bytes in the spill files of all queries. 0 forbids spilling.
+    pub query_spill_bytes: Setting<u64>,
     /// Queries whose results stay unread this long are cancelled with [`Code::Terminated`].
     pub result_idle_timeout_ms: Setting<u64>,
     /// Sessions that are unused for this long end. 0 turns that off.
@@ -140,6 +142,7 @@ impl Config {
             insecure: Setting::by_default(false),
             memory_bytes: Setting::by_default((machine_bytes / 2).max(MEMORY_BYTES_MIN)),
             query_memory_bytes: Setting::by_default(EngineSettings::default().memory_bytes),
+            query_spill_bytes: Setting::by_default(query::memory::SPILL_BYTES_DEFAULT),
             result_idle_timeout_ms: Setting::by_default(RESULT_IDLE_TIMEOUT_MS),
             session_idle_timeout_ms: Setting::by_default(SESSION_IDLE_TIMEOUT_MS),
             wal_read_mode: Setting::by_default(ReadMode::default()),
@@ -165,6 +168,7 @@ impl Config {
             lay(&mut config.insecure, origin, layer.insecure);
             lay(&mut config.memory_bytes, origin, layer.memory_bytes);
             lay(&mut config.query_memory_bytes, origin, layer.query_memory_bytes);
+            lay(&mut config.query_spill_bytes, origin, layer.query_spill_bytes);
             lay(&mut config.result_idle_timeout_ms, origin, layer.result_idle_timeout_ms);
             lay(&mut config.session_idle_timeout_ms, origin, layer.session_idle_timeout_ms);
             lay(&mut config.wal_read_mode, origin, read_mode(layer.wal_read_mode)?);
@@ -333,6 +337,7 @@ impl fmt::Display for Config {
         print(f, "insecure", &self.insecure, ToString::to_string)?;
         print(f, "memory_bytes", &self.memory_bytes, ToString::to_string)?;
         print(f, "query_memory_bytes", &self.query_memory_bytes, ToString::to_string)?;
+        print(f, "query_spill_bytes", &self.query_spill_bytes, ToString::to_string)?;
         print(f, "result_idle_timeout_ms", &self.result_idle_timeout_ms, ToString::to_string)?;
         print(f, "session_idle_timeout_ms", &self.session_idle_timeout_ms, ToString::to_string)?;
         print(f, "wal_read_mode", &self.wal_read_mode, quoted)?;

@@ -27,7 +27,7 @@ use crate::execution::outcome::{Outcome, ResultStream};
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 use repeats::WrittenKeys;
-use spool::SpoolWriter;
+use spool::Spool;
 pub(crate) use syntax::InsertSelect;
 
 /// Batches are joined until they reach one of these sizes. A smaller result is validated whole before it is written.
@@ -222,15 +222,14 @@ impl Load<'_> {
             }
             return Ok(());
         }
-        let mut writer = SpoolWriter::create(first).await?;
+        let mut spool = Spool::create(self.engine.queries.memory()).await?.append(first).await?;
         while let Some(chunk) = chunks.read().await? {
-            writer = writer.append(chunk).await?;
+            spool = spool.append(chunk).await?;
         }
         drop(chunks);
-        let mut reader = writer.finish().await?;
-        while let Some((chunk, rest)) = reader.read().await? {
+        while let Some((chunk, rest)) = spool.read().await? {
             self.write(chunk).await?;
-            reader = rest;
+            spool = rest;
         }
         Ok(())
     }

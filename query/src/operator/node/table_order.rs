@@ -16,6 +16,7 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::windows::BoundedWindowAggExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use model::ColumnId;
 
@@ -42,7 +43,7 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
                 let exec = OperatorExec::new(input, None, Arc::clone(&exec.operator));
                 return Ok(Transformed::yes(Arc::new(exec) as Arc<dyn ExecutionPlan>));
             }
-            if node.is::<OperatorExec>() || node.is::<MergeJoinExec>() {
+            if node.is::<OperatorExec>() || node.is::<MergeJoinExec>() || node.is::<BoundedWindowAggExec>() {
                 return sort_inputs_by_runs(node);
             }
             if node.is::<OutputRequirementExec>() {

@@ -71,3 +71,29 @@ fn time_conditions_pass_through_views_of_both_modes() {
         assert_eq!(super::lines(&store.query(sql).unwrap(), store.session.zone), half);
     }
 }
+
+#[test]
+fn conditions_on_columns_and_the_limit_are_left_to_the_scan() {
+    let plan = plan("SELECT ts FROM meters WHERE voltage > 3 AND current * 2 < 100 LIMIT 2");
+    assert_eq!(plan.matches("rows where").count(), 2, "{plan}");
+    assert!(plan.contains("limit=2") && !plan.contains("FilterExec"), "{plan}");
+}
+
+#[test]
+fn a_condition_that_can_fail_stays_behind_one_that_the_scan_cannot_evaluate() {
+    let plan =
+        plan("SELECT ts FROM meters WHERE voltage + 1 <> group_id AND 10 / (voltage + 1 - 2) > 1 LIMIT 2");
+    assert!(
+        plan.contains("FilterExec") && !plan.contains("rows where") && !plan.contains("limit=2"),
+        "{plan}"
+    );
+}
+
+#[test]
+fn a_condition_that_becomes_constant_after_pushdown_still_applies() {
+    let sql =
+        "SELECT ts FROM (SELECT ts, voltage, 1 AS c FROM meters) t WHERE (voltage > 0 AND c = 2) OR c = 3";
+    assert!(
+        store("UTC", Layout::Local).query(sql).unwrap().batches.iter().all(|batch| batch.num_rows() == 0)
+    );
+}

@@ -1,0 +1,233 @@
+//! A hash aggregation that partitions its groups on disk.
+//!
+//! When memory runs out, the states of all groups are divided into [`Buckets`] by the hash of their keys. At the end each
+//! bucket is aggregated alone, and divided again if it is still too large. A bucket of one group cannot be divided: its
+//! distinct values are counted by another aggregation, and the rest of its state must fit in memory.
+
+mod buckets;
+mod distinct;
+mod table;
+
+use arrow::record_batch::RecordBatch;
+use datafusion::common::Result as DfResult;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
+use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode};
+
+use super::parts::Parts;
+use super::task::{self, Resources, Step, Task};
+use crate::error::to_datafusion;
+use crate::memory::{Reservation, Spillable};
+use buckets::{Bucket, Buckets};
+use distinct::{DistinctCounts, is_distinct_count};
+use table::{Definition, Table};
+
+/// Whether [`aggregate`] should execute `node`. DataFusion needs little memory for the others, or emits their groups early.
+pub(crate) fn can_aggregate(node: &AggregateExec) -> bool {
+    let keys = node.group_expr();
+    if node.limit_options().is_some() || *node.mode() == AggregateMode::PartialReduce {
+        return false;
+    }
+    if keys.is_true_no_grouping() {
+        return node.aggr_expr().iter().any(|call| is_distinct_count(call));
+    }
+    let is_unordered = match node.input_order_mode() {
+        InputOrderMode::Linear => true,
+        // A key that is constant counts as sorted.
+        InputOrderMode::PartiallySorted(_) => node.properties().output_ordering().is_none(),
+        InputOrderMode::Sorted => false,
+    };
+    let is_plain_partial = *node.mode() == AggregateMode::Partial
+        && keys.is_single()
+        && *node.input_order_mode() == InputOrderMode::Linear;
+    is_unordered && !is_plain_partial
+}
+
+/// Executes `node` over `input`. A partial stage emits its groups early instead of spilling them.
+pub(crate) fn aggregate(
+    node: &AggregateExec,
+    input: SendableRecordBatchStream,
+    context: &TaskContext,
+    metrics: &ExecutionPlanMetricsSet,
+    partition: usize,
+) -> DfResult<SendableRecordBatchStream> {
+    let aggregation = Aggregation::new(Definition::of(node)?, Resources::new(context, metrics, partition))?;
+    Ok(task::run(Box::new(aggregation), input, node.schema(), BaselineMetrics::new(metrics, partition)))
+}
+
+struct Aggregation {
+    definition: Definition,
+    resources: Resources,
+    table: Table,
+    memory: Spillable,
+    /// Counts the table instead of `memory` while its groups cannot be divided.
+    indivisible: Option<Reservation>,
+    source: Source,
+    /// What has left the table. The table takes nothing more until this is through.
+    outgoing: Option<Outgoing>,
+    /// How often the groups of `source` have been divided.
+    depth: u64,
+    /// Where they are spilled, once they are.
+    buckets: Option<Buckets>,
+    waiting: Vec<Bucket>,
+}
+
+enum Source {
+    Input,
+    /// A bucket and the index of its next batch.
+    Bucket(Bucket, usize),
+    /// A bucket of one group, before it is read into the table.
+    Counting(Box<DistinctCounts>),
+    Ended,
+}
+
+enum Outgoing {
+    Output(Parts),
+    Spill(Parts),
+}
+
+impl Task for Aggregation {
+    fn step(&mut self) -> DfResult<Step> {
+        if let Some(step) = self.send()? {
+            return Ok(step);
+        }
+        match std::mem::replace(&mut self.source, Source::Ended) {
+            Source::Input => {
+                self.source = Source::Input;
+                return Ok(Step::NeedsInput);
+            }
+            Source::Bucket(bucket, index) => self.read(bucket, index)?,
+            Source::Counting(mut counts) => {
+                self.source = if counts.step(&self.resources, &mut self.table)? {
+                    Source::Counting(counts)
+                } else {
+                    Source::Bucket(counts.into_bucket(), 0)
+                };
+            }
+            Source::Ended => {
+                self.waiting.extend(self.buckets.take().into_iter().flat_map(Buckets::into_filled));
+                let Some(bucket) = self.waiting.pop() else { return Ok(Step::Done) };
+                self.depth = bucket.depth;
+                self.indivisible =
+                    (!bucket.can_divide()).then(|| self.resources.memory.reservation("one group"));
+                self.source = if bucket.is_one_group() {
+                    Source::Counting(Box::new(DistinctCounts::new(bucket, &self.definition)))
+                } else {
+                    Source::Bucket(bucket, 0)
+                };
+            }
+        }
+        Ok(Step::Worked)
+    }
+
+    fn push(&mut self, batch: Option<RecordBatch>) -> DfResult<()> {
+        let Some(batch) = batch else {
+            self.source = Source::Ended;
+            return self.finish();
+        };
+        match self.definition.mode.input_mode() {
+            AggregateInputMode::Raw => self.table.add_rows(&self.definition, &batch)?,
+            AggregateInputMode::Partial => self.table.add_partial(&self.definition, &batch)?,
+        }
+        if self.reserve()? {
+            return Ok(());
+        }
+        if self.definition.mode == AggregateMode::Partial { self.emit() } else { self.spill() }
+    }
+}
+
+impl Aggregation {
+    fn new(definition: Definition, resources: Resources) -> DfResult<Self> {
+        Ok(Self {
+            table: Table::new(&definition)?,
+            definition,
+            memory: resources.memory.spillable(),
+            resources,
+            indivisible: None,
+            source: Source::Input,
+            outgoing: None,
+            depth: 0,
+            buckets: None,
+            waiting: Vec::new(),
+        })
+    }
+
+    /// Returns or spills the next part of what has left the table. `None` if nothing remains.
+    fn send(&mut self) -> DfResult<Option<Step>> {
+        match (&mut self.outgoing, &mut self.buckets) {
+            (None, _) => return Ok(None),
+            (Some(Outgoing::Output(parts)), _) => {
+                if let Some(batch) = parts.next() {
+                    return Ok(Some(Step::Output(batch?)));
+                }
+            }
+            (Some(Outgoing::Spill(parts)), buckets) => {
+                if let (Some(states), Some(buckets)) = (parts.next_slice(), buckets) {
+                    buckets.add(&states, self.definition.key_count(), &self.resources)?;
+                    return Ok(Some(Step::Worked));
+                }
+            }
+        }
+        (self.outgoing, self.indivisible) = (None, None);
+        self.memory.resize(0);
+        Ok(None)
+    }
+
+    fn read(&mut self, bucket: Bucket, index: usize) -> DfResult<()> {
+        if let Some(states) = bucket.states.get(index)? {
+            let (keys, states) = states.columns().split_at(self.definition.key_count());
+            self.table.add_states(keys, states)?;
+        }
+        let fits = self.reserve()?;
+        if index + 1 >= bucket.states.len() {
+            return self.finish();
+        }
+        self.source = Source::Bucket(bucket, index + 1);
+        if fits { Ok(()) } else { self.spill() }
+    }
+
+    /// Accounts for the table. Returns false if it must be emptied.
+    fn reserve(&mut self) -> DfResult<bool> {
+        // The margin is for the copies that growing and emitting make.
+        let bytes = self.table.bytes();
+        if let Some(reservation) = &self.indivisible {
+            return reservation.resize(2 * bytes).map(|()| true).map_err(to_datafusion);
+        }
+        let fits = match self.definition.mode {
+            AggregateMode::Partial => self.memory.fits_partial(bytes),
+            _ => self.memory.resize(bytes + bytes / 2),
+        };
+        Ok(fits && !self.table.is_full())
+    }
+
+    /// Empties the table at the end of its source.
+    fn finish(&mut self) -> DfResult<()> {
+        if self.buckets.is_some() { self.spill() } else { self.emit() }
+    }
+
+    fn take_table(&mut self) -> DfResult<Table> {
+        Ok(std::mem::replace(&mut self.table, Table::new(&self.definition)?))
+    }
+
+    fn emit(&mut self) -> DfResult<()> {
+        if let Some(groups) = self.take_table()?.into_output(&self.definition)? {
+            if self.indivisible.is_none() {
+                self.memory.resize(groups.get_array_memory_size());
+            }
+            self.outgoing = Some(Outgoing::Output(Parts::with_limit(groups, self.resources.output)));
+        }
+        Ok(())
+    }
+
+    fn spill(&mut self) -> DfResult<()> {
+        if self.buckets.is_none() {
+            self.buckets = Some(Buckets::new(&self.resources.create_file()?, self.depth + 1));
+        }
+        if let Some(states) = self.take_table()?.into_states()? {
+            self.memory.resize(states.get_array_memory_size());
+            self.outgoing = Some(Outgoing::Spill(Parts::with_limit(states, Buckets::limit(&self.resources))));
+        }
+        Ok(())
+    }
+}

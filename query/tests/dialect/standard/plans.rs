@@ -1,0 +1,79 @@
+//! Plans that replace DataFusion's: shifts for LAG and LEAD, sorts by runs, and the build side of a join.
+
+use model::Zone;
+
+use super::lines;
+use crate::store::{Layout, Store};
+
+/// Five tables of different lengths, some with the same tag. No two rows have the same time.
+fn fixture(layout: Layout) -> Store {
+    let mut store = Store::with("UTC", &["CREATE STABLE m (ts TIMESTAMP, v INT, w VARCHAR(4)) TAGS (g INT)"]);
+    for (table, tag) in ["2", "NULL", "1", "2", "NULL"].into_iter().enumerate() {
+        let values = (0..1 + 4 * table).map(|row| match (row + table) % 5 {
+            0 => format!("({}, NULL, NULL)", 10 * row + table),
+            v => format!("({}, {v}, 'w{}')", 10 * row + table, row % 3),
+        });
+        let values = values.collect::<Vec<_>>().join(" ");
+        store.run(&format!("INSERT INTO t{table} USING m TAGS ({tag}) VALUES {values}")).unwrap();
+    }
+    let mut store = store.standard();
+    store.distribute(layout);
+    store
+}
+
+fn answer(store: &Store, sql: &str) -> String {
+    lines(&store.query(sql).expect(sql), Zone::parse("UTC").unwrap())
+}
+
+#[test]
+fn shifts_agree_with_the_window_operator() {
+    let windows = [
+        "PARTITION BY tbname ORDER BY ts",
+        "PARTITION BY g ORDER BY ts",
+        "PARTITION BY g, g ORDER BY ts DESC",
+        "PARTITION BY v % 2, w ORDER BY v DESC, ts",
+        "ORDER BY ts",
+    ];
+    let calls = [
+        "lag(v) OVER x",
+        "lead(w, 2, 'none') OVER x",
+        "lag(ts, 3) OVER x, lead(v + 1, 1, -1) OVER x, lag(tbname, 100) OVER x",
+    ];
+    for layout in [Layout::Local, Layout::Mixed] {
+        let store = fixture(layout);
+        for (window, calls) in windows.iter().flat_map(|window| calls.map(|calls| (window, calls))) {
+            let sql = |more| format!("SELECT ts, {calls}, {more} FROM m WINDOW x AS ({window}) ORDER BY 1");
+            // Any other function keeps the window with DataFusion.
+            let (shifted, reference) = (sql("true"), sql("rank() OVER x > 0"));
+            let has_window = |sql: &str| store.explain(sql).join("\n").contains("WindowAggExec");
+            assert!(!has_window(&shifted) && has_window(&reference), "{shifted}");
+            assert_eq!(answer(&store, &shifted), answer(&store, &reference), "{shifted}");
+        }
+    }
+}
+
+#[test]
+fn windows_by_table_or_tag_need_no_full_sort() {
+    let store = fixture(Layout::Local);
+    let plan = |call: &str| store.explain(&format!("SELECT {call} FROM m")).join("\n");
+    let by_table = plan("lag(v) OVER (PARTITION BY tbname ORDER BY ts)");
+    assert!(!by_table.contains("Sort"), "{by_table}");
+    for call in ["lag(v)", "sum(v)"] {
+        let by_tag = plan(&format!("{call} OVER (PARTITION BY g ORDER BY ts)"));
+        assert!(by_tag.contains("SortByRuns") && !by_tag.contains("SortExec"), "{by_tag}");
+    }
+    let sums = "SELECT ts, sum(v) OVER (PARTITION BY g ORDER BY ts) FROM m ORDER BY ts";
+    assert_eq!(answer(&store, sums), answer(&store, &sums.replace("BY g", "BY g + 0")));
+}
+
+#[test]
+fn a_join_builds_from_its_smaller_side() {
+    let store = fixture(Layout::Local);
+    for from in ["m JOIN means ON m.g = means.g", "means JOIN m ON m.g = means.g"] {
+        let sql =
+            format!("WITH means AS (SELECT g, avg(v) mean FROM m GROUP BY g) SELECT v - mean FROM {from}");
+        let plan = store.explain(&sql).join("\n");
+        // The build side is printed first.
+        assert!(plan.rfind("AggregateExec").unwrap() < plan.find("VnodeScan").unwrap(), "{plan}");
+    }
+}
