@@ -13,7 +13,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::like::{Like, LikeOptions};
-use super::time::{Runs, floor_to_step, map_elapsed};
+use super::time::{Runs, floor_to_step, map_elapsed, map_shifted};
 use super::{Operand, bits, compare, floats, integers, text};
 use crate::calendar::{Calendar, WallClock, local};
 
@@ -223,6 +223,23 @@ fn times_are_grouped_as_the_wall_clock_shows_them() {
         let day = |ticks| local(ticks, precision, zone).map(|time| time.date().to_epoch_days().into());
         let days = Runs::days(&times, calendar).map::<Int64Type, ()>(&mut |ticks| Ok(day(ticks))).unwrap();
         assert_eq!(days, times.iter().map(|ticks| day(ticks?)).collect::<Int64Array>());
+    }
+}
+
+/// These zones changed their rules between 2019 and 2024.
+#[test]
+fn offsets_follow_changes_of_a_zones_rules_in_any_order() {
+    let mut rng = StdRng::seed_from_u64(9);
+    let ascending: Vec<i64> = (17_500..20_500).map(|day| day * 86_400_000).collect();
+    let descending: Vec<i64> = ascending.iter().rev().copied().collect();
+    let scattered: Vec<i64> = (0..3_000).map(|_| rng.random_range(0..4_000_000_000_000)).collect();
+    for name in ["America/Ciudad_Juarez", "America/Nuuk", "America/Sao_Paulo", "Africa/Cairo"] {
+        let calendar = Calendar { precision: Precision::Ms, zone: Zone::parse(name).unwrap() };
+        let offset = |ticks: &i64| i64::from(calendar.zone.offset_at(ticks / 1_000)) * 1_000;
+        for times in [&ascending, &descending, &scattered] {
+            let offsets = map_shifted(times, calendar, |ticks, wall| wall - ticks);
+            assert_eq!(offsets, Some(times.iter().map(offset).collect()), "{name}");
+        }
     }
 }
 

@@ -46,17 +46,22 @@ pub(crate) fn floor_to_step(values: &[i64], origin: i64, step: i64) -> Option<Ve
     Some(starts)
 }
 
+/// The most spans that [`Offsets`] keeps. With daylight saving time, they cover 32 years.
+const SPANS_MAX: usize = 64;
+
 /// Remembers a zone's offset, and the instants that have it.
 struct Offsets {
     calendar: Calendar,
     /// Lies within [`Self::ordinary`].
     span: Range<i64>,
     offset: i64,
+    /// The spans seen so far, with their offsets. Unordered times and the slots of NULLs alternate between them.
+    known: Vec<(Range<i64>, i64)>,
 }
 
 impl Offsets {
     fn new(calendar: Calendar) -> Self {
-        Self { calendar, span: 0..0, offset: 0 }
+        Self { calendar, span: 0..0, offset: 0, known: Vec::new() }
     }
 
     fn ordinary(&self) -> Range<i64> {
@@ -77,8 +82,13 @@ impl Offsets {
         if !self.ordinary().contains(&ticks) {
             return None;
         }
+        if let Some(known) = self.known.iter().find(|(span, _)| span.contains(&ticks)) {
+            (self.span, self.offset) = known.clone();
+            return Some(());
+        }
         let per_second = self.calendar.precision.ticks_per_second();
         let second = ticks / per_second;
+        let offset = self.calendar.zone.offset_at(second);
         let (mut start, mut end) = (0, ORDINARY_END_S);
         if let Zone::Named(zone) = self.calendar.zone {
             start = zone.last_transition(second).map_or(0, |transition| transition.clamp(0, second));
@@ -88,9 +98,19 @@ impl Offsets {
             {
                 end = next;
             }
+            // jiff skips the last transition of a compact zone file if the zone's recurring rule has none at that time.
+            while self.calendar.zone.offset_at(start) != offset {
+                start = start.midpoint(second + 1);
+            }
+            while self.calendar.zone.offset_at(end - 1) != offset {
+                end = end.midpoint(second + 1);
+            }
         }
         self.span = start * per_second..end * per_second;
-        self.offset = i64::from(self.calendar.zone.offset_at(second)) * per_second;
+        self.offset = i64::from(offset) * per_second;
+        if self.known.len() < SPANS_MAX {
+            self.known.push((self.span.clone(), self.offset));
+        }
         Some(())
     }
 }
