@@ -158,7 +158,8 @@ fn block_of(file: &OpenFile, leaf: usize, row: u64) -> Result<Range<u64>> {
 }
 
 /// Estimates what reading the sorted `ranges` of a leaf with [`Caching::Fill`] would add to the cache. Zero means
-/// that the read needs no I/O.
+/// that the read needs no I/O. The count stops once it exceeds what a query may add, because one wide value can give
+/// a file as many blocks as rows.
 pub(crate) fn uncached_bytes(file: &OpenFile, leaf: usize, ranges: &[Range<u64>]) -> u64 {
     let is_text = matches!(file.data_type(leaf), Some(DataType::Utf8 | DataType::Binary));
     let (mut bytes, mut next, mut group_end, mut row_bytes) = (0_u64, 0, 0, file.row_bytes(leaf));
@@ -179,6 +180,9 @@ pub(crate) fn uncached_bytes(file: &OpenFile, leaf: usize, ranges: &[Range<u64>]
             }
             if !file.cache.contains(file.number, Part::Block { leaf, first_row: block.start }) {
                 bytes = bytes.saturating_add((block.end - block.start).saturating_mul(row_bytes));
+            }
+            if bytes > file.cache.fill_bytes_max() {
+                return bytes;
             }
             next = block.end;
         }

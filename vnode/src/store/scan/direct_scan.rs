@@ -107,15 +107,17 @@ impl DirectScan {
         self.held_bytes
     }
 
-    /// Reads at most `rows_max` rows of the next block. Returns those that are visible and pass the filters, if any.
+    /// Reads at most `rows_max` visible rows of the next block. Returns those that pass the filters, if any.
     pub(super) fn next(
         &mut self,
         rows_max: usize,
         filters: &mut RowFilters,
         output: &Output,
     ) -> Result<Option<MergedBatch>, ScanError> {
-        let pieces = self.next_pieces(rows_max as u64);
-        let pieces = self.visible(pieces)?;
+        // Only visible rows count, or a small limit would pass over deleted rows one at a time.
+        let pieces = self.next_pieces(if self.visibility.is_some() { u64::MAX } else { rows_max as u64 });
+        let mut pieces = self.visible(pieces)?;
+        self.put_back_excess(&mut pieces, rows_max as u64);
         let Some(Range { start, end }) = span(&pieces) else { return Ok(None) };
         let rows = narrow(end - start);
         let visible = mask(&pieces, start, rows);
@@ -153,6 +155,18 @@ impl DirectScan {
         pieces
     }
 
+    /// Leaves the rows after the first `rows_max` of `pieces` to the next step.
+    fn put_back_excess(&mut self, pieces: &mut Vec<RowRange>, rows_max: u64) {
+        let mut excess = pieces.iter().map(RowRange::len).sum::<u64>().saturating_sub(rows_max);
+        while let Some(last) = pieces.last_mut().filter(|_| excess > 0) {
+            let cut = last.rows.end - excess.min(last.len());
+            self.ranges.push_front(RowRange { table: last.table, rows: cut..last.rows.end });
+            excess -= last.rows.end - cut;
+            last.rows.end = cut;
+            pieces.pop_if(|last| last.rows.is_empty());
+        }
+    }
+
     /// The parts of `pieces` that are in the time range and not deleted.
     fn visible(&mut self, pieces: Vec<RowRange>) -> Result<Vec<RowRange>> {
         let (Some(visibility), Some(span)) = (&self.visibility, span(&pieces)) else { return Ok(pieces) };
@@ -160,6 +174,9 @@ impl DirectScan {
         let mut times = Vec::new();
         for RowRange { table, rows } in pieces {
             visibility.times(table, &mut times);
+            if times.is_empty() {
+                continue;
+            }
             let covers = |all: TimeRange| times.iter().any(|time| time.intersect(all) == all);
             if ticks.is_none() && table_time(&self.file, table).is_some_and(covers) {
                 kept.push(RowRange { table, rows });

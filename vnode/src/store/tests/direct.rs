@@ -181,3 +181,18 @@ fn an_open_file_is_read_inline_and_yields_while_rows_are_rejected() {
     assert!(stream.next().now_or_never().is_none(), "the first poll is pending");
     assert!(futures::executor::block_on(stream.next()).is_none());
 }
+
+#[test]
+fn a_small_limit_passes_over_hidden_rows_block_by_block() {
+    let (mut fixture, _) = one_file();
+    fixture.delete(&Vec::from_iter(1..TABLES - 1), 0, DURATION);
+    fixture.delete(&[TABLES - 1], 502, 997);
+    let plan = ScanPlan { time: TimeRange { first: 500, ..TimeRange::ALL }, ..fixture.plan(&[]) };
+    let all = fixture.scan(plan.clone());
+    assert_eq!(all.len(), 504);
+    for limit in 1..7 {
+        let mut stream = fixture.store.snapshot().scan(ScanPlan { limit: Some(limit), ..plan.clone() });
+        let batch = stream.next().now_or_never().expect("a few steps suffice").unwrap().unwrap();
+        assert_eq!(rows(&[batch]), all[..limit]);
+    }
+}
