@@ -64,14 +64,20 @@ impl Part {
     fn plan(&self, mut request: ScanRequest) -> Result<(&StoreSnapshot, ScanPlan)> {
         // Any filter makes the planner list the tables.
         request.table_filter.get_or_insert_with(TableFilter::all);
+        let mut retry = self.division.get().is_none().then(|| request.clone());
         let (snapshot, mut plan, _) = self.planner.plan_scan(request, false)?;
         let Selection::Listed(tables, directory) = plan.tables else {
             return Err(Error::internal("a part of a scan has no list of tables"));
         };
         let division = self.division.get_or_init(|| {
+            retry = None;
             let starts = (1..self.count).filter_map(|part| tables.get(part * tables.len() / self.count));
             Division { snapshot, starts: starts.copied().collect() }
         });
+        if let Some(request) = retry {
+            // Another part fixed the snapshot meanwhile, so it may have tables that are newer than this list.
+            return self.plan(request);
+        }
         let is_own = |table: &TableUid| division.starts.partition_point(|start| start <= table) == self.index;
         plan.tables = Selection::listed(tables.iter().copied().filter(is_own).collect(), directory);
         Ok((&division.snapshot, plan))
