@@ -1,6 +1,7 @@
 //! Scans that skip rows by statistics or by a bound, against scans that read everything.
 
 mod filters;
+mod round_trip;
 mod top_n;
 
 use std::ops::Range;
