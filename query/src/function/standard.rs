@@ -12,6 +12,7 @@ mod date_part;
 mod definition;
 mod math;
 mod ordered_set;
+mod percentile_cont;
 mod planner;
 mod regex;
 mod sums;

@@ -122,6 +122,14 @@ fn aggregates() {
                     "7,0",
                 ),
                 ("percentile_cont(0.75) WITHIN GROUP (ORDER BY i), median(i) FROM m", "4.5,2.0"),
+                // The weight of the upper value is 1/256, which has eight decimals.
+                ("percentile_cont(0.001953125) WITHIN GROUP (ORDER BY i) FROM m", "0.0078125"),
+                ("percentile_cont(0.001953125) WITHIN GROUP (ORDER BY i::real) FROM m", "0.0078125"),
+                ("percentile_cont(0.001953125) WITHIN GROUP (ORDER BY i) FROM m GROUP BY g > 0", "0.0078125"),
+                (
+                    "percentile_cont(n, 0.00390625) OVER (ORDER BY n ROWS 1 PRECEDING) FROM generate_series(1, 3) AS n",
+                    "1.0;1.00390625;2.00390625",
+                ),
                 ("string_agg(s, '|' ORDER BY ts DESC) FROM m", "|12|añb"),
                 ("string_agg(s, '|' ORDER BY ts DESC), last_value(i ORDER BY ts) FROM d1", "12|añb,0"),
                 (

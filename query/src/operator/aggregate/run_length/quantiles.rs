@@ -1,7 +1,7 @@
 //! The accumulator of `median` and `percentile_cont` over DOUBLE.
 //!
-//! It has the states and results of DataFusion's, which copies all values several times. This one copies each value
-//! once, into chunks that never move, and selects the result without joining them.
+//! It has the states and results of the functions' own, which copy all values several times. This one copies each
+//! value once, into chunks that never move, and selects the result without joining them.
 
 use std::sync::Arc;
 
@@ -21,8 +21,6 @@ const CHUNK_VALUES_MAX: usize = 8_192;
 const SAMPLE_VALUES: usize = 4_096;
 /// Five standard deviations of a value's rank in the sample.
 const SAMPLE_MARGIN: usize = 160;
-/// DataFusion truncates the weight of the upper neighbor to six decimals.
-const WEIGHT_STEPS: f64 = 1e6;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Quantile {
@@ -58,9 +56,7 @@ impl Quantile {
         Some(match self {
             _ if position.fract() == 0.0 => lower,
             Self::Median => (lower + upper) / 2.0,
-            Self::Fraction(_) => {
-                lower + (upper - lower) * ((position.fract() * WEIGHT_STEPS).trunc() / WEIGHT_STEPS)
-            }
+            Self::Fraction(_) => lower + (upper - lower) * position.fract(),
         })
     }
 }
