@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use accumulator::field;
 use accumulator::{SelectorAccumulator, SelectorGroups, value_fields};
 pub(crate) use picker::{RowPicker, leading_rows};
-pub(crate) use rank::RowOrder;
+pub(crate) use rank::{RowOrder, is_number, numbers};
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
 

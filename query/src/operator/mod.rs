@@ -11,6 +11,7 @@ pub(crate) mod join;
 pub(crate) mod node;
 pub(crate) mod partition;
 pub(crate) mod pushdown;
+pub(crate) mod rank_limit;
 mod run_sort;
 pub(crate) mod scan;
 pub(crate) mod sequence;

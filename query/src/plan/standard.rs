@@ -23,6 +23,7 @@ mod operands;
 mod operators;
 mod patterns;
 mod provider;
+mod rank_limits;
 mod result;
 mod row_query;
 mod select_list;
@@ -43,6 +44,7 @@ use sqlparser::ast::Statement;
 
 pub(crate) use errors::standard_error;
 pub(crate) use mark_joins::MarkJoins;
+pub(crate) use rank_limits::limit_ranks;
 pub(crate) use row_query::{RowQuery, plan_row_query};
 pub(crate) use shifts::use_shifts;
 

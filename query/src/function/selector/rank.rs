@@ -128,12 +128,12 @@ impl Rank {
     }
 }
 
-fn is_number(data_type: &Arrow) -> bool {
+pub(crate) fn is_number(data_type: &Arrow) -> bool {
     data_type.is_integer() || matches!(data_type, Arrow::Float32 | Arrow::Float64 | Arrow::Timestamp(..))
 }
 
 /// Values as integers of the same order, or of the opposite one.
-pub(super) fn numbers(array: &ArrayRef, largest: bool) -> DfResult<Int64Array> {
+pub(crate) fn numbers(array: &ArrayRef, largest: bool) -> DfResult<Int64Array> {
     let numbers: Int64Array = match array.data_type() {
         // The bits of a float have its order, but for those of a negative one.
         Arrow::Float32 => array.as_primitive::<Float32Type>().unary(|v| {

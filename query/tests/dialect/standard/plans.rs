@@ -1,4 +1,4 @@
-//! Plans that replace DataFusion's: shifts for LAG and LEAD, sorts by runs, and the build side of a join.
+//! Plans that replace DataFusion's: shifts for LAG and LEAD, limited ranks, sorts by runs, and the build side of a join.
 
 use model::Zone;
 
@@ -48,6 +48,33 @@ fn shifts_agree_with_the_window_operator() {
             let has_window = |sql: &str| store.explain(sql).join("\n").contains("WindowAggExec");
             assert!(!has_window(&shifted) && has_window(&reference), "{shifted}");
             assert_eq!(answer(&store, &shifted), answer(&store, &reference), "{shifted}");
+        }
+    }
+}
+
+#[test]
+fn limited_ranks_agree_with_a_full_sort() {
+    let calls = [
+        "row_number() OVER (PARTITION BY tbname ORDER BY ts DESC)",
+        "row_number() OVER (PARTITION BY g ORDER BY v DESC, ts)",
+        "row_number() OVER (ORDER BY v NULLS FIRST, ts DESC)",
+        "rank() OVER (PARTITION BY g ORDER BY v)",
+        "rank() OVER (PARTITION BY w, g ORDER BY v DESC NULLS LAST)",
+    ];
+    for layout in [Layout::Local, Layout::Mixed] {
+        let store = fixture(layout);
+        let is_limited = |sql: &str| store.explain(sql).join("\n").contains("RankLimit");
+        for (call, bound) in calls.iter().flat_map(|call| ["= 1", "<= 5", "< 3 AND v < 4"].map(|n| (call, n)))
+        {
+            let sql =
+                |r| format!("SELECT ts, r FROM (SELECT *, {call} r FROM m) x WHERE {r} {bound} ORDER BY 1");
+            let (limited, reference) = (sql("r"), sql("abs(r)"));
+            assert!(is_limited(&limited) && !is_limited(&reference), "{limited}");
+            assert_eq!(answer(&store, &limited), answer(&store, &reference), "{limited}");
+        }
+        for calls in ["dense_rank() OVER x r", "rank() OVER x r, lead(v) OVER x", "rank() OVER x, v r"] {
+            let sql = format!("SELECT * FROM (SELECT {calls} FROM m WINDOW x AS (ORDER BY v)) y WHERE r < 3");
+            assert!(!is_limited(&sql), "{sql}");
         }
     }
 }
