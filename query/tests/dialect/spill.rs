@@ -120,6 +120,54 @@ fn aggregations_spill() {
 }
 
 #[test]
+fn groups_of_a_partly_sorted_input_spill_and_keep_its_order() {
+    let mut store = fixture();
+    let windows = "SELECT _wstart, s, COUNT(*) FROM t1 PARTITION BY s INTERVAL(6s) ORDER BY 1, 2";
+    check(&mut store, SqlDialect::Tdengine, &[windows]);
+    // A run of equal keys exceeds the memory, spans a few batches, or is a small part of one.
+    for key in ["g", "k", "v"] {
+        let groups = format!("FROM (SELECT {key}, s FROM m ORDER BY {key} LIMIT 20000) q GROUP BY {key}, s");
+        let counts = format!("SELECT {key}, s, count(*) {groups} ORDER BY 1, 2");
+        check(&mut store, SqlDialect::Standard, &[&counts, &format!("SELECT {key} {groups} ORDER BY 1")]);
+    }
+}
+
+fn two_rows() -> Store {
+    let statements = [
+        "CREATE STABLE m (ts TIMESTAMP, k INT) TAGS (g INT)",
+        "INSERT INTO t0 USING m TAGS (0) VALUES (1, 0) (2, 5)",
+    ];
+    Store::with("UTC", &statements).standard()
+}
+
+#[test]
+fn an_empty_input_has_a_grand_total() {
+    let store = two_rows();
+    for table in ["m", "t0"] {
+        for (sets, expected) in [
+            ("ROLLUP (k)", json!([[0, null]])),
+            ("CUBE (k, ts)", json!([[0, null]])),
+            ("GROUPING SETS ((k), (ts))", json!([])),
+        ] {
+            answer(
+                &store,
+                &format!("SELECT count(*), max(k) FROM {table} WHERE k > 9 GROUP BY {sets}"),
+                expected,
+            );
+        }
+    }
+}
+
+#[test]
+fn filter_guards_an_argument_beside_a_distinct_count() {
+    let mut store = two_rows();
+    let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };
+    store.engine = Engine::without_rules(&settings, &["RunLengthAggregate"]).unwrap();
+    let sql = "SELECT count(DISTINCT k), count(10 / k) FILTER (WHERE k <> 0) FROM m";
+    assert_eq!(run(&store, sql), [[json!(2), json!(1)]]);
+}
+
+#[test]
 fn distinct_counts_spill() {
     let queries = [
         "SELECT COUNT(DISTINCT s) FROM m",

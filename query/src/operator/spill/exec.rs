@@ -9,10 +9,13 @@ use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNod
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
 use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PhysicalExpr, PlanProperties};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{aggregate, can_aggregate, sort};
 
@@ -64,6 +67,24 @@ impl SpillExec {
 fn is_small(sort: &SortExec, context: &TaskContext) -> DfResult<bool> {
     Ok(sort.fetch().is_some_and(|rows| rows <= context.session_config().batch_size())
         || sort.input().properties().eq_properties.ordering_satisfy(sort.expr().clone())?)
+}
+
+/// `groups`, or if there are none, the row that each empty grouping set has even without input.
+fn or_grand_totals(
+    mut groups: SendableRecordBatchStream,
+    node: &AggregateExec,
+    context: Arc<TaskContext>,
+) -> SendableRecordBatchStream {
+    let (schema, node) = (groups.schema(), Arc::new(node.clone()));
+    let batches = stream::once(async move {
+        if let Some(first) = groups.next().await {
+            return Ok(stream::iter([first]).chain(groups).boxed());
+        }
+        let empty: Arc<dyn ExecutionPlan> = Arc::new(EmptyExec::new(node.input().schema()));
+        let keep = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Keep);
+        node.replace_children(vec![empty], keep)?.execute(0, context).map(|totals| totals.boxed())
+    });
+    Box::pin(RecordBatchStreamAdapter::new(schema, batches.try_flatten()))
 }
 
 impl DisplayAs for SpillExec {
@@ -125,7 +146,12 @@ impl ExecutionPlan for SpillExec {
         }
         if let Some(node) = self.inner.downcast_ref::<AggregateExec>().filter(|node| can_aggregate(node)) {
             let input = node.input().execute(partition, Arc::clone(&context))?;
-            return aggregate(node, input, &context, &self.metrics, partition);
+            let groups = aggregate(node, input, &context, &self.metrics, partition)?;
+            return Ok(if node.group_expr().has_grouping_set() {
+                or_grand_totals(groups, node, context)
+            } else {
+                groups
+            });
         }
         self.inner.execute(partition, context)
     }

@@ -6,14 +6,17 @@
 
 mod buckets;
 mod distinct;
+mod segments;
 mod table;
+
+use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use datafusion::common::Result as DfResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
-use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode};
+use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode, PhysicalExpr};
 
 use super::parts::Parts;
 use super::task::{self, Resources, Step, Task};
@@ -21,6 +24,7 @@ use crate::error::to_datafusion;
 use crate::memory::{Reservation, Spillable};
 use buckets::{Bucket, Buckets};
 use distinct::{DistinctCounts, is_distinct_count};
+use segments::Segments;
 use table::{Definition, Table};
 
 /// Whether [`aggregate`] should execute `node`. DataFusion needs little memory for the others, or emits their groups early.
@@ -41,7 +45,20 @@ pub(crate) fn can_aggregate(node: &AggregateExec) -> bool {
     let is_plain_partial = *node.mode() == AggregateMode::Partial
         && keys.is_single()
         && *node.input_order_mode() == InputOrderMode::Linear;
-    is_unordered && !is_plain_partial
+    (is_unordered && !is_plain_partial) || segment_keys(node).is_some()
+}
+
+/// The keys by which the input is sorted, if `node` has others too and must return finished groups in that order.
+fn segment_keys(node: &AggregateExec) -> Option<Vec<Arc<dyn PhysicalExpr>>> {
+    let InputOrderMode::PartiallySorted(sorted) = node.input_order_mode() else { return None };
+    let keys = node.group_expr();
+    if *node.mode() == AggregateMode::Partial
+        || !keys.is_single()
+        || node.properties().output_ordering().is_none()
+    {
+        return None;
+    }
+    sorted.iter().map(|index| keys.expr().get(*index).map(|(key, _)| Arc::clone(key))).collect()
 }
 
 /// Executes `node` over `input`. A partial stage emits its groups early instead of spilling them.
@@ -52,8 +69,12 @@ pub(crate) fn aggregate(
     metrics: &ExecutionPlanMetricsSet,
     partition: usize,
 ) -> DfResult<SendableRecordBatchStream> {
-    let aggregation = Aggregation::new(Definition::of(node)?, Resources::new(context, metrics, partition))?;
-    Ok(task::run(Box::new(aggregation), input, node.schema(), BaselineMetrics::new(metrics, partition)))
+    let (definition, resources) = (Definition::of(node)?, Resources::new(context, metrics, partition));
+    let task: Box<dyn Task> = match segment_keys(node) {
+        Some(keys) => Box::new(Segments::new(keys, Aggregation::new(definition.in_order(), resources)?)),
+        None => Box::new(Aggregation::new(definition, resources)?),
+    };
+    Ok(task::run(task, input, node.schema(), BaselineMetrics::new(metrics, partition)))
 }
 
 struct Aggregation {
@@ -126,10 +147,7 @@ impl Task for Aggregation {
             self.source = Source::Ended;
             return self.finish();
         };
-        match self.definition.mode.input_mode() {
-            AggregateInputMode::Raw => self.table.add_rows(&self.definition, &batch)?,
-            AggregateInputMode::Partial => self.table.add_partial(&self.definition, &batch)?,
-        }
+        self.add(&batch)?;
         if self.reserve()? {
             return Ok(());
         }
@@ -151,6 +169,18 @@ impl Aggregation {
             buckets: None,
             waiting: Vec::new(),
         })
+    }
+
+    /// Prepares for another input, once it is done.
+    fn restart(&mut self) {
+        (self.source, self.depth) = (Source::Input, 0);
+    }
+
+    fn add(&mut self, batch: &RecordBatch) -> DfResult<()> {
+        match self.definition.mode.input_mode() {
+            AggregateInputMode::Raw => self.table.add_rows(&self.definition, batch),
+            AggregateInputMode::Partial => self.table.add_partial(&self.definition, batch),
+        }
     }
 
     /// Returns or spills the next part of what has left the table. `None` if nothing remains.

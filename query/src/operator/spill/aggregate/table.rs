@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, Int64Array, RecordBatch};
-use arrow::compute::filter;
+use arrow::compute::filter_record_batch;
 use arrow_schema::{Field, Schema, SchemaRef};
 use datafusion::common::cast::as_boolean_array;
 use datafusion::common::{Result as DfResult, ScalarValue};
@@ -11,12 +11,12 @@ use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_plan::ExecutionPlan as _;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
 use datafusion::physical_plan::aggregates::{
     AggregateExec, AggregateMode, PhysicalGroupBy, evaluate_group_by,
 };
+use datafusion::physical_plan::{ExecutionPlan as _, InputOrderMode};
 
 use super::distinct::is_distinct_count;
 use crate::operator::aggregate::groups_accumulator;
@@ -31,6 +31,7 @@ pub(super) struct Definition {
     key_schema: SchemaRef,
     calls: Vec<Call>,
     schema: SchemaRef,
+    order: InputOrderMode,
 }
 
 struct Call {
@@ -51,13 +52,26 @@ impl Definition {
             key_schema: node.group_expr().group_schema(&node.input().schema())?,
             calls: calls.collect::<DfResult<_>>()?,
             schema: node.schema(),
+            order: InputOrderMode::Linear,
         })
     }
 
     /// The distinct values of one column.
     pub(super) fn distinct(schema: SchemaRef) -> Self {
         let keys = PhysicalGroupBy::new_single(vec![(Arc::new(Column::new("value", 0)), "value".to_owned())]);
-        Self { mode: AggregateMode::Single, keys, key_schema: Arc::clone(&schema), calls: Vec::new(), schema }
+        Self {
+            mode: AggregateMode::Single,
+            keys,
+            key_schema: Arc::clone(&schema),
+            calls: Vec::new(),
+            schema,
+            order: InputOrderMode::Linear,
+        }
+    }
+
+    /// Makes a table return its groups in the order of their first rows.
+    pub(super) fn in_order(self) -> Self {
+        Self { order: InputOrderMode::Sorted, ..self }
     }
 
     pub(super) fn key_count(&self) -> usize {
@@ -106,8 +120,8 @@ impl Table {
             };
             Ok((state, call.state_columns))
         });
-        let keys =
-            has_keys.then(|| new_group_values(Arc::clone(&definition.key_schema), &GroupOrdering::None));
+        let order = GroupOrdering::try_new(&definition.order)?;
+        let keys = has_keys.then(|| new_group_values(Arc::clone(&definition.key_schema), &order));
         Ok(Self { keys: keys.transpose()?, states: states.collect::<DfResult<_>>()?, groups: Vec::new() })
     }
 
@@ -139,30 +153,31 @@ impl Table {
     }
 
     pub(super) fn add_rows(&mut self, definition: &Definition, batch: &RecordBatch) -> DfResult<()> {
-        let evaluate = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(batch)?.into_array(batch.num_rows());
+        let evaluate = |expr: &Arc<dyn PhysicalExpr>, rows: &RecordBatch| {
+            expr.evaluate(rows)?.into_array(rows.num_rows())
+        };
         let mut inputs: Vec<(Vec<ArrayRef>, Option<BooleanArray>)> = Vec::new();
         for Call { function, filter, .. } in &definition.calls {
-            let args = function.expressions();
-            let args = args.iter().chain(function.order_bys().iter().map(|order| &order.expr)).map(evaluate);
-            let kept = filter.as_ref().map(evaluate).transpose()?;
+            let kept = filter.as_ref().map(|filter| evaluate(filter, batch)).transpose()?;
             let kept = kept.map(|kept| as_boolean_array(&kept).cloned()).transpose()?;
-            inputs.push((args.collect::<DfResult<_>>()?, kept));
+            // Without keys, an argument must cause no error on a row that FILTER rejects.
+            let rows = match &kept {
+                Some(kept) if self.keys.is_none() => &filter_record_batch(batch, kept)?,
+                _ => batch,
+            };
+            let args = function.expressions();
+            let args = args.iter().chain(function.order_bys().iter().map(|order| &order.expr));
+            inputs.push((args.map(|arg| evaluate(arg, rows)).collect::<DfResult<_>>()?, kept));
         }
         let grouping_sets =
             if self.keys.is_some() { evaluate_group_by(&definition.keys, batch)? } else { vec![Vec::new()] };
         for keys in grouping_sets {
             let count = self.intern(&keys)?;
             for ((state, _), (args, kept)) in self.states.iter_mut().zip(&inputs) {
-                match (state, kept) {
-                    (State::Groups(state), kept) => {
-                        state.update_batch(args, &self.groups, kept.as_ref(), count)?
-                    }
-                    (State::Ungrouped(state), None) => state.update_batch(args)?,
-                    (State::Ungrouped(state), Some(kept)) => {
-                        let args = args.iter().map(|arg| filter(arg, kept));
-                        state.update_batch(&args.collect::<Result<Vec<_>, _>>()?)?;
-                    }
-                    (State::Counted(_), _) => {}
+                match state {
+                    State::Groups(state) => state.update_batch(args, &self.groups, kept.as_ref(), count)?,
+                    State::Ungrouped(state) => state.update_batch(args)?,
+                    State::Counted(_) => {}
                 }
             }
         }
