@@ -8,6 +8,7 @@ use arrow::compute::take_arrays;
 use hashbrown::HashMap;
 use model::{Error, Result};
 
+use super::children::Child;
 use super::repeats::RowKey;
 
 /// The server's cost is partly per table of a write, so a batch grows until each table has this many rows on average.
@@ -41,9 +42,9 @@ pub struct Batches {
 }
 
 impl Batches {
-    /// Adds a row of the current block.
+    /// Adds a row of the current block. `children` are the tables that the numbers in keys stand for.
     #[inline]
-    pub fn push(&mut self, row: u32, key: RowKey, is_new_key: bool) {
+    pub fn push(&mut self, row: u32, key: RowKey, is_new_key: bool, children: &[Child]) {
         let index =
             if is_new_key { 0 } else { *self.repeated.entry(key).and_modify(|last| *last += 1).or_insert(1) };
         if self.pending.len() <= index {
@@ -55,7 +56,10 @@ impl Batches {
         if let Some((batch, has_rows)) = self.pending.get_mut(index).zip(self.has_rows.get_mut(key.table)) {
             batch.selected.push(row);
             batch.tables.push(key.table);
-            self.tables += usize::from(!std::mem::replace(has_rows, true));
+            if !std::mem::replace(has_rows, true) {
+                self.tables += 1;
+                self.bytes += children.get(key.table).map_or(0, Child::bytes);
+            }
         }
     }
 
@@ -92,5 +96,29 @@ impl Batches {
         self.has_rows.fill(false);
         (self.rows, self.bytes, self.tables) = (0, 0, 0);
         self.pending.drain(..).filter(|batch| !batch.tables.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Value;
+
+    use super::*;
+
+    #[test]
+    fn tags_count_toward_the_size_once_per_table() {
+        let child = |number| Child {
+            name: format!("t{number}"),
+            tags: vec![Value::Text("x".repeat(BYTES_MAX / 1_000))],
+        };
+        let children: Vec<_> = (0..1_000).map(child).collect();
+        for (tables, is_full) in [(10, false), (1_000, true)] {
+            let mut batches = Batches::default();
+            for row in 0..1_000_u32 {
+                let key = RowKey { table: row as usize % tables, ticks: row.into(), composite: 0 };
+                batches.push(row, key, true, &children);
+            }
+            assert_eq!(batches.is_full(), is_full, "tables={tables}");
+        }
     }
 }

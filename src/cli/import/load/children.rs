@@ -23,6 +23,18 @@ pub struct Child {
     pub tags: Vec<Value>,
 }
 
+impl Child {
+    /// About what it adds to a write that names it.
+    pub fn bytes(&self) -> usize {
+        let tags = self.tags.iter().map(|tag| match tag {
+            Value::Text(text) => text.len(),
+            Value::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        });
+        self.name.len() + self.tags.len() * size_of::<u64>() + tags.sum::<usize>()
+    }
+}
+
 /// The spellings of the rows of one block.
 pub struct ChildRefs {
     thread: usize,

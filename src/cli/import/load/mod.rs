@@ -148,7 +148,7 @@ impl Load<'_, '_> {
             let is_new_key = self.outcome.repeats.insert(key);
             self.outcome.rows += 1;
             if let Some(output) = &mut self.output {
-                output.batches.push(index, key, is_new_key);
+                output.batches.push(index, key, is_new_key, &self.children.all);
                 if output.batches.are_too_many() {
                     output.batches.take_rows(&block.arrays)?;
                     output.send(&self.children)?;
