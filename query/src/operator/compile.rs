@@ -12,6 +12,7 @@ use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 
 use super::aggregate::StrategyKind;
+use super::spill::SpillExec;
 use crate::function::Compiled;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -59,7 +60,7 @@ fn compiled(node: &Plan) -> DfResult<Option<Plan>> {
 
 /// `None` for a column or a constant, and for the result of an aggregation, which rarely has enough rows to gain.
 fn wrapped(expr: &Arc<dyn PhysicalExpr>, input: &Plan) -> Option<Arc<dyn PhysicalExpr>> {
-    let is_aggregated = input.is::<AggregateExec>() || StrategyKind::of(input).is_some();
+    let is_aggregated = SpillExec::inner(input).is::<AggregateExec>() || StrategyKind::of(input).is_some();
     (!is_aggregated && !expr.children().is_empty()).then(|| Compiled::wrap(Arc::clone(expr)))
 }
 

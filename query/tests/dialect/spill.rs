@@ -159,10 +159,9 @@ fn an_empty_input_has_a_grand_total() {
 }
 
 #[test]
-fn filter_guards_an_argument_beside_a_distinct_count() {
-    let mut store = two_rows();
-    let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };
-    store.engine = Engine::without_rules(&settings, &["RunLengthAggregate"]).unwrap();
+fn filter_guards_an_argument_that_can_fail() {
+    let store = two_rows();
+    assert_eq!(run(&store, "SELECT count(10 / k) FILTER (WHERE k <> 0) FROM m"), [[json!(1)]]);
     let sql = "SELECT count(DISTINCT k), count(10 / k) FILTER (WHERE k <> 0) FROM m";
     assert_eq!(run(&store, sql), [[json!(2), json!(1)]]);
 }

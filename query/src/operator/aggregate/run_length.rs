@@ -26,9 +26,10 @@ mod tests;
 
 use std::sync::Arc;
 
+use arrow_schema::{DataType, Schema};
 use datafusion::common::Result as DfResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, InputOrderMode, PhysicalExpr};
 
@@ -42,7 +43,10 @@ use stage::{Release, Stage};
 pub(crate) const RUN_LENGTH: AggregateRule = AggregateRule { name: "RunLengthAggregate", rewrite };
 
 fn rewrite(aggregate: &AggregateExec) -> Replacement {
-    if aggregate.group_expr().has_grouping_set() || aggregate.limit_options().is_some() {
+    if aggregate.group_expr().has_grouping_set()
+        || aggregate.limit_options().is_some()
+        || has_guard(aggregate)
+    {
         return Ok(None);
     }
     match (aggregate.mode(), release_of(aggregate)) {
@@ -55,6 +59,29 @@ fn rewrite(aggregate: &AggregateExec) -> Replacement {
         }
         _ => Ok(None),
     }
+}
+
+/// Whether a FILTER may keep an argument from failing. Without keys, DataFusion filters before it evaluates arguments.
+fn has_guard(aggregate: &AggregateExec) -> bool {
+    let schema = aggregate.input().schema();
+    let mut calls = aggregate.aggr_expr().iter().zip(aggregate.filter_expr());
+    aggregate.group_expr().is_true_no_grouping()
+        && calls.any(|(call, filter)| {
+            filter.is_some() && call.expressions().iter().any(|arg| can_fail(arg, &schema))
+        })
+}
+
+/// False only for constants, columns and casts that widen them.
+fn can_fail(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
+    let Some(cast) = expr.downcast_ref::<CastExpr>() else {
+        return !expr.is::<Column>() && !expr.is::<Literal>();
+    };
+    let widens = cast.expr().data_type(schema).is_ok_and(|from| match cast.cast_type() {
+        DataType::Float64 => from.is_numeric(),
+        DataType::Decimal128(20.., 0) => from.is_integer(),
+        _ => cast.is_bigger_cast(&from),
+    });
+    !widens || can_fail(cast.expr(), schema)
 }
 
 /// Executes an aggregation of rows by runs.
