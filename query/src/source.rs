@@ -3,6 +3,7 @@
 //! A relation is resolved before planning (the only asynchronous step), so that planning itself is a pure function of
 //! the tree and of what its names meant.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -173,17 +174,25 @@ impl Relations {
 
     /// Splits the vnodes of super tables that have fewer of them than `parallelism`, so that each core has one to scan.
     pub fn split_vnodes(&mut self, parallelism: usize) {
+        self.split_once(parallelism, &mut BTreeMap::new());
+    }
+
+    /// All names of a super table get the same parts, because a cached plan binds its scans by uid.
+    fn split_once(&mut self, parallelism: usize, done: &mut BTreeMap<TableUid, Vec<Arc<dyn VnodeSource>>>) {
         for (_, Relation { kind, vnodes, .. }) in &mut self.known {
             let parts_max = parallelism / vnodes.len().max(1);
             match kind {
-                RelationKind::View(view) => Arc::make_mut(view).relations.split_vnodes(parallelism),
-                RelationKind::Stable(stable)
-                    if parts_max > 1 && vnodes.iter().all(|v| v.remote().is_none()) =>
-                {
+                RelationKind::View(view) => Arc::make_mut(view).relations.split_once(parallelism, done),
+                RelationKind::Stable(stable) => {
+                    let is_split = parts_max > 1 && vnodes.iter().all(|vnode| vnode.remote().is_none());
                     let parts = |vnode: &Arc<dyn VnodeSource>| {
-                        vnode.split(stable.uid, parts_max).unwrap_or_else(|| vec![Arc::clone(vnode)])
+                        let parts = if is_split { vnode.split(stable.uid, parts_max) } else { None };
+                        parts.unwrap_or_else(|| vec![Arc::clone(vnode)])
                     };
-                    *vnodes = vnodes.iter().flat_map(parts).collect();
+                    *vnodes = done
+                        .entry(stable.uid)
+                        .or_insert_with(|| vnodes.iter().flat_map(parts).collect())
+                        .clone();
                 }
                 _ => {}
             }

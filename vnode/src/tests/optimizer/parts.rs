@@ -1,5 +1,6 @@
 //! A vnode that is split into parts gives the answers of the whole.
 
+use query::ast::ObjectName;
 use query::engine::{Engine, EngineSettings, QueryRequest};
 use query::plan::{plan, relations_named};
 use query::source::{Relation, RelationKind};
@@ -57,5 +58,19 @@ async fn all_parts_show_the_version_of_the_first_scan() {
     }
     assert_ne!(rows(engine.answer(fixture.question(sql)).await, sql).await.unwrap(), before);
     assert_eq!(rows(engine.execute(&parted).await, sql).await.unwrap(), before);
+    fixture.close().await;
+}
+
+#[tokio::test]
+async fn all_names_of_a_super_table_get_the_same_parts() {
+    let fixture = Fixture::new(0, &mut ChaCha8Rng::seed_from_u64(0)).await;
+    let whole = fixture.question("SELECT v FROM s");
+    let (name, qualified) = (relations_named(&whole.query).remove(0), ObjectName::new(Some("d"), "s"));
+    // As if the table had grown between the two lookups.
+    let grown = in_parts(&fixture, whole.clone(), 3).relations.get(&name).unwrap().clone();
+    let mut relations = whole.relations;
+    relations.insert(qualified.clone(), grown);
+    relations.split_vnodes(64);
+    assert_eq!(relations.get(&name).unwrap().vnodes.len(), relations.get(&qualified).unwrap().vnodes.len());
     fixture.close().await;
 }
