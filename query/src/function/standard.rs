@@ -8,6 +8,7 @@ mod arithmetic;
 mod catalog;
 mod checks;
 pub(super) mod codec;
+mod corr;
 mod date_part;
 mod definition;
 mod math;

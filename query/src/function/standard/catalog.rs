@@ -8,6 +8,7 @@ use datafusion::functions_aggregate::all_default_aggregate_functions;
 use datafusion::functions_window::all_default_window_functions;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
 
+use super::corr::Corr;
 use super::ordered_set::OrderedSet;
 use super::percentile_cont::PercentileCont;
 use super::udf::{StandardUdf, calendar, callable};
@@ -21,7 +22,7 @@ const SCALARS: &str = "coalesce greatest least nullif nvl \
     split_part starts_with strpos to_hex translate upper make_date";
 
 const AGGREGATES: &str = "any_value approx_distinct approx_median approx_percentile_cont avg bit_and bit_or bit_xor \
-    bool_and bool_or corr count covar_pop covar_samp first_value grouping last_value max median min \
+    bool_and bool_or count covar_pop covar_samp first_value grouping last_value max median min \
     regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope regr_sxx regr_sxy regr_syy stddev stddev_pop \
     string_agg sum var var_pop";
 
@@ -52,6 +53,7 @@ static AGGREGATE_TABLE: LazyLock<Table<AggregateUDF>> = LazyLock::new(|| {
     for (name, is_percentile) in [("mode", false), ("percentile_disc", true)] {
         table.insert(name, Arc::new(OrderedSet { is_percentile, is_descending: false }.udaf()));
     }
+    table.insert("corr", Arc::new(Corr::default().into()));
     table.insert("percentile_cont", Arc::new(PercentileCont::default().into()));
     table
 });

@@ -122,6 +122,7 @@ fn aggregates() {
                     "7,0",
                 ),
                 ("percentile_cont(0.75) WITHIN GROUP (ORDER BY i), median(i) FROM m", "4.5,2.0"),
+                ("corr(i + 1e10, i) BETWEEN 0.9999 AND 1.0001 FROM m GROUP BY g > 0", "true"),
                 // The weight of the upper value is 1/256, which has eight decimals.
                 ("percentile_cont(0.001953125) WITHIN GROUP (ORDER BY i) FROM m", "0.0078125"),
                 ("percentile_cont(0.001953125) WITHIN GROUP (ORDER BY i::real) FROM m", "0.0078125"),
