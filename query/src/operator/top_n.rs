@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use arrow_schema::DataType;
-use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{CastExpr, Column};
+use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::AggregateExec;
@@ -27,6 +27,9 @@ use crate::source::TopN;
 
 /// The largest N. With more, the bound costs about as much as it saves.
 const ROWS_MAX: usize = 100_000;
+
+/// The argument of a COUNT that only tells whether there is any row. The dialect cannot write a constant of this type.
+pub(crate) const ANY_ROW: ScalarValue = ScalarValue::Time32Second(Some(0));
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -75,7 +78,12 @@ fn of_aggregate(aggregate: &AggregateExec) -> Option<TopN> {
     if !aggregate.group_expr().is_empty() || !reads_unordered_rows(aggregate) {
         return None;
     }
-    let mut calls = aggregate.aggr_expr().iter().map(|call| of_call(call, aggregate.input()));
+    let is_any_row = |arg: &Arc<dyn PhysicalExpr>| {
+        arg.downcast_ref::<Literal>().is_some_and(|arg| *arg.value() == ANY_ROW)
+    };
+    let calls =
+        aggregate.aggr_expr().iter().filter(|call| !call.expressions().first().is_some_and(is_any_row));
+    let mut calls = calls.map(|call| of_call(call, aggregate.input()));
     let first = calls.next()??;
     calls.try_fold(first, |mut all, call| {
         let call = call.filter(|call| (call.column, call.descending) == (all.column, all.descending))?;

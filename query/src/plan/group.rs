@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::common::{Column, UnnestOptions};
+use datafusion::functions_aggregate::expr_fn::count;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, Operator, lit};
 use model::{Code, Error, Result};
 
@@ -20,6 +21,7 @@ use crate::function::multi_row::chooses_rows;
 use crate::function::{self, Category};
 use crate::operator::barrier::Barrier;
 use crate::operator::node::OperatorNode;
+use crate::operator::top_n::ANY_ROW;
 use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::empty_children::add_placeholders;
@@ -279,5 +281,9 @@ fn non_empty_condition(
         let mut binder = Binder { groups: Some(groups), ..Binder::rows(&cx.bind, scope, Clause::Select) };
         return binder.finds_row(call);
     }
-    Ok(binary(groups.row_count(), Operator::Gt, lit(0_i64)))
+    let rows = match single_selector(calls) {
+        Some(_) => groups.add_aggregate(count(lit(ANY_ROW))),
+        None => groups.row_count(),
+    };
+    Ok(binary(rows, Operator::Gt, lit(0_i64)))
 }
