@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, StructArray};
+use arrow::array::{Array, ArrayRef, StructArray, UInt64Array};
+use arrow::compute::take_arrays;
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, internal_err};
 use hashbrown::DefaultHashBuilder;
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::reduction::Reduction;
 use super::row_codec::{decode, encode, value_fields};
+use crate::function::selector::{is_number, numbers};
 
 /// Takes the arguments of a selector, and returns a struct of values like it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -51,6 +53,60 @@ impl Frequencies {
     }
 }
 
+/// The latest rows of each value of each group in a batch, and how many rows each of them stands for.
+#[derive(Default)]
+struct Tally {
+    rows: Vec<usize>,
+    counts: Vec<u64>,
+}
+
+impl Tally {
+    /// `None` unless key and time are numbers.
+    fn of(arguments: &[ArrayRef], groups: &[usize]) -> DfResult<Option<Self>> {
+        let [key, time, ..] = arguments else { return Ok(None) };
+        if !is_number(key.data_type()) || !is_number(time.data_type()) || time.null_count() > 0 {
+            return Ok(None);
+        }
+        let (keys, times) = (numbers(key, true)?, numbers(time, true)?);
+        let (mut tally, mut latest) = (Self::default(), hashbrown::HashMap::new());
+        // Rows are mostly in time order, so this meets the latest one first.
+        for (row, (group, time)) in groups.iter().zip(times.values().iter()).enumerate().rev() {
+            let (key, own) = (keys.is_valid(row).then(|| keys.value(row)), (*time, tally.rows.len()));
+            let known = latest.entry((*group, key)).or_insert(own);
+            if *time < known.0 {
+                tally.counts[known.1] += 1;
+            } else {
+                *known = own;
+                tally.rows.push(row);
+                tally.counts.push(1);
+            }
+        }
+        Ok(Some(tally))
+    }
+}
+
+impl Mode {
+    /// `rows` has the group and the weight of each row.
+    fn add(
+        &self,
+        arguments: &[ArrayRef],
+        rows: impl Iterator<Item = (usize, u64)>,
+        states: &mut [Frequencies],
+    ) -> DfResult<()> {
+        let Some(([key, time @ ..], values)) = arguments.split_at_checked(self.heads) else {
+            return internal_err!("a key and a time expected");
+        };
+        let nulls = key.logical_nulls();
+        let (keys, times, values) = (encode(std::slice::from_ref(key))?, encode(time)?, encode(values)?);
+        for (row, (group, weight)) in rows.enumerate() {
+            let Some(state) = states.get_mut(group) else { continue };
+            let count = if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) { weight } else { 0 };
+            state.add(keys.row(row).data(), count, times.row(row).data(), values.row(row).data());
+        }
+        Ok(())
+    }
+}
+
 impl Reduction for Mode {
     const NAME: &'static str = "mode";
     type State = Frequencies;
@@ -60,17 +116,15 @@ impl Reduction for Mode {
     }
 
     fn update(&self, arguments: &[ArrayRef], groups: &[usize], states: &mut [Frequencies]) -> DfResult<()> {
-        let Some(([key, time @ ..], values)) = arguments.split_at_checked(self.heads) else {
-            return internal_err!("a key and a time expected");
+        let Some(Tally { rows, counts }) = Tally::of(arguments, groups)? else {
+            return self.add(arguments, groups.iter().map(|group| (*group, 1)), states);
         };
-        let nulls = key.logical_nulls();
-        let (keys, times, values) = (encode(std::slice::from_ref(key))?, encode(time)?, encode(values)?);
-        for (row, group) in groups.iter().enumerate() {
-            let Some(state) = states.get_mut(*group) else { continue };
-            let count = u64::from(nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)));
-            state.add(keys.row(row).data(), count, times.row(row).data(), values.row(row).data());
-        }
-        Ok(())
+        let taken = UInt64Array::from_iter_values(rows.iter().map(|row| *row as u64));
+        self.add(
+            &take_arrays(arguments, &taken, None)?,
+            rows.iter().map(|row| groups[*row]).zip(counts),
+            states,
+        )
     }
 
     fn merge(&self, state: &mut Frequencies, other: Frequencies) -> DfResult<()> {
