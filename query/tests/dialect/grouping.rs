@@ -144,6 +144,38 @@ fn standard_sql_agrees_with_datafusion() {
 }
 
 #[test]
+fn grouping_sets_agree_with_datafusion() {
+    let mut store = store().standard();
+    let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };
+    let calls = "count(*), avg(d), median(d), count(DISTINCT i), last_value(f ORDER BY ts)";
+    for sets in ["ROLLUP (p, w)", "CUBE (p, w)", "GROUPING SETS ((p), (w), (w), ())"] {
+        for condition in ["true", "i > 1000"] {
+            let sql = format!(
+                "SELECT p, w, grouping(p, w), {calls} FROM s WHERE {condition} GROUP BY {sets} ORDER BY 1, 2, 3"
+            );
+            let [expected, found] = [&RULES[..], &[]].map(|disabled| {
+                store.engine = Engine::without_rules(&settings, disabled).unwrap();
+                json!(rows(&store.query_anew(&sql).unwrap()))
+            });
+            assert!(store.explain(&sql).iter().any(|line| line.contains("ByRuns: ")), "{sql}");
+            assert!(is_close(&found, &expected), "{sql}\n{found}\n{expected}");
+        }
+    }
+}
+
+#[test]
+fn the_mode_of_numbers_is_the_row_that_their_text_gives() {
+    let store = store();
+    for value in ["i", "u", "f", "rare"] {
+        let [number, text] = [value.to_owned(), format!("CAST({value} AS VARCHAR(20))")].map(|value| {
+            let sql = format!("SELECT ts FROM (SELECT ts, MODE({value}) FROM s PARTITION BY b) ORDER BY ts");
+            rows(&store.query(&sql).unwrap())
+        });
+        assert_eq!((number.len(), number), (3, text), "{value}");
+    }
+}
+
+#[test]
 fn a_constant_has_no_deviation_however_it_is_batched() {
     answer(
         &store(),

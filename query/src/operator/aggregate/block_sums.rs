@@ -120,7 +120,15 @@ impl State {
         };
         let (id, place) = data_column(inner, columns)?;
         if id == ColumnId::TIMESTAMP {
-            return (name == "count" && types == [&DataType::Int64]).then(rows);
+            return match (name, types.as_slice()) {
+                ("count", [DataType::Int64]) => Some(rows()),
+                ("min" | "max", [to]) if !is_cast || **to == DataType::Int64 => Some(vec![Self {
+                    statistic: Statistic::Time { last: name == "max" },
+                    values: Values::Signed,
+                    data_type: (*to).clone(),
+                }]),
+                _ => None,
+            };
         }
         let column_type = schema.fields().get(place)?.data_type();
         let values = Values::of(column_type)?;

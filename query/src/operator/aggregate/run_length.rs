@@ -12,6 +12,7 @@ mod codes;
 mod dictionary_expr;
 mod fold;
 mod group_table;
+mod grouping_sets;
 mod input;
 mod key_cache;
 mod local_groups;
@@ -31,23 +32,29 @@ use datafusion::common::Result as DfResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::{ExecutionPlan, InputOrderMode, PhysicalExpr};
 
 use super::exec::{Strategy, StrategyExec};
 use super::rewrite::{AggregateRule, Replacement, replace_partial_stage};
+use crate::operator::spill::or_grand_totals;
 use crate::operator::window::NUMBER_PREFIX;
 pub(crate) use accumulator::groups_accumulator;
+pub(super) use dictionary_expr::decoded;
 use quantiles::Quantile;
 use stage::{Release, Stage};
 
 pub(crate) const RUN_LENGTH: AggregateRule = AggregateRule { name: "RunLengthAggregate", rewrite };
 
 fn rewrite(aggregate: &AggregateExec) -> Replacement {
-    if aggregate.group_expr().has_grouping_set()
-        || aggregate.limit_options().is_some()
-        || has_guard(aggregate)
-    {
+    if aggregate.limit_options().is_some() || has_guard(aggregate) {
         return Ok(None);
+    }
+    if aggregate.group_expr().has_grouping_set() {
+        let applies = *aggregate.mode() == AggregateMode::Partial
+            && *aggregate.input_order_mode() == InputOrderMode::Linear
+            && !aggregate.group_expr().expr().is_empty();
+        return Ok(applies.then(|| by_runs(aggregate.clone())));
     }
     match (aggregate.mode(), release_of(aggregate)) {
         (AggregateMode::Partial, _)
@@ -89,6 +96,17 @@ pub(super) fn by_runs(aggregate: AggregateExec) -> Arc<dyn ExecutionPlan> {
     StrategyExec::plan(aggregate, RunLength)
 }
 
+/// Executes `partial` over `rows` of its scan, whose text and tags may be dictionaries.
+pub(super) fn states_of_rows(
+    partial: &AggregateExec,
+    rows: SendableRecordBatchStream,
+    context: Arc<TaskContext>,
+) -> DfResult<SendableRecordBatchStream> {
+    let input = input::of_scan(partial.input().schema(), rows);
+    let stage = Stage::new(partial, input, release_of(partial), 0, context, &ExecutionPlanMetricsSet::new())?;
+    Ok(stage.states(partial.schema()))
+}
+
 /// Whether the state of some call is a list of all its values.
 pub(super) fn lists_values(aggregate: &AggregateExec) -> bool {
     aggregate.aggr_expr().iter().any(|call| Quantile::of(call).is_some())
@@ -127,7 +145,13 @@ impl Strategy for RunLength {
         partition: usize,
         context: Arc<TaskContext>,
     ) -> DfResult<SendableRecordBatchStream> {
-        let stage = node.stage(partition, context)?;
+        if node.aggregate.group_expr().has_grouping_set() {
+            let plain = grouping_sets::by_all_keys(&node.aggregate)?;
+            let states = node.stage(&plain, partition, Arc::clone(&context))?.states(plain.schema());
+            let states = grouping_sets::repeated(&node.aggregate, states);
+            return Ok(or_grand_totals(states, &node.aggregate, context));
+        }
+        let stage = node.stage(&node.aggregate, partition, context)?;
         Ok(match node.aggregate.mode() {
             AggregateMode::Partial => stage.states(node.schema()),
             _ => stage.results(node.schema()),
@@ -145,10 +169,16 @@ impl StrategyExec<RunLength> {
     ) -> Option<DfResult<SendableRecordBatchStream>> {
         let is_fusable =
             *self.aggregate.mode() == AggregateMode::Partial && release_of(&self.aggregate) == Release::AtEnd;
-        is_fusable.then(|| Ok(self.stage(partition, context)?.results(last.schema())))
+        is_fusable.then(|| Ok(self.stage(&self.aggregate, partition, context)?.results(last.schema())))
     }
 
-    fn stage(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<Stage> {
-        Stage::new(&self.aggregate, release_of(&self.aggregate), partition, context, &self.metrics)
+    fn stage(
+        &self,
+        aggregate: &AggregateExec,
+        partition: usize,
+        context: Arc<TaskContext>,
+    ) -> DfResult<Stage> {
+        let input = input::open(aggregate.input(), partition, &context)?;
+        Stage::new(aggregate, input, release_of(aggregate), partition, context, &self.metrics)
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
-use arrow_schema::SchemaRef;
+use arrow_schema::{Schema, SchemaRef};
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::aggregates::AggregateExec;
@@ -18,8 +18,8 @@ use super::block_sums::State;
 use super::exec::{Strategy, StrategyExec, evaluate_all};
 use super::latest_rows::Latest;
 use super::lineage::is_constant_per_table;
-use super::rewrite::{AggregateRule, Replacement, reads_unordered_rows, replace_partial_stage, swap_input};
-use super::run_length::by_runs;
+use super::rewrite::{AggregateRule, Replacement, reads_unordered_rows, replace_partial_stage};
+use super::run_length::{decoded, states_of_rows};
 use crate::operator::cooperative::YieldExec;
 use crate::operator::scan::VnodeScan;
 use crate::operator::stream_input::StreamInput;
@@ -101,6 +101,17 @@ fn states_of(
     Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
 }
 
+/// Decodes the dictionaries of `batch` that `planned` does not have.
+fn with_plain_types(batch: &RecordBatch, planned: &Schema) -> DfResult<RecordBatch> {
+    let mut columns = Vec::new();
+    for (column, field) in batch.columns().iter().zip(planned.fields()) {
+        let plain =
+            if column.data_type() == field.data_type() { Arc::clone(column) } else { decoded(column)? };
+        columns.push((field.name(), plain, true));
+    }
+    Ok(RecordBatch::try_from_iter_with_nullable(columns)?)
+}
+
 impl Strategy for ScanPushdown {
     fn name(&self) -> &'static str {
         if self.states.is_some() { "SummedBlocks" } else { "LatestRows" }
@@ -119,20 +130,30 @@ impl Strategy for ScanPushdown {
             return internal_err!("aggregate pushdown needs a vnode scan as input");
         };
         let summary = node.strategy.summary();
-        let Some(scanned) = scan.execute_summed(partition, &summary, &context)? else {
+        let (planned, encoded) = (scan.schema(), scan.with_dictionaries());
+        let Some(scanned) = encoded.as_ref().unwrap_or(scan).execute_summed(partition, &summary, &context)?
+        else {
             return node.aggregate.execute(partition, context);
         };
-        let rows = YieldExec::over(StreamInput::plan(scanned.rows)?);
-        let partial = by_runs(swap_input(&node.aggregate, rows)?).execute(0, context)?;
+        let rows = YieldExec::over(StreamInput::plan(scanned.rows)?).execute(0, Arc::clone(&context))?;
+        let partial = states_of_rows(&node.aggregate, rows, context)?;
         let schema = partial.schema();
         let Self { keys, states, latest } = node.strategy.clone();
         let target = Arc::clone(&schema);
         // Polled after the row stream has ended, when blocks and latest rows are complete.
         let summed = futures::stream::once(async move {
-            let blocks = std::mem::take(&mut *scanned.blocks.lock());
+            let mut blocks = std::mem::take(&mut *scanned.blocks.lock());
+            let mut rows = std::mem::take(&mut *scanned.latest.lock());
+            if encoded.is_some() {
+                for some in &mut blocks {
+                    some.labels = with_plain_types(&some.labels, &planned)?;
+                }
+                for some in &mut rows {
+                    some.rows = with_plain_types(&some.rows, &planned)?;
+                }
+            }
             let (states, summands) = (states.unwrap_or_default(), summary.summands.unwrap_or_default());
             let of_blocks = blocks.iter().map(|some| states_of(&target, some, &keys, &states, &summands));
-            let rows = std::mem::take(&mut *scanned.latest.lock());
             let of_rows =
                 latest.iter().flat_map(|latest| rows.iter().map(|some| latest.states(&target, some, &keys)));
             let batches: Vec<DfResult<RecordBatch>> = of_blocks.chain(of_rows).collect();

@@ -70,7 +70,7 @@ fn is_small(sort: &SortExec, context: &TaskContext) -> DfResult<bool> {
 }
 
 /// `groups`, or if there are none, the row that each empty grouping set has even without input.
-fn or_grand_totals(
+pub(crate) fn or_grand_totals(
     mut groups: SendableRecordBatchStream,
     node: &AggregateExec,
     context: Arc<TaskContext>,

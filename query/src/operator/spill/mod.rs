@@ -13,6 +13,6 @@ mod task;
 
 pub(crate) use aggregate::{aggregate, can_aggregate};
 pub(crate) use concurrency::{LimitConcurrency, partitions_max};
-pub(crate) use exec::{SpillExec, UseSpilling};
+pub(crate) use exec::{SpillExec, UseSpilling, or_grand_totals};
 pub(crate) use parts::Parts;
 pub(crate) use sort::sort;

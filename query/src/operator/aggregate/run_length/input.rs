@@ -7,10 +7,10 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray as _};
 use arrow::compute::filter_record_batch;
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
-use arrow_schema::Schema;
+use arrow_schema::{Schema, SchemaRef};
 use datafusion::common::Result as DfResult;
 use datafusion::common::cast::as_boolean_array;
-use datafusion::execution::TaskContext;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
@@ -28,7 +28,7 @@ use crate::operator::scan::VnodeScan;
 const DECODED_BYTES_MAX: usize = 4 << 20;
 
 pub(super) type Batches = BoxStream<'static, DfResult<RecordBatch>>;
-type Input = (Batches, InputColumns);
+pub(super) type Input = (Batches, InputColumns);
 
 /// The batches of `plan`, each with at most [`ROWS_MAX`] rows.
 pub(super) fn open(
@@ -43,6 +43,13 @@ pub(super) fn open(
     Ok((batches, InputColumns { planned: plan.schema(), actual: plan.schema() }))
 }
 
+/// The batches of a scan that has dictionaries in place of some `planned` columns.
+pub(super) fn of_scan(planned: SchemaRef, batches: SendableRecordBatchStream) -> Input {
+    let columns = InputColumns { planned, actual: batches.schema() };
+    let mut widths = Widths(vec![None; columns.actual.fields().len()]);
+    (sliced(batches.boxed(), move |batch| widths.rows_max(batch)), columns)
+}
+
 /// `None` unless `plan` only filters and projects a scan that has text or tags.
 fn with_dictionaries(
     plan: &Arc<dyn ExecutionPlan>,
@@ -51,10 +58,8 @@ fn with_dictionaries(
 ) -> DfResult<Option<Input>> {
     let plan = YieldExec::below(plan);
     if let Some(scan) = plan.downcast_ref::<VnodeScan>().and_then(VnodeScan::with_dictionaries) {
-        let columns = InputColumns { planned: plan.schema(), actual: scan.schema() };
         let batches = YieldExec::over(Arc::new(scan)).execute(partition, Arc::clone(context))?;
-        let mut widths = Widths(vec![None; columns.actual.fields().len()]);
-        return Ok(Some((sliced(batches.boxed(), move |batch| widths.rows_max(batch)), columns)));
+        return Ok(Some(of_scan(plan.schema(), batches)));
     }
     if let Some(filter) = plan.downcast_ref::<FilterExec>().filter(|_| plan.fetch().is_none()) {
         let input = with_dictionaries(filter.input(), partition, context)?;

@@ -18,7 +18,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::accumulator::Output;
 use super::calls::Calls;
 use super::group_table::GroupTable;
-use super::input::{self, Batches};
+use super::input::{Batches, Input};
 use super::operands::{Operands, OperandsBuilder};
 use crate::error::to_datafusion;
 use crate::memory::{QueryMemory, Reservation, Spillable};
@@ -72,12 +72,12 @@ pub(super) struct Stage {
 impl Stage {
     pub(super) fn new(
         aggregate: &AggregateExec,
+        (input, columns): Input,
         release: Release,
         partition: usize,
         context: Arc<TaskContext>,
         metrics: &ExecutionPlanMetricsSet,
     ) -> DfResult<Self> {
-        let (input, columns) = input::open(aggregate.input(), partition, &context)?;
         let mut operands = OperandsBuilder::new(columns);
         let table = GroupTable::new(aggregate, &mut operands)?;
         let calls = Calls::new(aggregate, &mut operands)?;
