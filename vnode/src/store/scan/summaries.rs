@@ -94,7 +94,7 @@ impl Summing {
     }
 
     /// Removes the usable blocks from `selected`, and returns their sums in the order of the summands. With `newest`,
-    /// rows before a table's last usable block are removed too.
+    /// rows before a table's last block with a value of each summand are removed too.
     fn take_summed(
         &self,
         file: &OpenFile,
@@ -120,11 +120,11 @@ impl Summing {
         let (mut sums, mut next, mut rest) = (Vec::with_capacity(places.len()), 0, Vec::new());
         // Fills `sums` for a block; returns false if the block cannot be used.
         let sum_up = |block: usize, selected: &Range<u64>, sums: &mut Vec<BlockSum>| {
+            sums.clear();
             let (rows, time) = (blocks.rows(block), blocks.time(block));
             if rows.start < selected.start || time.intersect(range) != time {
                 return false;
             }
-            sums.clear();
             sums.extend(places.iter().map(|place| place.map_or(BlockSum::EMPTY, |at| blocks.sum(block, at))));
             let serves = |(sum, summand): (&BlockSum, &Summand)| {
                 sum.is_known() && (sum.count == rows.end - rows.start || !summand.in_every_row)
@@ -137,7 +137,11 @@ impl Summing {
             while end < blocks.len() && blocks.rows(end).end <= rows.end {
                 end += 1;
             }
-            if newest && let Some(last) = (next..end).rev().find(|block| sum_up(*block, &rows, &mut sums)) {
+            let hides_earlier = |block: &usize| {
+                sum_up(*block, &rows, &mut sums)
+                    || (!sums.is_empty() && sums.iter().all(|sum| sum.is_known() && sum.count > 0))
+            };
+            if newest && let Some(last) = (next..end).rev().find(hides_earlier) {
                 (start, next) = (blocks.rows(last).start, last);
             }
             for block in next..end {
