@@ -9,9 +9,9 @@ use arrow_array::{Array as _, ArrayRef, NullArray, new_empty_array};
 use arrow_schema::DataType;
 use model::Result;
 
-use super::chunk::Chunk;
+use super::chunk::{Chunk, len};
 use super::data_file::OpenFile;
-use super::dictionary::copy_together;
+use super::dictionary::{copy_rows, copy_together};
 use super::leaf_decoder::{LeafDecoder, Rows};
 use crate::store::cache::{Caching, Part};
 
@@ -83,6 +83,30 @@ impl ColumnReader {
             [array] => Ok(Arc::clone(array)),
             arrays => copy_together(arrays),
         }
+    }
+
+    /// Whether reading the same rows again needs no decoding.
+    pub(crate) fn is_cached(&self) -> bool {
+        self.caching == Caching::Fill
+    }
+
+    /// As [`Self::read_ranges`], but faster for short ranges. It holds all their blocks at once, and needs a row.
+    pub(crate) fn gather(&mut self, ranges: &[Range<u64>]) -> Result<ArrayRef> {
+        let (mut blocks, mut block) = (Vec::new(), 0..0);
+        let mut positions = Vec::with_capacity(ranges.iter().map(len).sum());
+        for mut rows in ranges.iter().cloned() {
+            while !rows.is_empty() {
+                if !block.contains(&rows.start) {
+                    let Rows { array, range } = self.load(&rows)?;
+                    blocks.push(array);
+                    block = range;
+                }
+                let within = len(&(block.start..rows.start))..len(&(block.start..rows.end.min(block.end)));
+                positions.extend(within.map(|row| (blocks.len() - 1, row)));
+                rows.start = block.end;
+            }
+        }
+        copy_rows(&blocks, &positions)?.map_or_else(|| self.read_ranges(ranges), Ok)
     }
 
     /// Returns rows that include the first of `rows`.

@@ -8,6 +8,7 @@ use arrow_array::{Array, ArrayRef, DictionaryArray, GenericByteArray, Int32Array
 use arrow_buffer::OffsetBuffer;
 use arrow_schema::ArrowError;
 use arrow_select::concat::concat;
+use arrow_select::interleave::interleave;
 use arrow_select::take::take;
 use model::{Error, Result};
 
@@ -71,17 +72,32 @@ fn take_short<T: ByteArrayType<Offset = i32>>(
 
 /// Copies at least one array into new buffers. The result is a dictionary array if all of them share one dictionary.
 pub(super) fn copy_together(arrays: &[ArrayRef]) -> Result<ArrayRef> {
-    let values = arrays.first().and_then(|array| array.as_dictionary_opt::<Int32Type>()).map(|a| a.values());
-    let keys = arrays.iter().map(|array| {
-        let array = array.as_dictionary_opt::<Int32Type>()?;
-        Arc::ptr_eq(array.values(), values?).then_some(array.keys() as &dyn Array)
-    });
-    if let (Some(values), Some(keys)) = (values, keys.collect()) {
+    if let Some((values, keys)) = shared_dictionary(arrays) {
         let keys = copy(keys)?.as_primitive::<Int32Type>().clone();
         return Ok(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values)).map_err(copy_error)?));
     }
     let plain: Vec<ArrayRef> = arrays.iter().map(materialize).collect::<Result<_>>()?;
     copy(plain.iter().map(AsRef::as_ref).collect())
+}
+
+/// Copies rows, each given by its array and its position there. `None` unless all arrays are plain or share a dictionary.
+pub(super) fn copy_rows(arrays: &[ArrayRef], rows: &[(usize, usize)]) -> Result<Option<ArrayRef>> {
+    if let Some((values, keys)) = shared_dictionary(arrays) {
+        let keys = interleave(&keys, rows).map_err(copy_error)?.as_primitive::<Int32Type>().clone();
+        return Ok(Some(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values)).map_err(copy_error)?)));
+    }
+    let plain = arrays.iter().map(|array| array.as_any_dictionary_opt().is_none().then_some(array.as_ref()));
+    plain.collect::<Option<Vec<_>>>().map(|plain| interleave(&plain, rows).map_err(copy_error)).transpose()
+}
+
+/// The dictionary of `arrays` and the keys of each, if they all have the same one.
+fn shared_dictionary(arrays: &[ArrayRef]) -> Option<(&ArrayRef, Vec<&dyn Array>)> {
+    let values = arrays.first().and_then(|array| array.as_dictionary_opt::<Int32Type>()).map(|a| a.values());
+    let keys = arrays.iter().map(|array| {
+        let array = array.as_dictionary_opt::<Int32Type>()?;
+        Arc::ptr_eq(array.values(), values?).then_some(array.keys() as &dyn Array)
+    });
+    values.zip(keys.collect())
 }
 
 fn copy(arrays: Vec<&dyn Array>) -> Result<ArrayRef> {

@@ -25,6 +25,9 @@ use crate::store::rows::{MergedBatch, Run, ticks_of};
 
 /// A search for a timestamp first looks this many rows around its interpolated position.
 const GUESS_ROWS: usize = 8;
+/// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
+const SPARSE_BLOCKS_MAX: usize = 32;
+const SPARSE_ROWS_MAX: u64 = (BATCH_ROWS / SPARSE_BLOCKS_MAX) as u64;
 
 /// A running scan of some row ranges of a file.
 #[derive(Debug)]
@@ -39,6 +42,8 @@ pub(super) struct DirectScan {
     /// The most rows of one step.
     rows_max: u64,
     held_bytes: usize,
+    /// Set if rows are narrow, and the cache holds their blocks anyway.
+    can_gather: bool,
 }
 
 #[derive(Debug)]
@@ -95,7 +100,9 @@ impl DirectScan {
         }
         let rows_max = (BATCH_BYTES as u64 / row_bytes.max(1)).clamp(1, BATCH_ROWS as u64);
         let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
-        Ok(Self { file, ranges: ranges.into(), columns, visibility, rows_max, held_bytes })
+        let can_gather = rows_max == BATCH_ROWS as u64
+            && columns.iter().filter_map(|column| column.reader.as_ref()).all(ColumnReader::is_cached);
+        Ok(Self { file, ranges: ranges.into(), columns, visibility, rows_max, held_bytes, can_gather })
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -107,7 +114,7 @@ impl DirectScan {
         self.held_bytes
     }
 
-    /// Reads at most `rows_max` visible rows of the next block. Returns those that pass the filters, if any.
+    /// Reads at most `rows_max` visible rows of the next blocks. Returns those that pass the filters, if any.
     pub(super) fn next(
         &mut self,
         rows_max: usize,
@@ -118,23 +125,74 @@ impl DirectScan {
         let pieces = self.next_pieces(if self.visibility.is_some() { u64::MAX } else { rows_max as u64 });
         let mut pieces = self.visible(pieces)?;
         self.put_back_excess(&mut pieces, rows_max as u64);
-        let Some(Range { start, end }) = span(&pieces) else { return Ok(None) };
-        let rows = narrow(end - start);
-        let visible = mask(&pieces, start, rows);
-        let mask = filters.mask(rows, visible, &mut |at| self.read(at, start..end))?;
-        // The rows of a gap count toward the next run, and the mask removes them.
-        let runs = pieces.iter().map(|piece| Run { table: piece.table, end: narrow(piece.rows.end - start) });
-        let runs = if output.needs_tables() { runs.collect() } else { Vec::new() };
-        let read = |at, rows: Range<usize>| self.read(at, start + rows.start as u64..start + rows.end as u64);
-        let Some(mut batch) = select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)? else {
-            return Ok(None);
+        let batch = if rows_max >= BATCH_ROWS && self.can_gather && is_sparse(&pieces) {
+            self.add_sparse_blocks(&mut pieces)?;
+            self.gather(&pieces, filters, output)?
+        } else {
+            self.read_block(&pieces, filters, output)?
         };
+        let Some(mut batch) = batch else { return Ok(None) };
         for (_, column) in
             batch.columns.iter_mut().enumerate().filter(|(at, _)| !output.keeps_dictionary(*at))
         {
             *column = materialize(column)?;
         }
         Ok(Some(batch))
+    }
+
+    /// Filters `pieces` where they lie in their block.
+    fn read_block(
+        &mut self,
+        pieces: &[RowRange],
+        filters: &mut RowFilters,
+        output: &Output,
+    ) -> Result<Option<MergedBatch>, ScanError> {
+        let Some(Range { start, end }) = span(pieces) else { return Ok(None) };
+        let rows = narrow(end - start);
+        let visible = mask(pieces, start, rows);
+        let mask = filters.mask(rows, visible, &mut |at| self.read(at, start..end))?;
+        // The rows of a gap count toward the next run, and the mask removes them.
+        let runs = pieces.iter().map(|piece| Run { table: piece.table, end: narrow(piece.rows.end - start) });
+        let runs = if output.needs_tables() { runs.collect() } else { Vec::new() };
+        let read = |at, rows: Range<usize>| self.read(at, start + rows.start as u64..start + rows.end as u64);
+        Ok(select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)?)
+    }
+
+    /// Copies `pieces` of several blocks together, and then filters them.
+    fn gather(
+        &mut self,
+        pieces: &[RowRange],
+        filters: &mut RowFilters,
+        output: &Output,
+    ) -> Result<Option<MergedBatch>, ScanError> {
+        let (ranges, mut runs, mut rows) = (joined(pieces), Vec::new(), 0);
+        for piece in pieces {
+            rows += narrow(piece.len());
+            runs.pop_if(|last: &mut Run| last.table == piece.table);
+            runs.extend(output.needs_tables().then_some(Run { table: piece.table, end: rows }));
+        }
+        let mut column = |at: usize| match self.columns.get_mut(at).and_then(|column| column.reader.as_mut())
+        {
+            Some(reader) => reader.gather(&ranges),
+            None => self.read(at, 0..rows as u64),
+        };
+        let mask = filters.mask(rows, None, &mut column)?;
+        let read = |at, rows: Range<usize>| column(at).map(|all| all.slice(rows.start, rows.len()));
+        Ok(select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)?)
+    }
+
+    /// Adds the visible rows of the following blocks, up to the first that has many.
+    fn add_sparse_blocks(&mut self, pieces: &mut Vec<RowRange>) -> Result<()> {
+        for _ in 1..SPARSE_BLOCKS_MAX {
+            let next = self.next_pieces(u64::MAX);
+            let mut next = self.visible(next)?;
+            if !next.is_empty() && !is_sparse(&next) {
+                self.put_back_excess(&mut next, 0);
+                break;
+            }
+            pieces.append(&mut next);
+        }
+        Ok(())
     }
 
     /// Removes the ranges, or their parts, that lie in the next block of every column.
@@ -223,6 +281,10 @@ impl Visibility {
 
 fn narrow(rows: u64) -> usize {
     usize::try_from(rows).unwrap_or(usize::MAX)
+}
+
+fn is_sparse(pieces: &[RowRange]) -> bool {
+    (1..=SPARSE_ROWS_MAX).contains(&pieces.iter().map(RowRange::len).sum())
 }
 
 /// From the first to the last row of sorted pieces.

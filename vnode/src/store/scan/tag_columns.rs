@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use arrow_array::cast::AsArray as _;
 use arrow_array::{Array as _, ArrayRef, Int32Array, StringArray};
-use arrow_buffer::NullBufferBuilder;
+use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
 use model::{Error, Result, Value};
@@ -74,6 +75,12 @@ impl TableValues {
             (Self::Names(names), RowTables::Runs(runs)) => names_of_runs(names, runs),
             (Self::Tags { values, keys }, rows) => {
                 let key = |table: usize| keys.get(table).copied().unwrap_or(NULL);
+                if let (RowTables::Runs(runs), DataType::Utf8) = (rows, data_type)
+                    && let Some(text) =
+                        text_of_runs(values, runs.iter().map(|(table, end)| (key(*table), *end)))
+                {
+                    return Ok(Arc::new(text));
+                }
                 let keys = match rows {
                     RowTables::Runs(runs) => {
                         keys_of_runs(runs.iter().map(|(table, end)| (key(*table), *end)))
@@ -128,6 +135,33 @@ fn keys_of_runs(runs: impl Iterator<Item = (i32, usize)> + Clone) -> Int32Array 
     Int32Array::new(keys.into(), nulls.finish())
 }
 
+/// Repeats the text of each run's key up to its end row. `None` if one is NULL.
+fn text_of_runs(values: &ArrayRef, runs: impl Iterator<Item = (i32, usize)>) -> Option<StringArray> {
+    let values = values.as_string_opt::<i32>()?;
+    let (mut bytes, mut offsets) = (Vec::new(), vec![0]);
+    for (key, end) in runs {
+        let text = values.value(usize::try_from(key).ok()?).as_bytes();
+        let (start, rows) = (bytes.len(), end + 1 - offsets.len());
+        let length = rows * text.len();
+        let (step, mut offset) = (i32::try_from(text.len()).ok()?, *offsets.last()?);
+        i32::try_from(start + length).ok()?;
+        offsets.extend((0..rows).map(|_| {
+            offset += step;
+            offset
+        }));
+        bytes.reserve(length);
+        bytes.extend_from_slice(if rows > 0 { text } else { &[] });
+        while bytes.len() < start + length {
+            let written = bytes.len() - start;
+            bytes.extend_from_within(start..start + written.min(length - written));
+        }
+    }
+    // Operators account for the capacity.
+    bytes.shrink_to_fit();
+    offsets.shrink_to_fit();
+    StringArray::try_new(OffsetBuffer::new(offsets.into()), bytes.into(), None).ok()
+}
+
 fn keys_of_rows(tables: &Int32Array, key: impl Fn(usize) -> i32) -> Int32Array {
     let keys: Vec<i32> = tables.values().iter().map(|table| key(table.cast_unsigned() as usize)).collect();
     match keys.contains(&NULL) {
@@ -159,6 +193,7 @@ mod tests {
         let text = |text: &str| Value::Text(text.to_owned());
         for (plain, tags) in [
             (DataType::Utf8, [text("a"), Value::Null, text(""), text("a")]),
+            (DataType::Utf8, [text("aé"), text(""), text("aé"), text("")]),
             (DataType::Float64, [Value::Double(0.0), Value::Double(-0.0), Value::Null, Value::Double(0.0)]),
             (DataType::Int8, [Value::Int(1), Value::Int(1_000), Value::Null, Value::Int(1)]),
         ] {
