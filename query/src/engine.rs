@@ -32,6 +32,7 @@ use crate::opaque::Opaque;
 use crate::operator::cooperative::hide_yields;
 use crate::operator::scan::VnodeTable;
 use crate::plan::{OutputColumn, Plan, Relations, Session, limit_ranks, plan, standard_error, use_shifts};
+use crate::signed_zeros;
 
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
 use states::States;
@@ -209,7 +210,7 @@ impl Engine {
         let analyzed =
             state.analyzer().execute_and_check((*plan.logical).clone(), state.config_options(), |_, _| {})?;
         tokio::task::yield_now().await;
-        let optimized = state.optimizer().optimize(analyzed, state, |_, _| {})?;
+        let optimized = signed_zeros::in_plan(state.optimizer().optimize(analyzed, state, |_, _| {})?)?;
         let optimized = if plan.has_standard { limit_ranks(use_shifts(&optimized)?)? } else { optimized };
         tokio::task::yield_now().await;
         let bytes = (self.budget.bytes() / BATCH_BUDGET_PART).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX);

@@ -219,7 +219,8 @@ impl Typed {
 
 /// An expression over columns of `schema`, ready to evaluate.
 pub(crate) fn physical_expr(expr: &Expr, schema: &DFSchema) -> DfResult<Arc<dyn PhysicalExpr>> {
-    create_physical_expr(expr, schema, &ExecutionProps::new(), &PhysicalPlanningContext::default())
+    let expr = crate::signed_zeros::in_expr(expr.clone())?;
+    create_physical_expr(&expr, schema, &ExecutionProps::new(), &PhysicalPlanningContext::default())
 }
 
 /// Ticks as an Arrow scalar.

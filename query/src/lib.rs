@@ -32,6 +32,7 @@ pub mod parser;
 pub mod plan;
 pub mod schemaless;
 mod session;
+mod signed_zeros;
 pub mod source;
 pub mod stream;
 #[cfg(test)]

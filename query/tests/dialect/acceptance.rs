@@ -346,3 +346,24 @@ fn members_of_json_tags_5_13() {
     refused(&s, "SELECT LENGTH(j->'k') FROM js", Code::ParameterType);
     answer(&s, "SELECT v FROM js WHERE j->'k' = j->'n'", json!([]));
 }
+
+#[test]
+fn a_list_with_zero_contains_negative_zero() {
+    let rows = "INSERT INTO t VALUES (1, -0.0, -0.0) (2, 0, 0) (3, 9, 9)";
+    let store = || Store::with("UTC", &["CREATE TABLE t (ts TIMESTAMP, d DOUBLE, f FLOAT)", rows]);
+    for store in [store(), store().standard()] {
+        for (condition, count) in [
+            ("d IN (0, 1, 2, 3)", 2),
+            ("f NOT IN (0, 1, 2, 3)", 1),
+            ("d * -1 IN (0, 1, 2, 3)", 2),
+            ("d = 0 OR d = 1 OR d = 2 OR d = 3", 2),
+        ] {
+            answer(&store, &format!("SELECT COUNT(*) FROM t WHERE {condition}"), json!([[count]]));
+            answer(
+                &store,
+                &format!("SELECT COUNT(CASE WHEN {condition} THEN 1 END) FROM t"),
+                json!([[count]]),
+            );
+        }
+    }
+}
