@@ -12,7 +12,8 @@ use arrow::record_batch::RecordBatch;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::{EquivalenceProperties, LexOrdering};
+use datafusion::physical_expr::expressions::lit;
+use datafusion::physical_expr::{EquivalenceProperties, LexOrdering, PhysicalSortExpr};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -31,18 +32,29 @@ use buffer::RunBuffer;
 pub(super) struct RunSortExec {
     input: Arc<dyn ExecutionPlan>,
     sort: LexOrdering,
+    /// Whether the last key is the time.
+    has_time: bool,
     properties: Arc<PlanProperties>,
 }
 
 impl RunSortExec {
     /// `sort` has at least one key, and ends with an ascending timestamp that is never NULL.
     pub(super) fn over(input: Arc<dyn ExecutionPlan>, sort: LexOrdering) -> Arc<dyn ExecutionPlan> {
+        Self::plan(input, sort, true)
+    }
+
+    /// For a `sort` without the timestamp.
+    pub(super) fn by_keys(input: Arc<dyn ExecutionPlan>, sort: LexOrdering) -> Arc<dyn ExecutionPlan> {
+        Self::plan(input, sort, false)
+    }
+
+    fn plan(input: Arc<dyn ExecutionPlan>, sort: LexOrdering, has_time: bool) -> Arc<dyn ExecutionPlan> {
         let mut equivalence = EquivalenceProperties::new(input.schema());
         equivalence.add_ordering(sort.iter().cloned());
         let partitioning = Partitioning::UnknownPartitioning(1);
         let properties =
             PlanProperties::new(equivalence, partitioning, EmissionType::Final, Boundedness::Bounded);
-        Arc::new(Self { input, sort, properties: Arc::new(properties) })
+        Arc::new(Self { input, sort, has_time, properties: Arc::new(properties) })
     }
 
     /// Reads the input and returns the sorted rows.
@@ -56,7 +68,9 @@ impl RunSortExec {
         let mut input =
             stream::iter(partitions).flatten_unordered(partitions_max(memory.budget_bytes(), rows_max));
         let mut memory = memory.spillable();
-        let mut buffer = RunBuffer::new(&self.sort, &self.schema())?;
+        let equal_time = (!self.has_time).then(|| PhysicalSortExpr::new_default(lit(0_i64)));
+        let keys: Vec<_> = self.sort.iter().cloned().chain(equal_time).collect();
+        let mut buffer = RunBuffer::new(&keys, &self.schema())?;
         while let Some((partition, batch)) = input.try_next().await? {
             buffer.push(partition, batch)?;
             if !memory.resize(buffer.bytes()) {
@@ -117,7 +131,7 @@ impl ExecutionPlan for RunSortExec {
         mut children: Vec<Arc<dyn ExecutionPlan>>,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
         let Some(input) = children.pop() else { return internal_err!("a sort has one input") };
-        Ok(Self::over(input, self.sort.clone()))
+        Ok(Self::plan(input, self.sort.clone(), self.has_time))
     }
 
     fn execute(&self, _partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {

@@ -16,7 +16,7 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::windows::BoundedWindowAggExec;
+use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use model::ColumnId;
 
@@ -45,6 +45,9 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
             }
             if node.is::<OperatorExec>() || node.is::<MergeJoinExec>() || node.is::<BoundedWindowAggExec>() {
                 return sort_inputs_by_runs(node);
+            }
+            if node.is::<WindowAggExec>() {
+                return sort_partitions_by_runs(node);
             }
             if node.is::<OutputRequirementExec>() {
                 return sort_result_by_runs(node);
@@ -91,6 +94,19 @@ fn sort_inputs_by_runs(node: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc
     }
     let recompute = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
     node.replace_children(inputs, recompute).map(Transformed::yes)
+}
+
+/// As [`sort_inputs_by_runs`] for a `window` over whole partitions, which may need no order within them.
+fn sort_partitions_by_runs(window: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc<dyn ExecutionPlan>>> {
+    let sort =
+        window.required_input_ordering().pop().flatten().map(|sort| LexOrdering::from(sort.into_single()));
+    let is_by_tags = |sort: &LexOrdering| {
+        window.children().iter().all(|input| sort.iter().all(|key| is_of_table(input, &key.expr)))
+    };
+    let Some(sort) = sort.filter(is_by_tags) else { return sort_inputs_by_runs(window) };
+    window.map_children(|input| {
+        Ok(Transformed::yes(RunSortExec::by_keys(in_table_order(&input)?, sort.clone())))
+    })
 }
 
 /// Replaces the last sort of a query if its input comes table by table from an operator. Earlier sorts are left alone,

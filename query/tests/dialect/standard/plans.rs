@@ -85,12 +85,17 @@ fn windows_by_table_or_tag_need_no_full_sort() {
     let plan = |call: &str| store.explain(&format!("SELECT {call} FROM m")).join("\n");
     let by_table = plan("lag(v) OVER (PARTITION BY tbname ORDER BY ts)");
     assert!(!by_table.contains("Sort"), "{by_table}");
-    for call in ["lag(v)", "sum(v)"] {
-        let by_tag = plan(&format!("{call} OVER (PARTITION BY g ORDER BY ts)"));
+    for call in [
+        "lag(v) OVER (PARTITION BY g ORDER BY ts)",
+        "sum(v) OVER (PARTITION BY g ORDER BY ts)",
+        "ntile(3) OVER (PARTITION BY g ORDER BY ts)",
+        "sum(v) OVER (PARTITION BY g)",
+    ] {
+        let by_tag = plan(call);
         assert!(by_tag.contains("SortByRuns") && !by_tag.contains("SortExec"), "{by_tag}");
+        let sql = format!("SELECT ts, {call} FROM m ORDER BY ts");
+        assert_eq!(answer(&store, &sql), answer(&store, &sql.replace("BY g", "BY g + 0")));
     }
-    let sums = "SELECT ts, sum(v) OVER (PARTITION BY g ORDER BY ts) FROM m ORDER BY ts";
-    assert_eq!(answer(&store, sums), answer(&store, &sums.replace("BY g", "BY g + 0")));
 }
 
 #[test]
