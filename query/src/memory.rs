@@ -19,6 +19,7 @@ use model::{Error, Result};
 
 use crate::error::from_datafusion;
 
+pub(crate) use disk_manager::configure_spilling;
 #[cfg(test)]
 pub(crate) use pool::GROUPS;
 pub use pool::Waiting;

@@ -37,6 +37,7 @@ use datafusion::prelude::SessionConfig;
 use model::SqlDialect;
 
 use super::EngineSettings;
+use crate::memory::configure_spilling;
 use crate::operator::aggregate;
 use crate::operator::compile::CompileExpressions;
 use crate::operator::cooperative::InsertYields;
@@ -99,6 +100,7 @@ fn config(dialect: SqlDialect, partitions: usize) -> SessionConfig {
     // The check fails on harmless differences, such as those that a join with an empty input leaves, or a condition
     // that is never NULL but whose physical expression says that it may be.
     config.options_mut().execution.skip_physical_aggregate_schema_check = true;
+    configure_spilling(&mut config.options_mut().execution);
     let optimizer = &mut config.options_mut().optimizer;
     match dialect {
         // These plans are final after one pass.
