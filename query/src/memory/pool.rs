@@ -17,7 +17,13 @@ use super::disk_manager::disk_manager;
 use super::spill_file::{SpillSettings, SpillSpace};
 use super::{MEMORY_BYTES, WAITING_ROWS};
 
-/// Holders that can spill may take the budget divided by this, all together.
+/// What a large query takes without reserving it: buffers of decoders, batches in flight, and freed pages that each
+/// thread's allocator keeps. Limits of memory that is optional are derived from the rest of the budget,
+const OVERHEAD_BYTES: usize = 48 << 20;
+/// but from at least this much of it.
+const WORKING_BYTES_MIN: usize = 16 << 20;
+
+/// Holders that can spill may take the working memory divided by this, all together.
 const SPILLABLE_PART: usize = 2;
 /// One of them may always keep the budget divided by this, so that it spills in large pieces and small queries never do,
 const SPILLABLE_FLOOR_PART: usize = 32;
@@ -26,8 +32,8 @@ const SPILLABLE_FLOOR_BYTES_MAX: usize = 4 << 20;
 
 /// How the names of a repartitioning's queues begin. They have no bound of their own, and spill when they are refused.
 const QUEUE: &str = "RepartitionExec";
-/// One queue may take the budget divided by this.
-const QUEUE_PART: usize = 16;
+/// One queue may take the working memory divided by this.
+const QUEUE_PART: usize = 8;
 
 /// Rows that wait for clients may take the budget divided by this, all together.
 const WAITING_PART: usize = 2;
@@ -45,7 +51,7 @@ const FIRST_STEP: &str = "PartialHashAggregateStream";
 /// Its tables may take the budget divided by this.
 const FIRST_STEP_PART: usize = 64;
 
-/// One query may add 1/n of the budget to the cache of decoded blocks.
+/// One query may add 1/n of the working memory to the cache of decoded blocks.
 const CACHE_FILL_DIVISOR: usize = 4;
 
 /// Bytes that all queries share.
@@ -132,6 +138,11 @@ impl Budget {
         self.bytes
     }
 
+    /// The budget without [`OVERHEAD_BYTES`].
+    pub(super) fn working_bytes(&self) -> usize {
+        self.bytes.saturating_sub(OVERHEAD_BYTES).max(self.bytes.min(WORKING_BYTES_MIN))
+    }
+
     pub(super) const fn space(&self) -> &Arc<SpillSpace> {
         &self.space
     }
@@ -147,7 +158,7 @@ impl Budget {
         used.bytes = used.bytes.saturating_sub(before).saturating_add(bytes);
         used.spillable_bytes = used.spillable_bytes.saturating_sub(before).saturating_add(bytes);
         self.show(&used);
-        let share = self.bytes / SPILLABLE_PART;
+        let share = self.working_bytes() / SPILLABLE_PART;
         if bytes <= (self.bytes / SPILLABLE_FLOOR_PART).min(SPILLABLE_FLOOR_BYTES_MAX) {
             used.bytes <= self.bytes.saturating_add(share)
         } else {
@@ -158,7 +169,7 @@ impl Budget {
     /// Adds `bytes` to a queue that holds `before`, under the limits where `limited`.
     fn grow_queue(&self, before: usize, bytes: usize, limited: bool) -> DfResult<()> {
         let wanted = before.saturating_add(bytes);
-        let fits = self.resize_spillable(0, bytes) && wanted <= self.bytes / QUEUE_PART;
+        let fits = self.resize_spillable(0, bytes) && wanted <= self.working_bytes() / QUEUE_PART;
         if limited && !fits {
             self.resize_spillable(bytes, 0);
             return Err(DataFusionError::ResourcesExhausted(format!("holder={QUEUE} wants={wanted}")));
@@ -217,7 +228,7 @@ impl QueryPool {
     pub(super) fn admit_to_cache(&self, bytes: u64, bytes_max: u64) -> bool {
         let mut own = self.own.lock();
         let total = own.cached_bytes.saturating_add(bytes);
-        let fits = total <= bytes_max.min((self.budget.bytes / CACHE_FILL_DIVISOR) as u64);
+        let fits = total <= bytes_max.min((self.budget.working_bytes() / CACHE_FILL_DIVISOR) as u64);
         if fits {
             own.cached_bytes = total;
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Budget;
 
-/// A partial aggregation may take the budget divided by this. Its groups wait in queues once it has emitted them.
+/// A partial aggregation may take the working memory divided by this. Its groups wait in queues once it has emitted them.
 const PARTIAL_PART: usize = 16;
 
 /// Bytes that an operator holds and can release. They never make another holder fail. Dropped, it returns them.
@@ -28,7 +28,8 @@ impl Spillable {
 
     /// As [`Self::resize`], with the lower limit of a partial aggregation.
     pub(crate) fn fits_partial(&mut self, bytes: usize) -> bool {
-        self.resize(bytes) && self.budget.as_ref().is_none_or(|budget| bytes <= budget.bytes() / PARTIAL_PART)
+        self.resize(bytes)
+            && self.budget.as_ref().is_none_or(|budget| bytes <= budget.working_bytes() / PARTIAL_PART)
     }
 }
 
