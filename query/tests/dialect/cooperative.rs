@@ -34,6 +34,9 @@ impl VnodeSource for OneInstant {
                 _ => Arc::new(StringArray::from(vec!["x"; self.rows])),
             }
         });
+        let columns = columns.zip(request.schema.fields());
+        let columns =
+            columns.map(|(column, field)| arrow::compute::cast(&column, field.data_type()).unwrap());
         let batch = RecordBatch::try_new(Arc::clone(&request.schema), columns.collect()).unwrap();
         let given = Arc::clone(&self.given);
         let batches = (0..self.batches).map(move |_| {

@@ -73,7 +73,7 @@ fn explain_shows_what_runs_in_each_stage() {
         ("SELECT ts FROM m WHERE v > 3", "rows where"),
         ("SELECT ts FROM m WHERE v > 3 OR tbname = 'd1'", "FilterExec"),
         ("SELECT ts FROM m ORDER BY v LIMIT 3", "TopK"),
-        ("SELECT ts FROM m ORDER BY v DESC LIMIT 3", "top=3 by v DESC"),
+        ("SELECT ts FROM m ORDER BY v DESC LIMIT 3", "top=3 by v#0 DESC"),
     ] {
         let plan = store.explain(sql).join("\n");
         let (above, stage) = plan.split_once("TaskPerVgroup: dnodes=[1, 2]").expect(&plan);

@@ -115,7 +115,7 @@ fn the_dialect_agrees_with_datafusion() {
             format!("SELECT _wstart, {calls} FROM t2 INTERVAL(50s)"),
             format!("SELECT _wstart, {calls} FROM s INTERVAL(5s)"),
             format!("SELECT tbname, _wstart, {calls} FROM s PARTITION BY tbname INTERVAL(1m) ORDER BY 1, 2"),
-            format!("SELECT w, _wstart, {calls} FROM t0 PARTITION BY w INTERVAL(3m) ORDER BY 1, 2"),
+            format!("SELECT w, _wstart, {calls} FROM s PARTITION BY w INTERVAL(3m) ORDER BY 1, 2"),
         ]);
     }
     for call in ["TOP(d, 3)", "BOTTOM(u, 5)", "TOP(rare, 4)"] {

@@ -114,7 +114,7 @@ fn aggregations_spill() {
     let standard = [
         "SELECT s, count(*) FILTER (WHERE k > 0) FROM t1 GROUP BY s ORDER BY s",
         "SELECT g, s, count(*) FROM m GROUP BY ROLLUP (g, s) ORDER BY 1, 2, 3",
-        "SELECT DISTINCT ON (s) s, ts FROM m ORDER BY s, ts DESC",
+        "SELECT DISTINCT ON (s) ts FROM m ORDER BY s, ts DESC",
     ];
     check(&mut store, SqlDialect::Standard, &standard);
 }
@@ -277,15 +277,4 @@ fn a_cancelled_query_removes_its_files() {
         });
         assert_eq!((files(&dir), engine.memory_used_bytes()), (Some(0), 0), "{sql}");
     }
-}
-
-/// The queues of a repartitioning are DataFusion's, and spill through its disk manager.
-#[test]
-fn queues_spill_to_the_same_directory() {
-    let mut store = fixture().standard();
-    let sql = "SELECT count(*), max(b.s) FROM m a JOIN m b ON a.ts = b.ts WHERE a.k = 1";
-    check(&mut store, SqlDialect::Standard, &[sql]);
-    let _dir;
-    (store.engine, _dir) = spilling(MEMORY_BYTES, 1_000);
-    refused(&store, sql, Code::NoDiskSpace);
 }

@@ -15,7 +15,12 @@ fn store() -> Store {
 /// What follows `top=` on each scan.
 fn tops(store: &Store, sql: &str) -> Vec<String> {
     let plan = store.explain(sql).join("\n");
-    plan.lines().filter_map(|line| Some(line.split_once("top=")?.1.trim().to_owned())).collect()
+    let tops = plan.lines().filter_map(|line| Some(line.split_once("top=")?.1));
+    // The dialect appends the number of the table to a column's name, as in `v#0`.
+    tops.map(|top| {
+        top.split_whitespace().filter_map(|word| word.split('#').next()).collect::<Vec<_>>().join(" ")
+    })
+    .collect()
 }
 
 #[test]

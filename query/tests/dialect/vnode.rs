@@ -166,6 +166,12 @@ pub(crate) fn array(values: &[Value], to: &Arrow) -> ArrayRef {
     if values.is_empty() {
         return arrow::array::new_empty_array(to);
     }
+    // Arrow cannot cast to this type.
+    if matches!(to, Arrow::Dictionary(_, plain) if **plain == Arrow::Boolean) {
+        let plain = array(values, &Arrow::Boolean);
+        let keys = arrow::array::Int32Array::new((0..).take(values.len()).collect(), plain.nulls().cloned());
+        return Arc::new(arrow::array::DictionaryArray::new(keys, plain));
+    }
     let scalars = values.iter().map(|value| {
         let plain = match value {
             Value::Null => ScalarValue::Null,

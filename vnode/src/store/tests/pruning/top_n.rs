@@ -77,9 +77,9 @@ fn only_the_best_pages_are_decoded() {
         let share = share_decoded(&fixture, &plan, FIRST_NAMED);
         assert!(share > 0.0 && share < 0.1, "{name}: {share}");
     }
-    // Tables 6, 13, 20 and 27 have the newest rows.
+    // Tables 6, 13, 20 and 27 have the newest rows, and lie in 6 of the 15 blocks.
     let plan = ScanPlan { top: Some(top(1, true, 2)), ..plan(&fixture, &[]) };
-    assert!(share_decoded(&fixture, &plan, 1) < 0.4);
+    assert!(share_decoded(&fixture, &plan, 1) < 0.45);
     let plan = ScanPlan { top: Some(TopN { with_ties: false, ..top(1, true, 1) }), ..plan };
     assert!(share_decoded(&fixture, &plan, 1) < 0.1);
 }
