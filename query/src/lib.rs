@@ -10,7 +10,7 @@
 //! 2. Planning: [`plan`], `binder`
 //! 3. Physical operators: [`operator`]
 //! 4. Functions: [`function`]
-//! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `error`
+//! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `signed_zeros`, `error`
 //! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`binding`], [`literal`], [`lexer`], [`ast`], `opaque`
 
 pub mod ast;

@@ -18,7 +18,10 @@ fn tops(store: &Store, sql: &str) -> Vec<String> {
     let tops = plan.lines().filter_map(|line| Some(line.split_once("top=")?.1));
     // The dialect appends the number of the table to a column's name, as in `v#0`.
     tops.map(|top| {
-        top.split_whitespace().filter_map(|word| word.split('#').next()).collect::<Vec<_>>().join(" ")
+        top.split_whitespace()
+            .filter_map(|word| word.split('#').find(|part| !part.is_empty()))
+            .collect::<Vec<_>>()
+            .join(" ")
     })
     .collect()
 }
