@@ -74,7 +74,7 @@ pub enum Call<'a> {
 
 /// A value of an answer. Timestamps are milliseconds.
 #[derive(Clone, Debug, PartialEq, PartialOrd, Deserialize)]
-#[serde(untagged)]
+#[serde(from = "serde_json::Value")]
 pub enum Cell {
     /// NULL.
     Null,
@@ -82,6 +82,17 @@ pub enum Cell {
     Number(f64),
     /// Any text.
     Text(String),
+}
+
+/// An untagged enum cannot read floats once a dependency enables serde_json's `arbitrary_precision`.
+impl From<serde_json::Value> for Cell {
+    fn from(value: serde_json::Value) -> Self {
+        match value {
+            serde_json::Value::Null => Self::Null,
+            serde_json::Value::String(text) => Self::Text(text),
+            other => other.as_f64().map_or_else(|| Self::Text(other.to_string()), Self::Number),
+        }
+    }
 }
 
 /// What a query is about.
