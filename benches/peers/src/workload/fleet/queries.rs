@@ -40,7 +40,10 @@ impl Query {
     pub fn for_peer(&self, kind: Kind) -> String {
         match kind {
             Kind::Chdb => {
-                self.chdb.as_ref().unwrap_or(&self.sql).replace(TEN_MINUTES, "toStartOfTenMinutes(ts)")
+                let sql =
+                    self.chdb.as_ref().unwrap_or(&self.sql).replace(TEN_MINUTES, "toStartOfTenMinutes(ts)");
+                // That gives a DateTime, which chDB returns as a plain number of seconds.
+                sql.replace("date_trunc('day', bucket)", "date_trunc('day', toDateTime64(bucket, 3))")
             }
             _ => self.sql.replace(TEN_MINUTES, "time_bucket(INTERVAL '10 minutes', ts)"),
         }
