@@ -27,7 +27,7 @@ use std::process::ExitCode;
 use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
 use model::Error;
 
-use crate::server::descriptors;
+use crate::server::{descriptors, serve};
 
 pub use self::backup::{BackupArgs, RestoreArgs};
 pub use chain::ChainArgs;
@@ -154,20 +154,7 @@ pub fn main() -> ExitCode {
         lower_priority();
     }
     descriptors::raise_limit();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .max_blocking_threads(descriptors::blocking_threads())
-        .enable_all()
-        .thread_stack_size(engine::STACK_BYTES)
-        .build();
-    let done = match runtime {
-        Ok(runtime) => runtime.block_on(async {
-            let done = run(cli.command).await;
-            connect::log_out_all().await;
-            done
-        }),
-        Err(error) => Err(Error::internal("cannot start the runtime").caused_by(error)),
-    };
-    match done {
+    match run(cli.command) {
         Ok(code) => code,
         Err(error) if common::is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
@@ -184,20 +171,23 @@ fn lower_priority() {
     let _ = rustix::process::nice(NICENESS);
 }
 
-async fn run(command: Command) -> model::Result<ExitCode> {
+fn run(command: Command) -> model::Result<ExitCode> {
     match command {
-        Command::Serve(args) => crate::server::serve::run(args).await.map(|()| ExitCode::SUCCESS),
-        Command::Sql(args) => sql::run(args).await,
-        Command::Subscribe(args) => subscribe::run(args).await,
-        Command::Replicate(args) => replicate::run(args).await.map(|()| ExitCode::SUCCESS),
-        Command::Import(args) => import::run(args).await.map(|()| ExitCode::SUCCESS),
-        Command::Export(args) => export::run(args).await.map(|()| ExitCode::SUCCESS),
-        Command::Backup(args) => backup::run(args).await,
-        Command::Restore(args) => backup::restore(args).await,
-        Command::Integration(args) => integration::run(args).await,
-        Command::Chain(args) => chain::run(args).await,
-        Command::Demo(args) => crate::demo::run(args).await.map(|()| ExitCode::SUCCESS),
-        Command::Bench(args) => crate::bench::run(args).await.map(|()| ExitCode::SUCCESS),
+        Command::Serve(args) => {
+            let config = serve::prepare(&args)?;
+            block_on(serve::run(args, config)).map(|()| ExitCode::SUCCESS)
+        }
+        Command::Sql(args) => block_on(sql::run(args)),
+        Command::Subscribe(args) => block_on(subscribe::run(args)),
+        Command::Replicate(args) => block_on(replicate::run(args)).map(|()| ExitCode::SUCCESS),
+        Command::Import(args) => block_on(import::run(args)).map(|()| ExitCode::SUCCESS),
+        Command::Export(args) => block_on(export::run(args)).map(|()| ExitCode::SUCCESS),
+        Command::Backup(args) => block_on(backup::run(args)),
+        Command::Restore(args) => block_on(backup::restore(args)),
+        Command::Integration(args) => block_on(integration::run(args)),
+        Command::Chain(args) => block_on(chain::run(args)),
+        Command::Demo(args) => block_on(crate::demo::run(args)).map(|()| ExitCode::SUCCESS),
+        Command::Bench(args) => block_on(crate::bench::run(args)).map(|()| ExitCode::SUCCESS),
         Command::Wal(args) => wal::run(&args),
         Command::Verify(args) => verify::run(&args),
         Command::Completions(args) => {
@@ -205,6 +195,19 @@ async fn run(command: Command) -> model::Result<ExitCode> {
         }
         Command::Man(args) => generate::write_man_pages(&args, Cli::command()).map(|()| ExitCode::SUCCESS),
     }
+}
+
+/// Runs a command on a new runtime, and then ends its sessions.
+fn block_on<T>(command: impl Future<Output = model::Result<T>>) -> model::Result<T> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .max_blocking_threads(descriptors::blocking_threads())
+        .enable_all()
+        .thread_stack_size(engine::STACK_BYTES)
+        .build()
+        .map_err(|error| Error::internal("cannot start the runtime").caused_by(error))?;
+    let done = runtime.block_on(command);
+    runtime.block_on(connect::log_out_all());
+    done
 }
 
 #[cfg(test)]

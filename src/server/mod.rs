@@ -1,6 +1,7 @@
 //! Wires a data directory, an engine and the listeners into a server.
 
 mod accept;
+mod allocator;
 mod cluster;
 pub mod config;
 pub(crate) mod descriptors;

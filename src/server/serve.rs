@@ -17,12 +17,18 @@ use super::held_clock::HeldClock;
 use crate::cli::ServeArgs;
 use crate::cli::common::stdout_abandoned;
 
+/// Loads the settings, and applies those that must precede the process's second thread.
+pub(crate) fn prepare(args: &ServeArgs) -> Result<Config> {
+    let config = load(args)?;
+    super::allocator::configure(config.query_memory_bytes.value);
+    Ok(config)
+}
+
 /// Runs a server until SIGTERM or SIGINT.
 ///
 /// # Errors
 /// Why it could not start, or not stop cleanly.
-pub async fn run(args: ServeArgs) -> Result<()> {
-    let config = load(&args)?;
+pub async fn run(args: ServeArgs, config: Config) -> Result<()> {
     let filter = crate::log_filter::parse(&config.log.value)?;
     let mut stdout = io::stdout();
     if args.print_config {
@@ -60,6 +66,8 @@ pub async fn run(args: ServeArgs) -> Result<()> {
         _ = terminate.recv(), if secret.is_some() => return Ok(()),
         _ = interrupt.recv(), if secret.is_some() => return Ok(()),
     };
+    // Recovery has read each checkpoint whole.
+    super::allocator::release_freed();
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
     let optional = [("mqtt", server.mqtt()), ("mqtts", server.mqtt_tls())];
     let mqtt = optional.map(|(name, address)| address.map(|at| format!(" {name}={at}")).unwrap_or_default());

@@ -1,0 +1,27 @@
+//! Makes the allocator return freed memory to the system.
+
+#![expect(unsafe_code, reason = "the mimalloc crate does not wrap these calls")]
+
+use std::ffi::c_int;
+
+/// mimalloc keeps freed pages for a while in each thread, about 50 MiB during a large sort. With a query budget up to
+/// this, the process would grow by more than twice the budget.
+const SMALL_BUDGET_BYTES: usize = 128 << 20;
+/// `mi_option_purge_delay` in mimalloc.h. The Rust bindings do not name it.
+const PURGE_DELAY: c_int = 15;
+
+/// With a small budget, returns freed memory to the system at once, which costs page faults. It must be called before
+/// the process starts a second thread.
+pub(super) fn configure(query_memory_bytes: usize) {
+    if query_memory_bytes <= SMALL_BUDGET_BYTES {
+        // SAFETY: the call only stores a number, and there is no other thread that could read it.
+        // As a default, it leaves `MIMALLOC_PURGE_DELAY` in force.
+        unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY, 0) };
+    }
+}
+
+/// Returns large freed buffers now. mimalloc does that only during later allocations, so an idle server would keep them.
+pub(super) fn release_freed() {
+    // SAFETY: it is thread-safe and has no preconditions.
+    unsafe { libmimalloc_sys::mi_collect(true) };
+}
