@@ -69,8 +69,8 @@ impl QueryMemory {
         QueryPool::of(&self.0).map(Waiting::new).unwrap_or_default()
     }
 
-    /// Whether the query may add `bytes` to the cache of decoded blocks. All its scans together may add `bytes_max` or a
-    /// quarter of the budget, whichever is less, so that a large scan neither evicts the cache nor grows the process.
+    /// Whether the query may add `bytes` to the cache of decoded blocks. All its scans together may add `bytes_max` or
+    /// half of the working memory, whichever is less, so that a large scan neither evicts the cache nor grows the process.
     #[must_use]
     pub fn admit_to_cache(&self, bytes: u64, bytes_max: u64) -> bool {
         QueryPool::of(&self.0).map_or(bytes <= bytes_max, |pool| pool.admit_to_cache(bytes, bytes_max))

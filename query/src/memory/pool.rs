@@ -52,7 +52,7 @@ const FIRST_STEP: &str = "PartialHashAggregateStream";
 const FIRST_STEP_PART: usize = 64;
 
 /// One query may add 1/n of the working memory to the cache of decoded blocks.
-const CACHE_FILL_DIVISOR: usize = 4;
+const CACHE_FILL_DIVISOR: usize = 2;
 
 /// Bytes that all queries share.
 #[derive(Debug)]
