@@ -22,8 +22,9 @@ pub(crate) const FILE: &str = "checkpoint.redb";
 /// Directory of the data files in a vnode's directory.
 pub(crate) const DATA_DIR: &str = "data";
 
-/// Verification reads every page, which redb would otherwise cache up to 1 GiB.
-const CACHE_BYTES: usize = 16 << 20;
+/// Verification reads every page, which redb would otherwise cache up to 1 GiB. Entries are read and written in key
+/// order, so only the current path through a tree is used again.
+const CACHE_BYTES: usize = 1 << 20;
 
 /// The checkpoint file of one vnode. It need not exist.
 #[derive(Clone, Debug)]
