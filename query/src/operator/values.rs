@@ -1,6 +1,8 @@
 //! Single values as Arrow arrays and scalars.
 
-use arrow::array::ArrayRef;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, StringArray};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue};
 use model::Value;
@@ -21,7 +23,12 @@ pub(crate) fn scalar(value: &Value, to: &Arrow) -> DfResult<ScalarValue> {
 }
 
 /// Values as an array of `to`.
-pub(crate) fn array<'v>(values: impl Iterator<Item = &'v Value>, to: &Arrow) -> DfResult<ArrayRef> {
+pub(crate) fn array<'v>(values: impl Iterator<Item = &'v Value> + Clone, to: &Arrow) -> DfResult<ArrayRef> {
+    // A scalar would allocate for each text.
+    if *to == Arrow::Utf8 && values.clone().all(|value| matches!(value, Value::Text(_) | Value::Null)) {
+        let texts = values.map(|value| if let Value::Text(text) = value { Some(text) } else { None });
+        return Ok(Arc::new(texts.collect::<StringArray>()));
+    }
     let scalars = values.map(|v| scalar(v, to)).collect::<DfResult<Vec<_>>>()?;
     if scalars.is_empty() {
         return Ok(arrow::array::new_empty_array(to));

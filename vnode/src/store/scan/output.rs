@@ -150,7 +150,8 @@ impl Output {
             if self.lookups.saturating_mul(PRELOAD_DIVISOR) >= self.expected.len() {
                 uids.append(&mut self.expected);
             }
-            uids.sort_unstable();
+            // The stable sort merges two sorted halves in linear time.
+            uids.sort();
             uids.dedup();
             self.loaded = (self.tables(&selection.lookup(&uids, !self.tags.is_empty())), uids);
             runs = self.positions(&rows.runs);

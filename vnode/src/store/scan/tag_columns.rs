@@ -1,6 +1,5 @@
 //! Builds the columns that are constant per table: tags and `tbname`.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray as _;
@@ -8,6 +7,7 @@ use arrow_array::{Array as _, ArrayRef, Int32Array, StringArray};
 use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
+use hashbrown::HashMap;
 use model::{Error, Result, Value};
 
 use super::dictionary::{conform, dictionary, value_type};
