@@ -31,7 +31,7 @@ use crate::memory::{Budget, QueryMemory, SpillSettings};
 use crate::opaque::Opaque;
 use crate::operator::cooperative::hide_yields;
 use crate::operator::scan::VnodeTable;
-use crate::plan::{OutputColumn, Plan, Relations, Session, limit_ranks, plan, standard_error, use_shifts};
+use crate::plan::{OutputColumn, Plan, Relations, Session, finish_standard, plan, standard_error};
 use crate::signed_zeros;
 
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
@@ -211,7 +211,7 @@ impl Engine {
             state.analyzer().execute_and_check((*plan.logical).clone(), state.config_options(), |_, _| {})?;
         tokio::task::yield_now().await;
         let optimized = signed_zeros::in_plan(state.optimizer().optimize(analyzed, state, |_, _| {})?)?;
-        let optimized = if plan.has_standard { limit_ranks(use_shifts(&optimized)?)? } else { optimized };
+        let optimized = if plan.has_standard { finish_standard(optimized)? } else { optimized };
         tokio::task::yield_now().await;
         let bytes = (self.budget.bytes() / BATCH_BUDGET_PART).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX);
         let rows = (bytes / row_bytes_max(&optimized)?.max(1)).max(BATCH_ROWS_MIN);

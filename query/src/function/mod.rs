@@ -24,6 +24,7 @@ pub(crate) mod cipher;
 mod codec;
 pub(crate) mod coerce;
 mod column_cast;
+pub(crate) mod comoments;
 pub(crate) mod compare;
 pub(crate) mod conditional;
 #[cfg(test)]

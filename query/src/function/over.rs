@@ -1,22 +1,23 @@
 //! Functions with OVER, as calls of DataFusion's window functions.
 
+mod queue;
 mod sliding;
 
 use std::sync::Arc;
 
 use arrow_schema::DataType as Arrow;
 use datafusion::common::ScalarValue;
-use datafusion::functions_aggregate::count::count_udaf;
 use datafusion::functions_window::{cume_dist, lead_lag, nth_value, rank, row_number};
-use datafusion::logical_expr::{Expr, Operator, WindowFunctionDefinition, WindowUDF, cast, lit, when};
+use datafusion::logical_expr::{Expr, WindowFunctionDefinition, WindowUDF, cast, lit, when};
 use model::{Error, Result};
 
 use super::call::{Aggregation, Call, count_error, range_error, type_error};
 use super::coerce::to_double;
 use super::registry::{Category, Kind, Registry};
 use crate::error::from_datafusion;
-use crate::expr::{Typed, binary};
-use sliding::Sliding;
+use crate::expr::Typed;
+pub(crate) use queue::AggregateQueue;
+pub(crate) use sliding::Sliding;
 
 /// Larger offsets mean the same, because no partition has that many rows, and could overflow.
 pub(crate) const ROW_OFFSET_MAX: i64 = 1 << 48;
@@ -164,12 +165,8 @@ fn percentile(call: &Call<'_>, window: &mut OverWindow<'_>) -> Result<Typed> {
 /// SUM and AVG of floating-point numbers in a sliding frame.
 fn float_sum(call: &Call<'_>, window: &mut OverWindow<'_>) -> Result<Typed> {
     let value = to_double(call.arg(0)?.clone())?.expr;
-    let sum = window.add(Sliding::Sum.udaf(), vec![value.clone()], Reads::Frame);
-    if call.name == "sum" {
-        return Ok(Typed::double(sum));
-    }
-    let count = cast(window.add(count_udaf(), vec![value], Reads::Frame), Arrow::Float64);
-    Ok(Typed::double(binary(sum, Operator::Divide, count)))
+    let function = if call.name == "sum" { Sliding::Sum } else { Sliding::Avg };
+    Ok(Typed::double(window.add(function.udaf(), vec![value], Reads::Frame)))
 }
 
 /// An aggregate that is bound as in GROUP BY, which gives it the same types and overflow checks.

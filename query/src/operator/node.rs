@@ -16,6 +16,7 @@ use arrow_schema::Field;
 use async_trait::async_trait;
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, DFSchemaRef, Result as DfResult, internal_err};
+use datafusion::execution::TaskContext;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{
     Expr, Extension, LogicalPlan, SortExpr, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
@@ -23,16 +24,26 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::{LexOrdering, create_physical_sort_expr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
 
 use crate::memory::Reservation;
 
 use exec::OperatorExec;
 pub(crate) use table_order::ScanInTableOrder;
 
+pub(crate) type Batches = BoxStream<'static, DfResult<RecordBatch>>;
+
 /// A transformation of a sorted stream. The output has the input's columns, then the appended ones, all nullable.
 pub(crate) trait Operator: fmt::Debug + Send + Sync {
     /// The line in EXPLAIN. It is also the identity of the node, so it must show every parameter.
     fn describe(&self) -> String;
+
+    /// Executes the only partition of `input`. If this returns plain columns as dictionaries, the node decodes those
+    /// that reach its output.
+    fn open(&self, input: &Arc<dyn ExecutionPlan>, context: Arc<TaskContext>) -> DfResult<Batches> {
+        Ok(input.execute(0, context)?.boxed())
+    }
 
     /// Starts a run over one input. The run reserves what it holds in `memory`.
     fn start(&self, memory: Reservation) -> Box<dyn Running>;

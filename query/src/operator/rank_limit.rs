@@ -1,14 +1,19 @@
 //! Drops rows that cannot be among the first N of their partition, so that a ranking sorts only the others.
 
+use std::sync::Arc;
+
 use arrow::array::{Array as _, UInt64Array};
 use arrow::compute::take_record_batch;
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SortOptions;
 use datafusion::common::Result as DfResult;
+use datafusion::execution::TaskContext;
+use datafusion::physical_plan::ExecutionPlan;
 
 use crate::function::selector::numbers;
 use crate::memory::Reservation;
-use crate::operator::node::{Operator, Running};
+use crate::operator::aggregate::{decoded, open_encoded};
+use crate::operator::node::{Batches, Operator, Running};
 use crate::operator::partition::runs;
 
 /// Keeps the first `rows` rows, with ties, of each run of equal keys in a batch. The input needs no order.
@@ -29,6 +34,10 @@ impl Operator for RankLimit {
         format!("RankLimit: keys={keys:?}, order={order} {options}, rows={rows}")
     }
 
+    fn open(&self, input: &Arc<dyn ExecutionPlan>, context: Arc<TaskContext>) -> DfResult<Batches> {
+        open_encoded(input, &context)
+    }
+
     fn start(&self, _memory: Reservation) -> Box<dyn Running> {
         Box::new(self.clone())
     }
@@ -37,7 +46,7 @@ impl Operator for RankLimit {
 impl RankLimit {
     /// A row with a smaller integer comes earlier.
     fn sort_keys(&self, batch: &RecordBatch) -> DfResult<Vec<i64>> {
-        let numbers = numbers(batch.column(self.order), !self.options.descending)?;
+        let numbers = numbers(&decoded(batch.column(self.order))?, !self.options.descending)?;
         let mut keys = numbers.values().to_vec();
         if let Some(nulls) = numbers.nulls() {
             let null = if self.options.nulls_first { i64::MIN } else { i64::MAX };
@@ -53,10 +62,10 @@ impl Running for RankLimit {
         for (first, rows) in runs(&batch, &self.keys)? {
             let run = &keys[first..first + rows];
             // The integers of -0.0 and 0.0 differ by one, and the two may be tied.
-            let bound = if rows > self.rows {
-                run.to_vec().select_nth_unstable(self.rows - 1).1.saturating_add(1)
-            } else {
-                i64::MAX
+            let bound = match self.rows {
+                1 => run.iter().copied().fold(i64::MAX, i64::min).saturating_add(1),
+                limit if rows > limit => run.to_vec().select_nth_unstable(limit - 1).1.saturating_add(1),
+                _ => i64::MAX,
             };
             kept.extend((first as u64..).zip(run).filter(|(_, key)| **key <= bound).map(|(row, _)| row));
         }

@@ -3,6 +3,7 @@
 //! Each reads rows that are sorted by partition and, within a partition, in the order of evaluation.
 
 mod fold;
+mod frame;
 mod last_rows;
 mod number;
 mod shift;
@@ -20,6 +21,7 @@ use datafusion::common::{Result as DfResult, ScalarValue, internal_datafusion_er
 use crate::operator::partition::{row_key, runs};
 
 pub(crate) use fold::{EqualTimes, FoldCall, Folds};
+pub(crate) use frame::{FrameAggregates, FrameCall};
 pub(crate) use last_rows::LastRows;
 pub(crate) use number::RowNumber;
 pub(crate) use shift::Shift;
@@ -71,7 +73,7 @@ fn column(batch: &RecordBatch, index: usize) -> DfResult<&ArrayRef> {
 }
 
 /// `batch` with more columns. The operator node names them.
-fn append(batch: &RecordBatch, columns: Vec<ArrayRef>) -> DfResult<RecordBatch> {
+pub(super) fn append(batch: &RecordBatch, columns: Vec<ArrayRef>) -> DfResult<RecordBatch> {
     let columns: Vec<ArrayRef> = batch.columns().iter().cloned().chain(columns).collect();
     let fields: Vec<Field> = columns.iter().map(|c| Field::new("", c.data_type().clone(), true)).collect();
     Ok(RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)?)

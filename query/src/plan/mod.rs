@@ -30,7 +30,7 @@ pub use crate::session::Session;
 pub use crate::source::{Relations, no_table};
 pub use delete::{DeletePlan, plan_delete};
 pub(crate) use parameterize::parameterize;
-pub(crate) use standard::{MarkJoins, RowQuery, limit_ranks, plan_row_query, standard_error, use_shifts};
+pub(crate) use standard::{MarkJoins, RowQuery, finish_standard, plan_row_query, standard_error};
 pub use view::check_view_columns;
 
 use std::collections::BTreeSet;

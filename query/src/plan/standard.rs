@@ -13,6 +13,7 @@ mod casts;
 mod comparisons;
 mod correlation;
 mod errors;
+mod float_windows;
 mod floats;
 mod from_columns;
 mod intervals;
@@ -27,16 +28,17 @@ mod rank_limits;
 mod result;
 mod row_query;
 mod select_list;
+mod semi_joins;
 mod series;
-mod shifts;
 mod source;
 mod subqueries;
 mod syntax;
 mod types;
+mod windows;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use datafusion::common::Column;
+use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::planner::SqlToRel;
 use model::{Error, Result};
@@ -44,9 +46,7 @@ use sqlparser::ast::Statement;
 
 pub(crate) use errors::standard_error;
 pub(crate) use mark_joins::MarkJoins;
-pub(crate) use rank_limits::limit_ranks;
 pub(crate) use row_query::{RowQuery, plan_row_query};
-pub(crate) use shifts::use_shifts;
 
 use crate::ast::StandardQuery;
 use crate::expr::Ty;
@@ -116,4 +116,12 @@ fn logical_plan(
         Ok(planned) => planned.map_err(|error| errors::planning_error(error, query)),
         Err(_) => Err(Error::not_supported("the planner cannot handle this query").hint(errors::REPHRASE)),
     }
+}
+
+/// The rewrites of standard SQL that follow DataFusion's optimizer.
+pub(crate) fn finish_standard(optimized: LogicalPlan) -> DfResult<LogicalPlan> {
+    let plan = semi_joins::deduplicate_semi_joins(optimized)?;
+    // It needs keys that are still plain columns.
+    let plan = rank_limits::limit_ranks(plan)?;
+    windows::use_window_operators(float_windows::correct_float_windows(plan)?)
 }

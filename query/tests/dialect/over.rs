@@ -267,6 +267,10 @@ fn frames_match_a_plain_loop(unit: &str, layout: Layout) {
         for (row, (got, expected)) in got.iter().zip(&expected).enumerate() {
             assert_eq!(json!(got).to_string(), expected.to_string(), "{frame}: row={row}");
         }
+        // Without the other functions, most frames have their own operator.
+        let (simple, _) = FUNCTIONS.split_once(", percentile").unwrap();
+        let alone = rows(&s.query(&sql.replace(FUNCTIONS, simple)).unwrap());
+        assert_eq!(json!(alone), json!(got.iter().map(|row| &row[..6]).collect::<Vec<_>>()), "{frame}");
     }
 }
 

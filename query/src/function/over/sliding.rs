@@ -3,6 +3,7 @@
 //! Window functions run on the coordinator only, so these have no partial state and no encoding.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Add as _;
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
@@ -12,13 +13,20 @@ use datafusion::common::{Result as DfResult, ScalarValue, internal_datafusion_er
 use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
 
+use super::queue::AggregateQueue;
+use crate::function::comoments::{Comoments, Statistic, statistic};
+
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
 
 /// The result has the type of the first argument.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Sliding {
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Sliding {
     /// Of a DOUBLE.
     Sum,
+    /// Of a DOUBLE.
+    Avg,
+    /// The [`statistic`] with this name, of one or two DOUBLEs.
+    Statistic(String),
     /// Of a DOUBLE.
     Percentile { percent_bits: u64 },
     /// Of a value and its time in ticks.
@@ -26,13 +34,20 @@ pub(super) enum Sliding {
 }
 
 impl Sliding {
-    pub(super) fn udaf(self) -> Arc<AggregateUDF> {
+    pub(crate) fn udaf(self) -> Arc<AggregateUDF> {
         Arc::new(AggregateUDF::new_from_impl(self))
     }
 
-    fn start(self, args: &AccumulatorArgs<'_>, is_sliding: bool) -> DfResult<Box<dyn Accumulator>> {
-        Ok(match self {
-            Self::Sum => Box::new(FrameAccumulator(Sum::default())),
+    fn start(&self, args: &AccumulatorArgs<'_>, is_sliding: bool) -> DfResult<Box<dyn Accumulator>> {
+        Ok(match *self {
+            Self::Sum | Self::Avg => {
+                Box::new(FrameAccumulator(Sum { is_average: *self == Self::Avg, ..Sum::default() }))
+            }
+            Self::Statistic(ref name) => Box::new(FrameAccumulator(Moments {
+                statistic: statistic(name)
+                    .ok_or_else(|| internal_datafusion_err!("unknown statistic: name={name}"))?,
+                pairs: AggregateQueue::default(),
+            })),
             Self::Percentile { percent_bits } => Box::new(FrameAccumulator(Percentile {
                 percent: f64::from_bits(percent_bits),
                 ..Percentile::default()
@@ -54,6 +69,8 @@ impl AggregateUDFImpl for Sliding {
     fn name(&self) -> &str {
         match self {
             Self::Sum => "sliding_sum",
+            Self::Avg => "sliding_avg",
+            Self::Statistic(_) => "sliding_statistic",
             Self::Percentile { .. } => "sliding_percentile",
             Self::ByTime { .. } => "sliding_selector",
         }
@@ -129,43 +146,58 @@ fn doubles(arguments: &[ArrayRef]) -> DfResult<&Float64Array> {
     values.ok_or_else(|| internal_datafusion_err!("the argument must be a DOUBLE"))
 }
 
-/// A queue of two stacks. Subtracting the values that leave, as DataFusion does, would let one large value spoil all
-/// later sums.
 #[derive(Debug, Default)]
 struct Sum {
-    newer: Vec<f64>,
-    newer_sum: f64,
-    /// Running sums of the older values, from the newest to the oldest.
-    older: Vec<f64>,
+    is_average: bool,
+    values: AggregateQueue<f64>,
 }
 
 impl Frame for Sum {
     fn enter(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
-        for value in doubles(arguments)?.iter().flatten() {
-            self.newer.push(value);
-            self.newer_sum += value;
-        }
+        doubles(arguments)?.iter().flatten().for_each(|value| self.values.push(value, f64::add));
         Ok(())
     }
 
     fn leave(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
-        for _ in doubles(arguments)?.iter().flatten() {
-            if self.older.is_empty() {
-                let mut sum = 0.0;
-                for value in self.newer.drain(..).rev() {
-                    sum += value;
-                    self.older.push(sum);
-                }
-                self.newer_sum = 0.0;
-            }
-            self.older.pop();
-        }
+        doubles(arguments)?.iter().flatten().for_each(|_| self.values.pop(f64::add));
         Ok(())
     }
 
     fn result(&mut self) -> ScalarValue {
-        let has_values = !self.older.is_empty() || !self.newer.is_empty();
-        ScalarValue::Float64(has_values.then(|| self.older.last().unwrap_or(&0.0) + self.newer_sum))
+        let (sum, count) = (self.values.total(f64::add), self.values.len());
+        ScalarValue::Float64((count > 0).then(|| if self.is_average { sum / count as f64 } else { sum }))
+    }
+}
+
+#[derive(Debug)]
+struct Moments {
+    statistic: Statistic,
+    pairs: AggregateQueue<Comoments>,
+}
+
+/// The moments of each row without a NULL.
+fn pairs(arguments: &[ArrayRef]) -> DfResult<impl Iterator<Item = Comoments>> {
+    let (x, y) = (doubles(&arguments[arguments.len().saturating_sub(1)..])?, doubles(arguments)?);
+    Ok(x.iter().zip(y).filter_map(|(x, y)| {
+        let mut pair = Comoments::default();
+        pair.add(x?, y?);
+        Some(pair)
+    }))
+}
+
+impl Frame for Moments {
+    fn enter(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
+        pairs(arguments)?.for_each(|pair| self.pairs.push(pair, Comoments::merged));
+        Ok(())
+    }
+
+    fn leave(&mut self, arguments: &[ArrayRef]) -> DfResult<()> {
+        pairs(arguments)?.for_each(|_| self.pairs.pop(Comoments::merged));
+        Ok(())
+    }
+
+    fn result(&mut self) -> ScalarValue {
+        ScalarValue::Float64((self.statistic)(&self.pairs.total(Comoments::merged)))
     }
 }
 

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use arrow::array::AsArray as _;
+use arrow::compute::take;
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{Field, Schema, SchemaRef, SortOptions};
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -21,7 +23,7 @@ use datafusion::physical_plan::{
 use futures::StreamExt as _;
 
 use crate::memory::QueryMemory;
-use crate::operator::node::{Operator, Running};
+use crate::operator::node::{Batches, Operator, Running};
 
 /// Runs an operator over a single partition.
 ///
@@ -114,10 +116,10 @@ impl ExecutionPlan for OperatorExec {
         Ok(Arc::new(Self::new(input, self.sort.clone(), Arc::clone(&self.operator))))
     }
 
-    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
+    fn execute(&self, _partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
         let memory = QueryMemory::of(&context).reservation("rows of an operator");
         let driver = Driver {
-            input: Some(self.input.execute(partition, context)?),
+            input: Some(self.operator.open(&self.input, context)?),
             running: self.operator.start(memory),
             ready: Vec::new().into_iter(),
             has_more: false,
@@ -125,19 +127,30 @@ impl ExecutionPlan for OperatorExec {
         };
         let stream = futures::stream::try_unfold(driver, |mut driver| async move {
             let Some(batch) = driver.next().await? else { return Ok::<_, DataFusionError>(None) };
-            let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-            let schema = Arc::clone(&driver.schema);
-            let batch = RecordBatch::try_new_with_options(schema, batch.columns().to_vec(), &options)?;
-            Ok(Some((batch, driver)))
+            Ok(Some((with_schema(&batch, &driver.schema)?, driver)))
         });
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), stream.fuse())))
     }
 }
 
+/// Names the columns of `batch`, and decodes the dictionaries that `schema` does not have.
+fn with_schema(batch: &RecordBatch, schema: &SchemaRef) -> DfResult<RecordBatch> {
+    let mut columns = batch.columns().to_vec();
+    for (column, field) in columns.iter_mut().zip(schema.fields()) {
+        if let Some(encoded) =
+            column.as_any_dictionary_opt().filter(|_| column.data_type() != field.data_type())
+        {
+            *column = take(encoded.values(), encoded.keys(), None)?;
+        }
+    }
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
+}
+
 /// Feeds a run, and reads input only when the run has no output left.
 struct Driver {
     /// `None` after its end.
-    input: Option<SendableRecordBatchStream>,
+    input: Option<Batches>,
     running: Box<dyn Running>,
     ready: std::vec::IntoIter<RecordBatch>,
     /// [`Running::more`] has not returned `None` since the last input.

@@ -12,6 +12,7 @@ use super::frame::BoundFrame;
 use crate::error::from_datafusion;
 use crate::function::over::Reads;
 use crate::operator::node::OperatorNode;
+use crate::operator::sequence::{FrameAggregates, FrameCall};
 use crate::plan::build;
 
 /// A projection of keys and arguments, a sort, and a window operator.
@@ -113,8 +114,17 @@ impl Stage {
         let columns = plan.schema().columns().into_iter().map(Expr::Column);
         let plan = build::project(plan, columns.chain(self.inputs).collect())?;
         let keys = keys.iter().map(|key| plan.schema().index_of_column(key).map_err(from_datafusion));
+        let mut keys: Vec<usize> = keys.collect::<Result<_>>()?;
+        let calls = self.functions.iter().enumerate();
+        let calls =
+            calls.map(|(index, call)| FrameCall::of(call, plan.schema(), &output_name(self.number, index)));
+        if let Some(calls) = calls.collect() {
+            let order = keys.split_off(partition_by.len());
+            let operator = Arc::new(FrameAggregates { keys, order, calls });
+            return OperatorNode::plan(plan, sort, operator).map_err(from_datafusion);
+        }
         let buffer = WindowBuffer {
-            keys: keys.collect::<Result<_>>()?,
+            keys,
             partition_keys: partition_by.len(),
             functions: self.functions.len(),
             reach: self.reach,

@@ -16,7 +16,7 @@ use crate::operator::rank_limit::RankLimit;
 const ROWS_MAX: usize = 500;
 
 /// Puts a [`RankLimit`] below each such window. `plan` must be optimized already, so that the filter is next to it.
-pub(crate) fn limit_ranks(plan: LogicalPlan) -> DfResult<LogicalPlan> {
+pub(super) fn limit_ranks(plan: LogicalPlan) -> DfResult<LogicalPlan> {
     let rewritten = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::Filter(filter) = &node else { return Ok(Transformed::no(node)) };
         let bounds: Vec<_> =

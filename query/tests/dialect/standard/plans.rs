@@ -1,4 +1,4 @@
-//! Plans that replace DataFusion's: shifts for LAG and LEAD, limited ranks, sorts by runs, and the build side of a join.
+//! Plans that replace DataFusion's: window operators, limited ranks, sorts by runs, and the inputs of joins.
 
 use model::Zone;
 
@@ -38,6 +38,7 @@ fn shifts_agree_with_the_window_operator() {
         "lag(v) OVER x",
         "lead(w, 2, 'none') OVER x",
         "lag(ts, 3) OVER x, lead(v + 1, 1, -1) OVER x, lag(tbname, 100) OVER x",
+        "lag(v) OVER x, sum(v) OVER x",
     ];
     for layout in [Layout::Local, Layout::Mixed] {
         let store = fixture(layout);
@@ -48,6 +49,90 @@ fn shifts_agree_with_the_window_operator() {
             let has_window = |sql: &str| store.explain(sql).join("\n").contains("WindowAggExec");
             assert!(!has_window(&shifted) && has_window(&reference), "{shifted}");
             assert_eq!(answer(&store, &shifted), answer(&store, &reference), "{shifted}");
+        }
+    }
+}
+
+#[test]
+fn window_aggregates_agree_with_the_window_operator() {
+    let windows = [
+        ("", "PartitionAggregates"),
+        ("PARTITION BY tbname", "PartitionAggregates"),
+        ("PARTITION BY g, w", "PartitionAggregates"),
+        ("PARTITION BY v % 2, ts", "PartitionAggregates"),
+        ("PARTITION BY g ORDER BY v", "FrameAggregates"),
+        ("ORDER BY w DESC, g", "FrameAggregates"),
+        ("PARTITION BY tbname ORDER BY ts ROWS 2 PRECEDING", "FrameAggregates"),
+        ("PARTITION BY w ORDER BY ts DESC ROWS BETWEEN 1 PRECEDING AND 4 FOLLOWING", "FrameAggregates"),
+        ("PARTITION BY g ORDER BY ts ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING", "FrameAggregates"),
+    ];
+    let calls = "count(*) OVER x, count(w) OVER x, sum(v) OVER x, sum(v::bigint * 3) OVER x, avg(v) OVER x, \
+        min(v) OVER x, max(-v::real) OVER x, max(g) OVER x, sum(v::decimal(5, 2)) OVER x";
+    for (layout, batch_rows) in [(Layout::Local, 3), (Layout::Local, 100), (Layout::Mixed, 100)] {
+        let mut store = fixture(Layout::Local);
+        store.set_batch_rows(batch_rows);
+        store.distribute(layout);
+        for (window, operator) in windows {
+            let sql = |more| format!("SELECT *, {calls}, {more} FROM m WINDOW x AS ({window}) ORDER BY ts");
+            let (ours, reference) = (sql("true"), sql("row_number() OVER x > 0"));
+            let has_operator = |sql: &str| store.explain(sql).join("\n").contains(operator);
+            assert!(has_operator(&ours) && !has_operator(&reference), "{ours}");
+            assert_eq!(answer(&store, &ours), answer(&store, &reference), "{ours}");
+        }
+    }
+}
+
+#[test]
+fn a_value_that_has_left_the_frame_has_no_effect() {
+    let store = fixture(Layout::Local);
+    let rows = "WITH t AS (SELECT k, v::double v FROM (VALUES (1, 1e20), (2, 1), (3, 2), (4, 7), (5, NULL), (6, 4), \
+        (7, 4), (8, NULL), (9, NULL), (10, NULL)) r (k, v))";
+    let of_one = "sum avg var var_pop stddev stddev_pop".split(' ').map(|name| format!("{name}(v)"));
+    let of_two = "corr covar_pop covar_samp regr_slope regr_intercept regr_r2 regr_avgx regr_avgy regr_sxx regr_syy regr_sxy";
+    for call in of_one.chain(of_two.split(' ').map(|name| format!("{name}(v, k)"))) {
+        let joined = "generate_series(4, 10) n JOIN t ON k BETWEEN n - 2 AND n";
+        let expected = answer(
+            &store,
+            &format!("{rows} SELECT n, round({call} + 100, 6) FROM {joined} GROUP BY n ORDER BY n"),
+        );
+        for unit in ["ROWS", "RANGE"] {
+            let sliding = format!("SELECT k, {call} OVER (ORDER BY k {unit} 2 PRECEDING) r FROM t");
+            let sql = format!("{rows} SELECT k, round(r + 100, 6) FROM ({sliding}) x WHERE k > 3 ORDER BY k");
+            assert_eq!(answer(&store, &sql), expected, "{sql}");
+        }
+    }
+}
+
+#[test]
+fn both_zeros_are_one_key_of_a_window() {
+    let store = fixture(Layout::Local);
+    for call in [
+        "count(*) OVER (PARTITION BY z)",
+        "rank() OVER (ORDER BY z)",
+        "sum(k) OVER (ORDER BY z)",
+        "lag(k) OVER (PARTITION BY z ORDER BY k)",
+    ] {
+        let sql = |zero| {
+            let rows =
+                format!("SELECT k, z::double z FROM (VALUES (1, '0'), (2, '{zero}'), (3, '0')) t (k, z)");
+            format!("SELECT k, {call} FROM ({rows}) x ORDER BY k")
+        };
+        assert_eq!(answer(&store, &sql("-0")), answer(&store, &sql("0")), "{call}");
+    }
+}
+
+#[test]
+fn a_semi_join_sees_each_key_of_its_subquery_once() {
+    for layout in [Layout::Local, Layout::Mixed] {
+        let store = fixture(layout);
+        for (condition, plain) in [
+            ("g IN (SELECT g FROM m WHERE v > 1)", "g IN (1, 2)"),
+            ("v NOT IN (SELECT g FROM m WHERE g > 0)", "v > 2"),
+            ("NOT EXISTS (SELECT 1 FROM m n WHERE n.g = m.v)", "v > 2 OR v IS NULL"),
+        ] {
+            let sql = |condition| format!("SELECT ts FROM m WHERE {condition} ORDER BY ts");
+            assert!(store.explain(&sql(condition)).join("\n").contains("AggregateExec"), "{condition}");
+            assert_eq!(answer(&store, &sql(condition)), answer(&store, &sql(plain)), "{condition}");
         }
     }
 }
@@ -89,7 +174,7 @@ fn windows_by_table_or_tag_need_no_full_sort() {
         "lag(v) OVER (PARTITION BY g ORDER BY ts)",
         "sum(v) OVER (PARTITION BY g ORDER BY ts)",
         "ntile(3) OVER (PARTITION BY g ORDER BY ts)",
-        "sum(v) OVER (PARTITION BY g)",
+        "bit_or(v) OVER (PARTITION BY g)",
     ] {
         let by_tag = plan(call);
         assert!(by_tag.contains("SortByRuns") && !by_tag.contains("SortExec"), "{by_tag}");

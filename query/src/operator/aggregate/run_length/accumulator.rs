@@ -9,6 +9,7 @@ use datafusion::logical_expr::{self, EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::GroupsAccumulatorAdapter;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
+use super::correlation::Correlations;
 use super::moments::{Dispersion, Moments};
 use super::quantiles::{Quantile, Quantiles};
 
@@ -99,6 +100,9 @@ pub(crate) fn groups_accumulator(call: &Arc<AggregateFunctionExpr>) -> DfResult<
 fn own_accumulator(call: &AggregateFunctionExpr, has_keys: bool) -> Option<Box<dyn GroupsAccumulator>> {
     if let Some(function) = Dispersion::of(call) {
         return Some(Box::new(Moments::new(function, has_keys)));
+    }
+    if let Some(correlations) = Correlations::of(call, has_keys) {
+        return Some(Box::new(correlations));
     }
     Some(Box::new(Quantiles::new(Quantile::of(call)?, has_keys)))
 }

@@ -83,7 +83,7 @@ pub(super) fn value_type(data_type: &DataType) -> &DataType {
 }
 
 /// The plain values of a column that may be a dictionary.
-pub(in crate::operator::aggregate) fn decoded(column: &ArrayRef) -> DfResult<ArrayRef> {
+pub(crate) fn decoded(column: &ArrayRef) -> DfResult<ArrayRef> {
     let Some(dictionary) = column.as_any_dictionary_opt() else { return Ok(Arc::clone(column)) };
     // A scan gives text that was not stored as a dictionary one entry for each row.
     if let Some(keys) =

@@ -13,21 +13,22 @@ use datafusion::common::cast::as_boolean_array;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
-use futures::stream::BoxStream;
+use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::codes::ROWS_MAX;
 use super::dictionary_expr::InputColumns;
 use crate::function::Evaluator;
 use crate::operator::cooperative::YieldExec;
+use crate::operator::node::Batches;
 use crate::operator::scan::VnodeScan;
 
 /// The most bytes that the dictionaries of a batch may take once they are decoded.
 const DECODED_BYTES_MAX: usize = 4 << 20;
 
-pub(super) type Batches = BoxStream<'static, DfResult<RecordBatch>>;
 pub(super) type Input = (Batches, InputColumns);
 
 /// The batches of `plan`, each with at most [`ROWS_MAX`] rows.
@@ -41,6 +42,28 @@ pub(super) fn open(
     }
     let batches = sliced(plan.execute(partition, Arc::clone(context))?.boxed(), |_| ROWS_MAX);
     Ok((batches, InputColumns { planned: plan.schema(), actual: plan.schema() }))
+}
+
+/// As [`open`] for a `plan` of one partition, which may be a merge of several in no order.
+pub(crate) fn open_encoded(plan: &Arc<dyn ExecutionPlan>, context: &Arc<TaskContext>) -> DfResult<Batches> {
+    let merge = YieldExec::below(plan).downcast_ref::<CoalescePartitionsExec>();
+    let Some(input) = merge.filter(|merge| merge.fetch().is_none()).map(CoalescePartitionsExec::input) else {
+        return Ok(open(plan, 0, context)?.0);
+    };
+    let partitions = input.properties().partitioning.partition_count();
+    let mut merged = RecordBatchReceiverStreamBuilder::new(plan.schema(), partitions.max(1));
+    for partition in 0..partitions {
+        let ((mut batches, _), sender) = (open(input, partition, context)?, merged.tx());
+        merged.spawn(async move {
+            while let Some(batch) = batches.try_next().await? {
+                if sender.send(Ok(batch)).await.is_err() {
+                    break;
+                }
+            }
+            Ok(())
+        });
+    }
+    Ok(merged.build().boxed())
 }
 
 /// The batches of a scan that has dictionaries in place of some `planned` columns.

@@ -42,6 +42,14 @@ impl LocalGroups {
         self.firsts.len()
     }
 
+    pub(super) fn size(&self) -> usize {
+        let layout = match &self.layout {
+            Layout::Runs(ends) => size_of_val(ends.as_slice()),
+            Layout::Scattered(groups) => size_of_val(groups.as_slice()),
+        };
+        layout + size_of_val(self.firsts.as_slice())
+    }
+
     /// The first row of each group.
     pub(super) fn firsts(&self) -> &[u32] {
         &self.firsts

@@ -18,12 +18,13 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::accumulator::Output;
 use super::calls::Calls;
 use super::group_table::GroupTable;
-use super::input::{Batches, Input};
+use super::input::Input;
 use super::operands::{Operands, OperandsBuilder};
 use crate::error::to_datafusion;
 use crate::memory::{QueryMemory, Reservation, Spillable};
 use crate::opaque::Opaque;
 use crate::operator::aggregate::rewrite::{execute_final, rebuild};
+use crate::operator::node::Batches;
 use crate::operator::spill::Parts;
 
 /// Lists of values are emitted once they have this many bytes in all, and this many for each group.

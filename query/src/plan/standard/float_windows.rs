@@ -1,0 +1,59 @@
+//! Corrects how DataFusion's windows treat floats.
+
+use arrow_schema::DataType;
+use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
+use datafusion::logical_expr::expr::WindowFunction;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, lit};
+
+use crate::function::comoments::statistic;
+use crate::function::over::Sliding;
+
+/// `plan` must be optimized already, so that arguments have their final types.
+pub(super) fn correct_float_windows(plan: LogicalPlan) -> DfResult<LogicalPlan> {
+    let rewritten = plan.transform_up_with_subqueries(|node| {
+        let LogicalPlan::Window(window) = &node else { return Ok(Transformed::no(node)) };
+        let (schema, names) = (window.input.schema().clone(), NamePreserver::new(&node));
+        node.map_expressions(|expr| {
+            let name = names.save(&expr);
+            let corrected = expr.transform_up(|mut part| {
+                if let Expr::WindowFunction(call) = &mut part {
+                    unify_zeros(call, &schema)?;
+                    avoid_subtraction(call, &schema);
+                }
+                Ok(Transformed::yes(part))
+            });
+            Ok(corrected?.update_data(|expr| name.restore(expr)))
+        })
+    });
+    rewritten.data()
+}
+
+/// Keys are compared by their bits. Adding zero turns -0.0 into 0.0.
+fn unify_zeros(call: &mut WindowFunction, schema: &DFSchema) -> DfResult<()> {
+    let order = call.params.order_by.iter_mut().map(|key| &mut key.expr);
+    for key in call.params.partition_by.iter_mut().chain(order) {
+        // The optimizer aliases a shared key in only some calls, and the planner asserts that all have the same keys.
+        *key = std::mem::take(key).unalias_nested().data;
+        let data_type = key.get_type(schema)?;
+        if data_type.is_floating() {
+            *key = std::mem::take(key) + lit(ScalarValue::new_zero(&data_type)?);
+        }
+    }
+    Ok(())
+}
+
+/// DataFusion subtracts the values that leave a frame, so one large value would spoil all later results.
+fn avoid_subtraction(call: &mut WindowFunction, schema: &DFSchema) {
+    let function = match call.fun.name() {
+        _ if call.params.distinct || call.params.window_frame.start_bound.is_unbounded() => return,
+        "sum" => Sliding::Sum,
+        "avg" => Sliding::Avg,
+        name if statistic(name).is_some() => Sliding::Statistic(name.to_owned()),
+        _ => return,
+    };
+    if call.params.args.iter().all(|argument| matches!(argument.get_type(schema), Ok(DataType::Float64))) {
+        call.fun = function.udaf().into();
+    }
+}
