@@ -1,33 +1,45 @@
 """Compares two tidemark binaries in alternating turns, and prints the figures as rows of a Markdown table."""
 
 import argparse
-import http.client
 import json
 import statistics
 import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import IO
 
 LOAD = "write --tables 10000 --rows 1000 --batch 10000 --clients 4"
 RATE = ["rows_per_s", "server_cpu_s_per_mrow"]
 BENCHMARKS = {
-    LOAD: RATE,
+    LOAD: [*RATE, "bytes_per_row", "server_rss_anon_mb_max", "restart_after_kill_s"],
     "write --tables 1000 --rows 5000 --batch 1000 --clients 4 --order time": RATE,
     "write --tables 1000 --rows 4000 --batch 10000 --clients 4 --mode sql": RATE,
     "consume --rows 10000000": RATE,
     "latency --rate 1000 --seconds 2": ["p50_us", "server_cpu_s_per_mrow"],
+    "tables --tables 500000": [
+        "tables_per_s",
+        "restarted_bytes_per_table",
+        "restart_from_log_s",
+        "restart_from_checkpoint_s",
+        "by_place_first_ms",
+        "by_place_ms",
+    ],
 }
 QUERIES = [
-    "SELECT COUNT(*), AVG(current), MAX(voltage) FROM tidemark_bench.meters",
-    "SELECT tbname, LAST_ROW(current) FROM tidemark_bench.meters PARTITION BY tbname",
-    "SELECT groupid, AVG(current) FROM tidemark_bench.meters GROUP BY groupid",
-    "SELECT _wstart, AVG(current) FROM tidemark_bench.d1 INTERVAL(1h)",
+    "SELECT COUNT(*), AVG(current), MAX(voltage) FROM meters",
+    "SELECT COUNT(*), AVG(current) FROM meters WHERE voltage > 200",
+    "SELECT MAX(c) FROM (SELECT tbname, LAST_ROW(current) c FROM meters PARTITION BY tbname)",
+    "SELECT groupid, AVG(current) FROM meters GROUP BY groupid",
+    "SELECT _wstart, AVG(current) FROM d1 INTERVAL(1h)",
+    "SELECT * FROM d1 ORDER BY ts DESC LIMIT 10",
+    "SELECT LAST_ROW(current) FROM d1",
 ]
-QUERY_ROUNDS = 201
+# Each round repeats a query for about this long.
+QUERY_SECONDS = 0.2
 # Time for the compaction that follows a flush.
 SETTLE_SECONDS = 6
 
@@ -36,17 +48,24 @@ Figures = dict[str, float]
 
 @dataclass
 class Server:
+    """A server and a shell that is connected to it. The first release has no HTTP."""
+
     grpc: str
-    connection: http.client.HTTPConnection
+    statements: IO[str]
+    output: IO[str]
+
+    def run(self, sql: str, times: int) -> float:
+        start = time.perf_counter()
+        self.statements.write(f"{sql};\n" * times + "SELECT 'done' AS marker;\n")
+        self.statements.flush()
+        if not any(line.strip() == "done" for line in self.output):
+            raise RuntimeError(f"failed: {sql}")
+        return time.perf_counter() - start
 
     def timed(self, sql: str) -> Figures:
-        start = time.perf_counter()
-        self.connection.request("POST", "/rest/sql", sql, {"Authorization": "Basic cm9vdDp0YW9zZGF0YQ=="})
-        body = self.connection.getresponse().read()
-        elapsed = time.perf_counter() - start
-        if json.loads(body)["code"]:
-            raise RuntimeError(f"{sql}: {body!r}")
-        return {"ms": elapsed * 1000}
+        # With more, the statements could fill the pipe.
+        times = min(int(QUERY_SECONDS / self.run(sql, 1)) + 1, 300)
+        return {"ms": self.run(sql, times) * 1000 / times}
 
 
 @contextmanager
@@ -57,8 +76,10 @@ def serving(binary: Path) -> Iterator[Server]:
             try:
                 assert process.stdout is not None
                 ready = dict(word.split("=") for word in process.stdout.readline().split()[1:])
-                with closing(http.client.HTTPConnection(ready["http"])) as connection:
-                    yield Server(ready["grpc"], connection)
+                command = [str(binary), "sql", "-h", ready["grpc"], "-o", "csv"]
+                with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as shell:
+                    assert shell.stdin is not None and shell.stdout is not None
+                    yield Server(ready["grpc"], shell.stdin, shell.stdout)
             finally:
                 process.kill()
 
@@ -96,10 +117,10 @@ def main() -> None:
         servers = [stack.enter_context(serving(binary)) for binary in binaries]
         for binary, server in zip(binaries, servers, strict=True):
             bench(binary, f"{LOAD} -h {server.grpc}")
-            server.timed("FLUSH DATABASE tidemark_bench")
+            server.run("USE tidemark_bench; FLUSH DATABASE tidemark_bench", 1)
         time.sleep(SETTLE_SECONDS)
         for sql in QUERIES:
-            compare(sql, ["ms"], QUERY_ROUNDS, lambda side, sql: servers[side].timed(sql))
+            compare(sql, ["ms"], arguments.rounds, lambda side, sql: servers[side].timed(sql))
 
 
 if __name__ == "__main__":
