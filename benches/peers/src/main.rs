@@ -88,7 +88,7 @@ enum Row {
     Children,
     /// All of those four.
     Storage,
-    /// Import, size and 35 varied queries over noisy readings, against DuckDB and chDB.
+    /// Import, size and 41 varied queries over noisy readings, against DuckDB and chDB.
     Fleet,
     /// Windows, DIFF, INTERP and ASOF JOIN, against DuckDB.
     Series,

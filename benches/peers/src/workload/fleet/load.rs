@@ -14,7 +14,7 @@ use crate::workload::storage::settle;
 const TAGS: &str = "name,fleet,model,load_capacity";
 /// The default of `CREATE DATABASE`.
 const VGROUPS_MIN: u32 = 2;
-/// Imports are long, so they get fewer rounds than queries.
+/// Imports are long, so they get fewer rounds than queries, and only one above the full size.
 const ROUNDS_MAX: u32 = 3;
 
 /// Returns the server that holds the rows. The first of `peers` is DuckDB.
@@ -26,7 +26,8 @@ pub async fn run(
 ) -> Result<(Tidemark, Vec<Line>)> {
     let (mut server, mut ours, mut settled) = (None, Vec::new(), Vec::new());
     let mut theirs = vec![Vec::new(); peers.len()];
-    for _ in 0..bench.rounds.min(ROUNDS_MAX) {
+    let rounds = if bench.percent > 100 { 1 } else { bench.rounds.min(ROUNDS_MAX) };
+    for _ in 0..rounds {
         drop(server.take());
         let server = server.insert(Tidemark::start(&bench.tidemark)?);
         let (connection, vgroups) = (server.connect().await?, bench.vgroups.max(VGROUPS_MIN));
