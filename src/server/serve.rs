@@ -66,8 +66,6 @@ pub async fn run(args: ServeArgs, config: Config) -> Result<()> {
         _ = terminate.recv(), if secret.is_some() => return Ok(()),
         _ = interrupt.recv(), if secret.is_some() => return Ok(()),
     };
-    // Recovery has read each checkpoint whole.
-    super::allocator::release_freed();
     let http = server.http().map_or_else(|| "-".to_owned(), |address| address.to_string());
     let optional = [("mqtt", server.mqtt()), ("mqtts", server.mqtt_tls())];
     let mqtt = optional.map(|(name, address)| address.map(|at| format!(" {name}={at}")).unwrap_or_default());
