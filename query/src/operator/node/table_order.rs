@@ -22,6 +22,7 @@ use model::ColumnId;
 
 use super::concat::ConcatExec;
 use super::exec::OperatorExec;
+use crate::operator::barrier::Barrier;
 use crate::operator::join::MergeJoinExec;
 use crate::operator::run_sort::RunSortExec;
 use crate::operator::scan::VnodeScan;
@@ -47,7 +48,7 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
                 return sort_inputs_by_runs(node);
             }
             if node.is::<WindowAggExec>() {
-                return sort_partitions_by_runs(node);
+                return sort_partitions_by_runs(node)?.transform_data(keep_one_partition);
             }
             if node.is::<OutputRequirementExec>() {
                 return sort_result_by_runs(node);
@@ -107,6 +108,30 @@ fn sort_partitions_by_runs(window: Arc<dyn ExecutionPlan>) -> DfResult<Transform
     window.map_children(|input| {
         Ok(Transformed::yes(RunSortExec::by_keys(in_table_order(&input)?, sort.clone())))
     })
+}
+
+/// A `WindowAggExec` with PARTITION BY stops requiring one input partition when DataFusion rebuilds it. A later step
+/// may then remove the merge below it, and each vgroup would get its own results. A barrier keeps the merge.
+fn keep_one_partition(node: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc<dyn ExecutionPlan>>> {
+    let is_exposed = node.downcast_ref::<WindowAggExec>().is_some_and(|window| {
+        window.window_expr().iter().any(|call| !call.partition_by().is_empty()) && !is_merged(window.input())
+    });
+    if !is_exposed {
+        return Ok(Transformed::no(node));
+    }
+    node.map_children(|input| {
+        Ok(Transformed::yes(
+            Arc::new(OperatorExec::new(input, None, Arc::new(Barrier))) as Arc<dyn ExecutionPlan>
+        ))
+    })
+}
+
+/// Whether `plan` has one partition whatever the optimizer does.
+fn is_merged(plan: &Arc<dyn ExecutionPlan>) -> bool {
+    match plan.downcast_ref::<ProjectionExec>() {
+        Some(projection) => is_merged(projection.input()),
+        None => plan.is::<OperatorExec>() || plan.is::<RunSortExec>(),
+    }
 }
 
 /// Replaces the last sort of a query if its input comes table by table from an operator. Earlier sorts are left alone,

@@ -122,6 +122,22 @@ fn both_zeros_are_one_key_of_a_window() {
 }
 
 #[test]
+fn a_window_with_constant_keys_sees_all_vgroups() {
+    for layout in [Layout::Local, Layout::Mixed] {
+        let store = fixture(layout);
+        for other in
+            ["v", "lag(v) OVER (PARTITION BY c ORDER BY v, ts)", "rank() OVER (PARTITION BY c ORDER BY v)"]
+        {
+            let sql = |count| {
+                format!("SELECT ts, {count}, {other} FROM (SELECT ts, v, 1 k, 'c' c FROM m) t ORDER BY v, ts")
+            };
+            let counted = answer(&store, &sql("count(DISTINCT ts) OVER (PARTITION BY k)"));
+            assert_eq!(counted, answer(&store, &sql("45")), "{other}");
+        }
+    }
+}
+
+#[test]
 fn a_semi_join_sees_each_key_of_its_subquery_once() {
     for layout in [Layout::Local, Layout::Mixed] {
         let store = fixture(layout);
