@@ -107,7 +107,7 @@ impl Server {
             node.close().await?;
             return Err(Error::with(Code::InsecureListen, address));
         }
-        // Recovery has read each checkpoint whole. The threads that start next would take over that memory and keep it.
+        // Recovery has freed its buffers. The threads that start next would take over that memory and keep it.
         allocator::release_freed();
         let engine = Engine::new(node.components(grpc), limits)?;
         engine.set_chain_compiler(::executor::compiler(&config.executor.settings));

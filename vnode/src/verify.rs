@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::{Code, Error, Result, VgroupId};
 use wal::Disk;
 
-use crate::checkpoint::{CheckpointFile, DATA_DIR, Recovery, inspect};
+use crate::checkpoint::{CheckpointFile, DATA_DIR, Recovery, Writers, inspect};
 use crate::store::{FileMeta, verify_file};
 
 /// How often a checkpoint is read again that a server may have been writing.
@@ -50,13 +50,14 @@ pub fn verify_files(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileReport>>
 /// # Errors
 /// What would take the vgroup offline.
 pub fn check_recoverable(disk: &Arc<dyn Disk>, dir: &Path) -> Result<()> {
-    inspect(&CheckpointFile::new(Arc::clone(disk), dir), disk, dir, vgroup_of(dir)).map(drop)
+    inspect(&CheckpointFile::new(Arc::clone(disk), dir), disk, dir, vgroup_of(dir), Writers::Possible)
+        .map(drop)
 }
 
 /// The files of the last checkpoint.
 fn named(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Vec<FileMeta>> {
     let file = CheckpointFile::new(Arc::clone(disk), dir);
-    let read = || match inspect(&file, disk, dir, vgroup_of(dir))? {
+    let read = || match inspect(&file, disk, dir, vgroup_of(dir), Writers::Possible)? {
         Recovery::FromCheckpoint(contents) => Ok(contents.header.manifest.files),
         Recovery::FromLog => Ok(Vec::new()),
         Recovery::Rebuild(damage) => {

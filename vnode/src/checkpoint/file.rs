@@ -3,17 +3,19 @@
 //! The file is opened for each use, so an idle vnode holds no cache or descriptor and an I/O error does not outlast the
 //! call that met it.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use model::{Code, Error, Result};
-use redb::{Builder, Database};
+use redb::{Builder, Database, StorageBackend};
 use wal::Disk;
 use wal::disk::Access;
 
 use super::format::FORMAT;
 use super::grace::Grace;
 use super::memory_file::MemoryFile;
+use super::overlay_file::OverlayFile;
 use super::tables::{self, Contents, Reader, of_redb};
 use super::{Header, Snapshot};
 
@@ -25,6 +27,16 @@ pub(crate) const DATA_DIR: &str = "data";
 /// Verification reads every page, which redb would otherwise cache up to 1 GiB. Entries are read and written in key
 /// order, so only the current path through a tree is used again.
 const CACHE_BYTES: usize = 1 << 20;
+
+/// Whether a server may write the file while it is read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Writers {
+    /// The file is read in place.
+    Excluded,
+    /// The file is copied to memory first, so that the bytes that are decoded are those that were verified. A copy that
+    /// overlaps a write may look damaged.
+    Possible,
+}
 
 /// The checkpoint file of one vnode. It need not exist.
 #[derive(Clone, Debug)]
@@ -61,12 +73,17 @@ impl CheckpointFile {
         wal::write_file_atomic(&*self.disk, &copy.path, &bytes).map_err(|e| copy.named(&of_redb(e)))
     }
 
-    /// Verifies and decodes a copy of the file; `None` if there is no checkpoint. Takes no lock and writes nothing, so a
-    /// file that a server is writing may look damaged.
-    pub(super) fn read(&self) -> Result<Option<Contents>> {
-        self.guarded(|| match wal::read_file(&*self.disk, &self.path).map_err(of_redb)? {
-            Some(bytes) if !bytes.is_empty() => decode(bytes.into()),
-            _ => Ok(None),
+    /// Verifies and decodes the file; `None` if there is no checkpoint. Takes no lock and writes nothing.
+    pub(super) fn read(&self, writers: Writers) -> Result<Option<Contents>> {
+        self.guarded(|| match writers {
+            Writers::Excluded => match self.disk.open(&self.path, Access::Read) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+                opened => decode(opened.and_then(OverlayFile::new).map_err(of_redb)?),
+            },
+            Writers::Possible => {
+                let bytes = wal::read_file(&*self.disk, &self.path).map_err(of_redb)?;
+                decode(MemoryFile::new(bytes.unwrap_or_default().into()))
+            }
         })
     }
 
@@ -131,9 +148,12 @@ impl CheckpointFile {
     }
 }
 
-/// Verifies and decodes the bytes of a checkpoint file.
-pub(super) fn decode(bytes: Vec<u8>) -> Result<Option<Contents>> {
-    let database = builder().create_with_backend(MemoryFile::new(bytes)).map_err(of_redb)?;
+/// Verifies and decodes a checkpoint file. redb writes to `file`.
+pub(super) fn decode(file: impl StorageBackend) -> Result<Option<Contents>> {
+    if file.len().map_err(of_redb)? == 0 {
+        return Ok(None);
+    }
+    let database = builder().create_with_backend(file).map_err(of_redb)?;
     Reader::new(&database)?.map(Reader::contents).transpose()
 }
 

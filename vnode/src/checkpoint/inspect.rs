@@ -7,7 +7,7 @@ use model::{Code, Error, Result, VgroupId};
 use wal::Disk;
 
 use super::tables::Contents;
-use super::{CheckpointFile, DATA_DIR, Header};
+use super::{CheckpointFile, DATA_DIR, Header, Writers};
 use crate::store::check_manifest_is_current;
 
 /// Where recovery starts.
@@ -30,8 +30,9 @@ pub(crate) fn inspect(
     disk: &Arc<dyn Disk>,
     dir: &Path,
     vgroup: Option<VgroupId>,
+    writers: Writers,
 ) -> Result<Recovery> {
-    let checked = file.read().and_then(|contents| {
+    let checked = file.read(writers).and_then(|contents| {
         if let Some(Contents { header, .. }) = &contents {
             check_owner(file, header, vgroup)?;
             check_current(disk, dir, header).map_err(|error| file.named(&error))?;

@@ -8,7 +8,7 @@ use wal::{Disk, StdDisk};
 
 use super::format::FORMAT;
 use super::tables::Contents;
-use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, inspect};
+use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, Writers, inspect};
 use crate::options::VnodeOptions;
 use crate::state::VnodeState;
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
@@ -51,7 +51,7 @@ impl Loading {
         made.map_err(|e| {
             Error::with(Code::Io, format!("cannot create directory {}: {e}", self.dir.display())).caused_by(e)
         })?;
-        match inspect(&self.file, &self.disk, &self.dir, Some(self.vgroup))? {
+        match inspect(&self.file, &self.disk, &self.dir, Some(self.vgroup), Writers::Excluded)? {
             Recovery::FromCheckpoint(contents) => self.restore(*contents),
             Recovery::FromLog => self.empty(),
             Recovery::Rebuild(cause) => {

@@ -14,6 +14,7 @@ mod grace;
 mod inspect;
 mod load;
 mod memory_file;
+mod overlay_file;
 mod restore;
 mod snapshot;
 mod tables;
@@ -24,7 +25,7 @@ mod writer;
 pub use backup::ExportedCheckpoint;
 #[cfg(test)]
 pub(crate) use file::FILE;
-pub(crate) use file::{CheckpointFile, DATA_DIR};
+pub(crate) use file::{CheckpointFile, DATA_DIR, Writers};
 pub(crate) use fork::Child;
 pub(crate) use inspect::{Recovery, inspect};
 pub(crate) use load::Loading;

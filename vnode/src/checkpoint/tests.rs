@@ -5,12 +5,15 @@ use std::sync::Arc;
 
 use formats::testing::{crash_at_each_step, format_1_files};
 use model::{Code, TopicId};
+use wal::Disk as _;
+use wal::disk::Access;
 use wal::sim::SimDisk;
 
 use super::file::decode;
 use super::format::FORMAT;
 use super::load::Loaded;
 use super::memory_file::MemoryFile;
+use super::overlay_file::OverlayFile;
 use super::tables::{ABOUT, Contents, FORMAT_KEY};
 use super::{CheckpointFile, FILE, Loading};
 use crate::tests::{database, options};
@@ -35,7 +38,7 @@ fn file_bytes(disk: &SimDisk) -> Vec<u8> {
 }
 
 fn contents(disk: &SimDisk) -> Contents {
-    decode(file_bytes(disk)).unwrap().unwrap()
+    decode(MemoryFile::new(file_bytes(disk))).unwrap().unwrap()
 }
 
 /// Everything but the format number, in a form that can be compared.
@@ -123,7 +126,9 @@ fn check_bit_flips(disk: &SimDisk) {
     for bit in (0..intact.len() * 8).filter(is_chosen) {
         let mut flipped = intact.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
-        match decode(flipped) {
+        let (copy, path) = (SimDisk::new(), Path::new(DIR).join(FILE));
+        copy.put(&path, &flipped);
+        match decode(OverlayFile::new(copy.open(&path, Access::Read).unwrap()).unwrap()) {
             // The bit is in a free page or in padding.
             Ok(contents) => {
                 assert_eq!(contents.as_ref().map(describe).as_ref(), Some(&expected), "bit {bit}")
