@@ -22,6 +22,7 @@ BENCHMARKS = {
     "latency --rate 1000 --seconds 2": ["p50_us", "server_cpu_s_per_mrow"],
     "tables --tables 500000": [
         "tables_per_s",
+        "checkpoint_ms",
         "restarted_bytes_per_table",
         "restart_from_log_s",
         "restart_from_checkpoint_s",

@@ -1,10 +1,12 @@
 //! The tables and keys of a checkpoint's redb database, as `docs/internals/checkpoint.md` lists them.
 
 use std::io::ErrorKind;
+use std::ops::Bound;
 
 use model::{Code, Error, Result, TableSchema, TableUid, TopicId, Version};
 use redb::{
-    Database, Key, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction,
+    Database, Key, ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata as _,
+    TableDefinition, WriteTransaction,
 };
 
 use super::format::{Entry, FORMAT};
@@ -79,6 +81,8 @@ impl Reader {
             Default::default();
         self.each(STABLES, |uid, entry| stables.restore(TableUid(uid), entry))?;
         self.each(SCHEMAS, |(uid, _), schema: TableSchema| stables.put_schema(TableUid(uid), schema.into()))?;
+        let count = self.transaction.open_table(TABLES).map_err(of_redb)?.len().map_err(of_redb)?;
+        tables.reserve(usize::try_from(count).unwrap_or_default());
         self.each(TABLES, |_, entry| tables.put(entry))?;
         self.each(TOPICS, |_, topic| topics.restore(topic))?;
         self.each(GROUPS, |(topic, group), state| groups.restore((TopicId(topic), group.to_owned()), state))?;
@@ -168,9 +172,17 @@ fn put<'k, K: Key, T: Entry + 'k>(
 
 fn put_tables(write: &WriteTransaction, changed: &ChangedTables) -> Result<()> {
     let mut tables = write.open_table(TABLES).map_err(of_redb)?;
-    for (uid, packed) in changed.held.iter_from(TableUid(0)) {
+    let last_stored = tables.last().map_err(of_redb)?.map(|(uid, _)| uid.value());
+    let mut held = changed.held.iter_from(TableUid(0)).peekable();
+    while let Some((uid, packed)) = held.next_if(|(uid, _)| Some(uid.0) <= last_stored) {
         tables.insert(uid.0, Tables::unpack(packed)?.encode().as_slice()).map_err(of_redb)?;
     }
+    // New tables have the highest uids. A cursor appends them without searching the tree for each.
+    let mut end = tables.upper_bound_mut(Bound::<u64>::Unbounded).map_err(of_redb)?;
+    for (uid, packed) in held {
+        end.insert_before(uid.0, Tables::unpack(packed)?.encode().as_slice()).map_err(of_redb)?;
+    }
+    end.close().map_err(of_redb)?;
     for uid in &changed.gone {
         tables.remove(uid.0).map_err(of_redb)?;
     }

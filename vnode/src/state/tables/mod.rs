@@ -299,6 +299,11 @@ impl Tables {
         }
     }
 
+    /// Sizes the name index for `count` more tables, if the memory is available.
+    pub(crate) fn reserve(&mut self, count: usize) {
+        let _ = self.by_name.try_reserve(count, |named| named.hash);
+    }
+
     /// Takes in a new table, or one from a checkpoint.
     pub(crate) fn put(&mut self, entry: TableEntry) {
         let uid = entry.info.uid;
