@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::StreamExt as _;
 use mnode::{Database, Mnode, MnodeOptions, VnodeControl as _};
 use model::{Clock, Code, Error, Result, VgroupId};
 use wal::Disk;
@@ -46,11 +47,15 @@ impl LocalNode {
         // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.
         vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
         let catalog = mnode.catalog();
+        let mut openings = Vec::new();
         for database in catalog.databases() {
             for vgroup in database.info.log_vgroups() {
-                open_vnode(&vnodes, &mnode, database, vgroup).await;
+                openings.push(open_vnode(&vnodes, &mnode, database, vgroup));
             }
         }
+        // Recovery keeps one core busy for each vnode.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        futures::stream::iter(openings).buffer_unordered(cores).collect::<()>().await;
         // Resumes DDL that a crash interrupted, and starts the consumers' timeouts.
         mnode.start().await;
         let view = Arc::new(SingleNode { reporter, mnode: mnode.clone() });
