@@ -16,8 +16,6 @@ use super::compaction::CompactionScheduler;
 const FLUSH_DIVISOR: usize = 2;
 /// The page cache may use 1/n of the limit.
 const PAGE_CACHE_DIVISOR: usize = 8;
-/// The largest page cache, also without a memory limit.
-const PAGE_CACHE_BYTES_MAX: usize = 1 << 30;
 
 /// The memory limit, page cache and compaction scheduler shared by all vnodes of a server.
 #[derive(Debug)]
@@ -48,7 +46,7 @@ impl VnodeMemory {
     pub fn new(bytes_max: usize) -> Self {
         Self {
             budget: Arc::new(MemoryBudget::new(bytes_max)),
-            pages: Arc::new(PageCache::new(PAGE_CACHE_BYTES_MAX.min(bytes_max / PAGE_CACHE_DIVISOR))),
+            pages: Arc::new(PageCache::new(bytes_max / PAGE_CACHE_DIVISOR)),
             vnodes: AtomicUsize::new(0),
             flushes: watch::Sender::new(0),
             scheduler: CompactionScheduler::default(),
