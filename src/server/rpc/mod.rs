@@ -4,6 +4,7 @@ mod backup;
 mod call;
 pub(super) mod executor;
 mod failover;
+mod in_flight;
 mod pause;
 mod session;
 mod sql;

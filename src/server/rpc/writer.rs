@@ -5,7 +5,6 @@ use std::sync::Arc;
 use engine::Session;
 use engine::{Engine, StartedWrite};
 use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use model::{Clock as _, Code, Error, Result, TimeUnit, VgroupId};
 use proto::convert::{column_to_wire, precision_to_wire};
 use proto::names::NumberedTables;
@@ -17,6 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::call::{Reply, session};
 use super::failover::{is_cluster, leader, refuse_if_stopping, remote_leader};
+use super::in_flight::InFlight;
 use super::pause::process_paused;
 
 /// Concurrent writes on one stream. Further ones wait in the HTTP/2 window.
@@ -99,7 +99,7 @@ async fn serve_writes(
     answers: &mpsc::Sender<Result<v1::WriteResponse, Status>>,
     is_cluster: bool,
 ) {
-    let mut in_flight = FuturesUnordered::new();
+    let mut in_flight = InFlight::new();
     let mut tables = NumberedTables::default();
     let mut ended = false;
     let mut terminated = std::pin::pin!(session.terminated());
