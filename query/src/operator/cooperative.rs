@@ -1,7 +1,8 @@
-//! Cooperative scheduling: a query yields its thread after every batch.
+//! Cooperative scheduling: a query yields its thread after every batch but the first.
 //!
 //! DataFusion's own rule yields only at the leaves, every 128 batches. That can be a second of a wide aggregation,
-//! and a join can produce thousands of batches without polling a leaf.
+//! and a join can produce thousands of batches without polling a leaf. A yield makes tokio wake another thread, which
+//! would cost a short query more than its work, so a stream of one batch never yields.
 
 use std::fmt;
 use std::pin::Pin;
@@ -112,7 +113,7 @@ impl ExecutionPlan for YieldExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> DfResult<SendableRecordBatchStream> {
-        Ok(Box::pin(YieldStream { input: self.input.execute(partition, context)?, must_yield: false }))
+        Ok(Box::pin(YieldStream::new(self.input.execute(partition, context)?)))
     }
 }
 
@@ -136,8 +137,14 @@ pub(crate) fn hide_yields(displayed: &str) -> Vec<String> {
 
 struct YieldStream {
     input: SendableRecordBatchStream,
-    /// A batch was returned since the last yield.
+    is_first: bool,
     must_yield: bool,
+}
+
+impl YieldStream {
+    fn new(input: SendableRecordBatchStream) -> Self {
+        Self { input, is_first: true, must_yield: false }
+    }
 }
 
 impl Stream for YieldStream {
@@ -150,7 +157,7 @@ impl Stream for YieldStream {
             return Poll::Pending;
         }
         let item = ready!(self.input.as_mut().poll_next(cx));
-        self.must_yield = item.is_some();
+        self.must_yield = !std::mem::take(&mut self.is_first) && item.is_some();
         Poll::Ready(item)
     }
 }
@@ -163,7 +170,24 @@ impl RecordBatchStream for YieldStream {
 
 #[cfg(test)]
 mod tests {
+    use arrow_schema::Schema;
+    use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+    use futures::{FutureExt as _, StreamExt as _};
+
     use super::*;
+
+    #[test]
+    fn a_stream_yields_after_each_batch_but_the_first() {
+        for (batches, expected) in [(0, ""), (1, "b"), (2, "bb."), (4, "bb.b.b.")] {
+            let schema = Arc::new(Schema::empty());
+            let batch = RecordBatch::new_empty(Arc::clone(&schema));
+            let input = futures::stream::repeat(batch).take(batches).map(Ok);
+            let mut stream = YieldStream::new(Box::pin(RecordBatchStreamAdapter::new(schema, input)));
+            let polls =
+                std::iter::from_fn(|| stream.next().now_or_never().map_or(Some('.'), |b| b.map(|_| 'b')));
+            assert_eq!(polls.collect::<String>(), expected);
+        }
+    }
 
     #[test]
     fn yield_nodes_are_hidden() {
