@@ -8,12 +8,12 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use model::{ColumnId, Error, Result, SchemaVersion, TableUid, Version};
 use parking_lot::RwLock;
-use query::source::{ScanColumn, TableFilter, TagCondition};
+use query::source::{ScanColumn, SelectedTable, TableFilter, TagCondition};
 
 use crate::arrays::{evaluate_predicate, names, value_array};
 use crate::propose::no_stable;
 use crate::state::{Matching, VnodeState, Zone};
-use crate::store::{SelectedTable, TableDirectory};
+use crate::store::{FoundTables, TableDirectory};
 
 /// Tables read per acquisition of the state lock.
 const TABLES_PER_LOCK: usize = 4_096;
@@ -42,19 +42,31 @@ impl Directory {
 }
 
 impl TableDirectory for Directory {
-    fn find(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>> {
-        let mut tables = Vec::with_capacity(uids.len());
+    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) {
         for chunk in uids.chunks(TABLES_PER_LOCK) {
             let state = self.state.read();
-            tables.extend(chunk.iter().map(|uid| {
-                if with_tags {
-                    state.table_at(*uid, self.version, self.schema)
+            let mut tags = state.tables.raw_tags();
+            let mut push = |uid: TableUid, found: &mut FoundTables| {
+                if !found.has_tags() {
+                    found.push(state.tables.name_at(uid, self.version)?, &[]);
+                } else if let Some(child) = tags.read(uid)
+                    && child.schema == self.schema
+                    && child.created_at <= self.version
+                    && !state.tables.has_history(uid)
+                {
+                    found.push_encoded(child.name, |place| tags.value(place));
                 } else {
-                    state.table_name_at(*uid, self.version)
+                    let table = state.table_at(uid, self.version, self.schema)?;
+                    found.push(&table.name, &table.tags);
                 }
-            }));
+                Some(())
+            };
+            for uid in chunk {
+                if uid.and_then(|uid| push(uid, found)).is_none() {
+                    found.push_hidden();
+                }
+            }
         }
-        tables
     }
 }
 

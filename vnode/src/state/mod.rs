@@ -423,12 +423,6 @@ impl VnodeState {
         Some(SelectedTable { uid, name, tags })
     }
 
-    /// As [`Self::table_at`] of a table that has rows of that version, without its tags.
-    pub(crate) fn table_name_at(&self, uid: TableUid, version: Version) -> Option<SelectedTable> {
-        let name = self.tables.name_at(uid, version)?.into();
-        Some(SelectedTable { uid, name, tags: Arc::default() })
-    }
-
     /// Some children of a super table, which know their values of the tags that `conditions` are about: see
     /// [`Tables::zone`].
     pub(crate) fn zone(&self, stable: TableUid, at: usize, conditions: &[TagCondition]) -> Option<Arc<Zone>> {

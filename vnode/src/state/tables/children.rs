@@ -178,7 +178,7 @@ impl Zone {
             return;
         }
         for uid in &self.tables {
-            let schema = tags.read(*uid);
+            let schema = tags.read(*uid).map(|child| child.schema);
             for (condition, found) in &mut found {
                 let place = schema.and_then(|schema| place_of(schema, condition.tag));
                 found.add(place.and_then(|place| tags.value(place)).unwrap_or(RawTags::NULL));

@@ -138,6 +138,16 @@ impl Tables {
         Some(TableAt { name, stable, tags, dropped_at: entry.dropped_at })
     }
 
+    /// A reader of the current tags of children. Use [`Self::at`] for a table that [has changed](Self::has_history).
+    pub(crate) fn raw_tags(&self) -> RawTags<'_> {
+        RawTags::new(&self.entries.packed)
+    }
+
+    /// Whether a table was dropped or had other tags at a version that the log still has.
+    pub(crate) fn has_history(&self, uid: TableUid) -> bool {
+        self.aging.contains(&uid)
+    }
+
     /// Whether a table exists or is still in the log.
     #[must_use]
     pub fn knows(&self, uid: TableUid) -> bool {
@@ -208,7 +218,7 @@ impl Tables {
         place: impl Fn(SchemaVersion, ColumnId) -> Option<usize>,
     ) -> Option<Arc<Zone>> {
         let zone = self.children.get(&stable)?.zone(at)?;
-        zone.learn(conditions, place, RawTags::new(&self.entries.packed));
+        zone.learn(conditions, place, self.raw_tags());
         Some(Arc::clone(zone))
     }
 

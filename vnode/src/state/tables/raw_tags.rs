@@ -19,7 +19,7 @@ enum Passed<'a> {
     Float(f32),
     Double(f64),
     Timestamp(i64),
-    Text(&'a str),
+    Text(&'a [u8]),
     Bytes(&'a [u8]),
 }
 
@@ -27,8 +27,16 @@ enum Passed<'a> {
 /// comment.
 type Between<'a> = (i64, Version, u32, Option<&'a str>);
 
+/// What [`RawTags::read`] finds beside the tags.
+pub(crate) struct RawChild<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) created_at: Version,
+    /// The schema version whose order the tags are in.
+    pub(crate) schema: SchemaVersion,
+}
+
 /// Reads children's tags as they are now, each child near the one before.
-pub(super) struct RawTags<'a> {
+pub(crate) struct RawTags<'a> {
     children: PackedReader<'a>,
     /// Of the child that was read last.
     values: Vec<&'a [u8]>,
@@ -42,23 +50,24 @@ impl<'a> RawTags<'a> {
         Self { children: PackedReader::new(packed), values: Vec::new() }
     }
 
-    /// Reads the tags of a child. Answers the schema version whose order they are in.
-    pub(super) fn read(&mut self, uid: TableUid) -> Option<SchemaVersion> {
+    /// Reads the tags of a child.
+    pub(crate) fn read(&mut self, uid: TableUid) -> Option<RawChild<'a>> {
         self.values.clear();
         let bytes = self.children.get(uid)?;
-        let (_, bytes): (Head<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
+        let ((_, name, ..), bytes): (Head<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
         let (count, mut bytes): (u64, _) = postcard::take_from_bytes(bytes).ok()?;
         for _ in 0..count {
             let (_, behind): (Passed<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
             self.values.push(bytes.get(..bytes.len() - behind.len())?);
             bytes = behind;
         }
-        let ((_, schema), _): ((Between<'_>, SchemaVersion), _) = postcard::take_from_bytes(bytes).ok()?;
-        Some(schema)
+        let (((_, created_at, ..), schema), _): ((Between<'_>, SchemaVersion), _) =
+            postcard::take_from_bytes(bytes).ok()?;
+        Some(RawChild { name, created_at, schema })
     }
 
     /// The bytes of the tag at `place`.
-    pub(super) fn value(&self, place: usize) -> Option<&'a [u8]> {
+    pub(crate) fn value(&self, place: usize) -> Option<&'a [u8]> {
         self.values.get(place).copied()
     }
 }

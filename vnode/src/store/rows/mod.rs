@@ -2,6 +2,7 @@
 
 mod batch;
 mod bucket;
+mod found_tables;
 mod key;
 mod projection;
 mod row_set;
@@ -9,7 +10,9 @@ mod selection;
 
 pub(crate) use batch::{BatchBuilder, BatchLimit, MergedBatch, Run};
 pub(crate) use bucket::{bucket_of, bucket_range};
+pub use found_tables::FoundTables;
+pub(crate) use found_tables::FoundTag;
 pub(crate) use key::{RowKey, TextKey};
 pub(crate) use projection::{KeyKind, Projection, ReadColumn};
 pub(crate) use row_set::{ColumnMask, Presence, Rank, RowSet, Segment, Widths, ticks_of};
-pub use selection::{SelectedTable, Selection, TableDirectory};
+pub use selection::{Selection, TableDirectory};

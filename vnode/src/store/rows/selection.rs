@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use model::TableUid;
 
-pub use query::source::SelectedTable;
+use super::FoundTables;
 
 /// Looks up tables by uid as a scan reaches their rows, so that scanning a super table need not list all its
 /// children first.
 pub trait TableDirectory: Send + Sync + fmt::Debug {
-    /// Returns one entry per uid; `None` hides that table's rows. Tags may be omitted unless `with_tags` is set.
-    fn find(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>>;
+    /// Adds one entry per uid to `found`. It is hidden if the uid is `None` or the table does not exist.
+    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables);
 }
 
 /// The tables of a scan. The directory is needed only where tags or `tbname` are read.
@@ -43,10 +43,17 @@ impl Selection {
         }
     }
 
-    /// Looks up table names and, optionally, tags.
-    pub(crate) fn lookup(&self, uids: &[TableUid], with_tags: bool) -> Vec<Option<SelectedTable>> {
+    /// Looks up table names, and the tags at the indexes `tags`.
+    pub(crate) fn lookup<U: Copy + Into<Option<TableUid>>>(&self, uids: &[U], tags: &[usize]) -> FoundTables {
         let (Self::All(directory) | Self::Listed(_, directory)) = self;
-        directory.as_ref().map_or_else(|| vec![None; uids.len()], |directory| directory.find(uids, with_tags))
+        let mut found = FoundTables::new(tags);
+        match directory {
+            Some(directory) => {
+                directory.find(&uids.iter().copied().map(Into::into).collect::<Vec<_>>(), &mut found);
+            }
+            None => uids.iter().for_each(|_| found.push_hidden()),
+        }
+        found
     }
 
     /// Whether at most one table is selected.

@@ -10,8 +10,8 @@ use query::source::ScanColumn;
 
 use super::dictionary::conform;
 use super::plan::{BATCH_BYTES, BATCH_ROWS, ScanPlan};
-use super::tag_columns::{RowTables, TableValues, tags_bytes};
-use crate::store::rows::{MergedBatch, Projection, Run, SelectedTable, Selection};
+use super::tag_columns::{RowTables, TableValues};
+use crate::store::rows::{FoundTables, MergedBatch, Projection, Run, Selection};
 
 /// The most tables whose names and tags are loaded at once. A file or memtable may have a million.
 const TABLES_MAX: usize = 2 * BATCH_ROWS;
@@ -153,7 +153,7 @@ impl Output {
             // The stable sort merges two sorted halves in linear time.
             uids.sort();
             uids.dedup();
-            self.loaded = (self.tables(&selection.lookup(&uids, !self.tags.is_empty())), uids);
+            self.loaded = (self.tables(&selection.lookup(&uids, &self.tags)), uids);
             runs = self.positions(&rows.runs);
         }
         let (tables, uids) = &self.loaded;
@@ -191,28 +191,25 @@ impl Output {
         if !self.needs_tables {
             return Some(Arc::default());
         }
-        let uids: Vec<TableUid> = numbers.iter().copied().flatten().collect();
-        if uids.len() > TABLES_MAX {
+        if numbers.iter().flatten().count() > TABLES_MAX {
             return None;
         }
-        let found: Vec<SelectedTable> =
-            selection.lookup(&uids, !self.tags.is_empty()).into_iter().collect::<Option<_>>()?;
-        let width = |table: &SelectedTable| table.name.len().max(tags_bytes(table, &self.tags));
-        if found.iter().any(|table| width(table) > BATCH_BYTES / BATCH_ROWS) {
-            return None;
-        }
-        let mut found = found.into_iter();
-        Some(self.tables(&numbers.iter().map(|uid| uid.and_then(|_| found.next())).collect::<Vec<_>>()))
+        let found = selection.lookup(numbers, &self.tags);
+        let widths =
+            found.widths().iter().zip(found.names()).map(|(tags, name)| Some(name.len().max((*tags)?)));
+        let is_narrow = |width: usize| width <= BATCH_BYTES / BATCH_ROWS;
+        let all_fit =
+            numbers.iter().zip(widths).all(|(uid, width)| uid.is_none() || width.is_some_and(is_narrow));
+        all_fit.then(|| self.tables(&found))
     }
 
-    fn tables(&self, tables: &[Option<SelectedTable>]) -> Arc<Tables> {
+    fn tables(&self, found: &FoundTables) -> Arc<Tables> {
         let columns = self.origins.iter().zip(self.schema.fields()).map(|(origin, field)| match origin {
-            Origin::Tag(at) => Some(TableValues::tags(tables, *at, field.data_type())),
-            Origin::Tbname => Some(TableValues::names(tables)),
+            Origin::Tag(at) => found.tag(*at).map(|tag| TableValues::tags(tag, field.data_type())),
+            Origin::Tbname => Some(TableValues::names(found)),
             Origin::Column(_) | Origin::Null => None,
         });
-        let widths = tables.iter().map(|table| Some(tags_bytes(table.as_ref()?, &self.tags)));
-        Arc::new(Tables { columns: columns.collect(), widths: widths.collect() })
+        Arc::new(Tables { columns: columns.collect(), widths: found.widths().to_vec() })
     }
 
     /// Builds a batch of `schema`, which is the output schema or [its nullable form](Self::nullable_schema).

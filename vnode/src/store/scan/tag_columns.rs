@@ -7,12 +7,11 @@ use arrow_array::{Array as _, ArrayRef, Int32Array, StringArray};
 use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType};
 use arrow_select::take::take;
-use hashbrown::HashMap;
-use model::{Error, Result, Value};
+use model::{Error, Result};
 
 use super::dictionary::{conform, dictionary, value_type};
 use crate::arrays::value_array;
-use crate::store::rows::SelectedTable;
+use crate::store::rows::{FoundTables, FoundTag};
 
 /// The key of a NULL tag.
 const NULL: i32 = -1;
@@ -36,35 +35,17 @@ pub(super) enum RowTables<'a> {
     Rows(&'a Int32Array),
 }
 
-/// A tag value that can be hashed. All values of one tag have the same type.
-#[derive(PartialEq, Eq, Hash)]
-enum Distinct<'a> {
-    Bits(u64),
-    Bytes(&'a [u8]),
-}
-
 impl TableValues {
-    pub(super) fn names(tables: &[Option<SelectedTable>]) -> Self {
-        let names = tables.iter().map(|table| table.as_ref().map_or("", |table| &*table.name));
-        Self::Names(Arc::new(StringArray::from_iter_values(names)))
+    pub(super) fn names(tables: &FoundTables) -> Self {
+        Self::Names(Arc::new(StringArray::from_iter_values(tables.names())))
     }
 
-    /// The tag at index `at`.
-    pub(super) fn tags(tables: &[Option<SelectedTable>], at: usize, data_type: &DataType) -> Self {
-        let (mut distinct, mut known) = (Vec::new(), HashMap::new());
-        let keys = tables.iter().map(|table| {
-            let value = table.as_ref()?.tags.get(at)?;
-            Some(*known.entry(Distinct::of(value)?).or_insert_with(|| {
-                distinct.push(Some(value));
-                distinct.len() - 1
-            }))
-        });
-        let keys: Vec<Option<usize>> = keys.collect();
+    pub(super) fn tags(tag: &FoundTag, data_type: &DataType) -> Self {
         // A NULL row has the key 0, so there must be an entry.
-        distinct.resize(distinct.len().max(1), None);
-        let values = value_array(value_type(data_type), distinct.into_iter());
+        let distinct = (0..tag.distinct.len().max(1)).map(|key| tag.distinct.get(key));
+        let values = value_array(value_type(data_type), distinct);
         let key = |key: Option<usize>| i32::try_from(key.filter(|key| values.is_valid(*key))?).ok();
-        let keys = keys.into_iter().map(|found| key(found).unwrap_or(NULL)).collect();
+        let keys = tag.keys.iter().map(|found| key(*found).unwrap_or(NULL)).collect();
         Self::Tags { values, keys }
     }
 
@@ -96,21 +77,6 @@ impl TableValues {
         let column =
             column.map_err(|e| Error::internal("cannot build the tag columns of a scan").caused_by(e))?;
         conform(&column, data_type)
-    }
-}
-
-impl<'a> Distinct<'a> {
-    fn of(value: &'a Value) -> Option<Self> {
-        Some(match value {
-            Value::Null => return None,
-            Value::Bool(value) => Self::Bits(u64::from(*value)),
-            Value::Int(value) | Value::Timestamp(value) => Self::Bits(value.cast_unsigned()),
-            Value::UInt(value) => Self::Bits(*value),
-            Value::Float(value) => Self::Bits(f64::from(*value).to_bits()),
-            Value::Double(value) => Self::Bits(value.to_bits()),
-            Value::Text(text) => Self::Bytes(text.as_bytes()),
-            Value::Bytes(bytes) => Self::Bytes(bytes),
-        })
     }
 }
 
@@ -170,20 +136,10 @@ fn keys_of_rows(tables: &Int32Array, key: impl Fn(usize) -> i32) -> Int32Array {
     }
 }
 
-/// Bytes per row of the tags at the indexes `tags`.
-pub(super) fn tags_bytes(table: &SelectedTable, tags: &[usize]) -> usize {
-    let value_bytes = |value: &Value| match value {
-        Value::Text(text) => text.len() + size_of::<i32>(),
-        Value::Bytes(bytes) => bytes.len() + size_of::<i32>(),
-        _ => size_of::<i64>(),
-    };
-    tags.iter().map(|at| table.tags.get(*at).map_or(0, value_bytes)).sum()
-}
-
 #[cfg(test)]
 mod tests {
     use arrow::compute::cast;
-    use model::TableUid;
+    use model::Value;
 
     use super::*;
     use crate::store::scan::dictionary::values_of;
@@ -197,19 +153,17 @@ mod tests {
             (DataType::Float64, [Value::Double(0.0), Value::Double(-0.0), Value::Null, Value::Double(0.0)]),
             (DataType::Int8, [Value::Int(1), Value::Int(1_000), Value::Null, Value::Int(1)]),
         ] {
-            let table = |tag: &Value| SelectedTable {
-                uid: TableUid(1),
-                name: "d".into(),
-                tags: [tag.clone()].into(),
-            };
-            let tables: Vec<_> = tags.iter().map(table).map(Some).collect();
+            let mut tables = FoundTables::new(&[0]);
+            for tag in &tags {
+                tables.push("d", std::slice::from_ref(tag));
+            }
             let of_rows = [3_u8, 3, 1, 2, 2, 0];
             let expected = value_array(&plain, of_rows.iter().map(|at| tags.get(usize::from(*at))));
             let numbers = Int32Array::from_iter_values(of_rows.map(i32::from));
             for data_type in
                 [plain.clone(), DataType::Dictionary(DataType::Int32.into(), plain.clone().into())]
             {
-                let values = TableValues::tags(&tables, 0, &data_type);
+                let values = TableValues::tags(tables.tag(0).unwrap(), &data_type);
                 for rows in [RowTables::Runs(&[(3, 2), (1, 3), (2, 5), (0, 6)]), RowTables::Rows(&numbers)] {
                     let column = values.expand(rows, &data_type).unwrap();
                     assert_eq!(

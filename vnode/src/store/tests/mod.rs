@@ -120,11 +120,6 @@ pub(super) fn name_of(table: TableUid) -> String {
     format!("d{}", table.0)
 }
 
-fn selected(table: TableUid) -> SelectedTable {
-    let tags = Arc::from([Value::Int(i64::try_from(table.0).unwrap() * 10)]);
-    SelectedTable { uid: table, name: name_of(table).into(), tags }
-}
-
 impl SchemaSource for Catalogue {
     fn schema(&self, _: TableUid) -> Option<Arc<TableSchema>> {
         Some(Arc::clone(&self.schema))
@@ -136,8 +131,13 @@ impl SchemaSource for Catalogue {
 }
 
 impl TableDirectory for Catalogue {
-    fn find(&self, uids: &[TableUid], _with_tags: bool) -> Vec<Option<SelectedTable>> {
-        uids.iter().map(|uid| (!self.gone.contains(uid)).then(|| selected(*uid))).collect()
+    fn find(&self, uids: &[Option<TableUid>], found: &mut FoundTables) {
+        for uid in uids {
+            match uid.filter(|uid| !self.gone.contains(uid)) {
+                Some(uid) => found.push(&name_of(uid), &[Value::Int(i64::try_from(uid.0).unwrap() * 10)]),
+                None => found.push_hidden(),
+            }
+        }
     }
 }
 

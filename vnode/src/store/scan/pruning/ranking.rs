@@ -129,18 +129,16 @@ impl Ranking {
     fn by_table(&mut self, ranges: &[RowRange], selection: &Selection, tag: Option<(usize, &DataType)>) {
         for ranges in ranges.chunks(TABLES_PER_LOOKUP) {
             let uids: Vec<TableUid> = ranges.iter().map(|range| range.table).collect();
-            let tables = selection.lookup(&uids, tag.is_some());
-            let tags: Option<ArrayRef> = tag.map(|(at, data_type)| {
-                value_array(data_type, tables.iter().map(|table| table.as_ref()?.tags.get(at)))
-            });
-            for (at, (range, table)) in ranges.iter().zip(&tables).enumerate() {
+            let tables = selection.lookup(&uids, tag.map(|(at, _)| at).as_slice());
+            let tags: Option<ArrayRef> =
+                tag.and_then(|(at, data_type)| Some(value_array(data_type, tables.tag(at)?.values())));
+            let names = tables.names().zip(tables.widths()).map(|(name, width)| width.map(|_| name));
+            for (at, (range, name)) in ranges.iter().zip(names).enumerate() {
                 let rank = match &tags {
                     Some(tags) => ScalarValue::try_from_array(tags, at)
                         .ok()
                         .and_then(|value| Rank::of_value(&value, self.order)),
-                    None => table
-                        .as_ref()
-                        .map(|table| Rank::of(Some(Key::Bytes(table.name.as_bytes().into())), self.order)),
+                    None => name.map(|name| Rank::of(Some(Key::Bytes(name.as_bytes().into())), self.order)),
                 };
                 self.push(rank.unwrap_or(Rank::NullFirst), range.rows.clone());
             }
