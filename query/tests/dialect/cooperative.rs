@@ -100,13 +100,13 @@ fn drive(running: &mut Running) -> (usize, Vec<RecordBatch>) {
 }
 
 #[test]
-fn a_long_scan_gives_its_thread_back_after_every_batch() {
+fn a_long_scan_yields_after_every_batch_but_the_first() {
     let mut running = start("SELECT COUNT(v) FROM s", 50, 10);
     let mut cx = Context::from_waker(futures::task::noop_waker_ref());
-    assert!(running.stream.stream.as_mut().poll_next(&mut cx).is_pending());
-    assert_eq!(running.given.load(Ordering::Relaxed), 1, "one batch a turn");
-    let (turns, _) = drive(&mut running);
-    assert!(turns >= 49, "{turns}");
+    for batches in 2..=50 {
+        assert!(running.stream.stream.as_mut().poll_next(&mut cx).is_pending());
+        assert_eq!(running.given.load(Ordering::Relaxed), batches, "one batch a turn");
+    }
 }
 
 #[test]
@@ -117,8 +117,9 @@ fn a_join_that_multiplies_gives_its_thread_back_too() {
     let (turns, batches) = drive(&mut running);
     let pairs = batches[0].column(0).as_any().downcast_ref::<arrow::array::Int64Array>().unwrap().value(0);
     assert_eq!(pairs, 4_000_000);
-    let of_scans = 4;
-    assert!(turns >= of_scans + 4_000_000 / 8_192, "{turns}");
+    // The first batch of each stream is not followed by a yield.
+    let (of_scans, of_join) = (2, 4_000_000_usize.div_ceil(8_192) - 1);
+    assert!(turns >= of_scans + of_join, "{turns}");
 }
 
 #[test]
