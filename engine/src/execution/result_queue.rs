@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -34,14 +35,14 @@ pub struct ResultSender<T> {
 #[derive(Debug)]
 pub struct ResultReceiver<T> {
     queue: Arc<Shared<T>>,
-    /// Set by the last message, so that the end of the stream goes out in the same packet.
-    is_over: bool,
 }
 
 #[derive(Debug)]
 struct Shared<T> {
     messages: Mutex<mpsc::Receiver<Message<T>>>,
     memory: Mutex<Option<Arc<ResultMemory>>>,
+    /// Set when the last message is taken, so that the end of the stream goes out in the same packet.
+    is_over: AtomicBool,
 }
 
 /// Creates the queue for one result.
@@ -50,9 +51,10 @@ pub(crate) fn result_queue<T>(
     idle_timeout: Duration,
 ) -> (ResultSender<T>, ResultReceiver<T>) {
     let (sender, receiver) = mpsc::channel(MESSAGES_AHEAD);
-    let queue = Arc::new(Shared { messages: Mutex::new(receiver), memory: Mutex::default() });
+    let queue =
+        Arc::new(Shared { messages: Mutex::new(receiver), memory: Mutex::default(), is_over: false.into() });
     let sender = ResultSender { messages: sender, queue: Arc::clone(&queue), clock, idle_timeout };
-    (sender, ResultReceiver { queue, is_over: false })
+    (sender, ResultReceiver { queue })
 }
 
 impl<T> ResultSender<T> {
@@ -76,7 +78,10 @@ impl<T> ResultSender<T> {
     /// As [`Self::send`].
     pub async fn finish(&self, item: T) -> Result<()> {
         self.put(item, true).await?;
-        self.drained().await
+        // The transport may close the queue as soon as it has the last message.
+        self.drained()
+            .await
+            .or_else(|error| if self.queue.is_over.load(Ordering::Acquire) { Ok(()) } else { Err(error) })
     }
 
     async fn put(&self, item: T, is_last: bool) -> Result<()> {
@@ -155,12 +160,12 @@ fn gone() -> Error {
 impl<T> Stream for ResultReceiver<T> {
     type Item = Result<T>;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<T>>> {
-        if self.is_over {
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<T>>> {
+        if self.queue.is_over.load(Ordering::Acquire) {
             return Poll::Ready(None);
         }
         let message = ready!(self.queue.messages.lock().poll_recv(cx));
-        self.is_over = message.as_ref().is_none_or(|message| message.is_last);
+        self.queue.is_over.store(message.as_ref().is_none_or(|message| message.is_last), Ordering::Release);
         Poll::Ready(message.map(|message| message.item))
     }
 }
@@ -252,6 +257,18 @@ mod tests {
         assert!(stream.next().await.is_some_and(|message| message.is_ok()));
         assert!(matches!(stream.next().now_or_never(), Some(None)), "it waits for whoever puts messages in");
         drop(sender);
+    }
+
+    #[tokio::test]
+    async fn a_result_is_complete_only_if_its_last_message_was_taken() {
+        for (taken, expected) in [(1, Err(Code::Terminated)), (2, Ok(()))] {
+            let (sender, stream, _clock) = queue();
+            sender.send("rows").await.unwrap();
+            let mut finish = std::pin::pin!(sender.finish("end"));
+            assert!(finish.as_mut().now_or_never().is_none());
+            assert_eq!(stream.take(taken).count().await, taken);
+            assert_eq!(finish.await.map_err(|error| error.code()), expected);
+        }
     }
 
     #[tokio::test]
