@@ -56,6 +56,7 @@ impl Loading {
             Recovery::FromLog => self.empty(),
             Recovery::Rebuild(cause) => {
                 let aside = self.file.set_aside()?;
+                let cause = cause.hint("check the disk if this happens again");
                 tracing::warn!(vgroup = %self.vgroup, %cause, kept_as = %aside.display(), "rebuilding the checkpoint from the WAL");
                 self.empty()
             }
