@@ -16,6 +16,8 @@ use super::{PATIENCE, Server};
 pub const SECRET: &str = "the secret of the test cluster";
 /// Clusters that run at once. More would starve each other's heartbeats on a small machine.
 const CLUSTERS_MAX: usize = 2;
+/// The mnodes of a cluster that has at least as many dnodes.
+const MNODES: usize = 3;
 /// Lines of each node's log that a failed test prints.
 const LOG_TAIL_LINES: usize = 30;
 
@@ -285,8 +287,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until each node that is up reports that all dnodes are ready, and that every group has one leader and
-    /// otherwise only followers.
+    /// Waits until each node that is up reports that all dnodes are ready, that the first mnodes are promoted, and
+    /// that every group has one leader and otherwise only followers.
     pub async fn await_healthy(&mut self) {
         let started = Instant::now();
         for id in self.up() {
@@ -312,6 +314,10 @@ async fn health(connection: &Connection) -> Result<(), String> {
         return Err(format!("dnodes: {dnodes:?}"));
     }
     let mnodes = column(&super::query(connection, "SHOW MNODES").await, "role");
+    // The leader promotes the first mnodes a moment after the third dnode is ready.
+    if dnodes.len() >= MNODES && mnodes.len() < MNODES {
+        return Err(format!("mnodes: {mnodes:?}"));
+    }
     let mut groups = BTreeMap::from([(1, mnodes)]);
     for replica in Cluster::replicas(connection).await {
         groups.entry(replica.vgroup).or_default().push(replica.status);
