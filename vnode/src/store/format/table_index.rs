@@ -85,7 +85,9 @@ impl TableIndex {
     /// Index of the first entry at or after `from` whose uid is at least `table`.
     pub(crate) fn seek(&self, from: usize, table: TableUid) -> usize {
         let rest = self.tables.get(from..).unwrap_or_default();
-        from + rest.partition_point(|held| *held < table)
+        // Scans mostly ask for consecutive tables.
+        let next = rest.iter().take(2).position(|held| *held >= table);
+        from + next.unwrap_or_else(|| rest.partition_point(|held| *held < table))
     }
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>> {

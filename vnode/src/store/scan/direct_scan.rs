@@ -17,14 +17,13 @@ use super::error::ScanError;
 use super::output::Output;
 use super::plan::{BATCH_BYTES, BATCH_ROWS, SourceRange};
 use super::row_filter::RowFilters;
-use super::row_ranges::{FileRows, table_time};
+use super::row_ranges::FileRows;
 use super::row_selection::select_rows;
+use super::time_search::rows_within;
 use crate::store::deletions::OwnerDeletions;
 use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize};
 use crate::store::rows::{MergedBatch, Run, ticks_of};
 
-/// A search for a timestamp first looks this many rows around its interpolated position.
-const GUESS_ROWS: usize = 8;
 /// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
 const SPARSE_BLOCKS_MAX: usize = 32;
 const SPARSE_ROWS_MAX: u64 = (BATCH_ROWS / SPARSE_BLOCKS_MAX) as u64;
@@ -229,14 +228,17 @@ impl DirectScan {
     fn visible(&mut self, pieces: Vec<RowRange>) -> Result<Vec<RowRange>> {
         let (Some(visibility), Some(span)) = (&self.visibility, span(&pieces)) else { return Ok(pieces) };
         let (mut kept, mut ticks) = (Vec::with_capacity(pieces.len()), None::<ScalarBuffer<i64>>);
-        let mut times = Vec::new();
+        let (mut times, mut at) = (Vec::new(), 0);
         for RowRange { table, rows } in pieces {
             visibility.times(table, &mut times);
             if times.is_empty() {
                 continue;
             }
-            let covers = |all: TimeRange| times.iter().any(|time| time.intersect(all) == all);
-            if ticks.is_none() && table_time(&self.file, table).is_some_and(covers) {
+            at = self.file.tables.seek(at, table);
+            let entry = self.file.tables.get(at).filter(|entry| entry.table == table);
+            let entry =
+                entry.ok_or_else(|| model::Error::internal("scan reads a table that its file lacks"))?;
+            if times.iter().any(|time| time.intersect(entry.time) == entry.time) {
                 kept.push(RowRange { table, rows });
                 continue;
             }
@@ -250,14 +252,8 @@ impl DirectScan {
             let ticks = ticks.as_ref().and_then(|ticks| ticks.get(within));
             let ticks =
                 ticks.ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?;
-            for time in &times {
-                let first = rows_before(ticks, time.first);
-                let end =
-                    time.last_inclusive.checked_add(1).map_or(ticks.len(), |next| rows_before(ticks, next));
-                if first < end {
-                    kept.push(RowRange { table, rows: rows.start + first as u64..rows.start + end as u64 });
-                }
-            }
+            let found = times.iter().map(|time| rows_within(*time, &entry, rows.start, ticks));
+            kept.extend(found.filter(|rows| !rows.is_empty()).map(|rows| RowRange { table, rows }));
         }
         Ok(kept)
     }
@@ -303,42 +299,4 @@ fn mask(pieces: &[RowRange], start: u64, rows: usize) -> Option<BooleanBuffer> {
         mask.append_n(narrow(piece.len()), true);
     }
     Some(mask.finish())
-}
-
-/// The number of ascending `ticks` before `tick`. Timestamps are usually evenly spaced, so interpolation avoids the
-/// cache misses of a binary search.
-fn rows_before(ticks: &[i64], tick: i64) -> usize {
-    let (Some(&first), Some(&last)) = (ticks.first(), ticks.last()) else { return 0 };
-    if tick <= first {
-        return 0;
-    }
-    if tick > last {
-        return ticks.len();
-    }
-    let guess =
-        u128::from(tick.abs_diff(first)) * (ticks.len() - 1) as u128 / u128::from(last.abs_diff(first));
-    let guess = usize::try_from(guess).unwrap_or_default();
-    let start = guess.saturating_sub(GUESS_ROWS);
-    match ticks.get(start..ticks.len().min(guess + GUESS_ROWS)) {
-        Some(near @ [low, .., high]) if *low < tick && tick <= *high => {
-            start + near.partition_point(|t| *t < tick)
-        }
-        _ => ticks.partition_point(|t| *t < tick),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn interpolation_finds_what_a_binary_search_finds() {
-        let even: Vec<i64> = (0..300).map(|row| row * 10 + row % 7).collect();
-        let skewed: Vec<i64> = (0..300).map(|row| row * row * row / 1_000).collect();
-        for ticks in [even, skewed, vec![], vec![5], vec![5; 40], vec![i64::MIN, -1, 7, i64::MAX]] {
-            for tick in (-20..3_100).chain([i64::MIN, i64::MIN + 1, i64::MAX]) {
-                assert_eq!(rows_before(&ticks, tick), ticks.partition_point(|t| *t < tick), "{tick}");
-            }
-        }
-    }
 }

@@ -33,6 +33,7 @@ mod sources;
 mod stream;
 mod summaries;
 mod tag_columns;
+mod time_search;
 mod unordered_scan;
 
 pub(crate) use block_scan::BlockScan;

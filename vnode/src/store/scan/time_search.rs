@@ -1,0 +1,91 @@
+//! Finds the rows of a time range among one table's timestamps.
+//!
+//! Each probe of a binary search misses the CPU cache. Timestamps are usually evenly spaced, so the search starts at the
+//! position that the table index predicts, and most often reads nothing else.
+
+use std::ops::Range;
+
+use query::source::TimeRange;
+
+use crate::store::format::table_index::TableRows;
+
+/// A search first looks this many rows to each side of a predicted position.
+const NEAR_ROWS: usize = 4;
+
+/// The rows within `time` among those that begin at the file's row `start` and have the ascending `ticks`.
+pub(super) fn rows_within(time: TimeRange, table: &TableRows, start: u64, ticks: &[i64]) -> Range<u64> {
+    let row = |tick| {
+        let predicted = table.rows.start + interpolate(tick, table.time, table.rows.end - table.rows.start);
+        start + rows_before(ticks, tick, predicted.saturating_sub(start)) as u64
+    };
+    row(time.first)..time.last_inclusive.checked_add(1).map_or(start + ticks.len() as u64, row)
+}
+
+/// The number of ascending `ticks` before `tick`.
+fn rows_before(ticks: &[i64], tick: i64, predicted: u64) -> usize {
+    // A gap elsewhere in the table spoils the prediction, but not one from the ends of `ticks`.
+    let from_ends = || {
+        let time = TimeRange { first: *ticks.first()?, last_inclusive: *ticks.last()? };
+        search_near(ticks, tick, interpolate(tick, time, ticks.len() as u64))
+    };
+    let found = search_near(ticks, tick, predicted).or_else(from_ends);
+    found.unwrap_or_else(|| ticks.partition_point(|other| *other < tick))
+}
+
+/// As [`rows_before`]; `None` if the answer is not near `position`.
+fn search_near(ticks: &[i64], tick: i64, position: u64) -> Option<usize> {
+    let position = usize::try_from(position).unwrap_or(usize::MAX).min(ticks.len());
+    let Range { start, end } = position.saturating_sub(NEAR_ROWS)..ticks.len().min(position + NEAR_ROWS);
+    // Counting has no branch on the values, so the cache misses of several searches overlap.
+    let found = start + ticks.get(start..end)?.iter().filter(|other| **other < tick).count();
+    ((found > start || start == 0) && (found < end || end == ticks.len())).then_some(found)
+}
+
+/// The position of `tick` among `rows` that are evenly spaced over `time`, from 0 to `rows`.
+#[expect(
+    clippy::cast_precision_loss,
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the result is an estimate, and the cast saturates"
+)]
+fn interpolate(tick: i64, time: TimeRange, rows: u64) -> u64 {
+    let share = tick.saturating_sub(time.first) as f64 / time.last_inclusive.abs_diff(time.first) as f64;
+    ((share * rows as f64) as u64).min(rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::TableUid;
+
+    use super::*;
+
+    #[test]
+    fn finds_the_rows_that_a_filter_finds() {
+        const START: u64 = 1_000;
+        let even: Vec<i64> = (0..100).map(|row| row * 10 + row % 7).collect();
+        let skewed: Vec<i64> = (0..100).map(|row| row * row * row / 1_000).collect();
+        let gap: Vec<i64> = (0..100).map(|row| if row < 40 { row } else { 900 + row }).collect();
+        for all in [even, skewed, gap, vec![5], vec![5; 40], vec![i64::MIN, -1, 7, i64::MAX]] {
+            let table = TableRows {
+                table: TableUid(1),
+                rows: START..START + all.len() as u64,
+                time: TimeRange { first: all[0], last_inclusive: all[all.len() - 1] },
+            };
+            let third = all.len() / 3;
+            for part in [0..all.len(), 0..third, third..2 * third, 2 * third..all.len()] {
+                let (start, ticks) = (START + part.start as u64, &all[part]);
+                for first in (-20..1_020).chain([i64::MIN, i64::MIN + 1, i64::MAX]) {
+                    for last_inclusive in [first, first.saturating_add(55), i64::MAX] {
+                        let rows = (start..).zip(ticks);
+                        let expected = rows.filter(|(_, tick)| (first..=last_inclusive).contains(tick));
+                        let found = rows_within(TimeRange { first, last_inclusive }, &table, start, ticks);
+                        assert!(
+                            found.eq(expected.map(|(row, _)| row)),
+                            "{first}..={last_inclusive} {ticks:?}"
+                        );
+                    }
+                }
+            }
+        }
+    }
+}
