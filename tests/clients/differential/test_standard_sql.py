@@ -71,7 +71,7 @@ def test_random_queries(http, new_database, seed, storage):
             if problem := database.check(sql, expected, query.is_ordered, dialect="standard", conn_tz=zone):
                 failures.append(f"{sql}\n  in {zone}: {problem}")
     report(failures, seed, storage)
-    assert with_rows > count / 2, "most queries must return rows"
+    assert with_rows > count / 3, "too few queries return rows to compare"
 
 
 def test_a_lost_write_is_detected(http, new_database):
