@@ -18,7 +18,6 @@ use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
 use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
-use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::push_down_limit::PushDownLimit;
 use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
@@ -46,7 +45,7 @@ use crate::operator::join::MergeJoinPlanner;
 use crate::operator::node::{OperatorPlanner, ScanInTableOrder};
 use crate::operator::spill::{LimitConcurrency, UseSpilling, partitions_max};
 use crate::operator::top_n::PushTopNIntoScan;
-use crate::plan::MarkJoins;
+use crate::plan::{FilterPushdown, MarkJoins};
 
 /// The states for the plans of one SQL mode.
 pub(super) struct States {
@@ -131,14 +130,18 @@ fn dialect_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
         Arc::new(PropagateEmptyRelation::new()),
         Arc::new(EliminateOuterJoin::new()),
         Arc::new(PushDownLimit::new()),
-        Arc::new(PushDownFilter::new()),
+        Arc::new(FilterPushdown::default()),
         Arc::new(OptimizeProjections::new()),
     ]
 }
 
-/// All of DataFusion's rules, and ours after the first, which rewrites ANY and ALL.
+/// All of DataFusion's rules with our filter pushdown, and mark joins after the first, which rewrites ANY and ALL.
 fn standard_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
+    let pushdown: Arc<dyn OptimizerRule + Send + Sync> = Arc::new(FilterPushdown::default());
+    for rule in rules.iter_mut().filter(|rule| rule.name() == pushdown.name()) {
+        *rule = Arc::clone(&pushdown);
+    }
     rules.insert(rules.len().min(1), Arc::new(MarkJoins));
     rules
 }

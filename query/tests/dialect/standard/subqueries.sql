@@ -179,3 +179,37 @@ SELECT id, (SELECT count(*) FROM staff WHERE id < s.id) FROM staff s ORDER BY 1
 2|1
 3|2
 4|3
+
+SELECT count(*) FROM (SELECT sum(id) s FROM staff) q WHERE 7 < (SELECT count(*) FROM staff WHERE id > 0)
+----
+0
+
+SELECT s FROM (SELECT sum(id) s FROM staff) q WHERE 3 < (SELECT count(*) FROM staff WHERE id > 0)
+----
+10
+
+SELECT count(*) FROM (SELECT sum(id) s FROM staff HAVING 7 < (SELECT count(*) FROM staff WHERE id > 0)) q
+----
+0
+
+SELECT count(*) FROM (SELECT sum(id) s FROM staff HAVING count(*) >= 0) q WHERE 7 < (SELECT max(id) FROM staff)
+----
+0
+
+SELECT count(*) FROM (SELECT count(*) c FROM staff WHERE id > 0) q WHERE CASE WHEN c = 3.2 THEN false END
+----
+0
+
+SELECT count(*) FROM (SELECT boss, count(*) FROM staff GROUP BY ROLLUP (boss)) q WHERE 7 < (SELECT max(id) FROM staff)
+----
+0
+
+SELECT count(*) FROM (SELECT n % 50 k, count(*) c FROM generate_series(1, 1000) s(n) GROUP BY 1 HAVING random() < 0.5) q
+WHERE c <> 20
+----
+0
+
+SELECT count(*) FROM (SELECT n, row_number() OVER (ORDER BY n) r FROM generate_series(1, 1000) s(n)) q
+WHERE random() < 0.5 AND n <> r
+----
+0
