@@ -18,6 +18,10 @@ impl Operator for Barrier {
         "Barrier".to_owned()
     }
 
+    fn may_add_nulls(&self) -> bool {
+        false
+    }
+
     fn start(&self, _memory: Reservation) -> Box<dyn Running> {
         Box::new(Self)
     }

@@ -34,7 +34,7 @@ pub(crate) use table_order::ScanInTableOrder;
 
 pub(crate) type Batches = BoxStream<'static, DfResult<RecordBatch>>;
 
-/// A transformation of a sorted stream. The output has the input's columns, then the appended ones, all nullable.
+/// A transformation of a sorted stream. The output has the input's columns, then the appended ones, which are nullable.
 pub(crate) trait Operator: fmt::Debug + Send + Sync {
     /// The line in EXPLAIN. It is also the identity of the node, so it must show every parameter.
     fn describe(&self) -> String;
@@ -57,6 +57,12 @@ pub(crate) trait Operator: fmt::Debug + Send + Sync {
     /// contiguous, but partitions may arrive in any order.
     fn partition_keys(&self) -> usize {
         0
+    }
+
+    /// Whether an input column that has no NULL may have one in the output. A physical optimizer rule may insert only
+    /// operators that return `false`, because it must not change the schema.
+    fn may_add_nulls(&self) -> bool {
+        true
     }
 
     /// Whether the output is in the sort order of the input.

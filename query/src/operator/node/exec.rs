@@ -44,8 +44,11 @@ impl OperatorExec {
         operator: Arc<dyn Operator>,
     ) -> Self {
         let input_schema = input.schema();
-        let fields = input_schema.fields().iter().map(|field| field.as_ref().clone());
-        let fields: Vec<Field> = fields.chain(operator.appended()).map(|f| f.with_nullable(true)).collect();
+        let passed = input_schema.fields().iter().map(|field| {
+            field.as_ref().clone().with_nullable(field.is_nullable() || operator.may_add_nulls())
+        });
+        let appended = operator.appended().into_iter().map(|field| field.with_nullable(true));
+        let fields: Vec<Field> = passed.chain(appended).collect();
         let ascending = operator.ascending_column().and_then(|appended| {
             let index = input_schema.fields().len() + appended;
             let expr = Arc::new(Column::new(fields.get(index)?.name(), index));

@@ -138,6 +138,20 @@ fn a_window_with_constant_keys_sees_all_vgroups() {
 }
 
 #[test]
+fn columns_without_nulls_pass_through_a_window_over_whole_partitions() {
+    let store = fixture(Layout::Local);
+    let running = "count(v) OVER (ORDER BY ts ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)";
+    for table in ["t4", "m"] {
+        for input in [format!("count(*) n FROM {table} GROUP BY ts, v"), format!("{running} n FROM {table}")]
+        {
+            let sql = |count| format!("SELECT ts, n, {count} FROM (SELECT ts, {input}) t ORDER BY ts DESC");
+            let counted = answer(&store, &sql("count(DISTINCT ts) OVER (PARTITION BY ts)"));
+            assert_eq!(counted, answer(&store, &sql("1")), "{input}");
+        }
+    }
+}
+
+#[test]
 fn a_semi_join_sees_each_key_of_its_subquery_once() {
     for layout in [Layout::Local, Layout::Mixed] {
         let store = fixture(layout);
