@@ -70,7 +70,7 @@ impl QueryMemory {
     }
 
     /// Whether the query may add `bytes` to the cache of decoded blocks. All its scans together may add `bytes_max` or
-    /// half of the working memory, whichever is less, so that a large scan neither evicts the cache nor grows the process.
+    /// the size of the working memory, whichever is less, which bounds what it evicts and how much the process grows.
     #[must_use]
     pub fn admit_to_cache(&self, bytes: u64, bytes_max: u64) -> bool {
         QueryPool::of(&self.0).map_or(bytes <= bytes_max, |pool| pool.admit_to_cache(bytes, bytes_max))

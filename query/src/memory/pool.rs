@@ -51,9 +51,6 @@ const FIRST_STEP: &str = "PartialHashAggregateStream";
 /// Its tables may take the budget divided by this.
 const FIRST_STEP_PART: usize = 64;
 
-/// One query may add 1/n of the working memory to the cache of decoded blocks.
-const CACHE_FILL_DIVISOR: usize = 2;
-
 /// Bytes that all queries share.
 #[derive(Debug)]
 pub(crate) struct Budget {
@@ -228,7 +225,7 @@ impl QueryPool {
     pub(super) fn admit_to_cache(&self, bytes: u64, bytes_max: u64) -> bool {
         let mut own = self.own.lock();
         let total = own.cached_bytes.saturating_add(bytes);
-        let fits = total <= bytes_max.min((self.budget.working_bytes() / CACHE_FILL_DIVISOR) as u64);
+        let fits = total <= bytes_max.min(self.budget.working_bytes() as u64);
         if fits {
             own.cached_bytes = total;
         }
