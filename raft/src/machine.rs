@@ -1,9 +1,9 @@
 //! The state machine as openraft asks for it.
 
-use std::io;
 use std::sync::Arc;
+use std::{io, iter};
 
-use futures::{Stream, StreamExt};
+use futures::{FutureExt as _, Stream, StreamExt};
 use model::{Error, Result};
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -129,9 +129,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         E: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
-        let mut batches = entries.ready_chunks(APPLY_MAX);
-        while let Some(batch) = batches.next().await {
-            let (entries, responders): (Vec<_>, Vec<_>) = batch.into_iter().collect::<io::Result<_>>()?;
+        let mut committed = entries.fuse();
+        while let Some(first) = committed.next().await {
+            // `ready_chunks` would allocate a full batch for a single entry.
+            let ready = iter::from_fn(|| committed.next().now_or_never().flatten());
+            let (entries, responders): (Vec<_>, Vec<_>) =
+                iter::once(first).chain(ready).take(APPLY_MAX).collect::<io::Result<_>>()?;
             if let Some(last) = entries.last().filter(|_| self.sync_before_apply) {
                 self.make_durable(last.log_id).await.map_err(|e| self.shared.ends_core(e))?;
             }
