@@ -9,9 +9,9 @@
 //!
 //! From the top: `group` and `upkeep` (the API) > `replica` (one open replica), `leadership`, `membership`, `driver`
 //! (elections and recovery), `inbound` (requests of peers) > `core` (one run of openraft) > `log_store`, `log_reader`,
-//! `machine`, `peer` (openraft's traits) > `recovery`, `state_files`, `format` (disk) and `wire` (messages). `network`
-//! sends the node heartbeats, `liveness` turns them into timeouts, and `syncer` batches fsyncs. `restore` builds a
-//! log from backups.
+//! `machine`, `peer`, `runtime` (openraft's traits) > `recovery`, `state_files`, `format` (disk) and `wire` (messages).
+//! `network` sends the node heartbeats, `liveness` turns them into timeouts, and `syncer` batches fsyncs. `restore`
+//! builds a log from backups.
 
 mod checkpoint;
 mod core;
@@ -37,6 +37,7 @@ mod proposal;
 mod recovery;
 mod replica;
 mod restore;
+mod runtime;
 mod shared;
 mod snapshot;
 mod state_files;

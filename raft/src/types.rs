@@ -1,11 +1,12 @@
 //! openraft's types, filled in. The aliases are what the rest of the crate says.
 
 use model::{DnodeId, Version};
-use openraft::impls::{BoxedErrorSource, EmptyNode, InlineBatch, TokioRuntime, leader_id_std};
+use openraft::impls::{BoxedErrorSource, EmptyNode, InlineBatch, leader_id_std};
 use openraft::type_config::alias;
 
 use crate::entry::{Command, Content, Entry, Refusal};
 use crate::machine::Machine;
+use crate::runtime::Runtime;
 
 /// Everything openraft wants to know at compile time. The standard leader id allows one leader per term, so a record
 /// stores only its term.
@@ -22,7 +23,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Vote = Vote;
     type Payload = Content;
     type Entry = Entry;
-    type AsyncRuntime = TokioRuntime;
+    type AsyncRuntime = Runtime;
     type Responder<T: Send + 'static> = Refusal<T>;
     type Batch<T: Send + 'static> = InlineBatch<T>;
     type ErrorSource = BoxedErrorSource;
