@@ -139,7 +139,10 @@ impl Compactor {
 
 async fn run(compactor: Weak<Compactor>, wake: Arc<Notify>, mut closing: watch::Receiver<bool>) {
     while let Some(compactor) = next_wakeup(&compactor, &wake, &mut closing).await {
-        if let Err(error) = compactor.compact_scope(CompactionScope::Automatic, &Arc::default()).await {
+        // Boxed, so that an idle vnode does not hold the state of a compaction.
+        if let Err(error) =
+            Box::pin(compactor.compact_scope(CompactionScope::Automatic, &Arc::default())).await
+        {
             tracing::warn!(vgroup = %compactor.replica.vgroup, %error, "compaction failed, retrying after the next flush");
         }
     }

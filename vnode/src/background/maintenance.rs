@@ -137,7 +137,7 @@ fn next_multiple(now: Duration, offset: Duration) -> Duration {
     offset + TICK * u32::try_from(passed).unwrap_or(u32::MAX)
 }
 
-/// Runs until the vnode is closed or dropped.
+/// Runs until the vnode is closed or dropped. The work is boxed, so that an idle vnode does not hold its state.
 async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_keep: Arc<PendingKeepVersion>) {
     let Some(mut ticks) = service.upgrade().map(|service| ticks(service.replica.vgroup)) else { return };
     loop {
@@ -153,13 +153,17 @@ async fn run(service: Weak<Maintenance>, trigger: Arc<FlushTrigger>, pending_kee
         }
         // This is frequent if a consumer commits every message. A full tick would stall a busy WAL each time.
         if only_keep_version {
-            pending_keep.persist(&service.replica).await;
+            Box::pin(pending_keep.persist(&service.replica)).await;
             continue;
         }
         let disk_was_full = trigger.take_disk_full();
         // An idle vnode may hold memory that others need.
         service.replica.state.read().check_memory();
-        let done = if trigger.is_requested() { service.flush().await } else { service.tick().await };
+        let done = if trigger.is_requested() {
+            Box::pin(service.flush()).await
+        } else {
+            Box::pin(service.tick()).await
+        };
         if let Err(error) = &done {
             tracing::warn!(vgroup = %service.replica.vgroup, %error, "flush or retention failed, will retry");
             trigger.note_failure(error);
