@@ -27,6 +27,8 @@ pub(crate) const DATA_DIR: &str = "data";
 /// Verification reads every page, which redb would otherwise cache up to 1 GiB. Entries are read and written in key
 /// order, so only the current path through a tree is used again.
 const CACHE_BYTES: usize = 1 << 20;
+/// A new file is up to about this many times the size of its packed tables. redb doubles a file that is full.
+const FILE_GROWTH: usize = 4;
 
 /// Whether a server may write the file while it is read.
 #[derive(Clone, Copy, Debug)]
@@ -96,7 +98,7 @@ impl CheckpointFile {
     /// Atomically and durably replaces the file by a new one. `snapshot` must be complete.
     pub(super) fn replace(&self, header: &Header, snapshot: &Snapshot) -> Result<()> {
         self.guarded(|| {
-            let memory = MemoryFile::default();
+            let memory = MemoryFile::with_capacity(snapshot.tables.held.bytes().saturating_mul(FILE_GROWTH));
             let database = builder().create_with_backend(memory.clone()).map_err(of_redb)?;
             tables::write(&database, header, snapshot)?;
             database.close().map_err(of_redb)?;

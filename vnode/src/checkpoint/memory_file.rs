@@ -7,12 +7,19 @@ use parking_lot::Mutex;
 use redb::StorageBackend;
 
 /// Clones share the bytes.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct MemoryFile(Arc<Mutex<Vec<u8>>>);
 
 impl MemoryFile {
     pub(super) fn new(bytes: Vec<u8>) -> Self {
         Self(Arc::new(Mutex::new(bytes)))
+    }
+
+    /// An empty file that can grow to `bytes` without moving, if that much address space is available.
+    pub(super) fn with_capacity(bytes: usize) -> Self {
+        let mut buffer = Vec::new();
+        let _ = buffer.try_reserve_exact(bytes); // otherwise it grows on demand
+        Self::new(buffer)
     }
 
     pub(super) fn into_bytes(self) -> Vec<u8> {

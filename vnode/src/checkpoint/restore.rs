@@ -97,7 +97,7 @@ fn flush(state: &Arc<RwLock<VnodeState>>) -> Result<()> {
 
 /// Fences the consumers of the original. Committed offsets stay.
 fn remove_owners(state: &mut VnodeState, log: &RestoredLog, epoch: Epoch) -> Result<()> {
-    for (topic, group) in state.all_keys().groups {
+    for (topic, group) in state.keys_without_tables().groups {
         if state.groups.get(topic, &group).is_some_and(|held| held.owner.is_some()) {
             let body = OwnerRecord { topic, group, epoch, owner: None }.encode()?;
             let appended = log.append(Kind::Owner, body.clone())?;

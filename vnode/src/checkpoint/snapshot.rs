@@ -90,7 +90,8 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     /// The whole state.
     pub(crate) fn complete(state: &VnodeState) -> Self {
-        Self::of(state, &state.all_keys())
+        let tables = ChangedTables { held: state.tables.all_packed(), gone: Vec::new() };
+        Self { tables, ..Self::of(state, &state.keys_without_tables()) }
     }
 
     /// What `dirty` names, as it is now.

@@ -468,8 +468,13 @@ impl raft::StateMachine for VnodeState {
 impl VnodeState {
     /// Every key, for a checkpoint that does not build on an earlier one.
     pub(crate) fn all_keys(&self) -> Dirty {
+        Dirty { tables: self.tables.uids().collect(), ..self.keys_without_tables() }
+    }
+
+    /// As [`all_keys`](Self::all_keys), without the child and normal tables.
+    pub(crate) fn keys_without_tables(&self) -> Dirty {
         Dirty {
-            tables: self.tables.uids().collect(),
+            tables: BTreeSet::new(),
             stables: self.stables.uids().collect(),
             schemas: self.stables.schema_keys().collect(),
             gone: BTreeSet::new(),

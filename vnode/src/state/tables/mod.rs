@@ -309,6 +309,15 @@ impl Tables {
         }
     }
 
+    /// All tables, as [`packed`](Self::packed) returns them.
+    pub(crate) fn all_packed(&self) -> Packed {
+        let mut all = self.entries.packed.clone();
+        for uid in self.entries.whole.keys() {
+            all.insert(*uid, &self.packed(*uid).unwrap_or_default());
+        }
+        all
+    }
+
     /// Sizes the name index for `count` more tables, if the memory is available.
     pub(crate) fn reserve(&mut self, count: usize) {
         let _ = self.by_name.try_reserve(count, |named| named.hash);

@@ -64,6 +64,11 @@ impl Packed {
         }
     }
 
+    /// The total length of the byte strings.
+    pub(crate) fn bytes(&self) -> usize {
+        self.pages.iter().map(|page| page.bytes.len()).sum()
+    }
+
     /// Takes an entry out.
     pub(crate) fn remove(&mut self, uid: TableUid) {
         let at = self.page_of(uid);
