@@ -70,6 +70,7 @@ pub use format::encode::CompressionLevels;
 pub use manifest::{DeleteScope, FileMeta, Manifest, Tombstone};
 pub(crate) use memory::Registration;
 pub use memory::VnodeMemory;
+pub(crate) use rows::ValueRef;
 pub use rows::{FoundTables, Selection, TableDirectory};
 pub(crate) use scan::BlockScan;
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};

@@ -1,27 +1,12 @@
 //! Tags of children where they lie, without making values of them: to learn a million takes a look at each.
 
 use model::{SchemaVersion, TableUid, Version};
-use serde::Deserialize;
 
 use super::packed::{Packed, PackedReader};
+use crate::store::ValueRef;
 
 /// How the bytes of a child begin: uid, name, kind, super table. Read without the rest, which takes memory.
 pub(super) type Head<'a> = (TableUid, &'a str, u32, TableUid);
-
-/// A [`model::Value`] that is passed over: in its bytes as there, and nothing copied.
-#[derive(Deserialize)]
-#[allow(dead_code, reason = "read to learn where it ends")]
-enum Passed<'a> {
-    Null,
-    Bool(bool),
-    Int(i64),
-    UInt(u64),
-    Float(f32),
-    Double(f64),
-    Timestamp(i64),
-    Text(&'a [u8]),
-    Bytes(&'a [u8]),
-}
 
 /// What lies between the tags and the schema version whose order they are in: instant and version of the creation, TTL,
 /// comment.
@@ -57,7 +42,7 @@ impl<'a> RawTags<'a> {
         let ((_, name, ..), bytes): (Head<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
         let (count, mut bytes): (u64, _) = postcard::take_from_bytes(bytes).ok()?;
         for _ in 0..count {
-            let (_, behind): (Passed<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
+            let (_, behind): (ValueRef<'_>, _) = postcard::take_from_bytes(bytes).ok()?;
             self.values.push(bytes.get(..bytes.len() - behind.len())?);
             bytes = behind;
         }
@@ -95,7 +80,7 @@ mod tests {
             let mut bytes = postcard::to_stdvec(&value).unwrap();
             assert_eq!(value == Value::Null, bytes == RawTags::NULL);
             bytes.extend([1, 2, 3]);
-            let (_, rest): (Passed<'_>, _) = postcard::take_from_bytes(&bytes).unwrap();
+            let (_, rest): (ValueRef<'_>, _) = postcard::take_from_bytes(&bytes).unwrap();
             assert_eq!(rest, [1, 2, 3], "{value:?}");
         }
     }

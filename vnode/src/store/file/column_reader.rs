@@ -11,7 +11,7 @@ use model::Result;
 
 use super::chunk::{Chunk, len};
 use super::data_file::OpenFile;
-use super::dictionary::{copy_rows, copy_together};
+use super::dictionary::{copy_runs, copy_together};
 use super::leaf_decoder::{LeafDecoder, Rows};
 use crate::store::cache::{Caching, Part};
 
@@ -90,31 +90,53 @@ impl ColumnReader {
         self.caching == Caching::Fill
     }
 
-    /// As [`Self::read_ranges`], but faster for short ranges. It holds all their blocks at once, and needs a row.
+    /// Returns at least the rows of `span` that are in the block of `row`. For columns of fixed width.
+    pub(crate) fn read_block(&mut self, row: u64, span: &Range<u64>) -> Result<Rows> {
+        let block = block_of(&self.file, self.leaf, row)?;
+        let rows = span.start.max(block.start)..span.end.min(block.end);
+        let held =
+            self.held.take().filter(|held| held.range.start <= rows.start && rows.end <= held.range.end);
+        let held = held.map_or_else(|| self.load(&rows), Ok)?;
+        Ok(self.held.insert(held).clone())
+    }
+
+    /// As [`Self::read_ranges`], but faster for short, sorted ranges of one row group. It holds all their blocks at once.
     pub(crate) fn gather(&mut self, ranges: &[Range<u64>]) -> Result<ArrayRef> {
-        let (mut blocks, mut block) = (Vec::new(), 0..0);
-        let mut positions = Vec::with_capacity(ranges.iter().map(len).sum());
+        let Some((first, last)) = ranges.first().zip(ranges.last()) else { return self.read_ranges(ranges) };
+        if self.file.row_group(first.start)?.1.end < last.end {
+            return self.read_ranges(ranges);
+        }
+        let (mut blocks, mut block, mut runs) = (Vec::new(), 0..0, Vec::with_capacity(ranges.len()));
         for mut rows in ranges.iter().cloned() {
             while !rows.is_empty() {
                 if !block.contains(&rows.start) {
-                    let Rows { array, range } = self.load(&rows)?;
+                    let Rows { array, range } = self.load_keys(&rows)?;
                     blocks.push(array);
                     block = range;
                 }
                 let within = len(&(block.start..rows.start))..len(&(block.start..rows.end.min(block.end)));
-                positions.extend(within.map(|row| (blocks.len() - 1, row)));
+                runs.push((blocks.len() - 1, within));
                 rows.start = block.end;
             }
         }
-        copy_rows(&blocks, &positions)?.map_or_else(|| self.read_ranges(ranges), Ok)
+        match copy_runs(&blocks, &runs)? {
+            Some(array) => self.with_dictionary(array, first.start),
+            None => self.read_ranges(ranges),
+        }
     }
 
     /// Returns rows that include the first of `rows`.
     fn load(&mut self, rows: &Range<u64>) -> Result<Rows> {
+        let Rows { array, range } = self.load_keys(rows)?;
+        Ok(Rows { array: self.with_dictionary(array, range.start)?, range })
+    }
+
+    /// As [`Self::load`], but dictionary keys may come [`without_dictionary`].
+    fn load_keys(&mut self, rows: &Range<u64>) -> Result<Rows> {
         let block = block_of(&self.file, self.leaf, rows.start)?;
         let part = Part::Block { leaf: self.leaf, first_row: block.start };
         if let Some(array) = self.file.cache.array(self.file.number, part, self.caching) {
-            return Ok(Rows { array: self.with_dictionary(array, block.start)?, range: block });
+            return Ok(Rows { array, range: block });
         }
         if self.caching != Caching::Fill {
             return self.decoder.decode(&self.file, rows.start..rows.end.min(block.end));
@@ -143,7 +165,7 @@ impl ColumnReader {
         copy_together(&slices)
     }
 
-    /// Reverses [`without_dictionary`] for the block that begins at `row`.
+    /// Reverses [`without_dictionary`] for keys from the row group of `row`.
     fn with_dictionary(&mut self, array: ArrayRef, row: u64) -> Result<ArrayRef> {
         let Some(keys) = array.as_dictionary_opt::<Int32Type>() else { return Ok(array) };
         let chunk = Chunk::at(&self.file, self.leaf, row)?;

@@ -295,7 +295,7 @@ impl OpenFile {
     }
 
     /// The number and the rows of the row group that contains `row`.
-    pub(super) fn row_group(&self, row: u64) -> Result<(usize, Range<u64>)> {
+    pub(crate) fn row_group(&self, row: u64) -> Result<(usize, Range<u64>)> {
         let group = self.group_ends.partition_point(|end| *end <= row);
         let start = group.checked_sub(1).and_then(|before| self.group_ends.get(before));
         let end = self.group_ends.get(group);

@@ -1,10 +1,12 @@
 //! Operations on the dictionary arrays that a [`ColumnReader`](super::ColumnReader) returns.
 
+use std::hint::black_box;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::{ByteArrayType, Int32Type};
-use arrow_array::{Array, ArrayRef, DictionaryArray, GenericByteArray, Int32Array};
+use arrow_array::{Array, ArrayRef, DictionaryArray, GenericByteArray, Int32Array, downcast_primitive_array};
 use arrow_buffer::OffsetBuffer;
 use arrow_schema::ArrowError;
 use arrow_select::concat::concat;
@@ -80,14 +82,42 @@ pub(super) fn copy_together(arrays: &[ArrayRef]) -> Result<ArrayRef> {
     copy(plain.iter().map(AsRef::as_ref).collect())
 }
 
-/// Copies rows, each given by its array and its position there. `None` unless all arrays are plain or share a dictionary.
-pub(super) fn copy_rows(arrays: &[ArrayRef], rows: &[(usize, usize)]) -> Result<Option<ArrayRef>> {
-    if let Some((values, keys)) = shared_dictionary(arrays) {
-        let keys = interleave(&keys, rows).map_err(copy_error)?.as_primitive::<Int32Type>().clone();
-        return Ok(Some(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values)).map_err(copy_error)?)));
+/// Copies runs of rows, each given by its array and its range there. The keys of all dictionary arrays must refer to the
+/// dictionary of the first. `None` if only some are dictionary arrays.
+pub(super) fn copy_runs(arrays: &[ArrayRef], runs: &[(usize, Range<usize>)]) -> Result<Option<ArrayRef>> {
+    let values = arrays.first().and_then(|array| array.as_dictionary_opt::<Int32Type>()).map(|a| a.values());
+    let sources = arrays.iter().map(|array| match array.as_dictionary_opt::<Int32Type>() {
+        Some(encoded) => values.is_some().then_some(encoded.keys() as &dyn Array),
+        None => values.is_none().then_some(array.as_ref()),
+    });
+    let Some(sources) = sources.collect::<Option<Vec<_>>>() else { return Ok(None) };
+    prefetch(&sources, runs);
+    let mut rows = Vec::with_capacity(runs.iter().map(|(_, rows)| rows.len()).sum());
+    for (array, run) in runs {
+        rows.extend(run.clone().map(|row| (*array, row)));
     }
-    let plain = arrays.iter().map(|array| array.as_any_dictionary_opt().is_none().then_some(array.as_ref()));
-    plain.collect::<Option<Vec<_>>>().map(|plain| interleave(&plain, rows).map_err(copy_error)).transpose()
+    let copied = interleave(&sources, &rows).map_err(copy_error)?;
+    let Some(values) = values else { return Ok(Some(copied)) };
+    let keys = copied.as_primitive::<Int32Type>().clone();
+    Ok(Some(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values)).map_err(copy_error)?)))
+}
+
+/// Reads the ends of each run of fixed-width values, and its validity. In so short a loop, misses of the CPU cache
+/// overlap, whereas a copy row by row waits for most of them.
+fn prefetch(arrays: &[&dyn Array], runs: &[(usize, Range<usize>)]) {
+    fn buffers(array: &dyn Array) -> (&[u8], &[u8]) {
+        let values: &[u8] = downcast_primitive_array!(array => array.values().inner().as_slice(), _ => &[]);
+        (values, array.nulls().map(|nulls| nulls.validity()).unwrap_or_default())
+    }
+    let Some(width) = arrays.first().and_then(|array| array.data_type().primitive_width()) else { return };
+    let buffers: Vec<_> = arrays.iter().map(|array| buffers(*array)).collect();
+    let byte = |bytes: &[u8], at: usize| bytes.get(at).copied().unwrap_or_default();
+    black_box(runs.iter().fold(0, |all, (array, Range { start, end })| {
+        let Some(&(values, validity)) = buffers.get(*array) else { return all };
+        all ^ byte(values, start * width)
+            ^ byte(values, end.saturating_sub(1) * width)
+            ^ byte(validity, start / 8)
+    }));
 }
 
 /// The dictionary of `arrays` and the keys of each, if they all have the same one.

@@ -20,11 +20,12 @@ use super::decode::text::TextPage;
 use super::decode::{booleans, hybrid};
 use super::error::damaged;
 use crate::store::cache::{Caching, Part};
+use crate::store::rows::borrow_ticks;
 
 /// Decoded rows, and their position in the file.
 #[derive(Clone, Debug)]
-pub(super) struct Rows {
-    pub(super) range: Range<u64>,
+pub(crate) struct Rows {
+    pub(crate) range: Range<u64>,
     pub(super) array: ArrayRef,
 }
 
@@ -261,6 +262,12 @@ impl LeafDecoder {
 }
 
 impl Rows {
+    /// The timestamps of `rows`; `None` if some are not here, or if the column has another type.
+    pub(crate) fn ticks(&self, rows: &Range<u64>) -> Option<&[i64]> {
+        let start = usize::try_from(rows.start.checked_sub(self.range.start)?).ok()?;
+        borrow_ticks(self.array.as_ref())?.get(start..start + len(rows))
+    }
+
     /// The part of `rows` that is here, without a copy. `rows` must begin here.
     pub(super) fn slice(&self, rows: &Range<u64>) -> ArrayRef {
         let rows = rows.start..rows.end.min(self.range.end);

@@ -224,6 +224,14 @@ fn assert_reads(rng: &mut ChaCha8Rng, file: &Arc<OpenFile>, expected: &ArrayRef,
             found.to_data().validate_full().unwrap();
             assert!(found.to_data() == expected.to_data(), "{case} {caching:?} {ranges:?}");
         }
+        for end in [rows, rows.min(500)] {
+            let starts = (0..end as u64).step_by(97);
+            let short: Vec<_> = starts.map(|start| start..(start + 5).min(end as u64)).collect();
+            let positions = arrow_array::UInt64Array::from_iter_values(short.iter().cloned().flatten());
+            let expected = arrow_select::take::take(expected, &positions, None).unwrap();
+            let found = materialize(&reader.gather(&short).expect(case)).unwrap();
+            assert!(found.to_data() == expected.to_data(), "{case} {caching:?} gathered up to {end}");
+        }
     }
 }
 

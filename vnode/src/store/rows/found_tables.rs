@@ -1,10 +1,19 @@
 //! The names and some tags of a list of tables, column by column.
 //!
-//! A scan of a super table looks up every child, and most children share their tag values. Each distinct value is
-//! decoded once, so adding a table usually allocates nothing.
+//! A scan of a super table looks up every child. Distinct tag values stay encoded in one buffer, so adding a table
+//! allocates nothing of its own, even if its tags are unique.
 
-use hashbrown::HashMap;
+use std::hash::BuildHasher as _;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, StringArray};
+use arrow_schema::DataType;
+use hashbrown::{DefaultHashBuilder, HashTable};
 use model::Value;
+
+use super::ValueRef;
+use crate::arrays::value_array;
 
 /// The result of a [`TableDirectory`](super::TableDirectory) lookup. Tables are identified by their position.
 #[derive(Debug)]
@@ -22,11 +31,21 @@ pub(crate) struct FoundTag {
     /// The index among the super table's tags.
     place: usize,
     /// The distinct values, without NULL.
-    pub(crate) distinct: Vec<Value>,
+    distinct: Vec<Distinct>,
+    /// Their postcard encodings.
+    encoded: Vec<u8>,
     /// For each table, the index into `distinct`.
     pub(crate) keys: Vec<Option<usize>>,
-    /// Keys by the postcard encoding of their values.
-    known: HashMap<Box<[u8]>, Option<usize>>,
+    /// The hash and the index of each distinct value.
+    known: HashTable<(u64, usize)>,
+    hasher: DefaultHashBuilder,
+}
+
+#[derive(Debug)]
+struct Distinct {
+    encoded: Range<usize>,
+    /// Bytes per row in a column.
+    width: usize,
 }
 
 impl FoundTables {
@@ -61,11 +80,7 @@ impl FoundTables {
         for tag in &mut self.tags {
             let key = encoded(tag.place).and_then(|bytes| tag.key_of(bytes.as_ref()));
             tag.keys.push(key);
-            width += match key.and_then(|key| tag.distinct.get(key)) {
-                Some(Value::Text(text)) => text.len() + size_of::<i32>(),
-                Some(Value::Bytes(bytes)) => bytes.len() + size_of::<i32>(),
-                _ => size_of::<i64>(),
-            };
+            width += key.and_then(|key| tag.distinct.get(key)).map_or(size_of::<i64>(), |value| value.width);
         }
         self.widths.push(Some(width));
     }
@@ -89,25 +104,56 @@ impl FoundTables {
 }
 
 impl FoundTag {
-    /// The value of each table; `None` for NULL.
-    pub(crate) fn values(&self) -> impl Iterator<Item = Option<&Value>> + Clone {
-        self.keys.iter().map(|key| self.distinct.get((*key)?))
+    /// The value of each table.
+    pub(crate) fn values(&self, data_type: &DataType) -> ArrayRef {
+        self.array(self.keys.iter().copied(), data_type)
+    }
+
+    /// The distinct values by key, or one NULL if there are none.
+    pub(crate) fn dictionary(&self, data_type: &DataType) -> ArrayRef {
+        self.array((0..self.distinct.len().max(1)).map(Some), data_type)
+    }
+
+    fn array(&self, keys: impl Iterator<Item = Option<usize>>, data_type: &DataType) -> ArrayRef {
+        let encoded = keys.map(|key| self.encoding(key?));
+        if *data_type == DataType::Utf8 {
+            let texts = encoded.map(|bytes| match postcard::from_bytes(bytes?).ok()? {
+                ValueRef::Text(text) => str::from_utf8(text).ok(),
+                _ => None,
+            });
+            return Arc::new(texts.collect::<StringArray>());
+        }
+        let values: Vec<Option<Value>> = encoded.map(|bytes| postcard::from_bytes(bytes?).ok()).collect();
+        value_array(data_type, values.iter().map(Option::as_ref))
+    }
+
+    fn encoding(&self, key: usize) -> Option<&[u8]> {
+        self.encoded.get(self.distinct.get(key)?.encoded.clone())
     }
 
     fn key_of(&mut self, encoded: &[u8]) -> Option<usize> {
-        if let Some(key) = self.known.get(encoded) {
-            return *key;
+        let hash = self.hasher.hash_one(encoded);
+        if let Some((_, key)) = self.known.find(hash, |(_, key)| self.encoding(*key) == Some(encoded)) {
+            return Some(*key);
         }
-        let value = postcard::from_bytes(encoded).ok().filter(|value| !matches!(value, Value::Null));
-        let key = value.is_some().then_some(self.distinct.len());
-        self.distinct.extend(value);
-        self.known.insert(encoded.into(), key);
-        key
+        let width = match postcard::from_bytes(encoded).ok()? {
+            ValueRef::Null => return None,
+            ValueRef::Text(bytes) | ValueRef::Bytes(bytes) => bytes.len() + size_of::<i32>(),
+            _ => size_of::<i64>(),
+        };
+        let (key, start) = (self.distinct.len(), self.encoded.len());
+        self.encoded.extend_from_slice(encoded);
+        self.distinct.push(Distinct { encoded: start..self.encoded.len(), width });
+        self.known.insert_unique(hash, (hash, key), |(hash, _)| *hash);
+        Some(key)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use arrow_array::cast::AsArray as _;
+    use arrow_array::types::Int64Type;
+
     use super::*;
 
     #[test]
@@ -122,8 +168,9 @@ mod tests {
         assert_eq!(found.widths(), [Some(16), None, Some(16), Some(16)]);
         let (first, third) = (found.tag(0).unwrap(), found.tag(2).unwrap());
         assert_eq!((first.distinct.len(), third.distinct.len()), (1, 1));
-        assert!(first.values().eq([Some(&text("née")), None, Some(&text("née")), None]));
-        assert!(third.values().eq([Some(&Value::Int(7)), None, None, Some(&Value::Int(7))]));
+        let (texts, numbers) = (first.values(&DataType::Utf8), third.values(&DataType::Int64));
+        assert!(texts.as_string::<i32>().iter().eq([Some("née"), None, Some("née"), None]));
+        assert!(numbers.as_primitive::<Int64Type>().iter().eq([Some(7), None, None, Some(7)]));
         assert!(found.tag(1).is_none());
     }
 }

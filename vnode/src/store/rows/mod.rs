@@ -7,6 +7,7 @@ mod key;
 mod projection;
 mod row_set;
 mod selection;
+mod value_ref;
 
 pub(crate) use batch::{BatchBuilder, BatchLimit, MergedBatch, Run};
 pub(crate) use bucket::{bucket_of, bucket_range};
@@ -14,5 +15,6 @@ pub use found_tables::FoundTables;
 pub(crate) use found_tables::FoundTag;
 pub(crate) use key::{RowKey, TextKey};
 pub(crate) use projection::{KeyKind, Projection, ReadColumn};
-pub(crate) use row_set::{ColumnMask, Presence, Rank, RowSet, Segment, Widths, ticks_of};
+pub(crate) use row_set::{ColumnMask, Presence, Rank, RowSet, Segment, Widths, borrow_ticks, ticks_of};
 pub use selection::{Selection, TableDirectory};
+pub(crate) use value_ref::ValueRef;

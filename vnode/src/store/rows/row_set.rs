@@ -172,15 +172,20 @@ impl Segment {
 
 /// The values of a timestamp column without a copy; `None` if it is not one.
 pub(crate) fn ticks_of(array: &dyn Array) -> Option<ScalarBuffer<i64>> {
+    borrow_ticks(array).cloned()
+}
+
+/// As [`ticks_of`], without touching the buffer's reference count.
+pub(crate) fn borrow_ticks(array: &dyn Array) -> Option<&ScalarBuffer<i64>> {
     match array.data_type() {
         DataType::Timestamp(TimeUnit::Millisecond, _) => {
-            array.as_primitive_opt::<TimestampMillisecondType>().map(|a| a.values().clone())
+            array.as_primitive_opt::<TimestampMillisecondType>().map(|a| a.values())
         }
         DataType::Timestamp(TimeUnit::Microsecond, _) => {
-            array.as_primitive_opt::<TimestampMicrosecondType>().map(|a| a.values().clone())
+            array.as_primitive_opt::<TimestampMicrosecondType>().map(|a| a.values())
         }
         DataType::Timestamp(TimeUnit::Nanosecond, _) => {
-            array.as_primitive_opt::<TimestampNanosecondType>().map(|a| a.values().clone())
+            array.as_primitive_opt::<TimestampNanosecondType>().map(|a| a.values())
         }
         _ => None,
     }

@@ -6,11 +6,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, new_null_array};
-use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, ScalarBuffer};
+use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use arrow_schema::DataType;
-use model::{ColumnId, Result, TableUid, Version};
+use model::{ColumnId, Result};
 use query::memory::QueryMemory;
-use query::source::TimeRange;
 
 use super::admission::{caching, joined};
 use super::error::ScanError;
@@ -19,14 +18,13 @@ use super::plan::{BATCH_BYTES, BATCH_ROWS, SourceRange};
 use super::row_filter::RowFilters;
 use super::row_ranges::FileRows;
 use super::row_selection::select_rows;
-use super::time_search::rows_within;
-use crate::store::deletions::OwnerDeletions;
+use super::visibility::{Visibility, span};
 use crate::store::file::{ColumnReader, OpenFile, RowRange, damaged, materialize};
-use crate::store::rows::{MergedBatch, Run, ticks_of};
+use crate::store::rows::{MergedBatch, Run};
 
 /// One step reads up to this many blocks if each has few visible rows, as with a short time range of many tables.
-const SPARSE_BLOCKS_MAX: usize = 32;
-const SPARSE_ROWS_MAX: u64 = (BATCH_ROWS / SPARSE_BLOCKS_MAX) as u64;
+const SPARSE_BLOCKS_MAX: u64 = 32;
+const SPARSE_ROWS_MAX: u64 = BATCH_ROWS as u64 / SPARSE_BLOCKS_MAX;
 
 /// A running scan of some row ranges of a file.
 #[derive(Debug)]
@@ -43,6 +41,8 @@ pub(super) struct DirectScan {
     held_bytes: usize,
     /// Set if rows are narrow, and the cache holds their blocks anyway.
     can_gather: bool,
+    /// How many blocks are searched together after a sparse one. It grows while they turn out to be sparse too.
+    lookahead_blocks: u64,
 }
 
 #[derive(Debug)]
@@ -50,16 +50,6 @@ struct Column {
     /// `None` if the file does not have the column.
     reader: Option<ColumnReader>,
     data_type: DataType,
-}
-
-#[derive(Debug)]
-struct Visibility {
-    time: TimeRange,
-    deletions: Arc<OwnerDeletions>,
-    /// The file reflects the deletions up to this version.
-    version: Version,
-    /// Index of the timestamp in the columns.
-    ticks_at: usize,
 }
 
 impl DirectScan {
@@ -101,7 +91,16 @@ impl DirectScan {
         let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
         let can_gather = rows_max == BATCH_ROWS as u64
             && columns.iter().filter_map(|column| column.reader.as_ref()).all(ColumnReader::is_cached);
-        Ok(Self { file, ranges: ranges.into(), columns, visibility, rows_max, held_bytes, can_gather })
+        Ok(Self {
+            file,
+            ranges: ranges.into(),
+            columns,
+            visibility,
+            rows_max,
+            held_bytes,
+            can_gather,
+            lookahead_blocks: 1,
+        })
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -121,10 +120,12 @@ impl DirectScan {
         output: &Output,
     ) -> Result<Option<MergedBatch>, ScanError> {
         // Only visible rows count, or a small limit would pass over deleted rows one at a time.
-        let pieces = self.next_pieces(if self.visibility.is_some() { u64::MAX } else { rows_max as u64 });
+        let mut pieces = Vec::new();
+        self.take_block(if self.visibility.is_some() { u64::MAX } else { rows_max as u64 }, &mut pieces);
         let mut pieces = self.visible(pieces)?;
         self.put_back_excess(&mut pieces, rows_max as u64);
-        let batch = if rows_max >= BATCH_ROWS && self.can_gather && is_sparse(&pieces) {
+        let is_sparse = (1..=SPARSE_ROWS_MAX).contains(&count(&pieces));
+        let batch = if rows_max >= BATCH_ROWS && self.can_gather && is_sparse {
             self.add_sparse_blocks(&mut pieces)?;
             self.gather(&pieces, filters, output)?
         } else {
@@ -180,27 +181,33 @@ impl DirectScan {
         Ok(select_rows(mask.as_ref(), (rows, output.data_columns()), runs, read)?)
     }
 
-    /// Adds the visible rows of the following blocks, up to the first that has many.
+    /// Adds the visible rows of the following blocks of the row group, unless they are many.
     fn add_sparse_blocks(&mut self, pieces: &mut Vec<RowRange>) -> Result<()> {
-        for _ in 1..SPARSE_BLOCKS_MAX {
-            let next = self.next_pieces(u64::MAX);
-            let mut next = self.visible(next)?;
-            if !next.is_empty() && !is_sparse(&next) {
-                self.put_back_excess(&mut next, 0);
-                break;
-            }
+        let Some(first) = pieces.first() else { return Ok(()) };
+        let ((_, group), mut next, mut blocks) = (self.file.row_group(first.rows.start)?, Vec::new(), 0);
+        while blocks < self.lookahead_blocks
+            && self.ranges.front().is_some_and(|next| next.rows.start < group.end)
+        {
+            self.take_block(u64::MAX, &mut next);
+            blocks += 1;
+        }
+        let mut next = self.visible(next)?;
+        if count(&next) > blocks * SPARSE_ROWS_MAX {
+            self.put_back_excess(&mut next, 0);
+            self.lookahead_blocks = 1;
+        } else {
             pieces.append(&mut next);
+            self.lookahead_blocks = (self.lookahead_blocks * 4).min(SPARSE_BLOCKS_MAX - 1);
         }
         Ok(())
     }
 
-    /// Removes the ranges, or their parts, that lie in the next block of every column.
-    fn next_pieces(&mut self, rows_max: u64) -> Vec<RowRange> {
-        let Some(start) = self.ranges.front().map(|range| range.rows.start) else { return Vec::new() };
+    /// Moves the ranges, or their parts, that lie in the next block of every column to `pieces`.
+    fn take_block(&mut self, rows_max: u64, pieces: &mut Vec<RowRange>) {
+        let Some(start) = self.ranges.front().map(|range| range.rows.start) else { return };
         let readers = self.columns.iter().filter_map(|column| column.reader.as_ref());
         let end = start.saturating_add(self.rows_max.min(rows_max));
         let end = readers.map(|reader| reader.block_end(start)).fold(end, u64::min).max(start + 1);
-        let mut pieces = Vec::new();
         while let Some(next) = self.ranges.front_mut().filter(|next| next.rows.start < end) {
             let rows = next.rows.start..next.rows.end.min(end);
             next.rows.start = rows.end;
@@ -209,12 +216,11 @@ impl DirectScan {
                 self.ranges.pop_front();
             }
         }
-        pieces
     }
 
     /// Leaves the rows after the first `rows_max` of `pieces` to the next step.
     fn put_back_excess(&mut self, pieces: &mut Vec<RowRange>, rows_max: u64) {
-        let mut excess = pieces.iter().map(RowRange::len).sum::<u64>().saturating_sub(rows_max);
+        let mut excess = count(pieces).saturating_sub(rows_max);
         while let Some(last) = pieces.last_mut().filter(|_| excess > 0) {
             let cut = last.rows.end - excess.min(last.len());
             self.ranges.push_front(RowRange { table: last.table, rows: cut..last.rows.end });
@@ -226,36 +232,11 @@ impl DirectScan {
 
     /// The parts of `pieces` that are in the time range and not deleted.
     fn visible(&mut self, pieces: Vec<RowRange>) -> Result<Vec<RowRange>> {
-        let (Some(visibility), Some(span)) = (&self.visibility, span(&pieces)) else { return Ok(pieces) };
-        let (mut kept, mut ticks) = (Vec::with_capacity(pieces.len()), None::<ScalarBuffer<i64>>);
-        let (mut times, mut at) = (Vec::new(), 0);
-        for RowRange { table, rows } in pieces {
-            visibility.times(table, &mut times);
-            if times.is_empty() {
-                continue;
-            }
-            at = self.file.tables.seek(at, table);
-            let entry = self.file.tables.get(at).filter(|entry| entry.table == table);
-            let entry =
-                entry.ok_or_else(|| model::Error::internal("scan reads a table that its file lacks"))?;
-            if times.iter().any(|time| time.intersect(entry.time) == entry.time) {
-                kept.push(RowRange { table, rows });
-                continue;
-            }
-            if ticks.is_none() {
-                let reader =
-                    self.columns.get_mut(visibility.ticks_at).and_then(|ticks| ticks.reader.as_mut());
-                ticks =
-                    reader.map(|reader| reader.read(span.clone())).transpose()?.and_then(|t| ticks_of(&t));
-            }
-            let within = narrow(rows.start - span.start)..narrow(rows.end - span.start);
-            let ticks = ticks.as_ref().and_then(|ticks| ticks.get(within));
-            let ticks =
-                ticks.ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?;
-            let found = times.iter().map(|time| rows_within(*time, &entry, rows.start, ticks));
-            kept.extend(found.filter(|rows| !rows.is_empty()).map(|rows| RowRange { table, rows }));
-        }
-        Ok(kept)
+        let Some(visibility) = &self.visibility else { return Ok(pieces) };
+        let timestamps = self.columns.get_mut(visibility.ticks_at).and_then(|column| column.reader.as_mut());
+        let timestamps =
+            timestamps.ok_or_else(|| damaged(&self.file.path, "timestamp column is missing or invalid"))?;
+        visibility.filter(&self.file, timestamps, &pieces)
     }
 
     fn read(&mut self, at: usize, rows: Range<u64>) -> Result<ArrayRef> {
@@ -267,30 +248,17 @@ impl DirectScan {
     }
 }
 
-impl Visibility {
-    /// Sets `times` to the ascending time ranges in which a table's rows are visible.
-    fn times(&self, table: TableUid, times: &mut Vec<TimeRange>) {
-        times.clear();
-        self.deletions.undeleted(table, self.version, self.time, |time| times.push(time));
-    }
-}
-
 fn narrow(rows: u64) -> usize {
     usize::try_from(rows).unwrap_or(usize::MAX)
 }
 
-fn is_sparse(pieces: &[RowRange]) -> bool {
-    (1..=SPARSE_ROWS_MAX).contains(&pieces.iter().map(RowRange::len).sum())
-}
-
-/// From the first to the last row of sorted pieces.
-fn span(pieces: &[RowRange]) -> Option<Range<u64>> {
-    Some(pieces.first()?.rows.start..pieces.last()?.rows.end)
+fn count(pieces: &[RowRange]) -> u64 {
+    pieces.iter().map(RowRange::len).sum()
 }
 
 /// The rows of `pieces` among the `rows` from `start` on; `None` if they have no gap.
 fn mask(pieces: &[RowRange], start: u64, rows: usize) -> Option<BooleanBuffer> {
-    if pieces.iter().map(RowRange::len).sum::<u64>() == rows as u64 {
+    if count(pieces) == rows as u64 {
         return None;
     }
     let mut mask = BooleanBufferBuilder::new(rows);

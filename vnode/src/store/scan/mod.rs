@@ -35,6 +35,7 @@ mod summaries;
 mod tag_columns;
 mod time_search;
 mod unordered_scan;
+mod visibility;
 
 pub(crate) use block_scan::BlockScan;
 pub(crate) use file_source::{DecodeLimit, FileSource};

@@ -10,7 +10,6 @@ use arrow_select::take::take;
 use model::{Error, Result};
 
 use super::dictionary::{conform, dictionary, value_type};
-use crate::arrays::value_array;
 use crate::store::rows::{FoundTables, FoundTag};
 
 /// The key of a NULL tag.
@@ -42,8 +41,7 @@ impl TableValues {
 
     pub(super) fn tags(tag: &FoundTag, data_type: &DataType) -> Self {
         // A NULL row has the key 0, so there must be an entry.
-        let distinct = (0..tag.distinct.len().max(1)).map(|key| tag.distinct.get(key));
-        let values = value_array(value_type(data_type), distinct);
+        let values = tag.dictionary(value_type(data_type));
         let key = |key: Option<usize>| i32::try_from(key.filter(|key| values.is_valid(*key))?).ok();
         let keys = tag.keys.iter().map(|found| key(*found).unwrap_or(NULL)).collect();
         Self::Tags { values, keys }
@@ -142,6 +140,7 @@ mod tests {
     use model::Value;
 
     use super::*;
+    use crate::arrays::value_array;
     use crate::store::scan::dictionary::values_of;
 
     #[test]

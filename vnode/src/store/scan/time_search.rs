@@ -14,11 +14,24 @@ const NEAR_ROWS: usize = 4;
 
 /// The rows within `time` among those that begin at the file's row `start` and have the ascending `ticks`.
 pub(super) fn rows_within(time: TimeRange, table: &TableRows, start: u64, ticks: &[i64]) -> Range<u64> {
-    let row = |tick| {
-        let predicted = table.rows.start + interpolate(tick, table.time, table.rows.end - table.rows.start);
-        start + rows_before(ticks, tick, predicted.saturating_sub(start)) as u64
-    };
+    let row = |tick| start + rows_before(ticks, tick, predict(tick, table, start)) as u64;
     row(time.first)..time.last_inclusive.checked_add(1).map_or(start + ticks.len() as u64, row)
+}
+
+/// Where [`rows_within`] will first look for `tick`.
+pub(super) fn predicted_tick<'a>(
+    tick: i64,
+    table: &TableRows,
+    start: u64,
+    ticks: &'a [i64],
+) -> Option<&'a i64> {
+    ticks.get(usize::try_from(predict(tick, table, start)).ok()?).or(ticks.last())
+}
+
+/// The likely position of `tick`, counted from the file's row `start`.
+fn predict(tick: i64, table: &TableRows, start: u64) -> u64 {
+    (table.rows.start + interpolate(tick, table.time, table.rows.end - table.rows.start))
+        .saturating_sub(start)
 }
 
 /// The number of ascending `ticks` before `tick`.

@@ -149,6 +149,25 @@ fn few_rows_of_many_blocks_form_one_batch() {
 }
 
 #[test]
+fn sparse_and_dense_blocks_can_alternate() {
+    let (mut fixture, mut model) = (Fixture::new(), Model::default());
+    write(&mut fixture, &mut model, |table| if (30..45).contains(&table) { 0..DURATION } else { 0..703 });
+    fixture.flush();
+    let columns = ["f", "s", "b"].map(|name| fixture.catalogue.id(name));
+    let time = TimeRange { first: 700, last_inclusive: DURATION };
+    let rows = model.rows.iter().filter(|((_, ts, _), _)| time.contains(*ts));
+    let expected: Vec<Row> = rows
+        .map(|((table, ts, _), row)| {
+            (name_of(*table), *ts, columns.iter().map(|id| row[id].clone()).collect())
+        })
+        .collect();
+    for cache in ["cold", "warm"] {
+        let plan = ScanPlan { time, order: ScanOrder::TableTime, ..fixture.plan(&columns) };
+        assert!(fixture.scan(plan) == expected, "{cache}");
+    }
+}
+
+#[test]
 fn other_columns_are_read_only_for_blocks_with_matches() {
     let (fixture, _) = one_file();
     let (f, s) = (fixture.catalogue.id("f"), fixture.catalogue.id("s"));

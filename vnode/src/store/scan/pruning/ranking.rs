@@ -9,7 +9,6 @@ use model::{ColumnId, TableUid};
 use query::source::{ScanColumn, TimeRange};
 
 use super::keys::Rank;
-use crate::arrays::value_array;
 use crate::store::file::{BLOCK_ROWS, OpenFile, RowRange};
 use crate::store::format::page_statistics::Key;
 use crate::store::rows::Selection;
@@ -131,7 +130,7 @@ impl Ranking {
             let uids: Vec<TableUid> = ranges.iter().map(|range| range.table).collect();
             let tables = selection.lookup(&uids, tag.map(|(at, _)| at).as_slice());
             let tags: Option<ArrayRef> =
-                tag.and_then(|(at, data_type)| Some(value_array(data_type, tables.tag(at)?.values())));
+                tag.and_then(|(at, data_type)| Some(tables.tag(at)?.values(data_type)));
             let names = tables.names().zip(tables.widths()).map(|(name, width)| width.map(|_| name));
             for (at, (range, name)) in ranges.iter().zip(names).enumerate() {
                 let rank = match &tags {
