@@ -74,8 +74,11 @@ impl Engine {
         cx: &StatementContext,
         statement: Statement,
     ) -> Result<Outcome> {
-        // A cancellation point: the client may have left while a long statement was parsed.
-        tokio::task::yield_now().await;
+        // A query changes nothing, and can be cancelled once it is handed to the query threads.
+        if !matches!(statement, Statement::Query(_)) {
+            // A cancellation point: the client may have left while a long statement was parsed.
+            tokio::task::yield_now().await;
+        }
         let watch = self.watch_impact(session, cx, &statement).await;
         let views = self.dependent_views(session, cx, &statement);
         let mut outcome = self.dispatch(session, cx, statement).await;
