@@ -419,7 +419,7 @@ codes! {
     Internal = 0x6F05, Internal, false, "internal error", "please report it with the server's log";
     BadRequest = 0x6F06, Invalid, false, "malformed request", "";
     CsvCell = 0x6F07, Invalid, false, "cell does not fit its column",
-        "fix the cell, create the table first with a suitable column type, or skip such lines with --on-error skip";
+        "fix the cell, import into a table with a suitable column type, or skip such lines with --on-error skip";
     InsecureListen = 0x6F08, Denied, false, "refusing to listen beyond loopback with the default password",
         "change root's password or pass --insecure";
     InvalidConfig = 0x6F09, Invalid, false, "invalid configuration", "tidemark serve --print-config shows the effective settings";
