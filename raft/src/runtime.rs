@@ -1,17 +1,22 @@
-//! tokio as openraft's runtime, with boxed messages in its channels.
+//! tokio as openraft's runtime, with boxed messages in its channels and without very short sleeps.
 //!
 //! A tokio channel keeps blocks of 32 slots, also while it is empty. openraft has four channels for each group, and its
 //! messages take hundreds of bytes.
 
 use std::time::Duration;
 
+use futures::future::{Either, Ready, ready};
 use futures::{FutureExt as _, TryFutureExt as _};
-use openraft::AsyncRuntime;
 use openraft::async_runtime::{Mpsc, MpscReceiver, MpscSender, MpscWeakSender, SendError, TryRecvError};
 use openraft::impls::TokioRuntime;
+use openraft::{AsyncRuntime, Instant as _};
 use tokio::sync::mpsc::{self, Receiver, Sender, WeakSender};
 
-/// Differs from [`TokioRuntime`] only in `Mpsc`.
+/// openraft sleeps for up to this long between two reports of a flush. tokio would round that up to a millisecond or
+/// two, during which nothing is committed.
+const SKIPPED_SLEEP_MAX: Duration = Duration::from_micros(1);
+
+/// Differs from [`TokioRuntime`] only in `Mpsc` and `sleep_until`.
 #[derive(Debug)]
 pub(crate) struct Runtime(TokioRuntime);
 
@@ -67,7 +72,7 @@ impl AsyncRuntime for Runtime {
 
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: Send + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
-    type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
+    type Sleep = Either<Ready<()>, <TokioRuntime as AsyncRuntime>::Sleep>;
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + Send> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
@@ -89,11 +94,14 @@ impl AsyncRuntime for Runtime {
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        TokioRuntime::sleep(duration)
+        Either::Right(TokioRuntime::sleep(duration))
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        TokioRuntime::sleep_until(deadline)
+        if deadline <= Self::Instant::now() + SKIPPED_SLEEP_MAX {
+            return Either::Left(ready(()));
+        }
+        Either::Right(TokioRuntime::sleep_until(deadline))
     }
 
     fn timeout<R, F: Future<Output = R> + Send>(duration: Duration, future: F) -> Self::Timeout<R, F> {

@@ -32,6 +32,19 @@ async fn a_new_group_leads_and_applies_its_own_entries_first() -> Result<()> {
     group.close().await
 }
 
+/// The paused clock advances only when every task waits for a timer.
+#[tokio::test(start_paused = true)]
+async fn proposals_wait_for_no_timer() -> Result<()> {
+    let dir = tempfile::tempdir().unwrap();
+    let (group, _state) = Bench::std(dir.path()).open().await?;
+    let before = tokio::time::Instant::now();
+    for _ in 0..10 {
+        group.propose(data("hello")).await?;
+    }
+    assert_eq!(tokio::time::Instant::now(), before);
+    group.close().await
+}
+
 #[tokio::test]
 async fn reopening_replays_everything_in_a_term_of_its_own() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
