@@ -1,5 +1,6 @@
 //! Reads any rows of one column of a data file, in blocks and through the page cache.
 
+use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -22,6 +23,11 @@ const BLOCK_BYTES: u64 = 1 << 20;
 /// A read keeps slices of at most this many blocks before it copies them, because a slice pins its whole block.
 const PINNED_BLOCKS_MAX: usize = 8;
 
+/// Decides whether a reader may fill the cache.
+pub(crate) trait Admission: fmt::Debug + Send + Sync {
+    fn caching(&self, file: &OpenFile, leaf: usize) -> Caching;
+}
+
 /// Reads a leaf as arrays of its logical type. Dictionary-encoded text and binary pages come as
 /// `Dictionary(Int32, _)`, with one shared array of values for each row group.
 #[derive(Debug)]
@@ -29,6 +35,8 @@ pub(crate) struct ColumnReader {
     file: Arc<OpenFile>,
     leaf: usize,
     caching: Caching,
+    /// Replaces `caching` at the first cache miss.
+    admission: Option<Arc<dyn Admission>>,
     decoder: LeafDecoder,
     /// The rows that served the last read.
     held: Option<Rows>,
@@ -42,7 +50,35 @@ impl ColumnReader {
     pub(crate) fn new(file: &Arc<OpenFile>, leaf: usize, caching: Caching) -> Result<Self> {
         let decoder = LeafDecoder::new(file, leaf, caching)?;
         let file = Arc::clone(file);
-        Ok(Self { file, leaf, caching, decoder, held: None, surplus: None, has_filled: false })
+        Ok(Self {
+            file,
+            leaf,
+            caching,
+            admission: None,
+            decoder,
+            held: None,
+            surplus: None,
+            has_filled: false,
+        })
+    }
+
+    /// A reader that asks `admission` at its first cache miss. Deciding takes a lookup for each block, which a warm scan
+    /// then saves.
+    pub(crate) fn with_admission(
+        file: &Arc<OpenFile>,
+        leaf: usize,
+        admission: Arc<dyn Admission>,
+    ) -> Result<Self> {
+        let mut reader = Self::new(file, leaf, Caching::Read)?;
+        reader.admission = Some(admission);
+        Ok(reader)
+    }
+
+    fn decide_caching(&mut self) {
+        if let Some(admission) = self.admission.take() {
+            self.caching = admission.caching(&self.file, self.leaf);
+            self.decoder.set_caching(self.caching);
+        }
     }
 
     /// The end of the block that holds `row`. Reads within a block return slices of it.
@@ -85,9 +121,9 @@ impl ColumnReader {
         }
     }
 
-    /// Whether reading the same rows again needs no decoding.
+    /// Whether all rows that were read so far can be read again without decoding.
     pub(crate) fn is_cached(&self) -> bool {
-        self.caching == Caching::Fill
+        self.admission.is_some() || self.caching == Caching::Fill
     }
 
     /// Returns at least the rows of `span` that are in the block of `row`. For columns of fixed width.
@@ -138,6 +174,7 @@ impl ColumnReader {
         if let Some(array) = self.file.cache.array(self.file.number, part, self.caching) {
             return Ok(Rows { array, range: block });
         }
+        self.decide_caching();
         if self.caching != Caching::Fill {
             return self.decoder.decode(&self.file, rows.start..rows.end.min(block.end));
         }
@@ -168,6 +205,12 @@ impl ColumnReader {
     /// Reverses [`without_dictionary`] for keys from the row group of `row`.
     fn with_dictionary(&mut self, array: ArrayRef, row: u64) -> Result<ArrayRef> {
         let Some(keys) = array.as_dictionary_opt::<Int32Type>() else { return Ok(array) };
+        if self.admission.is_some() {
+            let part = Part::Dictionary { leaf: self.leaf, group: self.file.row_group(row)?.0 };
+            if !self.file.cache.contains(self.file.number, part) {
+                self.decide_caching();
+            }
+        }
         let chunk = Chunk::at(&self.file, self.leaf, row)?;
         let values = self.decoder.text_dictionary(&chunk)?;
         if values.len() != keys.values().len() {

@@ -55,6 +55,11 @@ impl LeafDecoder {
         Ok(Self { leaf, data_type, caching, buffer, dictionary: None, text: None, exceptions: None })
     }
 
+    pub(super) fn set_caching(&mut self, caching: Caching) {
+        self.caching = caching;
+        self.exceptions = None;
+    }
+
     /// Decodes `rows`, which must not be empty. The result contains at least the first of them. It may begin earlier
     /// and end later, because most pages are decoded whole.
     pub(super) fn decode(&mut self, file: &OpenFile, rows: Range<u64>) -> Result<Rows> {

@@ -16,7 +16,7 @@ mod tests;
 mod writer;
 
 pub(crate) use super::cache::Caching;
-pub(crate) use column_reader::{BLOCK_ROWS, ColumnReader, uncached_bytes};
+pub(crate) use column_reader::{Admission, BLOCK_ROWS, ColumnReader, uncached_bytes};
 pub use data_file::verify_file;
 pub(crate) use data_file::{DataFile, OpenFile};
 pub(crate) use dictionary::materialize;

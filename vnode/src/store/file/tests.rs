@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::ops::{Deref, Range};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arrow::compute::{cast, nullif};
 use arrow_array::cast::AsArray as _;
@@ -337,6 +338,41 @@ fn blocks_are_cached_once_and_share_their_dictionary() {
 
     assert!(Arc::ptr_eq(read(Caching::Fill, 0..rows).values(), first.values()));
     assert!((4 * rows..5 * rows).contains(&(file.cache.bytes() as u64)), "{}", file.cache.bytes());
+}
+
+/// A fixed decision that counts how often it is asked for.
+#[derive(Debug)]
+struct Decision(Caching, AtomicUsize);
+
+impl Admission for Decision {
+    fn caching(&self, _: &OpenFile, _: usize) -> Caching {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0
+    }
+}
+
+#[test]
+fn admission_is_decided_once_at_the_first_miss() {
+    let (rows, text) = (3 * BLOCK_ROWS, |row: u64| format!("state {}", row % 5));
+    let texts = StringArray::from_iter_values((0..rows).map(text));
+    let properties = WriterProperties::builder().set_data_page_row_count_limit(4_096);
+    let file = open(&write(&[Arc::new(texts)], true, properties), usize::try_from(rows).unwrap());
+    let gather = |caching, blocks: u64| {
+        let decision = Arc::new(Decision(caching, AtomicUsize::new(0)));
+        let mut reader = ColumnReader::with_admission(&file, 0, Arc::clone(&decision) as _).unwrap();
+        let ranges: Vec<_> = (0..blocks).map(|block| block * BLOCK_ROWS..block * BLOCK_ROWS + 3).collect();
+        let found = materialize(&reader.gather(&ranges).unwrap()).unwrap();
+        let expected = StringArray::from_iter_values(ranges.into_iter().flatten().map(text));
+        assert_eq!(found.as_string::<i32>(), &expected);
+        (decision.1.load(Ordering::Relaxed), reader.is_cached())
+    };
+    assert_eq!(gather(Caching::Fill, 1), (1, true));
+    let bytes = file.cache.bytes();
+    assert_eq!(gather(Caching::Read, 1), (0, true));
+    assert_eq!(gather(Caching::Read, 3), (1, false), "refused after a hit");
+    assert_eq!(file.cache.bytes(), bytes);
+    assert_eq!(gather(Caching::Fill, 3), (1, true));
+    assert_eq!(gather(Caching::Read, 3), (0, true));
 }
 
 #[test]

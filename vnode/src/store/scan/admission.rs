@@ -4,7 +4,20 @@ use std::ops::Range;
 
 use query::memory::QueryMemory;
 
-use crate::store::file::{Caching, OpenFile, RowRange, uncached_bytes};
+use crate::store::file::{Admission, Caching, OpenFile, RowRange, uncached_bytes};
+
+/// Admits the columns of one scan of `rows`, each on its own.
+#[derive(Debug)]
+pub(super) struct ScanAdmission {
+    pub(super) rows: Vec<Range<u64>>,
+    pub(super) memory: QueryMemory,
+}
+
+impl Admission for ScanAdmission {
+    fn caching(&self, file: &OpenFile, leaf: usize) -> Caching {
+        caching(file, &[leaf], &self.rows, &self.memory)
+    }
+}
 
 /// How a query reads `rows` of `leaves`. It fills the cache until it has used its allowance, and then only uses hits.
 pub(super) fn caching(

@@ -11,7 +11,7 @@ use arrow_schema::DataType;
 use model::{ColumnId, Result};
 use query::memory::QueryMemory;
 
-use super::admission::{caching, joined};
+use super::admission::{ScanAdmission, joined};
 use super::error::ScanError;
 use super::output::Output;
 use super::plan::{BATCH_BYTES, BATCH_ROWS, SourceRange};
@@ -39,8 +39,6 @@ pub(super) struct DirectScan {
     /// The most rows of one step.
     rows_max: u64,
     held_bytes: usize,
-    /// Set if rows are narrow, and the cache holds their blocks anyway.
-    can_gather: bool,
     /// How many blocks are searched together after a sparse one. It grows while they turn out to be sparse too.
     lookahead_blocks: u64,
 }
@@ -56,7 +54,6 @@ impl DirectScan {
     pub(super) fn new(
         FileRows { data, file, ranges, is_within_time }: FileRows,
         range: &SourceRange,
-        filters: &RowFilters,
         memory: &QueryMemory,
     ) -> Result<Self> {
         let (version, mut projection) = (data.meta.last_version, range.projection.as_ref().clone());
@@ -71,26 +68,20 @@ impl DirectScan {
         let column = |data_type: &DataType| Column { reader: None, data_type: data_type.clone() };
         let mut columns: Vec<Column> =
             projection.columns.iter().map(|read| column(&read.data_type)).collect();
-        // The columns that are read for every block have the first claim on the cache.
-        let mut order: Vec<_> = projection.columns.iter().zip(&mut columns).enumerate().collect();
-        order.sort_by_key(|(at, _)| {
-            !filters.reads(*at) && visibility.as_ref().is_none_or(|v| v.ticks_at != *at)
-        });
-        let (rows, mut row_bytes) = (joined(&ranges), 0u64);
-        for (_, (read, column)) in order {
+        let admission = Arc::new(ScanAdmission { rows: joined(&ranges), memory: memory.clone() });
+        let mut row_bytes = 0u64;
+        for (read, column) in projection.columns.iter().zip(&mut columns) {
             let Some(leaf) = file.leaf(read.id) else { continue };
             if let Some(found) = file.data_type(leaf).filter(|found| **found != read.data_type) {
                 let what =
                     format!("wrong column type: id={} type={found} expected={}", read.id, read.data_type);
                 return Err(damaged(&file.path, what));
             }
-            column.reader = Some(ColumnReader::new(&file, leaf, caching(&file, &[leaf], &rows, memory))?);
+            column.reader = Some(ColumnReader::with_admission(&file, leaf, Arc::clone(&admission) as _)?);
             row_bytes = row_bytes.saturating_add(file.row_bytes(leaf));
         }
         let rows_max = (BATCH_BYTES as u64 / row_bytes.max(1)).clamp(1, BATCH_ROWS as u64);
         let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
-        let can_gather = rows_max == BATCH_ROWS as u64
-            && columns.iter().filter_map(|column| column.reader.as_ref()).all(ColumnReader::is_cached);
         Ok(Self {
             file,
             ranges: ranges.into(),
@@ -98,7 +89,6 @@ impl DirectScan {
             visibility,
             rows_max,
             held_bytes,
-            can_gather,
             lookahead_blocks: 1,
         })
     }
@@ -125,7 +115,7 @@ impl DirectScan {
         let mut pieces = self.visible(pieces)?;
         self.put_back_excess(&mut pieces, rows_max as u64);
         let is_sparse = (1..=SPARSE_ROWS_MAX).contains(&count(&pieces));
-        let batch = if rows_max >= BATCH_ROWS && self.can_gather && is_sparse {
+        let batch = if rows_max >= BATCH_ROWS && is_sparse && self.can_gather() {
             self.add_sparse_blocks(&mut pieces)?;
             self.gather(&pieces, filters, output)?
         } else {
@@ -138,6 +128,12 @@ impl DirectScan {
             *column = materialize(column)?;
         }
         Ok(Some(batch))
+    }
+
+    /// Whether rows are narrow, and the cache holds their blocks anyway.
+    fn can_gather(&self) -> bool {
+        self.rows_max == BATCH_ROWS as u64
+            && self.columns.iter().filter_map(|column| column.reader.as_ref()).all(ColumnReader::is_cached)
     }
 
     /// Filters `pieces` where they lie in their block.

@@ -89,11 +89,6 @@ impl RowFilters {
         self.conjuncts.is_empty()
     }
 
-    /// Whether a filter reads the column at this index of the projection.
-    pub(super) fn reads(&self, at: usize) -> bool {
-        self.conjuncts.iter().any(|conjunct| conjunct.columns.contains(&Some(at)))
-    }
-
     /// Those of the `visible` rows that pass. In both, `None` stands for all `rows`.
     pub(super) fn mask(
         &mut self,

@@ -310,7 +310,7 @@ impl Scan {
         if let Some(summing) = &self.summing {
             summing.take_blocks(&mut rows, range, &mut self.output, &self.held)?;
         }
-        DirectScan::new(rows, range, &self.filters, &self.plan.memory)
+        DirectScan::new(rows, range, &self.plan.memory)
     }
 
     /// Reads and filters the next rows of a part, and puts the reader back if it has more.
