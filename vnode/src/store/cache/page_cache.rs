@@ -36,7 +36,7 @@ pub(crate) enum Caching {
 /// The page cache shared by all vnodes of a server.
 #[derive(Debug)]
 pub(crate) struct PageCache {
-    entries: Cache<Key, Arc<Entry>, Bytes>,
+    entries: Cache<Key, Entry, Bytes>,
     bytes_max: usize,
     bytes: Arc<AtomicUsize>,
     gauge: Gauge,
@@ -62,26 +62,35 @@ type Key = (FileNumber, Part);
 struct Entry {
     value: Value,
     bytes: usize,
-    total: Arc<AtomicUsize>,
+    /// `None` in the clone that a lookup returns.
+    total: Option<Arc<AtomicUsize>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Value {
     Array(ArrayRef),
     Sums(Arc<BlockSumsReader>),
 }
 
+impl Clone for Entry {
+    fn clone(&self) -> Self {
+        Self { value: self.value.clone(), bytes: self.bytes, total: None }
+    }
+}
+
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+        if let Some(total) = &self.total {
+            total.fetch_sub(self.bytes, Ordering::Relaxed);
+        }
     }
 }
 
 #[derive(Clone, Debug)]
 struct Bytes;
 
-impl Weighter<Key, Arc<Entry>> for Bytes {
-    fn weight(&self, _: &Key, entry: &Arc<Entry>) -> u64 {
+impl Weighter<Key, Entry> for Bytes {
+    fn weight(&self, _: &Key, entry: &Entry) -> u64 {
         entry.bytes as u64
     }
 }
@@ -152,7 +161,7 @@ impl PageCache {
     fn insert(&self, key: Key, bytes: usize, value: Value) {
         let bytes = bytes + OVERHEAD_BYTES;
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.entries.insert(key, Arc::new(Entry { value, bytes, total: Arc::clone(&self.bytes) }));
+        self.entries.insert(key, Entry { value, bytes, total: Some(Arc::clone(&self.bytes)) });
     }
 
     /// Removes all entries of a closed file.
