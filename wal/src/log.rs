@@ -169,8 +169,8 @@ impl Wal {
         writer.mark(&self.shared, records.len() as u64, now_ns)?;
         let next = writer.write(&self.shared, records)?;
         let bytes = records.iter().map(|record| record.body.len() as u64).sum();
-        metrics::counter!("tidemark_wal_appended_records_total").increment(records.len() as u64);
-        metrics::counter!("tidemark_wal_appended_bytes_total").increment(bytes);
+        self.shared.appended_records.increment(records.len() as u64);
+        self.shared.appended_bytes.increment(bytes);
         Ok(AppendOutcome { first, next, durable_next: self.shared.durable_next() })
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use metrics::Counter;
 use parking_lot::{Mutex, RwLock};
 
 use crate::disk::Disk;
@@ -32,6 +33,8 @@ pub(crate) struct Shared {
     pub(crate) padding: RwLock<Vec<Range<Version>>>,
     /// Held through an fsync and no lock taken under it.
     pub(crate) fsync: Mutex<()>,
+    pub(crate) appended_records: Counter,
+    pub(crate) appended_bytes: Counter,
 }
 
 impl Shared {
@@ -53,6 +56,8 @@ impl Shared {
             poisoned: AtomicBool::new(false),
             padding: RwLock::new(padding),
             fsync: Mutex::new(()),
+            appended_records: metrics::counter!("tidemark_wal_appended_records_total"),
+            appended_bytes: metrics::counter!("tidemark_wal_appended_bytes_total"),
         }
     }
 

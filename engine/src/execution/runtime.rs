@@ -39,6 +39,7 @@ pub(crate) struct QueryRuntime {
     engine: query::engine::Engine,
     /// The cores that one query may use.
     pub(crate) parallelism: usize,
+    metrics: Arc<QueryMetrics>,
     /// Taken on drop, to shut it down without blocking.
     runtime: Option<Runtime>,
 }
@@ -70,7 +71,12 @@ impl QueryRuntime {
             .enable_all()
             .build()
             .map_err(|e| Error::internal("cannot start the query threads").caused_by(e))?;
-        Ok(Self { engine, parallelism: threads.div_ceil(THREADS_PER_CORE), runtime: Some(runtime) })
+        Ok(Self {
+            engine,
+            parallelism: threads.div_ceil(THREADS_PER_CORE),
+            metrics: QueryMetrics::register(),
+            runtime: Some(runtime),
+        })
     }
 
     /// Lets queries read the vgroups of other nodes, and serves the tasks of their queries.
@@ -104,11 +110,11 @@ impl QueryRuntime {
         &self,
         begin: impl FnOnce(query::engine::Engine) -> S + Send + 'static,
     ) -> Result<ResultStream> {
-        let engine = self.engine.clone();
+        let (engine, metrics) = (self.engine.clone(), Arc::clone(&self.metrics));
         let (started, start) = oneshot::channel();
         let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
         let task = self.spawn(async move {
-            let running = QueryMetrics::start();
+            let running = metrics.start();
             let result = match begin(engine).await {
                 Ok(query) => ResultStream::new(query),
                 Err(error) => {

@@ -2,13 +2,16 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use metrics::Counter;
 use model::{Code, Error};
 use parking_lot::Mutex;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct WriteMeter {
     pub opened_ns: i64,
     rows: AtomicU64,
+    /// The rows of all replicas.
+    total_rows: Counter,
     /// Spares a successful write the lock.
     has_error: AtomicBool,
     error: Mutex<Option<Error>>,
@@ -16,11 +19,17 @@ pub(crate) struct WriteMeter {
 
 impl WriteMeter {
     pub fn new(opened_ns: i64) -> Self {
-        Self { opened_ns, ..Self::default() }
+        Self {
+            opened_ns,
+            rows: AtomicU64::new(0),
+            total_rows: metrics::counter!("tidemark_written_rows_total"),
+            has_error: AtomicBool::new(false),
+            error: Mutex::default(),
+        }
     }
 
     pub fn record_rows(&self, rows: u64) {
-        metrics::counter!("tidemark_written_rows_total").increment(rows);
+        self.total_rows.increment(rows);
         self.rows.fetch_add(rows, Ordering::Relaxed);
         if self.has_error.load(Ordering::Relaxed) {
             self.set_error(None);
