@@ -57,8 +57,9 @@ fn i12_numbers_with_one_reading_need_no_flag() {
     let table = f.create("(ts TIMESTAMP, v INT)");
     f.load_into(&table, values(',', &["2.0", "1e3"]), &[]).has("v", &["2", "1000"]);
     f.load_into(&table, values(',', &["2.5"]), &[]).fails(&["value=2.5 is not a valid INT"]);
+    f.load_into(&table, values(',', &["2147483648"]), &[]).fails(&["is out of range for INT"]);
     f.load_into(&f.create("(ts TIMESTAMP, v FLOAT)"), values(',', &["1e39"]), &[])
-        .fails(&["is not a valid FLOAT"]);
+        .fails(&["is out of range for FLOAT"]);
 }
 
 #[test]

@@ -30,6 +30,10 @@ impl Misfit {
         Self { what: format!("is not a valid {}", field.column.data_type), hint: None }
     }
 
+    fn out_of_range(field: &Field) -> Self {
+        Self { what: format!("is out of range for {}", field.column.data_type), hint: None }
+    }
+
     fn too_long(field: &Field) -> Self {
         Self { what: format!("is too long for {}", field.column.data_type), hint: None }
     }
@@ -218,11 +222,12 @@ fn number(text: &str, kind: Kind, field: &Field) -> Result<Value, Misfit> {
     }
     let value = match normalize(text, mark) {
         Some(plain) if data_type.is_integer() => {
-            scaled(&plain, 0).and_then(|whole| integer(whole, data_type))
+            let whole = scaled(&plain, 0).ok_or_else(|| Misfit::wrong_type(field))?;
+            return integer(whole, data_type).ok_or_else(|| Misfit::out_of_range(field));
         }
         Some(plain) => match data_type {
             DataType::Decimal { precision, scale } => return decimal(&plain, precision, scale, field),
-            _ => plain_number(&plain, data_type),
+            _ => return plain_number(&plain, data_type).ok_or_else(|| Misfit::out_of_range(field)),
         },
         None if is_number(text) => {
             let hint = "the column is read with the other decimal mark; correct the cell, or give --decimal , or --decimal .";
