@@ -463,8 +463,12 @@ impl Place {
     #[must_use]
     pub fn of(text: &str, offset: usize) -> Self {
         let before = text.get(..offset).unwrap_or(text);
-        let line_start = before.rfind(['\n', '\r']).map_or(0, |at| at + 1);
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+        // The parser calls this for the text between any two names. Without an early exit, the check is vectorized.
+        if before.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~')) {
+            return Self { line: 1, column: count(before.len()).saturating_add(1) };
+        }
+        let line_start = before.rfind(['\n', '\r']).map_or(0, |at| at + 1);
         let line_ends = before.bytes().filter(|b| matches!(b, b'\n' | b'\r')).count();
         let line = count(line_ends - before.matches("\r\n").count()).saturating_add(1);
         let column = count(before.get(line_start..).unwrap_or_default().chars().count()).saturating_add(1);
@@ -808,5 +812,12 @@ mod tests {
     #[test]
     fn every_kind_of_line_end_counts_once() {
         assert_eq!(Place::of("a\nb\r\nc\rde", 8), Place { line: 4, column: 2 });
+    }
+
+    #[test]
+    fn columns_count_characters() {
+        for text in ["a ~", "a\tb", "é电b"] {
+            assert_eq!(Place::of(text, text.len()), Place { line: 1, column: 4 }, "{text}");
+        }
     }
 }

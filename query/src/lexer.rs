@@ -108,7 +108,11 @@ pub fn is_blank(c: char) -> bool {
 
 /// The length in bytes of the blank that begins at byte `at`, if one does.
 pub(crate) fn blank_at(sql: &str, at: usize) -> Option<usize> {
-    sql.get(at..)?.chars().next().filter(|c| is_blank(*c)).map(char::len_utf8)
+    match sql.as_bytes().get(at)? {
+        b' ' => Some(1),
+        b'!'..=b'~' => None,
+        _ => sql.get(at..)?.chars().next().filter(|c| is_blank(*c)).map(char::len_utf8),
+    }
 }
 
 /// Reads tokens from the left; blanks and comments (hints too) are passed over.
@@ -197,6 +201,8 @@ impl<'a> Lexer<'a> {
     }
 
     fn skip_word(&mut self) {
+        let rest = self.bytes.get(self.at..).unwrap_or_default();
+        self.at += rest.iter().take_while(|byte| is_word_byte(**byte)).count();
         while self.is_in_word(0) {
             self.at += 1;
         }

@@ -118,8 +118,7 @@ const AGGREGATES: &[&str] = &[
 
 /// Whether `word` (any case) may stand where nothing but a name can.
 pub(crate) fn is_name(word: &str) -> bool {
-    let upper = word.to_ascii_uppercase();
-    !is_reserved(word) || NAMES_TOO.binary_search(&upper.as_str()).is_ok()
+    !is_reserved(word) || NAMES_TOO.binary_search(&word.to_ascii_uppercase().as_str()).is_ok()
 }
 
 /// Whether `word` (any case) cannot be a name where something else may stand too.
