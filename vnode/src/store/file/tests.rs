@@ -362,7 +362,7 @@ fn admission_is_decided_once_at_the_first_miss() {
         let mut reader = ColumnReader::with_admission(&file, 0, Arc::clone(&decision) as _).unwrap();
         let ranges: Vec<_> = (0..blocks).map(|block| block * BLOCK_ROWS..block * BLOCK_ROWS + 3).collect();
         let found = materialize(&reader.gather(&ranges).unwrap()).unwrap();
-        let expected = StringArray::from_iter_values(ranges.into_iter().flatten().map(text));
+        let expected = StringArray::from(Vec::from_iter(ranges.into_iter().flatten().map(text)));
         assert_eq!(found.as_string::<i32>(), &expected);
         (decision.1.load(Ordering::Relaxed), reader.is_cached())
     };
