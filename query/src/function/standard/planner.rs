@@ -72,6 +72,7 @@ impl ExprPlanner for Planner {
 
     fn plan_aggregate(&self, mut raw: RawAggregateExpr) -> Planned<RawAggregateExpr> {
         check_constants(raw.func.name(), &raw.args)?;
+        check_distinct(raw.func.name(), raw.distinct)?;
         if let Some(set) = OrderedSet::of(&raw.func) {
             check_ordered_set(set, &raw)?;
             let is_descending = raw.order_by.drain(..).any(|key| !key.asc);
@@ -92,6 +93,7 @@ impl ExprPlanner for Planner {
 
     fn plan_window(&self, mut raw: RawWindowExpr) -> Planned<RawWindowExpr> {
         check_constants(raw.func_def.name(), &raw.args)?;
+        check_distinct(raw.func_def.name(), raw.distinct)?;
         if let WindowFunctionDefinition::AggregateUDF(udaf) = &raw.func_def
             && (udaf.name() == "string_agg" || OrderedSet::of(udaf).is_some())
         {
@@ -192,6 +194,18 @@ fn check_ordered_set(set: OrderedSet, raw: &RawAggregateExpr) -> DfResult<()> {
             format!("use {name}({parameter}) WITHIN GROUP (ORDER BY value)"),
         )),
     }
+}
+
+/// Refuses DISTINCT for the aggregates whose accumulators ignore it.
+fn check_distinct(function: &str, is_distinct: bool) -> DfResult<()> {
+    let ignores =
+        matches!(function, "approx_percentile_cont" | "bit_xor" | "corr" | "covar_pop" | "covar_samp")
+            || function.starts_with("regr_");
+    if is_distinct && ignores {
+        let error = Error::not_supported(format_args!("DISTINCT in {function}"));
+        return Err(to_datafusion(error.hint("aggregate the rows of a subquery with SELECT DISTINCT")));
+    }
+    Ok(())
 }
 
 /// Checks the arguments that DataFusion reads only once, or that decide how much it allocates.

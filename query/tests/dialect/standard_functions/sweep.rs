@@ -157,6 +157,38 @@ fn windows() {
 }
 
 #[test]
+fn distinct_is_applied_or_refused() {
+    let store = store("UTC", Layout::Local);
+    let repeated = format!("(SELECT * FROM m{}) m", " UNION ALL SELECT * FROM m WHERE i = 7".repeat(3));
+    let mut wrong = Vec::new();
+    for (names, arguments, _) in AGGREGATES.iter().chain(REGRESSIONS) {
+        // The results of these depend on the order of rows.
+        let is_unordered = |name: &&str| !["first_value", "last_value", "string_agg"].contains(name);
+        for name in names.split(' ').filter(is_unordered) {
+            let arguments = arguments.join(", ");
+            let expected = text(&store, &format!("SELECT {name}({arguments}) FROM m")).unwrap();
+            for rest in [
+                format!("FROM {repeated}"),
+                format!(", count(*) FROM {repeated} GROUP BY ts > '2000-01-01'"),
+                format!("OVER () FROM {repeated}"),
+            ] {
+                let sql = format!("SELECT {name}(DISTINCT {arguments}) {rest}");
+                let is_right = match text(&store, &sql) {
+                    Ok(rows) => {
+                        let found = rows.split([',', ';']).next().unwrap();
+                        let numbers = found.parse::<f64>().ok().zip(expected.parse::<f64>().ok());
+                        numbers.map_or(found == expected, |(a, b)| (a - b).abs() < 1e-9)
+                    }
+                    Err(error) => error.code() != Code::Internal,
+                };
+                wrong.extend((!is_right).then_some(sql));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
 fn every_function_is_swept_and_documented() {
     let swept = ALL.iter().copied().flatten().flat_map(|(names, ..)| names.split(' '));
     // These two have their own syntax.
