@@ -131,7 +131,8 @@ fn the_dialect_agrees_with_datafusion() {
 fn standard_sql_agrees_with_datafusion() {
     let filtered = "count(*) FILTER (WHERE w = 'ok'), avg(big) FILTER (WHERE b), stddev(d) FILTER (WHERE i > 0), \
         count(DISTINCT u) FILTER (WHERE p = 'x'), median(i), median(d), percentile_cont(0.3) WITHIN GROUP (ORDER BY d DESC), \
-        percentile_cont(0.9) WITHIN GROUP (ORDER BY d) FILTER (WHERE b), last_value(d ORDER BY ts), bool_or(b)";
+        percentile_cont(0.9) WITHIN GROUP (ORDER BY d) FILTER (WHERE b), last_value(d ORDER BY ts), bool_or(b), \
+        count(DISTINCT w) FILTER (WHERE b), count(DISTINCT p), approx_distinct(CAST(i AS SMALLINT))";
     let mut statements = grouped(&[CALLS[0], CALLS[1], filtered]);
     // The cast fails for entries of the dictionary that the condition excludes.
     statements.push("SELECT sum(CASE WHEN w = '17' AND i > 0 THEN CAST(w AS INT) END) FROM s".to_owned());
@@ -147,7 +148,8 @@ fn standard_sql_agrees_with_datafusion() {
 fn grouping_sets_agree_with_datafusion() {
     let mut store = store().standard();
     let settings = EngineSettings { parallelism: 2, memory_bytes: 1 << 28 };
-    let calls = "count(*), avg(d), median(d), count(DISTINCT i), last_value(f ORDER BY ts)";
+    let calls =
+        "count(*), avg(d), median(d), count(DISTINCT i), count(DISTINCT w), last_value(f ORDER BY ts)";
     for sets in ["ROLLUP (p, w)", "CUBE (p, w)", "GROUPING SETS ((p), (w), (w), ())"] {
         for condition in ["true", "i > 1000"] {
             let sql = format!(

@@ -180,6 +180,23 @@ fn distinct_counts_spill() {
 }
 
 #[test]
+fn distinct_counts_of_many_small_groups_need_little_memory() {
+    let mut store = fixture();
+    let _dir;
+    (store.engine, _dir) = spilling(16 << 20, 0);
+    for (dialect, call) in [
+        (SqlDialect::Tdengine, "COUNT(DISTINCT tbname)"),
+        (SqlDialect::Tdengine, "HYPERLOGLOG(CAST(g AS SMALLINT))"),
+        (SqlDialect::Standard, "count(DISTINCT CAST(g AS TEXT))"),
+        (SqlDialect::Standard, "approx_distinct(CAST(g AS SMALLINT))"),
+    ] {
+        store.dialect = dialect;
+        let groups = format!("SELECT {call} n, COUNT(*) c FROM m GROUP BY CAST(ts AS BIGINT) % 99991");
+        answer(&store, &format!("SELECT SUM(n), SUM(c) FROM ({groups}) q"), json!([[ROWS, ROWS]]));
+    }
+}
+
+#[test]
 fn a_random_order_loses_no_row() {
     let mut store = fixture().standard();
     let dir;

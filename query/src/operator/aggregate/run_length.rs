@@ -11,6 +11,7 @@ mod calls;
 mod codes;
 mod correlation;
 mod dictionary_expr;
+mod distinct_counts;
 mod fold;
 mod group_table;
 mod grouping_sets;

@@ -10,6 +10,7 @@ use datafusion::physical_expr::GroupsAccumulatorAdapter;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
 use super::correlation::Correlations;
+use super::distinct_counts::DistinctCounts;
 use super::moments::{Dispersion, Moments};
 use super::quantiles::{Quantile, Quantiles};
 
@@ -103,6 +104,9 @@ fn own_accumulator(call: &AggregateFunctionExpr, has_keys: bool) -> Option<Box<d
     }
     if let Some(correlations) = Correlations::of(call, has_keys) {
         return Some(Box::new(correlations));
+    }
+    if has_keys && let Some(counts) = DistinctCounts::of(call) {
+        return Some(Box::new(counts));
     }
     Some(Box::new(Quantiles::new(Quantile::of(call)?, has_keys)))
 }
