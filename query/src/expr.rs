@@ -146,6 +146,11 @@ impl Typed {
         Self::new(Expr::Column(column), ty)
     }
 
+    /// The expression as a key that is sorted or compared by its bits, in which -0.0 must equal 0.0.
+    pub(crate) fn as_key(&self) -> Expr {
+        crate::signed_zeros::unified(self.expr.clone(), &self.ty.arrow())
+    }
+
     /// The value where the expression is a literal.
     pub(crate) fn constant(&self) -> Option<&ScalarValue> {
         match &self.expr {

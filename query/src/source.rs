@@ -506,7 +506,7 @@ pub struct TopN {
     pub nulls_first: bool,
     /// N, including an OFFSET.
     pub rows: usize,
-    /// Whether all rows that equal the N-th are needed too, because further keys decide among them.
+    /// Whether all rows that equal the N-th are needed too, because further keys decide among them. -0.0 equals 0.0.
     pub with_ties: bool,
     /// Rows with a NULL in one of these output columns do not count towards N. `LAST(x)` needs a row with an `x`.
     pub not_null: Vec<usize>,

@@ -23,6 +23,7 @@ use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use super::aggregate::{non_null_operand, reads_unordered_rows};
 use super::scan::VnodeScan;
 use crate::function::multi_row::best_rows;
+use crate::signed_zeros::unified_operand;
 use crate::source::TopN;
 
 /// The largest N. With more, the bound costs about as much as it saves.
@@ -109,6 +110,9 @@ fn of_call(call: &AggregateFunctionExpr, input: &Plan) -> Option<TopN> {
 
 /// The column of `input` that has the same order, ties and NULLs as `expr`.
 fn ordered_column(expr: &Arc<dyn PhysicalExpr>, input: &Plan) -> Option<usize> {
+    if let Some(operand) = unified_operand(expr) {
+        return ordered_column(operand, input);
+    }
     let Some(cast) = expr.downcast_ref::<CastExpr>() else {
         return expr.downcast_ref::<Column>().map(Column::index);
     };

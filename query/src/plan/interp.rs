@@ -50,8 +50,9 @@ pub(super) fn plan_interp(cx: &Context<'_>, input: &mut SelectInput<'_>) -> Resu
     let time_index = keys.values.len();
     let composite_key = scope.key_beside(&time.expr);
     let names: Vec<_> = keys.values.iter().map(|key| input.stored_table_name(&key.expr)).collect();
-    let exprs = keys.values.iter().zip(&names).map(|(key, name)| name.unwrap_or(&key.expr));
-    let exprs = exprs.chain([&time.expr]).chain(values.iter().map(|value| &value.expr)).cloned();
+    let exprs =
+        keys.values.iter().zip(&names).map(|(key, name)| name.cloned().unwrap_or_else(|| key.as_key()));
+    let exprs = exprs.chain([&time].into_iter().chain(&values).map(|value| value.expr.clone()));
     let exprs: Vec<DfExpr> = exprs.chain(composite_key.clone()).collect();
     let width = exprs.len();
     let sort = (0..keys.partition_keys).chain([time_index]).chain(composite_key.map(|_| width - 1));

@@ -11,7 +11,7 @@ use crate::binder::items::{Item, expand};
 use crate::binder::scope::{Scope, SourceKind};
 use crate::binder::visit::{has_aggregate, walk};
 use crate::binder::{Binder, Clause};
-use crate::expr::conjuncts;
+use crate::expr::{Typed, conjuncts};
 use crate::function;
 use crate::operator::pushdown::time_range;
 use crate::parser::words;
@@ -177,7 +177,8 @@ fn plan_rows(cx: &Context<'_>, input: SelectInput<'_>, sequence: SequenceOrder) 
     let mut keys = Vec::new();
     for part in &select.partition_by {
         let value = bind_key(&cx.bind, &scope, &part.expr, &items, &bound)?;
-        keys.push(value);
+        // DISTINCT unifies zeros itself, and needs keys that are items.
+        keys.push(if select.distinct { value } else { Typed { expr: value.as_key(), ..value } });
     }
     let mut order = bind_order(&mut binder, order_by, &bound)?;
     if !select.distinct {

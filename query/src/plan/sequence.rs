@@ -152,7 +152,7 @@ fn add_keys(cx: &Context<'_>, input: &mut SelectInput<'_>, layout: &mut Layout) 
     for part in &input.select.partition_by {
         let key = bind_key(&cx.bind, &input.scope, &part.expr, &input.items, &[])?;
         let name = input.stored_table_name(&key.expr);
-        let column = layout.add(name.unwrap_or(&key.expr).clone());
+        let column = layout.add(name.cloned().unwrap_or_else(|| key.as_key()));
         // The result is sorted by the same columns, which DataFusion then finds in order.
         if name.is_none() && !matches!(part.expr, Expr::Literal(_)) {
             computed.push((part.expr.clone(), Typed { expr: layout.column(column), ..key }));

@@ -26,6 +26,7 @@ mod reference_docs;
 mod refusals;
 mod scalars;
 mod sequences;
+mod signed_zeros;
 mod spill;
 mod standard;
 mod standard_functions;

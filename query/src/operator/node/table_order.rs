@@ -26,6 +26,7 @@ use crate::operator::barrier::Barrier;
 use crate::operator::join::MergeJoinExec;
 use crate::operator::run_sort::RunSortExec;
 use crate::operator::scan::VnodeScan;
+use crate::signed_zeros::unified_operand;
 use crate::source::ScanColumn;
 
 /// Must run before `EnsureRequirements`, which would add the sort.
@@ -194,6 +195,9 @@ fn origin<'p>(
     plan: &'p Arc<dyn ExecutionPlan>,
     expr: &Arc<dyn PhysicalExpr>,
 ) -> Option<(&'p VnodeScan, ScanColumn)> {
+    if let Some(operand) = unified_operand(expr) {
+        return origin(plan, operand).filter(|(_, column)| matches!(column, ScanColumn::Tag(_)));
+    }
     match expr.downcast_ref::<CastExpr>() {
         // As text the table name still tells tables apart.
         Some(cast) if cast.cast_type().is_string() => {

@@ -1,13 +1,13 @@
 //! UNIQUE: the first row with each value.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
 use arrow::array::{Array, BooleanArray};
 use arrow::compute::filter_record_batch;
 use arrow::record_batch::RecordBatch;
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::Result as DfResult;
+use datafusion::common::utils::normalize_float_zero;
 
 use super::{Partitions, column};
 use crate::error::to_datafusion;
@@ -53,7 +53,7 @@ impl Running for Run {
     fn push(&mut self, batch: RecordBatch) -> DfResult<Vec<RecordBatch>> {
         let values = column(&batch, self.input)?;
         let converter = RowConverter::new(vec![SortField::new(values.data_type().clone())])?;
-        let values = converter.convert_columns(&[Arc::clone(values)])?;
+        let values = converter.convert_columns(&[normalize_float_zero(values)])?;
         let mut keep = Vec::with_capacity(batch.num_rows());
         for (value, starts) in values.iter().zip(self.partitions.starts(&batch)?) {
             if starts {

@@ -2,13 +2,14 @@
 
 use arrow_schema::DataType;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
-use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
+use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, lit};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan};
 
 use crate::function::comoments::statistic;
 use crate::function::over::Sliding;
+use crate::signed_zeros::unify;
 
 /// `plan` must be optimized already, so that arguments have their final types.
 pub(super) fn correct_float_windows(plan: LogicalPlan) -> DfResult<LogicalPlan> {
@@ -30,16 +31,16 @@ pub(super) fn correct_float_windows(plan: LogicalPlan) -> DfResult<LogicalPlan> 
     rewritten.data()
 }
 
-/// Keys are compared by their bits. Adding zero turns -0.0 into 0.0.
+/// Keys and the arguments of DISTINCT are compared by their bits.
 fn unify_zeros(call: &mut WindowFunction, schema: &DFSchema) -> DfResult<()> {
     let order = call.params.order_by.iter_mut().map(|key| &mut key.expr);
     for key in call.params.partition_by.iter_mut().chain(order) {
         // The optimizer aliases a shared key in only some calls, and the planner asserts that all have the same keys.
         *key = std::mem::take(key).unalias_nested().data;
-        let data_type = key.get_type(schema)?;
-        if data_type.is_floating() {
-            *key = std::mem::take(key) + lit(ScalarValue::new_zero(&data_type)?);
-        }
+        unify(key, schema)?;
+    }
+    if let Some(value) = call.params.args.first_mut().filter(|_| call.params.distinct) {
+        unify(value, schema)?;
     }
     Ok(())
 }

@@ -49,7 +49,8 @@ impl SortedRows {
                 let feature = "RAND or a subquery in a partition key of a query that needs time order";
                 return Err(Error::not_supported(feature).hint("compute the key in a subquery in FROM"));
             }
-            let index = rows.add(input.stored_table_name(&key.row.expr).unwrap_or(&key.row.expr).clone());
+            let name = input.stored_table_name(&key.row.expr).cloned();
+            let index = rows.add(name.unwrap_or_else(|| key.row.as_key()));
             if !rows.keys.contains(&index) {
                 rows.keys.push(index);
             }

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
+use arrow::array::{AsArray as _, RecordBatch};
 use arrow::compute::{filter, is_not_null};
-use arrow::datatypes::{Float32Type, Float64Type, UInt32Type, UInt64Type};
 use arrow_schema::DataType;
 use datafusion::common::{Result as DfResult, internal_datafusion_err};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
@@ -82,7 +81,8 @@ impl DistinctCounts {
             let list =
                 list.ok_or_else(|| internal_datafusion_err!("the state of a distinct count is no list"))?;
             if let Some(Some(values)) = list.iter().next() {
-                let values = RecordBatch::try_from_iter([("value", countable(&values)?)])?;
+                let values =
+                    RecordBatch::try_from_iter([("value", filter(&values, &is_not_null(&values)?)?)])?;
                 self.pass.values = Some(Parts::with_limit(values, resources.output));
             }
         }
@@ -91,18 +91,4 @@ impl DistinctCounts {
     pub(super) fn into_bucket(self) -> Bucket {
         self.bucket
     }
-}
-
-/// `values` without NULL, and floats as their bits: the accumulator tells -0.0 from 0.0, and a grouping does not.
-fn countable(values: &ArrayRef) -> DfResult<ArrayRef> {
-    let values = filter(values, &is_not_null(values)?)?;
-    Ok(match values.data_type() {
-        DataType::Float32 => {
-            Arc::new(values.as_primitive::<Float32Type>().unary::<_, UInt32Type>(f32::to_bits))
-        }
-        DataType::Float64 => {
-            Arc::new(values.as_primitive::<Float64Type>().unary::<_, UInt64Type>(f64::to_bits))
-        }
-        _ => values,
-    })
 }

@@ -146,6 +146,17 @@ impl Bound {
         })
     }
 
+    /// The last key in the order of bits that is needed together with `key`.
+    fn last_tie(&self, key: ScalarValue) -> ScalarValue {
+        let zero: f32 = if self.top.descending { -0.0 } else { 0.0 };
+        match key {
+            // The patterns match both signs.
+            ScalarValue::Float32(Some(0.0)) if self.top.with_ties => zero.into(),
+            ScalarValue::Float64(Some(0.0)) if self.top.with_ties => f64::from(zero).into(),
+            other => other,
+        }
+    }
+
     /// Adds candidates, and returns whether the bound was recomputed.
     fn add(&mut self, keys: ArrayRef) -> Result<bool, ArrowError> {
         if keys.is_empty() {
@@ -158,7 +169,7 @@ impl Bound {
             let parts: Vec<&dyn Array> = self.keys.iter().chain([&keys]).map(AsRef::as_ref).collect();
             let best = sort_limit(&concat(&parts)?, Some(order), Some(rows))?;
             if let Some(last) = rows.checked_sub(1).filter(|last| *last < best.len()) {
-                let value = ScalarValue::try_from_array(&best, last)?;
+                let value = self.last_tie(ScalarValue::try_from_array(&best, last)?);
                 let array = value.to_array()?;
                 self.worst = Rank::of_value(&value, order).map(|rank| Worst { array, value, rank });
             }

@@ -70,6 +70,21 @@ fn bounded_scans_return_the_first_rows_and_their_ties() {
 }
 
 #[test]
+fn both_zeros_are_ties() {
+    let (mut fixture, rng) = (fixture(), &mut ChaCha8Rng::seed_from_u64(5));
+    // Level -1 is -0.0. Each table has only one of the zeros.
+    for table in 1..7 {
+        write(&mut fixture, table..table + 1, 0..50_000, rng, |_, _| Some(-i32::from(table % 2 == 0)));
+    }
+    fixture.flush();
+    let all = plan(&fixture, &["f"]);
+    for descending in [false, true] {
+        let bounded = ScanPlan { top: Some(top(FIRST_NAMED, descending, 3)), ..plan(&fixture, &["f"]) };
+        assert_eq!(scan(&fixture, &bounded).num_rows(), scan(&fixture, &all).num_rows(), "{descending}");
+    }
+}
+
+#[test]
 fn only_the_best_pages_are_decoded() {
     let fixture = rising();
     for (name, descending) in [("i", true), ("i", false), ("f", true), ("u64", true), ("s", false)] {
