@@ -197,6 +197,19 @@ fn distinct_counts_of_many_small_groups_need_little_memory() {
 }
 
 #[test]
+fn distinct_counts_of_many_small_windows_need_little_memory() {
+    let mut store = fixture();
+    let _dir;
+    (store.engine, _dir) = spilling(16 << 20, 0);
+    // Consecutive rows belong to the four tables in turn, and two of the four have the same tag.
+    for (rows, tags) in [(2, 2), (4, 3), (ROWS / 2, 3)] {
+        let calls = "_wstart, COUNT(DISTINCT tbname), COUNT(DISTINCT CAST(g AS VARCHAR(4)))";
+        let expected: Vec<_> = (0..ROWS).step_by(rows).map(|start| [start, rows.min(4), tags]).collect();
+        answer(&store, &format!("SELECT {calls} FROM m COUNT_WINDOW({rows})"), json!(expected));
+    }
+}
+
+#[test]
 fn a_random_order_loses_no_row() {
     let mut store = fixture().standard();
     let dir;

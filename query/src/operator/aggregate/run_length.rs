@@ -44,6 +44,7 @@ use crate::operator::spill::or_grand_totals;
 use crate::operator::window::NUMBER_PREFIX;
 pub(crate) use accumulator::groups_accumulator;
 pub(crate) use dictionary_expr::decoded;
+pub(crate) use distinct_counts::is_large_per_group;
 pub(crate) use input::open_encoded;
 pub(crate) use over_partitions::PartitionAggregates;
 use quantiles::Quantile;

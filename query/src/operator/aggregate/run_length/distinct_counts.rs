@@ -41,6 +41,11 @@ struct Pairs {
     values: ArrayRef,
 }
 
+/// Whether DataFusion's own accumulator for `call` takes kilobytes for each group.
+pub(crate) fn is_large_per_group(call: &AggregateFunctionExpr) -> bool {
+    DistinctCounts::of(call).is_some()
+}
+
 impl DistinctCounts {
     /// `None` for any other call, and for the types that DataFusion counts cheaply.
     pub(super) fn of(call: &AggregateFunctionExpr) -> Option<Self> {

@@ -22,6 +22,7 @@ use super::parts::Parts;
 use super::task::{self, Resources, Step, Task};
 use crate::error::to_datafusion;
 use crate::memory::{Reservation, Spillable};
+use crate::operator::aggregate::is_large_per_group;
 use buckets::{Bucket, Buckets};
 use distinct::{DistinctCounts, is_distinct_count};
 use segments::Segments;
@@ -48,10 +49,17 @@ pub(crate) fn can_aggregate(node: &AggregateExec) -> bool {
     (is_unordered && !is_plain_partial) || segment_keys(node).is_some()
 }
 
-/// The keys by which the input is sorted, if `node` has others too and must return finished groups in that order.
+/// The keys by which the input is sorted, if `node` must return finished groups in that order, and has other keys too
+/// or a call for which even one batch of groups is large in DataFusion.
 fn segment_keys(node: &AggregateExec) -> Option<Vec<Arc<dyn PhysicalExpr>>> {
-    let InputOrderMode::PartiallySorted(sorted) = node.input_order_mode() else { return None };
     let keys = node.group_expr();
+    let sorted = match node.input_order_mode() {
+        InputOrderMode::PartiallySorted(sorted) => sorted.clone(),
+        InputOrderMode::Sorted if node.aggr_expr().iter().any(|call| is_large_per_group(call)) => {
+            (0..keys.expr().len()).collect()
+        }
+        _ => return None,
+    };
     if *node.mode() == AggregateMode::Partial
         || !keys.is_single()
         || node.properties().output_ordering().is_none()
