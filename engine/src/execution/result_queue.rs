@@ -135,16 +135,17 @@ impl<T> ResultSender<T> {
             .hint("keep reading the result, drop it when done, or raise result_idle_timeout_ms")
     }
 
-    /// Ends the result with an error. If the queue is full, the error replaces the queued messages.
+    /// Ends the result with an error. If the queue is full or the query was terminated, the error replaces the queued
+    /// messages, and their memory is released.
     pub fn fail(&self, error: &Error) {
-        let message = Message { item: Err(error.clone()), is_last: true };
-        let Err(TrySendError::Full(error)) = self.messages.try_send(message) else { return };
-        let mut waiting = self.queue.messages.lock();
-        while waiting.try_recv().is_ok() {}
-        drop(waiting);
-        self.queue.memory.lock().take();
+        if self.messages.capacity() == 0 || error.code() == Code::Terminated {
+            let mut waiting = self.queue.messages.lock();
+            while waiting.try_recv().is_ok() {}
+            drop(waiting);
+            self.queue.memory.lock().take();
+        }
         // Fails only if the client has left.
-        let _ = self.messages.try_send(error);
+        let _ = self.messages.try_send(Message { item: Err(error.clone()), is_last: true });
     }
 
     /// Returns when the client has left.
@@ -222,6 +223,16 @@ mod tests {
         assert!(error.help().contains("result_idle_timeout_ms"), "{error}");
         drop(sender);
         assert!(stream.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn only_termination_replaces_the_messages_of_a_queue_with_room() {
+        for (code, first) in [(Code::Terminated, Err(Code::Terminated)), (Code::Internal, Ok("rows"))] {
+            let (sender, mut stream, _clock) = queue();
+            sender.send("rows").await.unwrap();
+            sender.fail(&Error::of(code));
+            assert_eq!(stream.next().await.unwrap().map_err(|error| error.code()), first);
+        }
     }
 
     #[tokio::test]
