@@ -1,5 +1,6 @@
 //! Consumers: subscribe, heartbeat, assignment.
 
+use futures::future::BoxFuture;
 use model::{Code, ConsumerId, Epoch, Error, Result, TopicId, VgroupId};
 
 use super::{GROUP, Inner, Mnode};
@@ -20,8 +21,12 @@ impl Listening {
     ///
     /// # Errors
     /// As [`Mnode::wait_assignment`].
-    pub async fn wait_assignment(&self, known: &ConsumerAssignment) -> Result<ConsumerAssignment> {
-        self.mnode.inner.wait(self.term, self.consumer, |a| a != known).await
+    #[inline(never)]
+    pub fn wait_assignment<'a>(
+        &'a self,
+        known: &'a ConsumerAssignment,
+    ) -> BoxFuture<'a, Result<ConsumerAssignment>> {
+        Box::pin(async move { self.mnode.inner.wait(self.term, self.consumer, |a| a != known).await })
     }
 }
 
@@ -43,31 +48,35 @@ impl Mnode {
     /// # Errors
     /// 0x03EE parameters; 0x0118 over-long name; 0x03E1; 0x0303; 0x4014, 0x4013 replay; 0x4005; 0x03EA while an earlier,
     /// different subscribe is being applied. The earlier subscription runs on.
-    pub async fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> Result<()> {
-        self.inner.submit(&Command::Subscribe { consumer, topics }).await.map(|_| ())
+    #[inline(never)]
+    pub fn subscribe(&self, consumer: ConsumerSpec, topics: Vec<String>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.inner.submit(&Command::Subscribe { consumer, topics }).await.map(|_| ()) })
     }
 
     /// The empty subscription: success also for a consumer that is gone.
     ///
     /// # Errors
     /// Of the log.
-    pub async fn unsubscribe(&self, id: ConsumerId) -> Result<()> {
-        self.inner.read_barrier().await?;
-        let spec = self.inner.read(|state| {
-            state.consumer_or_expired(id).map(|c| ConsumerSpec {
-                id,
-                group: c.group.clone(),
-                client_id: c.client_id.clone(),
-                user: c.user.clone(),
-                host: c.host.clone(),
-                end_point: c.end_point.clone(),
-                parameters: c.parameters.clone(),
-            })
-        });
-        match spec {
-            Some(spec) => self.subscribe(spec, Vec::new()).await,
-            None => Ok(()),
-        }
+    #[inline(never)]
+    pub fn unsubscribe(&self, id: ConsumerId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.inner.read_barrier().await?;
+            let spec = self.inner.read(|state| {
+                state.consumer_or_expired(id).map(|c| ConsumerSpec {
+                    id,
+                    group: c.group.clone(),
+                    client_id: c.client_id.clone(),
+                    user: c.user.clone(),
+                    host: c.host.clone(),
+                    end_point: c.end_point.clone(),
+                    parameters: c.parameters.clone(),
+                })
+            });
+            match spec {
+                Some(spec) => self.subscribe(spec, Vec::new()).await,
+                None => Ok(()),
+            }
+        })
     }
 
     /// Takes in a heartbeat. Touches no disk.
@@ -140,20 +149,24 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x03E6 also when the consumer goes while this waits; 0x0131 at shutdown; [`Code::NotLeader`] when the term ends.
-    pub async fn wait_assignment(
-        &self,
+    #[inline(never)]
+    pub fn wait_assignment<'a>(
+        &'a self,
         id: ConsumerId,
-        known: &ConsumerAssignment,
-    ) -> Result<ConsumerAssignment> {
-        self.inner.wait(self.inner.lead()?, id, |a| a != known).await
+        known: &'a ConsumerAssignment,
+    ) -> BoxFuture<'a, Result<ConsumerAssignment>> {
+        Box::pin(async move { self.inner.wait(self.inner.lead()?, id, |a| a != known).await })
     }
 
     /// Waits until the last subscribe is applied on every topic.
     ///
     /// # Errors
     /// As [`wait_assignment`](Self::wait_assignment).
-    pub async fn wait_ready(&self, id: ConsumerId) -> Result<ConsumerAssignment> {
-        self.inner.wait(self.inner.lead()?, id, |a| a.state == ConsumerState::Ready).await
+    #[inline(never)]
+    pub fn wait_ready(&self, id: ConsumerId) -> BoxFuture<'_, Result<ConsumerAssignment>> {
+        Box::pin(
+            async move { self.inner.wait(self.inner.lead()?, id, |a| a.state == ConsumerState::Ready).await },
+        )
     }
 
     /// Whether consumer `id` of user `by` may read a topic now, and commit what it has read.

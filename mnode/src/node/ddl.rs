@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::future::try_join_all;
 use model::{Code, DatabaseChange, Error, Origin, Result, VgroupId};
 use tokio::time::timeout;
@@ -38,8 +39,13 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x2617, 0x0209 name; 0x0381 exists; 0x2619 options; too few dnodes; errors of the vnodes, after which it is taken back.
-    pub async fn create_database(&self, by: &str, spec: DatabaseSpec) -> Result<DdlOutcome> {
-        self.inner.statement(|| self.inner.place_database(by, &spec)).await
+    #[inline(never)]
+    pub fn create_database<'a>(
+        &'a self,
+        by: &'a str,
+        spec: DatabaseSpec,
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move { self.inner.statement(|| self.inner.place_database(by, &spec)).await })
     }
 
     /// ALTER DATABASE. Also while a vnode does not serve: it is given the options when it is opened. A new REPLICA
@@ -47,25 +53,37 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x0388 unknown; 0x038A no difference; 0x038C retention 0 with topics.
-    pub async fn alter_database(
-        &self,
-        by: &str,
-        name: &str,
+    #[inline(never)]
+    pub fn alter_database<'a>(
+        &'a self,
+        by: &'a str,
+        name: &'a str,
         changes: Vec<DatabaseChange>,
-    ) -> Result<DdlOutcome> {
-        let outcome = self.inner.statement(|| self.inner.admit_alter_database(by, name, &changes)).await?;
-        if changes.iter().any(|change| matches!(change, DatabaseChange::Replica(_))) {
-            self.inner.replicas_settled(name).await?;
-        }
-        Ok(outcome)
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let outcome =
+                self.inner.statement(|| self.inner.admit_alter_database(by, name, &changes)).await?;
+            if changes.iter().any(|change| matches!(change, DatabaseChange::Replica(_))) {
+                self.inner.replicas_settled(name).await?;
+            }
+            Ok(outcome)
+        })
     }
 
     /// DROP DATABASE.
     ///
     /// # Errors
     /// 0x0388 unknown; 0x03ED topics on it.
-    pub async fn drop_database(&self, by: &str, name: &str, if_exists: bool) -> Result<DdlOutcome> {
-        self.inner.command(Command::DropDatabase { by: by.into(), name: name.into(), if_exists }).await
+    #[inline(never)]
+    pub fn drop_database<'a>(
+        &'a self,
+        by: &'a str,
+        name: &'a str,
+        if_exists: bool,
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            self.inner.command(Command::DropDatabase { by: by.into(), name: name.into(), if_exists }).await
+        })
     }
 
     /// CREATE STABLE. Whether a child or normal table has the name only the vnodes know: ask them before.
@@ -73,10 +91,18 @@ impl Mnode {
     /// # Errors
     /// 0x0388; 0x0360 exists; 0x03C5; 0x2641, 0x263F, 0x2640, 0x263E, 0x263C, 0x2642, 0x2643, 0x263D definition;
     /// 0x020A, 0x2617 names; 0x264E comment.
-    pub async fn create_stable(&self, by: &str, spec: StableSpec, origin: Origin) -> Result<DdlOutcome> {
-        let database = spec.database.clone();
-        let command = Command::CreateStable { by: by.into(), spec }.brought_by(origin);
-        self.inner.statement_on(&database, command).await
+    #[inline(never)]
+    pub fn create_stable<'a>(
+        &'a self,
+        by: &'a str,
+        spec: StableSpec,
+        origin: Origin,
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let database = spec.database.clone();
+            let command = Command::CreateStable { by: by.into(), spec }.brought_by(origin);
+            self.inner.statement_on(&database, command).await
+        })
     }
 
     /// ALTER STABLE.
@@ -84,58 +110,72 @@ impl Mnode {
     /// # Errors
     /// 0x0388, 0x0362; 0x2602, 0x260E, 0x036A unknown column or tag; 0x036B, 0x0369 name in use; 0x03C2, 0x2651, 0x2649,
     /// 0x264B; those of a definition.
-    pub async fn alter_stable(
-        &self,
-        by: &str,
-        database: &str,
-        name: &str,
+    #[inline(never)]
+    pub fn alter_stable<'a>(
+        &'a self,
+        by: &'a str,
+        database: &'a str,
+        name: &'a str,
         change: StableChange,
         origin: Origin,
-    ) -> Result<DdlOutcome> {
-        let command =
-            Command::AlterStable { by: by.into(), database: database.into(), name: name.into(), change };
-        self.inner.statement_on(database, command.brought_by(origin)).await
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let command =
+                Command::AlterStable { by: by.into(), database: database.into(), name: name.into(), change };
+            self.inner.statement_on(database, command.brought_by(origin)).await
+        })
     }
 
     /// DROP STABLE with all its children.
     ///
     /// # Errors
     /// 0x0388, 0x0362; 0x03ED a stable topic names it.
-    pub async fn drop_stable(
-        &self,
-        by: &str,
-        database: &str,
-        name: &str,
+    #[inline(never)]
+    pub fn drop_stable<'a>(
+        &'a self,
+        by: &'a str,
+        database: &'a str,
+        name: &'a str,
         if_exists: bool,
         origin: Origin,
-    ) -> Result<DdlOutcome> {
-        let command =
-            Command::DropStable { by: by.into(), database: database.into(), name: name.into(), if_exists };
-        self.inner.statement_on(database, command.brought_by(origin)).await
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let command = Command::DropStable {
+                by: by.into(),
+                database: database.into(),
+                name: name.into(),
+                if_exists,
+            };
+            self.inner.statement_on(database, command.brought_by(origin)).await
+        })
     }
 
     /// CREATE VIEW, its query already checked. The caller also checks that no child or normal table has the name.
     ///
     /// # Errors
     /// 0x0388; 0x0303; 0x04A0 exists; 0x266E a super table has the name; 0x6F40 limit.
-    pub async fn create_view(&self, by: &str, spec: ViewSpec) -> Result<DdlOutcome> {
-        self.inner.command(Command::CreateView { by: by.into(), spec }).await
+    #[inline(never)]
+    pub fn create_view<'a>(&'a self, by: &'a str, spec: ViewSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move { self.inner.command(Command::CreateView { by: by.into(), spec }).await })
     }
 
     /// DROP VIEW.
     ///
     /// # Errors
     /// 0x0388; 0x0303; 0x04A1 unknown.
-    pub async fn drop_view(
-        &self,
-        by: &str,
-        database: &str,
-        name: &str,
+    #[inline(never)]
+    pub fn drop_view<'a>(
+        &'a self,
+        by: &'a str,
+        database: &'a str,
+        name: &'a str,
         if_exists: bool,
-    ) -> Result<DdlOutcome> {
-        let command =
-            Command::DropView { by: by.into(), database: database.into(), name: name.into(), if_exists };
-        self.inner.command(command).await
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let command =
+                Command::DropView { by: by.into(), database: database.into(), name: name.into(), if_exists };
+            self.inner.command(command).await
+        })
     }
 
     /// CREATE TOPIC, its statement already checked and compiled. Also while a vnode does not serve: it is told of its topics
@@ -143,26 +183,33 @@ impl Mnode {
     ///
     /// # Errors
     /// In this order: 0x03E0 exists; 0x0388; 0x038C; 0x4004; 0x0303; 0x03E5; 0x0362.
-    pub async fn create_topic(&self, by: &str, spec: TopicSpec) -> Result<DdlOutcome> {
-        self.inner.check_not_stale(&spec.database)?;
-        self.inner.command(Command::CreateTopic { by: by.into(), spec }).await
+    #[inline(never)]
+    pub fn create_topic<'a>(&'a self, by: &'a str, spec: TopicSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            self.inner.check_not_stale(&spec.database)?;
+            self.inner.command(Command::CreateTopic { by: by.into(), spec }).await
+        })
     }
 
     /// RELOAD TOPIC: groups and offsets stay, live consumers are told to ask again.
     ///
     /// # Errors
     /// 0x03E1; 0x0303; 0x03E5 not a query topic, or of another database.
-    pub async fn reload_topic(&self, by: &str, spec: ReloadSpec) -> Result<DdlOutcome> {
-        let database = spec.database.clone();
-        self.inner.statement_on(&database, Command::ReloadTopic { by: by.into(), spec }).await
+    #[inline(never)]
+    pub fn reload_topic<'a>(&'a self, by: &'a str, spec: ReloadSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let database = spec.database.clone();
+            self.inner.statement_on(&database, Command::ReloadTopic { by: by.into(), spec }).await
+        })
     }
 
     /// DROP TOPIC with its groups and committed offsets.
     ///
     /// # Errors
     /// 0x03E1; 0x0303; 0x03EB subscribed; 0x03EF its last members are just leaving.
-    pub async fn drop_topic(&self, by: &str, spec: DropTopicSpec) -> Result<DdlOutcome> {
-        self.inner.command(Command::DropTopic { by: by.into(), spec }).await
+    #[inline(never)]
+    pub fn drop_topic<'a>(&'a self, by: &'a str, spec: DropTopicSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move { self.inner.command(Command::DropTopic { by: by.into(), spec }).await })
     }
 
     /// DROP CONSUMER GROUP with its committed offsets on the topic.
@@ -170,65 +217,80 @@ impl Mnode {
     /// # Errors
     /// 0x03E8, also where there is no such topic; 0x0303; 0x03EC in use. Also the error of an offline vgroup, whose offset
     /// a new group of the same name would inherit.
-    pub async fn drop_group(&self, by: &str, spec: DropGroupSpec) -> Result<DdlOutcome> {
-        let vgroups = self.inner.read(|state| {
-            let topic = state.catalog().topic(&spec.topic).ok()?;
-            state.group(&GroupKey { topic: topic.id, group: spec.group.clone() })?;
-            Some(state.catalog().topic_vgroups(topic.id))
-        });
-        let command = Command::DropGroup { by: by.into(), spec };
-        self.inner.check_unless_busy(&command).await?;
-        self.inner.require_ready(vgroups.unwrap_or_default()).await?;
-        self.inner.command(command).await
+    #[inline(never)]
+    pub fn drop_group<'a>(&'a self, by: &'a str, spec: DropGroupSpec) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let vgroups = self.inner.read(|state| {
+                let topic = state.catalog().topic(&spec.topic).ok()?;
+                state.group(&GroupKey { topic: topic.id, group: spec.group.clone() })?;
+                Some(state.catalog().topic_vgroups(topic.id))
+            });
+            let command = Command::DropGroup { by: by.into(), spec };
+            self.inner.check_unless_busy(&command).await?;
+            self.inner.require_ready(vgroups.unwrap_or_default()).await?;
+            self.inner.command(command).await
+        })
     }
 
     /// Changes the queues or the rule chains.
     ///
     /// # Errors
     /// 0x0303; 0x03E1 topic; 0x7127 unknown; 0x7128 exists or in use; 0x712A definition; 0x712C limit; 0x03D3 conflict.
-    pub async fn change_rules(&self, by: &str, change: RuleChange) -> Result<()> {
-        // These can conflict with a statement that is running on the vnodes, and then wait for it.
-        let may_wait = matches!(
-            change,
-            RuleChange::AlterQueue {
-                change: QueueChange::Bind { .. } | QueueChange::Close { .. } | QueueChange::Drop,
-                ..
+    #[inline(never)]
+    pub fn change_rules<'a>(&'a self, by: &'a str, change: RuleChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            // These can conflict with a statement that is running on the vnodes, and then wait for it.
+            let may_wait = matches!(
+                change,
+                RuleChange::AlterQueue {
+                    change: QueueChange::Bind { .. } | QueueChange::Close { .. } | QueueChange::Drop,
+                    ..
+                }
+            );
+            let command = Command::Rules { by: by.into(), change };
+            if may_wait {
+                self.inner.command(command).await.map(drop)
+            } else {
+                self.inner.submit(&command).await.map(drop)
             }
-        );
-        let command = Command::Rules { by: by.into(), change };
-        if may_wait {
-            self.inner.command(command).await.map(drop)
-        } else {
-            self.inner.submit(&command).await.map(drop)
-        }
+        })
     }
 
     /// GRANT.
     ///
     /// # Errors
     /// 0x03E1 topic, 0x0388 database, 0x0351 user; 0x0303 for whoever is neither super user nor owner of it.
-    pub async fn grant(&self, by: &str, user: &str, grant: Grant) -> Result<()> {
-        self.inner.submit(&Command::Grant { by: by.into(), user: user.into(), grant }).await.map(|_| ())
+    #[inline(never)]
+    pub fn grant<'a>(&'a self, by: &'a str, user: &'a str, grant: Grant) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.inner.submit(&Command::Grant { by: by.into(), user: user.into(), grant }).await.map(|_| ())
+        })
     }
 
     /// REVOKE.
     ///
     /// # Errors
     /// As [`grant`](Self::grant).
-    pub async fn revoke(&self, by: &str, user: &str, grant: Grant) -> Result<()> {
-        self.inner.submit(&Command::Revoke { by: by.into(), user: user.into(), grant }).await.map(|_| ())
+    #[inline(never)]
+    pub fn revoke<'a>(&'a self, by: &'a str, user: &'a str, grant: Grant) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.inner.submit(&Command::Revoke { by: by.into(), user: user.into(), grant }).await.map(|_| ())
+        })
     }
 
     /// ALTER ALL DNODES 'name' 'value', durable and in force at once.
     ///
     /// # Errors
     /// 0x6F09 no such setting, 0x0112 out of range, 0x0303.
-    pub async fn set(&self, by: &str, name: &str, value: &str) -> Result<()> {
-        let name = setting(name)?.name;
-        let not_a_number =
-            || Error::with(Code::OutOfRange, format_args!("{name} '{value}' is not a whole number"));
-        let value = value.trim().parse().map_err(|_| not_a_number())?;
-        self.inner.submit(&Command::Set { by: by.into(), name: name.into(), value }).await.map(|_| ())
+    #[inline(never)]
+    pub fn set<'a>(&'a self, by: &'a str, name: &'a str, value: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let name = setting(name)?.name;
+            let not_a_number =
+                || Error::with(Code::OutOfRange, format_args!("{name} '{value}' is not a whole number"));
+            let value = value.trim().parse().map_err(|_| not_a_number())?;
+            self.inner.submit(&Command::Set { by: by.into(), name: name.into(), value }).await.map(|_| ())
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::{Error, Result};
@@ -50,63 +51,83 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x0303; 0x03E1 topic; 0x7102 definition; 0x7104 exists; 0x7105 unknown; 0x7106 type; 0x7108 limit; 0x03D3 revision.
-    pub async fn change_integration(&self, by: &str, change: IntegrationChange) -> Result<()> {
-        self.inner.submit(&Command::Integration { by: by.into(), change }).await.map(drop)
+    #[inline(never)]
+    pub fn change_integration<'a>(
+        &'a self,
+        by: &'a str,
+        change: IntegrationChange,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(
+            async move { self.inner.submit(&Command::Integration { by: by.into(), change }).await.map(drop) },
+        )
     }
 
     /// Takes in an executor's report. Returns its orders once they differ from the report, or after `wait_ms`.
     ///
     /// # Errors
     /// 0x6F09 if the service id is invalid, or a later process has taken it; 0x0131 at shutdown; not the leader.
-    pub async fn executor_sync(&self, report: Report) -> Result<Orders> {
-        let shared = self.inner.registry().await?;
-        let (service_id, incarnation) = (report.service_id.clone(), report.incarnation);
-        // The session must outlast the wait and the next report's way here.
-        let wait_ms = report.wait_ms.min(report.session_timeout_ms / 2);
-        let delay_ms = report.recalculate_delay_ms;
-        let (has_changed, until_ms) = shared.with(|registry, now_ms| {
-            registry.report(report, now_ms).map(|changed| (changed, now_ms.saturating_add(wait_ms.into())))
-        })?;
-        self.inner.notices.in_term(shared.term, |groups| groups.set_recalculate_delay(&service_id, delay_ms));
-        if has_changed {
-            shared.changed.send_replace(());
-        }
-        let poll = |registry: &mut Registry, metadata: &Metadata, now_ms| match registry.orders(
-            metadata,
-            &service_id,
-            incarnation,
-            now_ms,
-        ) {
-            Ok(answer) => (answer.is_urgent || now_ms >= until_ms).then_some(Ok(answer.orders)),
-            Err(error) => Some(Err(error)),
-        };
-        self.wait_on_registry(&shared, until_ms, poll).await
+    #[inline(never)]
+    pub fn executor_sync(&self, report: Report) -> BoxFuture<'_, Result<Orders>> {
+        Box::pin(async move {
+            let shared = self.inner.registry().await?;
+            let (service_id, incarnation) = (report.service_id.clone(), report.incarnation);
+            // The session must outlast the wait and the next report's way here.
+            let wait_ms = report.wait_ms.min(report.session_timeout_ms / 2);
+            let delay_ms = report.recalculate_delay_ms;
+            let (has_changed, until_ms) = shared.with(|registry, now_ms| {
+                registry
+                    .report(report, now_ms)
+                    .map(|changed| (changed, now_ms.saturating_add(wait_ms.into())))
+            })?;
+            self.inner
+                .notices
+                .in_term(shared.term, |groups| groups.set_recalculate_delay(&service_id, delay_ms));
+            if has_changed {
+                shared.changed.send_replace(());
+            }
+            let poll = |registry: &mut Registry, metadata: &Metadata, now_ms| match registry.orders(
+                metadata,
+                &service_id,
+                incarnation,
+                now_ms,
+            ) {
+                Ok(answer) => (answer.is_urgent || now_ms >= until_ms).then_some(Ok(answer.orders)),
+                Err(error) => Some(Err(error)),
+            };
+            self.wait_on_registry(&shared, until_ms, poll).await
+        })
     }
 
     /// Has one executor check a configuration, and returns its warnings. The caller checks privileges.
     ///
     /// # Errors
     /// The executor's; 0x7101 if none answers in time; 0x03D3 if too many checks are waiting; not the leader.
-    pub async fn check_integration(&self, id: IntegrationId, check: Check) -> Result<Vec<String>> {
-        let shared = self.inner.registry().await?;
-        let timeout_ms = check.timeout_ms.into();
-        let (id, until_ms) = shared.with(|registry, now_ms| {
-            registry.begin_check(id, check, now_ms).map(|id| (id, now_ms.saturating_add(timeout_ms)))
-        })?;
-        let _guard = CheckGuard { shared: &shared, id };
-        shared.changed.send_replace(());
-        self.wait_on_registry(&shared, until_ms, |registry, _, now_ms| registry.check_result(id, now_ms))
-            .await
+    #[inline(never)]
+    pub fn check_integration(&self, id: IntegrationId, check: Check) -> BoxFuture<'_, Result<Vec<String>>> {
+        Box::pin(async move {
+            let shared = self.inner.registry().await?;
+            let timeout_ms = check.timeout_ms.into();
+            let (id, until_ms) = shared.with(|registry, now_ms| {
+                registry.begin_check(id, check, now_ms).map(|id| (id, now_ms.saturating_add(timeout_ms)))
+            })?;
+            let _guard = CheckGuard { shared: &shared, id };
+            shared.changed.send_replace(());
+            self.wait_on_registry(&shared, until_ms, |registry, _, now_ms| registry.check_result(id, now_ms))
+                .await
+        })
     }
 
     /// The live executors and the integrations without one. The caller checks privileges.
     ///
     /// # Errors
     /// Not the leader.
-    pub async fn executors(&self) -> Result<Executors> {
-        let shared = self.inner.registry().await?;
-        let metadata = Arc::clone(&self.watch_metadata().borrow());
-        Ok(shared.with(|registry, now_ms| registry.list(&metadata, now_ms)))
+    #[inline(never)]
+    pub fn executors(&self) -> BoxFuture<'_, Result<Executors>> {
+        Box::pin(async move {
+            let shared = self.inner.registry().await?;
+            let metadata = Arc::clone(&self.watch_metadata().borrow());
+            Ok(shared.with(|registry, now_ms| registry.list(&metadata, now_ms)))
+        })
     }
 
     /// Repeats `poll` after each change until it gives a result, which it must do at `until_ms`.

@@ -36,6 +36,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::{Clock, Code, DatabaseId, DnodeId, Error, Result, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Fsync, Group, GroupOptions, Proposal, Replication, Status};
@@ -144,83 +145,96 @@ impl Mnode {
     ///
     /// # Errors
     /// I/O errors; 0x6F01 damaged, 0x6F02 written by a later release.
-    pub async fn open(
+    #[inline(never)]
+    pub fn open(
         options: MnodeOptions,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         vnodes: Arc<dyn VnodeControl>,
-    ) -> Result<Self> {
-        let snapshot = checkpoint::read(&options, &disk).await?;
-        let (state, start) = snapshot.map_or_else(Default::default, |s| (s.state, Some(s.checkpoint)));
-        let checkpointed = AtomicU64::new(state.applied().0);
-        let notices = Arc::new(Notices::new(options.replication.network.is_some()));
-        let machine = Arc::new(RwLock::new(Machine::new(state, Arc::clone(&notices))));
-        let mut group_options = GroupOptions::new(GROUP, &options.dir);
-        group_options.fsync = options.fsync;
-        // The driver acts on applied state: vnodes must never hear of an intent or an epoch that a power loss can undo.
-        group_options.sync_before_apply = options.fsync == Fsync::BeforeAck;
-        group_options.wal.salt_seed = options.salt_seed;
-        group_options.replication = options.replication.clone();
-        let (group, report) =
-            Group::open(group_options, Arc::clone(&disk), Arc::clone(&clock), Arc::clone(&machine), start)
-                .await?;
-        if let Some(error) = machine.write().failed.take() {
-            return Err(error);
-        }
-        let hasher = Hasher::new(options.password_cost);
-        let inner = Arc::new(Inner {
-            options,
-            disk,
-            clock,
-            vnodes,
-            group,
-            machine,
-            notices,
-            hasher,
-            probes: Probes::default(),
-            checkpointed,
-            checkpointing: tokio::sync::Mutex::default(),
-            checks: AtomicU64::new(0),
-            stale_databases: Mutex::default(),
-            registry: Mutex::default(),
-            report,
-            stop: watch::Sender::new(false),
-            driver: Mutex::default(),
-        });
-        if inner.lead().is_ok() {
-            inner.bootstrap().await?;
-        }
-        Ok(Self { inner })
+    ) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            let snapshot = checkpoint::read(&options, &disk).await?;
+            let (state, start) = snapshot.map_or_else(Default::default, |s| (s.state, Some(s.checkpoint)));
+            let checkpointed = AtomicU64::new(state.applied().0);
+            let notices = Arc::new(Notices::new(options.replication.network.is_some()));
+            let machine = Arc::new(RwLock::new(Machine::new(state, Arc::clone(&notices))));
+            let mut group_options = GroupOptions::new(GROUP, &options.dir);
+            group_options.fsync = options.fsync;
+            // The driver acts on applied state: vnodes must never hear of an intent or an epoch that a power loss can undo.
+            group_options.sync_before_apply = options.fsync == Fsync::BeforeAck;
+            group_options.wal.salt_seed = options.salt_seed;
+            group_options.replication = options.replication.clone();
+            let (group, report) = Group::open(
+                group_options,
+                Arc::clone(&disk),
+                Arc::clone(&clock),
+                Arc::clone(&machine),
+                start,
+            )
+            .await?;
+            if let Some(error) = machine.write().failed.take() {
+                return Err(error);
+            }
+            let hasher = Hasher::new(options.password_cost);
+            let inner = Arc::new(Inner {
+                options,
+                disk,
+                clock,
+                vnodes,
+                group,
+                machine,
+                notices,
+                hasher,
+                probes: Probes::default(),
+                checkpointed,
+                checkpointing: tokio::sync::Mutex::default(),
+                checks: AtomicU64::new(0),
+                stale_databases: Mutex::default(),
+                registry: Mutex::default(),
+                report,
+                stop: watch::Sender::new(false),
+                driver: Mutex::default(),
+            });
+            if inner.lead().is_ok() {
+                inner.bootstrap().await?;
+            }
+            Ok(Self { inner })
+        })
     }
 
     /// Starts the background task. Whenever this replica leads, it finishes interrupted statements and hand-overs and
     /// checks the consumers. Otherwise it only writes checkpoints. Once is enough.
-    #[expect(clippy::unused_async, reason = "it spawns, and so needs a runtime")]
-    pub async fn start(&self) {
-        let mut driver = self.inner.driver.lock();
-        if driver.is_none() {
-            if self.inner.lead().is_ok() {
-                // So that the first assignment after a restart already leaves out damaged vnodes.
-                self.inner.probe_all();
+    #[inline(never)]
+    pub fn start(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut driver = self.inner.driver.lock();
+            if driver.is_none() {
+                if self.inner.lead().is_ok() {
+                    // So that the first assignment after a restart already leaves out damaged vnodes.
+                    self.inner.probe_all();
+                }
+                *driver =
+                    Some(tokio::spawn(leadership::run(Arc::clone(&self.inner), self.inner.stop.subscribe())));
             }
-            *driver =
-                Some(tokio::spawn(leadership::run(Arc::clone(&self.inner), self.inner.stop.subscribe())));
-        }
+        })
     }
 
     /// Stops the driver, writes the snapshot, closes the log. Statements that wait get 0x0131 or end as they do.
     ///
     /// # Errors
     /// I/O errors of snapshot or log. It is closed all the same.
-    pub async fn close(&self) -> Result<()> {
-        self.inner.stop.send_replace(true);
-        let driver = self.inner.driver.lock().take();
-        if let Some(driver) = driver {
-            driver.await.map_err(|e| Error::internal(format_args!("metadata driver: {e}")))?;
-        }
-        self.inner.probes.cancel();
-        let checkpoint = self.inner.checkpoint().await;
-        self.inner.group.close().await.and(checkpoint)
+    #[inline(never)]
+    pub fn close(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.inner.stop.send_replace(true);
+            let driver = self.inner.driver.lock().take();
+            if let Some(driver) = driver {
+                driver.await.map_err(|e| Error::internal(format_args!("metadata driver: {e}")))?;
+            }
+            self.inner.probes.cancel();
+            let checkpoint = self.inner.checkpoint().await;
+            self.inner.group.close().await.and(checkpoint)
+        })
     }
 
     /// This replica's role and the group's members.
@@ -251,24 +265,27 @@ impl Mnode {
     ///
     /// # Errors
     /// [`Code::NotLeader`].
-    pub async fn read_barrier(&self) -> Result<()> {
-        self.inner.read_barrier().await
+    #[inline(never)]
+    pub fn read_barrier(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.inner.read_barrier())
     }
 
     /// Hands leadership to `to`, or to the best reachable voter.
     ///
     /// # Errors
     /// As [`Group::transfer_leader`].
-    pub async fn transfer_leader(&self, to: Option<DnodeId>) -> Result<()> {
-        self.inner.group.transfer_leader(to).await
+    #[inline(never)]
+    pub fn transfer_leader(&self, to: Option<DnodeId>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.inner.group.transfer_leader(to).await })
     }
 
     /// Writes a complete replica directory to `into`. `lost_state` says that the receiver has lost its log or vote.
     ///
     /// # Errors
     /// [`Code::NotLeader`]; I/O errors.
-    pub async fn export(&self, into: &Path, lost_state: bool) -> Result<()> {
-        self.inner.export(into, lost_state).await
+    #[inline(never)]
+    pub fn export<'a>(&'a self, into: &'a Path, lost_state: bool) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.inner.export(into, lost_state))
     }
 
     /// Databases, super tables and topics at this moment: a reference count, no copy.
@@ -317,8 +334,9 @@ impl Mnode {
     ///
     /// # Errors
     /// Of the log.
-    pub async fn tick(&self) -> Result<()> {
-        self.inner.tick(self.inner.lead()?).await
+    #[inline(never)]
+    pub fn tick(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.inner.tick(self.inner.lead()?).await })
     }
 
     /// Time between two checks of consumers: `mqRebalanceInterval`.
@@ -331,8 +349,9 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x0131 when closed.
-    pub async fn settled(&self) -> Result<()> {
-        self.inner.settled().await
+    #[inline(never)]
+    pub fn settled(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.inner.settled())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Users: made, changed, authenticated.
 
+use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 
 use super::password::{DEFAULT_PASSWORD, check_password};
@@ -13,76 +14,122 @@ impl Mnode {
     ///
     /// # Errors
     /// 0x2611, 0x2610, 0x2648, 0x0353 password; 0x0207, 0x2610 name; 0x0350 exists; 0x0303.
-    pub async fn create_user(
-        &self,
-        by: &str,
-        name: &str,
-        password: &str,
+    #[inline(never)]
+    pub fn create_user<'a>(
+        &'a self,
+        by: &'a str,
+        name: &'a str,
+        password: &'a str,
         sysinfo: bool,
         createdb: bool,
-    ) -> Result<()> {
-        let make = |hash| Command::CreateUser { by: by.into(), name: name.into(), hash, sysinfo, createdb };
-        // Before the slow hash; checked again when it is applied.
-        self.inner.check(&make(String::new())).await?;
-        let hash = self.inner.new_hash(password).await?;
-        self.inner.submit(&make(hash)).await.map(|_| ())
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let make =
+                |hash| Command::CreateUser { by: by.into(), name: name.into(), hash, sysinfo, createdb };
+            // Before the slow hash; checked again when it is applied.
+            self.inner.check(&make(String::new())).await?;
+            let hash = self.inner.new_hash(password).await?;
+            self.inner.submit(&make(hash)).await.map(|_| ())
+        })
     }
 
     /// ALTER USER: each part that is given. Everybody may change their own password.
     ///
     /// # Errors
     /// 0x0351 unknown; those of a password; 0x0200 restricting root; 0x0303.
-    pub async fn alter_user(
-        &self,
-        by: &str,
-        name: &str,
-        password: Option<&str>,
+    #[inline(never)]
+    pub fn alter_user<'a>(
+        &'a self,
+        by: &'a str,
+        name: &'a str,
+        password: Option<&'a str>,
         enable: Option<bool>,
         sysinfo: Option<bool>,
         createdb: Option<bool>,
-    ) -> Result<()> {
-        let make =
-            |hash| Command::AlterUser { by: by.into(), name: name.into(), hash, enable, sysinfo, createdb };
-        self.inner.check(&make(password.map(str::to_owned))).await?;
-        let hash = match password {
-            Some(password) => Some(self.inner.new_hash(password).await?),
-            None => None,
-        };
-        self.inner.submit(&make(hash)).await.map(|_| ())
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let make = |hash| Command::AlterUser {
+                by: by.into(),
+                name: name.into(),
+                hash,
+                enable,
+                sysinfo,
+                createdb,
+            };
+            self.inner.check(&make(password.map(str::to_owned))).await?;
+            let hash = match password {
+                Some(password) => Some(self.inner.new_hash(password).await?),
+                None => None,
+            };
+            self.inner.submit(&make(hash)).await.map(|_| ())
+        })
     }
 
     /// DROP USER. What the user owned is root's.
     ///
     /// # Errors
     /// 0x0351 unknown; 0x0200 root; 0x0303.
-    pub async fn drop_user(&self, by: &str, name: &str, if_exists: bool) -> Result<DdlOutcome> {
-        let outcome =
-            self.inner.submit(&Command::DropUser { by: by.into(), name: name.into(), if_exists }).await?;
-        Ok(if outcome.unchanged { DdlOutcome::Unchanged } else { DdlOutcome::Done })
+    #[inline(never)]
+    pub fn drop_user<'a>(
+        &'a self,
+        by: &'a str,
+        name: &'a str,
+        if_exists: bool,
+    ) -> BoxFuture<'a, Result<DdlOutcome>> {
+        Box::pin(async move {
+            let outcome =
+                self.inner.submit(&Command::DropUser { by: by.into(), name: name.into(), if_exists }).await?;
+            Ok(if outcome.unchanged { DdlOutcome::Unchanged } else { DdlOutcome::Done })
+        })
     }
 
     /// CREATE TOKEN, for oneself or as a super user.
     ///
     /// # Errors
     /// [`Code::TokenExists`], [`Code::UserNotExist`], [`Code::OutOfRange`], [`Code::NoPrivilege`].
-    pub async fn create_token(&self, by: &str, spec: TokenSpec) -> Result<()> {
-        self.inner.submit(&Command::CreateToken { by: by.into(), spec }).await.map(drop)
+    #[inline(never)]
+    pub fn create_token<'a>(&'a self, by: &'a str, spec: TokenSpec) -> BoxFuture<'a, Result<()>> {
+        Box::pin(
+            async move { self.inner.submit(&Command::CreateToken { by: by.into(), spec }).await.map(drop) },
+        )
     }
 
     /// ALTER TOKEN.
     ///
     /// # Errors
     /// [`Code::TokenNotExist`], [`Code::OutOfRange`].
-    pub async fn alter_token(&self, by: &str, name: &str, options: TokenOptions) -> Result<()> {
-        self.inner.submit(&Command::AlterToken { by: by.into(), name: name.into(), options }).await.map(drop)
+    #[inline(never)]
+    pub fn alter_token<'a>(
+        &'a self,
+        by: &'a str,
+        name: &'a str,
+        options: TokenOptions,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.inner
+                .submit(&Command::AlterToken { by: by.into(), name: name.into(), options })
+                .await
+                .map(drop)
+        })
     }
 
     /// DROP TOKEN.
     ///
     /// # Errors
     /// [`Code::TokenNotExist`].
-    pub async fn drop_token(&self, by: &str, name: &str, if_exists: bool) -> Result<()> {
-        self.inner.submit(&Command::DropToken { by: by.into(), name: name.into(), if_exists }).await.map(drop)
+    #[inline(never)]
+    pub fn drop_token<'a>(
+        &'a self,
+        by: &'a str,
+        name: &'a str,
+        if_exists: bool,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.inner
+                .submit(&Command::DropToken { by: by.into(), name: name.into(), if_exists })
+                .await
+                .map(drop)
+        })
     }
 
     /// Changes MQTT devices, mappings or grants, as a super user.
@@ -90,28 +137,35 @@ impl Mnode {
     /// # Errors
     /// [`Code::MqttExists`], [`Code::MqttNotExist`], [`Code::MqttLimit`], [`Code::NoPrivilege`], or an unknown
     /// database or user.
-    pub async fn change_mqtt(&self, by: &str, change: MqttChange) -> Result<()> {
-        self.inner.submit(&Command::Mqtt { by: by.into(), change }).await.map(drop)
+    #[inline(never)]
+    pub fn change_mqtt<'a>(&'a self, by: &'a str, change: MqttChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.inner.submit(&Command::Mqtt { by: by.into(), change }).await.map(drop) })
     }
 
     /// Checks a login. Slow on purpose (tens of milliseconds, off the async threads): keep the session.
     ///
     /// # Errors
     /// 0x0357 unknown user or wrong password, which an answer does not tell apart; 0x0315 disabled.
-    pub async fn authenticate(&self, name: &str, password: &str) -> Result<User> {
-        let user = self.inner.read(|state| state.user(name).cloned().ok());
-        let verified = self.inner.hasher.verify(password, user.as_ref().map(|u| u.hash.clone())).await?;
-        let user = user.filter(|_| verified).ok_or_else(|| Error::of(Code::AuthFailure))?;
-        if user.enable { Ok(user) } else { Err(Error::of(Code::UserDisabled)) }
+    #[inline(never)]
+    pub fn authenticate<'a>(&'a self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<User>> {
+        Box::pin(async move {
+            let user = self.inner.read(|state| state.user(name).cloned().ok());
+            let verified = self.inner.hasher.verify(password, user.as_ref().map(|u| u.hash.clone())).await?;
+            let user = user.filter(|_| verified).ok_or_else(|| Error::of(Code::AuthFailure))?;
+            if user.enable { Ok(user) } else { Err(Error::of(Code::UserDisabled)) }
+        })
     }
 
     /// Whether `root` still has [`DEFAULT_PASSWORD`]: a listener beyond loopback is refused then. Slow like a login.
     ///
     /// # Errors
     /// Internal ones only.
-    pub async fn root_has_default_password(&self) -> Result<bool> {
-        let hash = self.inner.read(|state| state.user(ROOT).ok().map(|u| u.hash.clone()));
-        self.inner.hasher.verify(DEFAULT_PASSWORD, hash).await
+    #[inline(never)]
+    pub fn root_has_default_password(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let hash = self.inner.read(|state| state.user(ROOT).ok().map(|u| u.hash.clone()));
+            self.inner.hasher.verify(DEFAULT_PASSWORD, hash).await
+        })
     }
 }
 

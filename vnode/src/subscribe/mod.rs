@@ -30,6 +30,7 @@ mod types;
 use std::fmt;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Code, Error, Result, Version};
 use tokio::sync::watch;
 use wal::Watermark;
@@ -116,25 +117,28 @@ impl Subscription {
     ///
     /// # Errors
     /// Those of [`read`](Self::read), and damaged data files.
-    pub async fn next_read(&mut self, deadline_ns: i64) -> Result<Read> {
-        self.check_serving()?;
-        while let Some(snapshot) = &mut self.snapshot {
-            match snapshot.read().await? {
-                Next::Read(read) => return Ok(read),
-                Next::Finished => self.snapshot = None,
-                Next::Reopen(request) => {
-                    self.snapshot = SnapshotReader::open(&self.shared, &request).await?;
-                    if let Some(snapshot) = &self.snapshot {
-                        self.core.seek(snapshot.version());
+    #[inline(never)]
+    pub fn next_read(&mut self, deadline_ns: i64) -> BoxFuture<'_, Result<Read>> {
+        Box::pin(async move {
+            self.check_serving()?;
+            while let Some(snapshot) = &mut self.snapshot {
+                match snapshot.read().await? {
+                    Next::Read(read) => return Ok(read),
+                    Next::Finished => self.snapshot = None,
+                    Next::Reopen(request) => {
+                        self.snapshot = SnapshotReader::open(&self.shared, &request).await?;
+                        if let Some(snapshot) = &self.snapshot {
+                            self.core.seek(snapshot.version());
+                        }
                     }
                 }
             }
-        }
-        let read = self.read(deadline_ns)?;
-        if let Some(hold) = &mut self.hold {
-            hold.note(&self.shared.replica, &read);
-        }
-        Ok(read)
+            let read = self.read(deadline_ns)?;
+            if let Some(hold) = &mut self.hold {
+                hold.note(&self.shared.replica, &read);
+            }
+            Ok(read)
+        })
     }
 
     /// Reads the WAL until a batch is complete, the last applied record is reached, or the vnode's clock reaches
@@ -158,18 +162,21 @@ impl Subscription {
 
     /// Waits until a record is applied after the last [`read`](Self::read), the vnode closes, or it stops leading.
     /// Wake-ups cannot be missed; see [`Watermark`]. Cancel-safe.
-    pub async fn ready(&mut self) {
-        if *self.closing.borrow_and_update() {
-            return;
-        }
-        let (status, group) = (&mut self.status, &self.shared.replica.group);
-        let deposed = async { while group.serving_term().is_ok() && status.changed().await.is_ok() {} };
-        tokio::select! {
-            biased;
-            _ = self.closing.changed() => {}
-            () = deposed => {}
-            () = self.applied.passed(self.core.seen()) => {}
-        }
+    #[inline(never)]
+    pub fn ready(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if *self.closing.borrow_and_update() {
+                return;
+            }
+            let (status, group) = (&mut self.status, &self.shared.replica.group);
+            let deposed = async { while group.serving_term().is_ok() && status.changed().await.is_ok() {} };
+            tokio::select! {
+                biased;
+                _ = self.closing.changed() => {}
+                () = deposed => {}
+                () = self.applied.passed(self.core.seen()) => {}
+            }
+        })
     }
 }
 

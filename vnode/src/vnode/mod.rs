@@ -10,6 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use datafusion::physical_plan::SendableRecordBatchStream;
+use futures::future::BoxFuture;
 use model::{
     Clock, DatabaseInfo, Error, Origin, Result, StableInfo, TableInfo, TableUid, TopicId, Version, VgroupId,
 };
@@ -65,68 +66,71 @@ impl Vnode {
     /// # Errors
     /// I/O errors; [`Code::Damaged`](model::Code::Damaged) if stored data is corrupt;
     /// [`Code::NewerFormat`](model::Code::NewerFormat) if a later release wrote it.
-    pub async fn open(
+    #[inline(never)]
+    pub fn open(
         options: VnodeOptions,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
-    ) -> Result<Arc<Self>> {
-        let wal = options.database.options.wal;
-        let loading = Loading::new(&options, &disk);
-        let loaded = blocking(move || loading.load()).await?;
-        let state = Arc::new(RwLock::new(loaded.state));
-        let mut group_options = GroupOptions::new(options.vgroup.0, &options.dir).with_wal(&wal);
-        group_options.wal.salt_seed = clock.now_ns().cast_unsigned() ^ u64::from(options.vgroup.0);
-        group_options.wal.reserved_versions = RESERVED_VERSIONS;
-        group_options.replication = options.replication;
-        let opened = Group::open(
-            group_options,
-            Arc::clone(&disk),
-            Arc::clone(&clock),
-            Arc::clone(&state),
-            loaded.checkpoint,
-        )
-        .await?;
-        let (group, report) = opened;
-        if let Some(torn) = &report.torn {
-            tracing::warn!(vgroup = %options.vgroup, ?torn, "truncated a torn write at the end of the WAL");
-        }
-        if let Some(fault) = state.read().fault() {
-            return Err(fault.clone());
-        }
-        let group = Arc::new(group);
-        let (database, vgroup) = (options.database, options.vgroup);
-        let flush_trigger = Arc::clone(&state.read().flush_trigger);
-        let proposer = Arc::new(Proposer::new(
-            vgroup,
-            database,
-            Arc::clone(&group),
-            Arc::clone(&state),
-            Arc::clone(&clock),
-            Arc::clone(&flush_trigger),
-        ));
-        let (memory, closing) = (options.memory, watch::Sender::new(false));
-        let replica = Arc::new(Replica { vgroup, group, state, proposer, disk, clock, memory, closing });
-        let checkpoints = Arc::new(loaded.checkpoints);
-        checkpoints.remove_orphans(&replica).await;
-        let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
-        let cache_loader = LastCacheLoader::start(Arc::clone(&replica));
-        let maintenance = Maintenance::start(
-            Arc::clone(&replica),
-            Arc::clone(&checkpoints),
-            Arc::clone(&compactor),
-            flush_trigger,
-        );
-        Ok(Arc::new(Self {
-            vgroup,
-            planner: ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader)),
-            replica,
-            checkpoints,
-            topics: Arc::default(),
-            findings: Arc::new(Findings::new(vgroup)),
-            maintenance,
-            compactor,
-            cache_loader,
-        }))
+    ) -> BoxFuture<'static, Result<Arc<Self>>> {
+        Box::pin(async move {
+            let wal = options.database.options.wal;
+            let loading = Loading::new(&options, &disk);
+            let loaded = blocking(move || loading.load()).await?;
+            let state = Arc::new(RwLock::new(loaded.state));
+            let mut group_options = GroupOptions::new(options.vgroup.0, &options.dir).with_wal(&wal);
+            group_options.wal.salt_seed = clock.now_ns().cast_unsigned() ^ u64::from(options.vgroup.0);
+            group_options.wal.reserved_versions = RESERVED_VERSIONS;
+            group_options.replication = options.replication;
+            let opened = Group::open(
+                group_options,
+                Arc::clone(&disk),
+                Arc::clone(&clock),
+                Arc::clone(&state),
+                loaded.checkpoint,
+            )
+            .await?;
+            let (group, report) = opened;
+            if let Some(torn) = &report.torn {
+                tracing::warn!(vgroup = %options.vgroup, ?torn, "truncated a torn write at the end of the WAL");
+            }
+            if let Some(fault) = state.read().fault() {
+                return Err(fault.clone());
+            }
+            let group = Arc::new(group);
+            let (database, vgroup) = (options.database, options.vgroup);
+            let flush_trigger = Arc::clone(&state.read().flush_trigger);
+            let proposer = Arc::new(Proposer::new(
+                vgroup,
+                database,
+                Arc::clone(&group),
+                Arc::clone(&state),
+                Arc::clone(&clock),
+                Arc::clone(&flush_trigger),
+            ));
+            let (memory, closing) = (options.memory, watch::Sender::new(false));
+            let replica = Arc::new(Replica { vgroup, group, state, proposer, disk, clock, memory, closing });
+            let checkpoints = Arc::new(loaded.checkpoints);
+            checkpoints.remove_orphans(&replica).await;
+            let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
+            let cache_loader = LastCacheLoader::start(Arc::clone(&replica));
+            let maintenance = Maintenance::start(
+                Arc::clone(&replica),
+                Arc::clone(&checkpoints),
+                Arc::clone(&compactor),
+                flush_trigger,
+            );
+            Ok(Arc::new(Self {
+                vgroup,
+                planner: ScanPlanner::new(Arc::clone(&replica), Arc::clone(&cache_loader)),
+                replica,
+                checkpoints,
+                topics: Arc::default(),
+                findings: Arc::new(Findings::new(vgroup)),
+                maintenance,
+                compactor,
+                cache_loader,
+            }))
+        })
     }
 
     /// The vgroup that this vnode belongs to.
@@ -186,72 +190,84 @@ impl Vnode {
         self.queue_write(Some(term), Some(id), request.borrow()).await
     }
 
-    async fn queue_write(
-        &self,
+    #[inline(never)]
+    fn queue_write<'a>(
+        &'a self,
         term: Option<u64>,
         id: Option<WriteId>,
-        request: &WriteRequest,
-    ) -> Result<PendingWrite> {
-        self.serving_term()?;
-        // Refusing an applied write for lack of memory would make its client send a second copy.
-        if id.is_none_or(|id| self.replica.state.read().producers.status(id) == WriteStatus::New) {
-            self.maintenance.wait_for_memory().await?;
-        }
-        let _foreground = self.replica.memory.scheduler.foreground().enter();
-        let flight = self.replica.proposer.write(term, id, request).await?;
-        Ok(PendingWrite { vgroup: self.vgroup, flight, affected_rows: request.rows() })
+        request: &'a WriteRequest,
+    ) -> BoxFuture<'a, Result<PendingWrite>> {
+        Box::pin(async move {
+            self.serving_term()?;
+            // Refusing an applied write for lack of memory would make its client send a second copy.
+            if id.is_none_or(|id| self.replica.state.read().producers.status(id) == WriteStatus::New) {
+                self.maintenance.wait_for_memory().await?;
+            }
+            let _foreground = self.replica.memory.scheduler.foreground().enter();
+            let flight = self.replica.proposer.write(term, id, request).await?;
+            Ok(PendingWrite { vgroup: self.vgroup, flight, affected_rows: request.rows() })
+        })
     }
 
     /// Creates, drops or alters tables of this vnode. Returns `None` if nothing changed.
     ///
     /// # Errors
     /// See the variants of [`TableDdl`].
-    pub async fn define(&self, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {
-        let must_sync = ddl.assigns_column_ids();
-        let check = |state: &VnodeState, context: &propose::Context, overlay: &mut propose::Overlay| {
-            let checked = propose::ddl::tables(state, context, overlay, ddl);
-            Ok(checked?.map(|checked| checked.brought_by(origin)))
-        };
-        if must_sync {
-            self.replica.proposer.durable(check).await
-        } else {
-            self.replica.proposer.exclusive(check).await
-        }
+    #[inline(never)]
+    pub fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<Option<Version>>> {
+        Box::pin(async move {
+            let must_sync = ddl.assigns_column_ids();
+            let check = |state: &VnodeState, context: &propose::Context, overlay: &mut propose::Overlay| {
+                let checked = propose::ddl::tables(state, context, overlay, ddl);
+                Ok(checked?.map(|checked| checked.brought_by(origin)))
+            };
+            if must_sync {
+                self.replica.proposer.durable(check).await
+            } else {
+                self.replica.proposer.exclusive(check).await
+            }
+        })
     }
 
     /// Deletes rows. The range is first narrowed to the existing rows, and consumers see the narrowed range.
     ///
     /// # Errors
     /// The table does not exist.
-    pub async fn delete(&self, request: DeleteRequest) -> Result<DeleteOutcome> {
-        self.read_barrier().await?;
-        let context = self.replica.proposer.context(self.serving_term()?);
-        let plan = propose::delete::plan(&self.replica.state.read(), &context, request.target)?;
-        let found = self.planner.count_rows(&plan, request.range).await?;
-        let range = found.range.unwrap_or(request.range);
-        let check = |state: &VnodeState, context: &propose::Context, _| {
-            context.check_not_sealed(state)?;
-            context.check_fence(state, request.fence)?;
-            plan.checked(range, request.origin)
-        };
-        let version = self.replica.proposer.pipelined(check).await?;
-        let version = version.unwrap_or_else(|| self.replica.state.read().applied());
-        Ok(DeleteOutcome { version, affected_rows: found.rows })
+    #[inline(never)]
+    pub fn delete(&self, request: DeleteRequest) -> BoxFuture<'_, Result<DeleteOutcome>> {
+        Box::pin(async move {
+            self.read_barrier().await?;
+            let context = self.replica.proposer.context(self.serving_term()?);
+            let plan = propose::delete::plan(&self.replica.state.read(), &context, request.target)?;
+            let found = self.planner.count_rows(&plan, request.range).await?;
+            let range = found.range.unwrap_or(request.range);
+            let check = |state: &VnodeState, context: &propose::Context, _| {
+                context.check_not_sealed(state)?;
+                context.check_fence(state, request.fence)?;
+                plan.checked(range, request.origin)
+            };
+            let version = self.replica.proposer.pipelined(check).await?;
+            let version = version.unwrap_or_else(|| self.replica.state.read().applied());
+            Ok(DeleteOutcome { version, affected_rows: found.rows })
+        })
     }
 
     /// Applies a super table change from the mnode. Idempotent: returns `None` if it was already applied.
     ///
     /// # Errors
     /// WAL errors.
-    pub async fn apply_stable(&self, ddl: StableDdl, origin: Origin) -> Result<Option<Version>> {
-        let check = |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
-            let checked = propose::ddl::stable(state, ddl)?;
-            if checked.is_some() {
-                context.check_not_sealed(state)?;
-            }
-            Ok(checked.map(|checked| checked.brought_by(origin)))
-        };
-        self.replica.proposer.durable(check).await
+    #[inline(never)]
+    pub fn apply_stable(&self, ddl: StableDdl, origin: Origin) -> BoxFuture<'_, Result<Option<Version>>> {
+        Box::pin(async move {
+            let check = |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
+                let checked = propose::ddl::stable(state, ddl)?;
+                if checked.is_some() {
+                    context.check_not_sealed(state)?;
+                }
+                Ok(checked.map(|checked| checked.brought_by(origin)))
+            };
+            self.replica.proposer.durable(check).await
+        })
     }
 
     /// Updates a super table to its catalog definition if the WAL has lost records of it. Does nothing to a sealed
@@ -259,43 +275,50 @@ impl Vnode {
     ///
     /// # Errors
     /// WAL errors.
-    pub async fn restore_stable(&self, stable: &StableInfo) -> Result<()> {
-        if self.sealed_at().is_some() {
-            return Ok(());
-        }
-        let known = self.replica.state.read().stables.named(&stable.name).cloned();
-        match known {
-            Some(known) if known.uid == stable.uid && known.schema.version < stable.schema.version => {
-                for change in propose::schema_diff::changes(&known.schema, &stable.schema) {
-                    let record = MetaRecord::AlterStable { stable: stable.clone(), change };
-                    let check = |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
-                        context.check_not_sealed(state).and_then(|()| propose::ddl::meta(&record))
-                    };
-                    self.replica.proposer.exclusive(check).await?;
-                }
-                self.replica.proposer.sync().await
+    #[inline(never)]
+    pub fn restore_stable<'a>(&'a self, stable: &'a StableInfo) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if self.sealed_at().is_some() {
+                return Ok(());
             }
-            Some(known) if known.uid >= stable.uid => Ok(()),
-            replaced => {
-                if let Some(replaced) = replaced {
-                    self.apply_stable(StableDdl::Drop { uid: replaced.uid }, Origin::Client).await?;
+            let known = self.replica.state.read().stables.named(&stable.name).cloned();
+            match known {
+                Some(known) if known.uid == stable.uid && known.schema.version < stable.schema.version => {
+                    for change in propose::schema_diff::changes(&known.schema, &stable.schema) {
+                        let record = MetaRecord::AlterStable { stable: stable.clone(), change };
+                        let check =
+                            |state: &VnodeState, context: &propose::Context, _: &mut propose::Overlay| {
+                                context.check_not_sealed(state).and_then(|()| propose::ddl::meta(&record))
+                            };
+                        self.replica.proposer.exclusive(check).await?;
+                    }
+                    self.replica.proposer.sync().await
                 }
-                self.apply_stable(StableDdl::Create(stable.clone()), Origin::Client).await.map(drop)
+                Some(known) if known.uid >= stable.uid => Ok(()),
+                replaced => {
+                    if let Some(replaced) = replaced {
+                        self.apply_stable(StableDdl::Drop { uid: replaced.uid }, Origin::Client).await?;
+                    }
+                    self.apply_stable(StableDdl::Create(stable.clone()), Origin::Client).await.map(drop)
+                }
             }
-        }
+        })
     }
 
     /// Applies a topic change from the mnode. Idempotent: returns `None` if it was already applied.
     ///
     /// # Errors
     /// WAL errors.
-    pub async fn apply_topic(&self, ddl: TopicDdl) -> Result<Option<Version>> {
-        let (id, is_drop) = ddl.topic();
-        let applied =
-            self.replica.proposer.exclusive(|state, _, _| propose::control::topic(state, ddl)).await?;
-        self.findings.topic_changed(id, is_drop, applied.is_some());
-        self.replica.proposer.sync().await?;
-        Ok(applied)
+    #[inline(never)]
+    pub fn apply_topic(&self, ddl: TopicDdl) -> BoxFuture<'_, Result<Option<Version>>> {
+        Box::pin(async move {
+            let (id, is_drop) = ddl.topic();
+            let applied =
+                self.replica.proposer.exclusive(|state, _, _| propose::control::topic(state, ddl)).await?;
+            self.findings.topic_changed(id, is_drop, applied.is_some());
+            self.replica.proposer.sync().await?;
+            Ok(applied)
+        })
     }
 
     /// Sets the consumer that owns this vgroup for a topic and group. Once this returns, the previous owner's reads
@@ -303,8 +326,11 @@ impl Vnode {
     ///
     /// # Errors
     /// WAL errors.
-    pub async fn set_owner(&self, change: OwnerChange) -> Result<Option<Version>> {
-        self.replica.proposer.durable(|state, _, _| propose::control::owner(state, change)).await
+    #[inline(never)]
+    pub fn set_owner(&self, change: OwnerChange) -> BoxFuture<'_, Result<Option<Version>>> {
+        Box::pin(async move {
+            self.replica.proposer.durable(|state, _, _| propose::control::owner(state, change)).await
+        })
     }
 
     /// Commits an offset, as durably as the database's WAL level requires. Also succeeds if this commit, or a later
@@ -313,39 +339,50 @@ impl Vnode {
     /// # Errors
     /// [`Code::ConsumerMismatch`](model::Code::ConsumerMismatch) if the consumer does not own the vgroup in this
     /// epoch; [`Code::OffsetOutOfRange`](model::Code::OffsetOutOfRange) if the offset is past the end of the WAL.
-    pub async fn commit(&self, request: CommitRequest) -> Result<()> {
-        let CommitRequest { offset, keep, .. } = request;
-        if request.snapshot == Some(SnapshotCommit::Begin) {
-            let begin = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
-                propose::control::commit(state, request, true)
-            };
-            let begun = self.replica.proposer.durable(begin).await?;
-            if let Some(version) = begun.filter(|_| keep) {
-                self.maintenance.keep_from(version);
+    #[inline(never)]
+    pub fn commit(&self, request: CommitRequest) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let CommitRequest { offset, keep, .. } = request;
+            if request.snapshot == Some(SnapshotCommit::Begin) {
+                let begin = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
+                    propose::control::commit(state, request, true)
+                };
+                let begun = self.replica.proposer.durable(begin).await?;
+                if let Some(version) = begun.filter(|_| keep) {
+                    self.maintenance.keep_from(version);
+                }
+                return Ok(());
             }
-            return Ok(());
-        }
-        let commit =
-            |state: &VnodeState, _: &propose::Context, quiet| propose::control::commit(state, request, quiet);
-        let committed = self.replica.proposer.pipelined(commit).await?;
-        // A late retry must not move the keep version.
-        if keep && committed.is_some() {
-            self.maintenance.keep_from(offset);
-        }
-        Ok(())
+            let commit = |state: &VnodeState, _: &propose::Context, quiet| {
+                propose::control::commit(state, request, quiet)
+            };
+            let committed = self.replica.proposer.pipelined(commit).await?;
+            // A late retry must not move the keep version.
+            if keep && committed.is_some() {
+                self.maintenance.keep_from(offset);
+            }
+            Ok(())
+        })
     }
 
     /// Removes a group's offset, owner and start position for one topic. Idempotent.
     ///
     /// # Errors
     /// WAL errors.
-    pub async fn drop_group(&self, topic: TopicId, group: &str) -> Result<Option<Version>> {
-        let drop = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
-            propose::control::drop_group(state, topic, group)
-        };
-        let dropped = self.replica.proposer.durable(drop).await?;
-        self.findings.forget_group(topic, group);
-        Ok(dropped)
+    #[inline(never)]
+    pub fn drop_group<'a>(
+        &'a self,
+        topic: TopicId,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Version>>> {
+        Box::pin(async move {
+            let drop = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
+                propose::control::drop_group(state, topic, group)
+            };
+            let dropped = self.replica.proposer.durable(drop).await?;
+            self.findings.forget_group(topic, group);
+            Ok(dropped)
+        })
     }
 
     // ------------------------------------------------------------------------------------------------ look-ups
@@ -481,9 +518,12 @@ impl Vnode {
     ///
     /// # Errors
     /// If the WAL cannot be read.
-    pub async fn since(&self, time_ns: i64) -> Result<Since> {
-        let replica = Arc::clone(&self.replica);
-        blocking(move || find_since(&replica, time_ns)).await
+    #[inline(never)]
+    pub fn since(&self, time_ns: i64) -> BoxFuture<'_, Result<Since>> {
+        Box::pin(async move {
+            let replica = Arc::clone(&self.replica);
+            blocking(move || find_since(&replica, time_ns)).await
+        })
     }
 
     /// The lag of a group that resumes at `position`.
@@ -503,26 +543,30 @@ impl Vnode {
     ///
     /// # Errors
     /// If the WAL cannot be read.
-    pub async fn oldest_unread_ns(
-        &self,
+    #[inline(never)]
+    pub fn oldest_unread_ns<'a>(
+        &'a self,
         topic: TopicId,
-        group: &str,
+        group: &'a str,
         position: Version,
-    ) -> Result<Option<i64>> {
-        let log = self.replica.group.log();
-        let first = self.findings.unread_from(&(topic, group.to_owned()), position).max(log.first_version());
-        let (mut reader, end) = (log.reader(first), self.shown_end());
-        blocking(move || {
-            // The group's own commit often comes first, and can be much older than the next row.
-            for _ in 0..SKIPPED_RECORDS_MAX {
-                match reader.next().map_err(Error::internal)?.filter(|record| record.version < end) {
-                    Some(record) if !matches!(record.kind, Kind::Data | Kind::Meta | Kind::Delete) => {}
-                    found => return Ok(found.map(|record| record.time_ns)),
+    ) -> BoxFuture<'a, Result<Option<i64>>> {
+        Box::pin(async move {
+            let log = self.replica.group.log();
+            let first =
+                self.findings.unread_from(&(topic, group.to_owned()), position).max(log.first_version());
+            let (mut reader, end) = (log.reader(first), self.shown_end());
+            blocking(move || {
+                // The group's own commit often comes first, and can be much older than the next row.
+                for _ in 0..SKIPPED_RECORDS_MAX {
+                    match reader.next().map_err(Error::internal)?.filter(|record| record.version < end) {
+                        Some(record) if !matches!(record.kind, Kind::Data | Kind::Meta | Kind::Delete) => {}
+                        found => return Ok(found.map(|record| record.time_ns)),
+                    }
                 }
-            }
-            Ok(reader.next_identity().map_err(Error::internal)?.map(|record| record.time_ns))
+                Ok(reader.next_identity().map_err(Error::internal)?.map(|record| record.time_ns))
+            })
+            .await
         })
-        .await
     }
 
     /// Whether this vnode has the table that a topic reads. Also true for topics over many tables and for unknown
@@ -557,14 +601,17 @@ impl Vnode {
     /// [`Code::ConsumerMismatch`](model::Code::ConsumerMismatch) if the consumer is not the owner in this epoch;
     /// [`Code::TopicNotExist`](model::Code::TopicNotExist);
     /// [`Code::NoCommittedOffset`](model::Code::NoCommittedOffset) for `none` without an offset.
-    pub async fn subscribe(self: &Arc<Self>, request: SubscribeRequest) -> Result<Subscription> {
-        Subscription::open(
-            Arc::clone(&self.replica),
-            Arc::clone(&self.topics),
-            Arc::clone(&self.findings),
-            request,
-        )
-        .await
+    #[inline(never)]
+    pub fn subscribe(self: &Arc<Self>, request: SubscribeRequest) -> BoxFuture<'_, Result<Subscription>> {
+        Box::pin(async move {
+            Subscription::open(
+                Arc::clone(&self.replica),
+                Arc::clone(&self.topics),
+                Arc::clone(&self.findings),
+                request,
+            )
+            .await
+        })
     }
 
     // ---------------------------------------------------------------------------------------------- maintenance
@@ -573,9 +620,12 @@ impl Vnode {
     ///
     /// # Errors
     /// I/O errors. Nothing is lost, and the next flush retries.
-    pub async fn flush(&self) -> Result<()> {
-        let maintenance = Arc::clone(&self.maintenance);
-        uncancellable(async move { maintenance.flush().await }).await
+    #[inline(never)]
+    pub fn flush(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let maintenance = Arc::clone(&self.maintenance);
+            uncancellable(async move { maintenance.flush().await }).await
+        })
     }
 
     /// Flushes, then compacts each bucket that overlaps `time` into one file without deleted rows. Returns early
@@ -583,9 +633,16 @@ impl Vnode {
     ///
     /// # Errors
     /// I/O errors, or `Damaged` with the file name. Finished buckets stay compacted.
-    pub async fn compact(&self, time: TimeRange, progress: &Arc<CompactionProgress>) -> Result<()> {
-        self.flush().await?;
-        self.compactor.compact_scope(CompactionScope::All(time), progress).await
+    #[inline(never)]
+    pub fn compact<'a>(
+        &'a self,
+        time: TimeRange,
+        progress: &'a Arc<CompactionProgress>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.flush().await?;
+            self.compactor.compact_scope(CompactionScope::All(time), progress).await
+        })
     }
 
     /// Rolls and deletes WAL segments that are due, and removes files older than KEEP. Flushes if expired segments
@@ -594,41 +651,53 @@ impl Vnode {
     ///
     /// # Errors
     /// I/O errors.
-    pub async fn tick(&self) -> Result<()> {
-        let maintenance = Arc::clone(&self.maintenance);
-        uncancellable(async move { maintenance.tick().await }).await
+    #[inline(never)]
+    pub fn tick(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let maintenance = Arc::clone(&self.maintenance);
+            uncancellable(async move { maintenance.tick().await }).await
+        })
     }
 
     /// TRIM DATABASE .. WAL: deletes expired segments, including those that the keep version retains.
     ///
     /// # Errors
     /// I/O errors.
-    pub async fn trim_wal(&self) -> Result<()> {
-        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
-        uncancellable(async move { checkpoints.trim_log(&replica).await }).await
+    #[inline(never)]
+    pub fn trim_wal(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+            uncancellable(async move { checkpoints.trim_log(&replica).await }).await
+        })
     }
 
     /// Ends waiting readers, finishes in-flight requests, flushes and syncs the WAL. Idempotent.
     ///
     /// # Errors
     /// I/O errors. The vnode is closed regardless, and acknowledged writes are in the WAL.
-    pub async fn close(&self) -> Result<()> {
-        self.stop_tasks().await;
-        self.replica.proposer.finish().await;
-        let flushed = if self.replica.group.failure().is_none() { self.flush().await } else { Ok(()) };
-        let closed = self.replica.group.close().await;
-        flushed.and(closed)
+    #[inline(never)]
+    pub fn close(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.stop_tasks().await;
+            self.replica.proposer.finish().await;
+            let flushed = if self.replica.group.failure().is_none() { self.flush().await } else { Ok(()) };
+            let closed = self.replica.group.close().await;
+            flushed.and(closed)
+        })
     }
 
     /// Like [`Vnode::close`], but without a flush. For a vnode whose files are about to be deleted.
-    pub async fn discard(&self) {
-        self.replica.proposer.dropped();
-        self.stop_tasks().await;
-        self.checkpoints.close().await;
-        self.replica.state.read().store.discard();
-        if let Err(error) = self.replica.group.close().await {
-            tracing::debug!(vgroup = %self.vgroup, %error, "a dropped vnode did not close cleanly");
-        }
+    #[inline(never)]
+    pub fn discard(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.replica.proposer.dropped();
+            self.stop_tasks().await;
+            self.checkpoints.close().await;
+            self.replica.state.read().store.discard();
+            if let Err(error) = self.replica.group.close().await {
+                tracing::debug!(vgroup = %self.vgroup, %error, "a dropped vnode did not close cleanly");
+            }
+        })
     }
 
     fn refresh_findings(&self) {

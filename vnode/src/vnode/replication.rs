@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{DnodeId, Error, Result};
 use tokio::sync::watch;
 
@@ -29,24 +30,31 @@ impl Vnode {
     ///
     /// # Errors
     /// [`Code::NotLeader`](model::Code::NotLeader).
-    pub async fn read_barrier(&self) -> Result<()> {
-        self.replica.proposer.read_barrier().await
+    #[inline(never)]
+    pub fn read_barrier(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.replica.proposer.read_barrier())
     }
 
     /// Changes the replicas of the vgroup.
     ///
     /// # Errors
     /// See [`raft::Group::set_members`].
-    pub async fn set_members(&self, voters: &[DnodeId], learners: &[DnodeId]) -> Result<()> {
-        self.replica.group.set_members(voters, learners).await
+    #[inline(never)]
+    pub fn set_members<'a>(
+        &'a self,
+        voters: &'a [DnodeId],
+        learners: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.replica.group.set_members(voters, learners).await })
     }
 
     /// Hands leadership to `to`, or to the best reachable voter.
     ///
     /// # Errors
     /// See [`raft::Group::transfer_leader`].
-    pub async fn transfer_leader(&self, to: Option<DnodeId>) -> Result<()> {
-        self.replica.group.transfer_leader(to).await
+    #[inline(never)]
+    pub fn transfer_leader(&self, to: Option<DnodeId>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.replica.group.transfer_leader(to).await })
     }
 
     /// Replaces the contents of `into` by a snapshot: a directory that another replica can open. Set `lost_state` if
@@ -55,20 +63,23 @@ impl Vnode {
     /// # Errors
     /// [`Code::NotLeader`](model::Code::NotLeader); I/O errors; this replica's [`damage`](Self::damage), which must not
     /// spread.
-    pub async fn export(&self, into: &Path, lost_state: bool) -> Result<()> {
-        // A new leader may be unable to commit, and so to serve, until a follower has this snapshot.
-        if self.status().borrow().role != raft::Role::Leader {
-            self.serving_term()?;
-        }
-        if let Some(damage) = self.damage() {
-            return Err(damage);
-        }
-        if lost_state {
-            self.replica.group.export_barrier().await?;
-        }
-        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
-        let into = into.to_owned();
-        uncancellable(async move { checkpoints.export(&replica, &into).await.map(drop) }).await
+    #[inline(never)]
+    pub fn export<'a>(&'a self, into: &'a Path, lost_state: bool) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            // A new leader may be unable to commit, and so to serve, until a follower has this snapshot.
+            if self.status().borrow().role != raft::Role::Leader {
+                self.serving_term()?;
+            }
+            if let Some(damage) = self.damage() {
+                return Err(damage);
+            }
+            if lost_state {
+                self.replica.group.export_barrier().await?;
+            }
+            let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+            let into = into.to_owned();
+            uncancellable(async move { checkpoints.export(&replica, &into).await.map(drop) }).await
+        })
     }
 
     /// Like [`export`](Self::export), with everything that was acknowledged before the call. It closes the WAL's open
@@ -76,14 +87,17 @@ impl Vnode {
     ///
     /// # Errors
     /// As [`export`](Self::export).
-    pub async fn export_for_backup(&self, into: &Path) -> Result<ExportedCheckpoint> {
-        self.read_barrier().await?;
-        if let Some(damage) = self.damage() {
-            return Err(damage);
-        }
-        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
-        let into = into.to_owned();
-        uncancellable(async move { checkpoints.export_for_backup(&replica, &into).await }).await
+    #[inline(never)]
+    pub fn export_for_backup<'a>(&'a self, into: &'a Path) -> BoxFuture<'a, Result<ExportedCheckpoint>> {
+        Box::pin(async move {
+            self.read_barrier().await?;
+            if let Some(damage) = self.damage() {
+                return Err(damage);
+            }
+            let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+            let into = into.to_owned();
+            uncancellable(async move { checkpoints.export_for_backup(&replica, &into).await }).await
+        })
     }
 
     /// Corruption found so far in the WAL, a data file or an applied record. Only a snapshot from another replica or a

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{DatabaseInfo, DnodeId, Error, Result, TopicId, Version, VgroupId};
 
 use super::Vnode;
@@ -16,9 +17,12 @@ impl Vnode {
     ///
     /// # Errors
     /// [`Code::NotLeader`](model::Code::NotLeader); WAL errors.
-    pub async fn seal(&self) -> Result<Version> {
-        self.replica.proposer.durable(|state, context, _| propose::control::seal(state, context)).await?;
-        self.sealed_at().ok_or_else(|| Error::internal("the seal was acknowledged but not applied"))
+    #[inline(never)]
+    pub fn seal(&self) -> BoxFuture<'_, Result<Version>> {
+        Box::pin(async move {
+            self.replica.proposer.durable(|state, context, _| propose::control::seal(state, context)).await?;
+            self.sealed_at().ok_or_else(|| Error::internal("the seal was acknowledged but not applied"))
+        })
     }
 
     /// The version of the Seal record, once this replica has applied it.
@@ -33,17 +37,20 @@ impl Vnode {
     /// # Errors
     /// [`Code::Conflict`](model::Code::Conflict) until this replica has applied the seal;
     /// [`Code::VgroupSplit`](model::Code::VgroupSplit) after [`release_rows`](Self::release_rows); I/O errors.
-    pub async fn fork(
-        &self,
+    #[inline(never)]
+    pub fn fork<'a>(
+        &'a self,
         database_after: Arc<DatabaseInfo>,
         child: VgroupId,
-        voters: &[DnodeId],
-        into: &Path,
-    ) -> Result<()> {
-        let child =
-            Child { database: database_after, vgroup: child, voters: voters.to_vec(), dir: into.into() };
-        let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
-        uncancellable(async move { checkpoints.fork(&replica, child).await }).await
+        voters: &'a [DnodeId],
+        into: &'a Path,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let child =
+                Child { database: database_after, vgroup: child, voters: voters.to_vec(), dir: into.into() };
+            let (checkpoints, replica) = (Arc::clone(&self.checkpoints), Arc::clone(&self.replica));
+            uncancellable(async move { checkpoints.fork(&replica, child).await }).await
+        })
     }
 
     /// Deletes this replica's data files after both children exist. Scans fail from then on. If a group is in the
@@ -51,9 +58,12 @@ impl Vnode {
     ///
     /// # Errors
     /// [`Code::Conflict`](model::Code::Conflict) until this replica has applied the seal; I/O errors.
-    pub async fn release_rows(&self) -> Result<()> {
-        let maintenance = Arc::clone(&self.maintenance);
-        uncancellable(async move { maintenance.release_rows().await }).await
+    #[inline(never)]
+    pub fn release_rows(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let maintenance = Arc::clone(&self.maintenance);
+            uncancellable(async move { maintenance.release_rows().await }).await
+        })
     }
 
     /// The version after the last Data, Meta or Delete record.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Code, Error, Result, Version};
 
 use super::Vnode;
@@ -15,32 +16,38 @@ impl Vnode {
     ///
     /// # Errors
     /// [`Code::NotLeader`]; [`Code::ShuttingDown`]; I/O errors and WAL corruption.
-    pub async fn read_changes(&self, request: ChangesRequest) -> Result<ChangeBatch> {
-        if *self.replica.closing.borrow() {
-            return Err(Error::of(Code::ShuttingDown));
-        }
-        self.serving_term()?;
-        let mut batch = changes::seek(&self.replica, request.from);
-        if batch.lost {
-            // A deposed leader's log may end before a position that its successor returned.
-            self.read_barrier().await?;
-            batch = changes::seek(&self.replica, request.from);
-        }
-        if batch.is_caught_up() {
-            return Ok(batch);
-        }
-        let replica = Arc::clone(&self.replica);
-        blocking(move || changes::fill(&replica, &request, batch)).await
+    #[inline(never)]
+    pub fn read_changes(&self, request: ChangesRequest) -> BoxFuture<'_, Result<ChangeBatch>> {
+        Box::pin(async move {
+            if *self.replica.closing.borrow() {
+                return Err(Error::of(Code::ShuttingDown));
+            }
+            self.serving_term()?;
+            let mut batch = changes::seek(&self.replica, request.from);
+            if batch.lost {
+                // A deposed leader's log may end before a position that its successor returned.
+                self.read_barrier().await?;
+                batch = changes::seek(&self.replica, request.from);
+            }
+            if batch.is_caught_up() {
+                return Ok(batch);
+            }
+            let replica = Arc::clone(&self.replica);
+            blocking(move || changes::fill(&replica, &request, batch)).await
+        })
     }
 
     /// Waits until [`read_changes`](Self::read_changes) may find something at `from`, but at most a few seconds.
     ///
     /// # Errors
     /// [`Code::NotLeader`].
-    pub async fn await_changes(&self, from: Version) -> Result<()> {
-        self.serving_term()?;
-        changes::wait(&self.replica, from).await;
-        Ok(())
+    #[inline(never)]
+    pub fn await_changes(&self, from: Version) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.serving_term()?;
+            changes::wait(&self.replica, from).await;
+            Ok(())
+        })
     }
 
     /// The number of versions from `from` to the shown end. At least 1 if the reader has yet to learn of lost records
@@ -48,10 +55,13 @@ impl Vnode {
     ///
     /// # Errors
     /// [`Code::NotLeader`].
-    pub async fn change_lag(&self, from: Version) -> Result<u64> {
-        self.read_barrier().await?;
-        let ChangeBatch { next, end, lost, sealed, .. } = changes::seek(&self.replica, from);
-        Ok(self.replica.group.log().count_records(next.min(end)..end).max(u64::from(lost || sealed)))
+    #[inline(never)]
+    pub fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            self.read_barrier().await?;
+            let ChangeBatch { next, end, lost, sealed, .. } = changes::seek(&self.replica, from);
+            Ok(self.replica.group.log().count_records(next.min(end)..end).max(u64::from(lost || sealed)))
+        })
     }
 
     /// Refuses the stream's writes and deletes of lower epochs from now on, including queued and resent ones, and makes
@@ -59,17 +69,23 @@ impl Vnode {
     ///
     /// # Errors
     /// [`Code::StreamFenced`] if the vnode has a higher epoch; [`Code::VgroupSplit`]; WAL errors.
-    pub async fn fence(&self, fence: Fence) -> Result<()> {
-        self.serving_term()?;
-        let is_current = {
-            let state = self.replica.state.read();
-            state.fences.epoch(fence.stream) == Some(fence.epoch) && state.sealed_at().is_none()
-        };
-        let proposer = &self.replica.proposer;
-        if is_current {
-            // Every checkpoint comes here, and must not make other writes wait as an exclusive record does.
-            return proposer.sync().await;
-        }
-        proposer.durable(|state, context, _| propose::control::fence(state, context, fence)).await.map(drop)
+    #[inline(never)]
+    pub fn fence(&self, fence: Fence) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.serving_term()?;
+            let is_current = {
+                let state = self.replica.state.read();
+                state.fences.epoch(fence.stream) == Some(fence.epoch) && state.sealed_at().is_none()
+            };
+            let proposer = &self.replica.proposer;
+            if is_current {
+                // Every checkpoint comes here, and must not make other writes wait as an exclusive record does.
+                return proposer.sync().await;
+            }
+            proposer
+                .durable(|state, context, _| propose::control::fence(state, context, fence))
+                .await
+                .map(drop)
+        })
     }
 }

@@ -1,5 +1,6 @@
 //! Dnodes announce themselves.
 
+use futures::future::BoxFuture;
 use model::{Code, DnodeId, Error, Result};
 
 use crate::node::{Inner, Mnode};
@@ -13,13 +14,16 @@ impl Mnode {
     ///
     /// # Errors
     /// [`Code::InvalidParameters`] for a malformed endpoint, and errors of the log.
-    pub async fn init_cluster(&self, cluster_id: u64, endpoint: &str) -> Result<()> {
-        if self.inner.read(|state| state.cluster_id().is_some()) {
-            return Ok(());
-        }
-        self.inner
-            .submit_cluster(ClusterCommand::Init { id: cluster_id, endpoint: normalize(endpoint)? })
-            .await
+    #[inline(never)]
+    pub fn init_cluster<'a>(&'a self, cluster_id: u64, endpoint: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if self.inner.read(|state| state.cluster_id().is_some()) {
+                return Ok(());
+            }
+            self.inner
+                .submit_cluster(ClusterCommand::Init { id: cluster_id, endpoint: normalize(endpoint)? })
+                .await
+        })
     }
 
     /// Registers a joining node, or the current address of the dnode `known`. A node without an id at a registered
@@ -28,9 +32,16 @@ impl Mnode {
     /// # Errors
     /// [`Code::NotLeader`], [`Code::DnodeNotExist`] if `known` was dropped, and [`Code::ClusterMismatch`] if another dnode
     /// has the address.
-    pub async fn register_dnode(&self, known: Option<DnodeId>, endpoint: &str) -> Result<DnodeId> {
-        self.inner.read_barrier().await?;
-        self.inner.register(known, endpoint).await
+    #[inline(never)]
+    pub fn register_dnode<'a>(
+        &'a self,
+        known: Option<DnodeId>,
+        endpoint: &'a str,
+    ) -> BoxFuture<'a, Result<DnodeId>> {
+        Box::pin(async move {
+            self.inner.read_barrier().await?;
+            self.inner.register(known, endpoint).await
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! The statements that change mnodes, placement and leaders.
 
+use futures::future::BoxFuture;
 use model::{Code, DnodeId, Error, Result, VgroupId};
 
 use super::view::View;
@@ -15,24 +16,27 @@ impl Mnode {
     /// # Errors
     /// [`Code::NotLeader`], [`Code::NoPrivilege`], or the reason for the refusal. If an offline dnode blocks the work or it
     /// takes too long, the error says that it continues.
-    pub async fn change_cluster(&self, by: &str, change: ClusterChange) -> Result<()> {
-        let inner = &self.inner;
-        inner.read_barrier().await?;
-        inner.read(|state| state.require_super(by))?;
-        match change {
-            ClusterChange::CreateDnode { endpoint } => inner.register(None, &endpoint).await.map(drop),
-            ClusterChange::DropDnode { dnode, force, allow_data_loss } => {
-                inner.drop_dnode(&dnode, force, allow_data_loss).await
+    #[inline(never)]
+    pub fn change_cluster<'a>(&'a self, by: &'a str, change: ClusterChange) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            inner.read_barrier().await?;
+            inner.read(|state| state.require_super(by))?;
+            match change {
+                ClusterChange::CreateDnode { endpoint } => inner.register(None, &endpoint).await.map(drop),
+                ClusterChange::DropDnode { dnode, force, allow_data_loss } => {
+                    inner.drop_dnode(&dnode, force, allow_data_loss).await
+                }
+                ClusterChange::CreateMnode(dnode) => inner.create_mnode(dnode).await,
+                ClusterChange::DropMnode(dnode) => inner.drop_mnode(dnode).await,
+                ClusterChange::Redistribute { vgroup, dnodes } => inner.redistribute(vgroup, dnodes).await,
+                ClusterChange::BalanceVgroups => inner.balance_vgroups().await,
+                ClusterChange::BalanceLeaders { vgroup, database } => {
+                    inner.balance_leaders(vgroup, database).await
+                }
+                ClusterChange::SplitVgroup(vgroup) => inner.split(vgroup).await,
             }
-            ClusterChange::CreateMnode(dnode) => inner.create_mnode(dnode).await,
-            ClusterChange::DropMnode(dnode) => inner.drop_mnode(dnode).await,
-            ClusterChange::Redistribute { vgroup, dnodes } => inner.redistribute(vgroup, dnodes).await,
-            ClusterChange::BalanceVgroups => inner.balance_vgroups().await,
-            ClusterChange::BalanceLeaders { vgroup, database } => {
-                inner.balance_leaders(vgroup, database).await
-            }
-            ClusterChange::SplitVgroup(vgroup) => inner.split(vgroup).await,
-        }
+        })
     }
 }
 
