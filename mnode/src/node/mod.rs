@@ -42,7 +42,7 @@ use parking_lot::{Mutex, RwLock};
 use raft::{Fsync, Group, GroupOptions, Proposal, Replication, Status};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wal::{Disk, OpenReport, Watermark};
+use wal::{Disk, Watermark};
 
 use crate::state::settings::REBALANCE_INTERVAL_S;
 use crate::state::{Catalog, Command, Metadata, MnodeState};
@@ -127,7 +127,6 @@ struct Inner {
     checks: AtomicU64,
     stale_databases: Mutex<BTreeSet<DatabaseId>>,
     registry: Mutex<Option<Arc<TermRegistry>>>,
-    report: OpenReport,
     stop: watch::Sender<bool>,
     driver: Mutex<Option<JoinHandle<()>>>,
 }
@@ -164,7 +163,7 @@ impl Mnode {
             group_options.sync_before_apply = options.fsync == Fsync::BeforeAck;
             group_options.wal.salt_seed = options.salt_seed;
             group_options.replication = options.replication.clone();
-            let (group, report) = Group::open(
+            let (group, _) = Group::open(
                 group_options,
                 Arc::clone(&disk),
                 Arc::clone(&clock),
@@ -191,7 +190,6 @@ impl Mnode {
                 checks: AtomicU64::new(0),
                 stale_databases: Mutex::default(),
                 registry: Mutex::default(),
-                report,
                 stop: watch::Sender::new(false),
                 driver: Mutex::default(),
             });
@@ -322,12 +320,6 @@ impl Mnode {
     #[must_use]
     pub fn watch_metadata(&self) -> watch::Receiver<Arc<Metadata>> {
         self.inner.machine.read().metadata.subscribe()
-    }
-
-    /// What opening the log found: torn tail, ignored files.
-    #[must_use]
-    pub fn open_report(&self) -> &OpenReport {
-        &self.inner.report
     }
 
     /// One check of consumers, as the driver makes every `mqRebalanceInterval` seconds. For tests on virtual time.
