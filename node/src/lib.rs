@@ -1,1 +1,22 @@
 //! The mnode and vnodes of one data directory, alone or as a node of a cluster.
+//!
+//! [`local::LocalNode`] and [`cluster::ClusterNode`] open a data directory and return the [`routing::Components`] that an
+//! engine is built from. This crate knows no sessions, statements or client protocols.
+//!
+//! Each module imports only those listed after it:
+//!
+//! 1. [`restore`]: builds a data directory from the files of backups, offline.
+//! 2. [`cluster`]: implements the routing traits with calls to whichever node leads.
+//! 3. [`local`]: the data directory, and the routing traits as direct calls.
+
+pub mod cluster;
+pub mod local;
+pub mod restore;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -30,12 +30,12 @@ impl CatalogCache {
     }
 
     /// Whether an update has arrived since the last call on this clone.
-    pub(crate) fn take_change(&mut self) -> bool {
+    pub fn take_change(&mut self) -> bool {
         self.0.borrow_and_update().has_changed()
     }
 
     /// Waits for an update and takes it, as [`Self::take_change`] does.
-    pub(crate) async fn changed(&mut self) -> Result<()> {
+    pub async fn changed(&mut self) -> Result<()> {
         self.0.changed().await.map_err(|_| Error::of(Code::ShuttingDown))
     }
 }

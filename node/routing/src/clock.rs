@@ -1,4 +1,4 @@
-//! The only place where the engine reads the system clock.
+//! The only place where the engine and the node read the system clock.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use model::{DnodeId, Version};
 use serde::{Deserialize, Serialize};
 
-use super::load::{DnodeLoad, MemoryMeter};
+use crate::load::{DnodeLoad, MemoryMeter};
 
 /// The Raft group of the mnode. Vgroups are 2 and up.
 pub const MNODE_GROUP: u32 = 1;

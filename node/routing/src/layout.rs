@@ -11,15 +11,15 @@ use model::{Code, DatabaseId, DatabaseInfo, Error, Result, Version, VgroupId};
 use proto::write::{TableRun, WriteBlock};
 use vnode::{WriteOutcome, WriteRequest};
 
-use super::catalog_cache::CatalogCache;
-use super::vnode_client::PendingWrite;
+use crate::catalog_cache::CatalogCache;
+use crate::vnode_client::PendingWrite;
 
 /// How long a request waits between the seal of a vgroup and the switch to its children.
 const SPLIT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl CatalogCache {
     /// The current layout and options of a database.
-    pub(crate) fn layout(&self, database: DatabaseId) -> Result<Arc<DatabaseInfo>> {
+    pub fn layout(&self, database: DatabaseId) -> Result<Arc<DatabaseInfo>> {
         let catalog = self.catalog();
         let found = catalog.database_by_id(database).ok_or_else(|| Error::of(Code::DatabaseDropping))?;
         Ok(Arc::clone(&found.info))
@@ -29,11 +29,7 @@ impl CatalogCache {
     ///
     /// # Errors
     /// `error`, unless a split explains it and has finished in time.
-    pub(crate) async fn await_new_layout(
-        &self,
-        used: &DatabaseInfo,
-        error: Error,
-    ) -> Result<Arc<DatabaseInfo>> {
+    pub async fn await_new_layout(&self, used: &DatabaseInfo, error: Error) -> Result<Arc<DatabaseInfo>> {
         let is_new = |layout: &DatabaseInfo| layout.vgroups != used.vgroups;
         match error.code() {
             Code::VgroupSplit => self.await_layout(used.id, is_new).await?.ok_or(error),
@@ -46,7 +42,7 @@ impl CatalogCache {
     }
 
     /// Waits for a layout that satisfies `is_wanted`. `None` after a timeout.
-    pub(crate) async fn await_layout(
+    pub async fn await_layout(
         &self,
         database: DatabaseId,
         is_wanted: impl Fn(&DatabaseInfo) -> bool,
@@ -67,24 +63,20 @@ impl CatalogCache {
 }
 
 /// The vgroup that a table of this name belongs to, whether or not it exists.
-pub(crate) fn vgroup_for(database: &DatabaseInfo, table: &str) -> Result<VgroupId> {
+pub fn vgroup_for(database: &DatabaseInfo, table: &str) -> Result<VgroupId> {
     database
         .vgroup_of(table)
         .ok_or_else(|| Error::internal(format!("database {} has no vgroups", database.name)))
 }
 
 /// The vgroups of `after` that hold the tables which `vgroup` held in `before`.
-pub(crate) fn successors(
-    before: &DatabaseInfo,
-    after: &DatabaseInfo,
-    vgroup: VgroupId,
-) -> BTreeSet<VgroupId> {
+pub fn successors(before: &DatabaseInfo, after: &DatabaseInfo, vgroup: VgroupId) -> BTreeSet<VgroupId> {
     let slots = before.slots().iter().cycle().zip(after.slots());
     slots.filter(|(old, _)| **old == vgroup).map(|(_, new)| *new).collect()
 }
 
 /// Divides a write among the vgroups that hold its tables.
-pub(crate) fn divide_write(
+pub fn divide_write(
     layout: &DatabaseInfo,
     request: &WriteRequest,
 ) -> Result<Vec<(VgroupId, Arc<WriteRequest>)>> {
@@ -105,7 +97,7 @@ pub(crate) fn divide_write(
 }
 
 /// Adds the rows of `block`, which may come straight from a client, to the vgroups that hold their tables.
-pub(crate) fn divide_block(
+pub fn divide_block(
     layout: &DatabaseInfo,
     block: &WriteBlock,
     parts: &mut BTreeMap<VgroupId, Vec<WriteBlock>>,
@@ -139,7 +131,7 @@ pub(crate) fn divide_block(
 }
 
 /// Waits for all parts of a divided write. It fails if one of them does.
-pub(crate) fn join_writes(parts: Vec<PendingWrite>) -> PendingWrite {
+pub fn join_writes(parts: Vec<PendingWrite>) -> PendingWrite {
     Box::pin(async move {
         let mut total = WriteOutcome { version: Version::ZERO, affected_rows: 0 };
         let outcomes = join_all(parts).await;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use model::{Result, VgroupId};
 use vnode::{WriteId, WriteRequest};
 
-use super::vnode_client::PendingWrite;
+use crate::vnode_client::PendingWrite;
 
 /// Lets a vgroup's leader be the only writer of a table, so that it can decide from what it holds in memory.
 #[async_trait]

@@ -1,26 +1,50 @@
-//! The seam between the engine and the nodes that hold its data.
+//! The interface between the engine and the nodes that hold its data.
 //!
-//! Code above this module never names a `Vnode` or an `Mnode`. Any async method here may become a network round trip,
-//! so methods take batches, and metadata that every request needs is read from the [`CatalogCache`].
+//! The engine calls these traits, and the crate `node` implements them. Neither depends on the other, and the engine
+//! never names a `Vnode` or an `Mnode`. Any async method here may become a network round trip, so methods take batches,
+//! and metadata that every request needs is read from the [`CatalogCache`]. This crate opens no file or connection.
+//!
+//! Each module imports only those listed after it:
+//!
+//! 1. `components`: everything that a node gives to an engine.
+//! 2. [`layout`], `router`: divide requests among vgroups, and follow splits.
+//! 3. [`relay`]: passes MQTT messages between nodes.
+//! 4. `leaders`, `vnode_client`, `mnode_client`, `snapshots`, `cluster_view`: the traits and their messages.
+//! 5. `catalog_cache`, `load`, `clock`: this node's metadata, resource use and time.
 
 mod catalog_cache;
+mod clock;
 mod cluster_view;
-pub(crate) mod layout;
+mod components;
+pub mod layout;
 mod leaders;
 mod load;
 mod mnode_client;
+pub mod relay;
 mod router;
 mod snapshots;
 mod vnode_client;
 
 pub use catalog_cache::CatalogCache;
+pub use clock::SystemClock;
 pub use cluster_view::{ClusterView, DnodeReport, MNODE_GROUP, ReplicaReport};
+pub use components::Components;
 pub use leaders::{LeaderHandler, Leaders};
 pub use load::{DiskSpace, DnodeLoad, MemoryMeter, MemoryUse, ReplicaLoad};
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
 pub use router::VnodeRouter;
-pub use snapshots::{FileRange, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots};
+pub use snapshots::{
+    DATA_FORMAT, FileRange, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots, keep_minutes,
+};
 pub use vnode_client::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
     VnodeClient, VnodeStatus,
 };
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -15,7 +15,7 @@ use model::stream::{Stream, StreamId, StreamProgress};
 use model::{ConsumerId, DatabaseChange, Epoch, Origin, Result, TopicId, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
-use super::catalog_cache::CatalogCache;
+use crate::catalog_cache::CatalogCache;
 
 /// A client of the mnode leader. Errors are those of the [`mnode::Mnode`] method of the same name.
 #[async_trait]
@@ -139,7 +139,7 @@ pub enum MetadataChange {
 
 impl MetadataChange {
     /// Whether a second attempt gives the same state and the same answer, even if the first one was applied.
-    pub(crate) const fn is_idempotent(&self) -> bool {
+    pub const fn is_idempotent(&self) -> bool {
         match self {
             Self::CreateDatabase(spec) => spec.if_not_exists,
             Self::CreateStable(spec) => spec.if_not_exists,

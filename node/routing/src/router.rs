@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use model::{Error, Result, VgroupId};
 
-use super::vnode_client::VnodeClient;
+use crate::vnode_client::VnodeClient;
 
 /// This node's routing table.
 pub trait VnodeRouter: fmt::Debug + Send + Sync {
@@ -21,7 +21,7 @@ pub trait VnodeRouter: fmt::Debug + Send + Sync {
 impl dyn VnodeRouter {
     /// Calls each vgroup once with its share of `items`, concurrently, and returns the results in the order of `items`.
     /// A vgroup that fails gives its error for each of its items.
-    pub(crate) async fn scatter<T, R, F>(
+    pub async fn scatter<T, R, F>(
         &self,
         items: Vec<(VgroupId, T)>,
         call: impl Fn(Arc<dyn VnodeClient>, Vec<T>) -> F,

@@ -10,6 +10,17 @@ use model::backup::{File, Group};
 use model::{DatabaseInfo, Result};
 use serde::{Deserialize, Serialize};
 
+/// The format of the data directories and snapshots that this version writes. Raise it when an older version could
+/// misread what is stored.
+pub const DATA_FORMAT: u32 = 9;
+
+/// The KEEP of `database` as a backup records it in [`Group::keep_minutes`].
+#[must_use]
+pub const fn keep_minutes(database: &DatabaseInfo) -> u64 {
+    let [.., last] = database.options.keep_minutes;
+    last
+}
+
 /// Takes snapshots on whichever node leads.
 #[async_trait]
 pub trait Snapshots: fmt::Debug + Send + Sync {

@@ -11,6 +11,7 @@ use model::{Code, DnodeId, Error, Result, Version};
 use parking_lot::Mutex;
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
+use routing::{FileRange, Snapshot, SnapshotContents, Snapshots};
 use serde::{Deserialize, Serialize};
 
 use super::links::Lane;
@@ -18,7 +19,6 @@ use super::peers::{Peers, Retry};
 use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::snapshots::LocalSnapshots;
 use crate::local::vnodes::Vnodes;
-use crate::routing::{FileRange, Snapshot, SnapshotContents, Snapshots};
 
 type Messages = BoxStream<'static, Result<Bytes>>;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use mnode::{Metadata, Mnode, MnodeOptions};
 use model::{Clock, Code, DnodeId, Result};
+use routing::{ClusterView as _, MNODE_GROUP};
 use tokio::time::sleep;
 
 use super::control::ClusterControl;
@@ -15,7 +16,6 @@ use super::rebuild::may_rebuild;
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
 use crate::local::vnodes::Vnodes;
-use crate::routing::{ClusterView as _, MNODE_GROUP};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use futures::stream::BoxStream;
 use mnode::VnodeControl as _;
 use model::{Code, DatabaseInfo, DnodeId, Error, Result, Version, VgroupId};
+use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -20,7 +21,6 @@ use super::wire::{PeerHandler, Service, decode, encode, malformed};
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
-use crate::routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Each holds a blocking thread, and pins files that compaction has replaced.

@@ -5,13 +5,13 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{DnodeId, Result, VgroupId};
+use routing::{LeaderHandler, Leaders, PendingWrite};
 use vnode::{WriteId, WriteRequest};
 
 use super::peers::{Peers, Retry};
 use super::wire::{PeerHandler, Service, decode, encode};
 use crate::local::leaders::LocalLeaders;
 use crate::local::vnodes::Vnodes;
-use crate::routing::{LeaderHandler, Leaders, PendingWrite};
 
 #[derive(Debug)]
 pub(super) struct ClusterLeaders {

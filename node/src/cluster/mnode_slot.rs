@@ -5,8 +5,7 @@ use std::sync::Arc;
 use mnode::Mnode;
 use model::{Error, Result};
 use parking_lot::RwLock;
-
-use crate::routing::MNODE_GROUP;
+use routing::MNODE_GROUP;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MnodeSlot(Arc<RwLock<Option<Mnode>>>);

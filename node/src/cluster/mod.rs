@@ -1,11 +1,11 @@
-//! A node of a cluster: joining, calls to peers, and the [`routing`](crate::routing) clients that follow leaders.
+//! A node of a cluster: joining, calls to peers, and the [`routing`] clients that follow leaders.
 //!
-//! Each layer imports only those below it:
+//! Each module imports only those listed after it:
 //!
 //! 1. `node`: starts and stops the rest.
 //! 2. `reconcile`, `follow`, `registrar`: keep the replicas, the metadata and the registration of this node up to date.
 //! 3. `join`, `backup`, `control`, `host`, `leaders`, `vnode`, `mnode`, `mqtt`, `query`: the peer services and their clients.
-//! 4. `peers`, `snapshot`, `server`, `discovery`: calls that find leaders, directory transfer, and the gRPC services.
+//! 4. `server`, `discovery`, `snapshot`, `peers`: the gRPC services, directory transfer, and calls that find leaders.
 //! 5. `links`, `credentials`, `wire`, `rebuild`, `mnode_slot`: connections and the types below them.
 
 mod backup;

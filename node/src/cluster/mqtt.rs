@@ -3,10 +3,10 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use model::{DnodeId, Result};
+use routing::relay::{MqttRelay, RelayReply, RelayRequest, RelayTransport};
 
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, decode, encode};
-use crate::mqtt::relay::{MqttRelay, RelayReply, RelayRequest, RelayTransport};
 
 #[async_trait]
 impl RelayTransport for Peers {

@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use raft::{Network, Replication};
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
+use routing::relay::MqttRelay;
+use routing::{Components, SystemClock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -33,14 +35,11 @@ use super::registrar::Registrar;
 use super::server::PeerService;
 use super::vnode::{ClusterRouter, VnodeService};
 use super::wire::{PeerHandler, Service};
-use crate::clock::SystemClock;
-use crate::config::{Components, Limits};
 use crate::local::data_dir::DataDir;
 use crate::local::identity::Identity;
 use crate::local::report::Reporter;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
-use crate::mqtt::relay::MqttRelay;
 
 /// How long a node without metadata waits for the cluster, whose other nodes may be starting too.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -81,6 +80,7 @@ pub struct ClusterNode {
 
 impl ClusterNode {
     /// Joins the cluster if the directory is new, and opens the metadata. The vnodes open in the background.
+    /// `storage_bytes` is the memory budget of all vnodes together.
     ///
     /// # Errors
     /// [`Code::ClusterMismatch`] for a wrong secret or a directory of another cluster, [`Code::Unreachable`] if a new
@@ -89,7 +89,7 @@ impl ClusterNode {
         data_dir: DataDir,
         disk: Arc<dyn Disk>,
         clock: Arc<SystemClock>,
-        limits: &Limits,
+        storage_bytes: usize,
         options: ClusterOptions,
     ) -> Result<Self> {
         let ClusterOptions { secret, endpoint, mut join, dialer } = options;
@@ -108,7 +108,7 @@ impl ClusterNode {
         let options =
             MnodeOptions { ticking: !clock.is_held(), replication, ..MnodeOptions::new(data_dir.mnode()) };
         let member = Some((links.id, Arc::clone(&network)));
-        let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), limits, member));
+        let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member));
         let control = Arc::new(ClusterControl::default());
         let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
         let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };

@@ -10,13 +10,13 @@ use futures::{StreamExt as _, stream};
 use mnode::Metadata;
 use model::{Code, DnodeId, Error, Result, Version, VgroupId};
 use raft::Network;
+use routing::{CatalogCache, MNODE_GROUP};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::links::{Lane, Links, PeerChannel};
 use super::mnode_slot::MnodeSlot;
 use super::wire::Service;
-use crate::routing::{CatalogCache, MNODE_GROUP};
 
 /// How long a request waits for its group to have a leader.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);

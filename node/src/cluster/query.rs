@@ -7,12 +7,12 @@ use async_trait::async_trait;
 use model::{DnodeId, Error, Result, VgroupId};
 use query::distributed::{Dnodes, WorkerConnection};
 use query::source::VnodeSource;
+use routing::{Location, VnodeClient as _};
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
 use super::peers::Peers;
 use crate::local::vnodes::Vnodes;
-use crate::routing::{Location, VnodeClient as _};
 
 /// How often a running query asks the failure detector about a node.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(100);

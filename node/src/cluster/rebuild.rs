@@ -1,8 +1,7 @@
 //! When a damaged replica may be replaced.
 
 use model::DnodeId;
-
-use crate::routing::DnodeReport;
+use routing::DnodeReport;
 
 /// Whether `dnode` may give up its damaged replica: every other one of the voters `replicas` is open, the leader's is healthy, and no damaged one
 /// with a lower id goes first.
@@ -25,7 +24,7 @@ mod tests {
     use raft::Role::{Follower, Leader};
 
     use super::*;
-    use crate::routing::ReplicaReport;
+    use routing::ReplicaReport;
 
     #[test]
     fn a_damaged_replica_is_given_up_only_while_the_others_can_replace_it() {

@@ -8,6 +8,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
 use model::{Code, DnodeId, Error, Result, VgroupId};
+use routing::ClusterView as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use vnode::Vnode;
@@ -20,7 +21,6 @@ use super::rebuild::may_rebuild;
 use super::snapshot::{self, SnapshotRequest};
 use crate::local::scratch::{Scratch, blocking};
 use crate::local::vnodes::Slot;
-use crate::routing::ClusterView as _;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, DnodeId, Error, Result, Version};
+use routing::MNODE_GROUP;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -12,7 +13,6 @@ use super::links::Links;
 use crate::local::identity::Identity;
 use crate::local::scratch::blocking;
 use crate::local::vnodes::Vnodes;
-use crate::routing::MNODE_GROUP;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const INTERVAL: Duration = Duration::from_secs(5);

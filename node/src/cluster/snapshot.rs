@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use model::{Code, Error, Result};
+use routing::MNODE_GROUP;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -17,7 +18,6 @@ use wal::{Disk, SegmentState};
 use super::links::Connection;
 use super::wire::{Service, decode, encode, malformed};
 use crate::local::scratch::{Scratch, io_error};
-use crate::routing::MNODE_GROUP;
 
 const CHUNK_BYTES: u64 = 512 << 10;
 const CHUNKS_QUEUED: usize = 4;

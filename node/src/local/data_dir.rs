@@ -17,16 +17,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::{Code, DnodeId, Error, Result, VgroupId};
 use query::memory::SPILL_FILE_PREFIX;
+use routing::{DATA_FORMAT, DiskSpace};
 use rustix::fs::{FlockOperation, flock};
 use wal::{Disk, StdDisk};
 
 use super::identity::Identity;
 use super::permissions;
 use super::scratch::Scratch;
-use crate::routing::DiskSpace;
 
-/// Format that this version writes. Raised when an older version could misread what is stored.
-pub(crate) const FORMAT: u32 = 9;
 const FORMAT_PREFIX: &str = "tidemark data format ";
 const IDENTITY_FILE: &str = "NODE";
 /// Where `tidemark restore` prepares its files in an existing directory.
@@ -377,13 +375,13 @@ fn read_format(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>> {
     let text = String::from_utf8_lossy(&bytes);
     let found = text.trim().strip_prefix(FORMAT_PREFIX).and_then(|n| n.parse::<u32>().ok());
     match found {
-        Some(1..=FORMAT) => Ok(found),
-        Some(newer) if newer > FORMAT => Err(Error::with(
+        Some(1..=DATA_FORMAT) => Ok(found),
+        Some(newer) if newer > DATA_FORMAT => Err(Error::with(
             Code::NewerFormat,
-            format!("path={} format={newer} (this version reads formats up to {FORMAT})", dir.display()),
+            format!("path={} format={newer} (this version reads formats up to {DATA_FORMAT})", dir.display()),
         )),
         _ => Err(Error::with(Code::Damaged, format!("path={} is not a format file", file.display())).hint(
-            format!("restore it from a backup; this version writes the line `{FORMAT_PREFIX}{FORMAT}`"),
+            format!("restore it from a backup; this version writes the line `{FORMAT_PREFIX}{DATA_FORMAT}`"),
         )),
     }
 }
@@ -395,8 +393,8 @@ fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
     let failed = |e| io("cannot write the format file", &file, e);
     match read_format(disk, dir)? {
         // An earlier start may have been killed between the rename and this sync.
-        Some(FORMAT) => return disk.sync_dir(dir).map_err(failed),
-        Some(from) => tracing::info!(from, to = FORMAT, "upgrading the data directory"),
+        Some(DATA_FORMAT) => return disk.sync_dir(dir).map_err(failed),
+        Some(from) => tracing::info!(from, to = DATA_FORMAT, "upgrading the data directory"),
         None => {}
     }
     write_format(disk, dir)
@@ -405,7 +403,7 @@ fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
 /// Durably marks `dir` with the current format.
 pub(crate) fn write_format(disk: &dyn Disk, dir: &Path) -> Result<()> {
     let file = dir.join("FORMAT");
-    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{FORMAT}\n").as_bytes())
+    wal::write_file_atomic(disk, &file, format!("{FORMAT_PREFIX}{DATA_FORMAT}\n").as_bytes())
         .map_err(|e| io("cannot write the format file", &file, e))
 }
 
@@ -442,14 +440,14 @@ mod tests {
     #[test]
     fn raising_the_format_survives_a_crash_at_each_step() {
         let (dir, raised) = (Path::new("data"), std::cell::Cell::new(false));
-        formats::testing::crash_at_each_step(
-            &formats::testing::format_1_files("data/FORMAT"),
+        formats_testing::crash_at_each_step(
+            &formats_testing::format_1_files("data/FORMAT"),
             |disk| raised.set(raise_format(disk, dir).is_ok()),
             |disk| {
                 let found = read_format(disk, dir).unwrap();
-                assert!(found == Some(FORMAT) || (found == Some(1) && !raised.get()), "{found:?}");
+                assert!(found == Some(DATA_FORMAT) || (found == Some(1) && !raised.get()), "{found:?}");
                 raise_format(disk, dir).unwrap();
-                assert_eq!(read_format(disk, dir).unwrap(), Some(FORMAT));
+                assert_eq!(read_format(disk, dir).unwrap(), Some(DATA_FORMAT));
             },
         );
     }

@@ -6,10 +6,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Error, Result, VgroupId};
 use parking_lot::RwLock;
+use routing::{LeaderHandler, Leaders, PendingWrite, VnodeClient as _};
 use vnode::{WriteId, WriteRequest};
 
 use super::vnodes::Vnodes;
-use crate::routing::{LeaderHandler, Leaders, PendingWrite, VnodeClient as _};
 
 #[derive(Debug)]
 pub(crate) struct LocalLeaders {

@@ -10,8 +10,7 @@ use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
 use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
-
-use crate::routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, WatchMode};
+use routing::{AssignmentStream, CatalogCache, MetadataChange, MnodeClient, WatchMode};
 
 /// Answers that depend on the leader's state pass a read barrier, which is free on a single node.
 #[derive(Debug)]

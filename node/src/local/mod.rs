@@ -1,4 +1,4 @@
-//! The mnode and vnodes stored on this node, and the [`routing`](crate::routing) clients that call them directly.
+//! The mnode and vnodes stored on this node, and the [`routing`] clients that call them directly.
 
 mod control;
 mod convert;

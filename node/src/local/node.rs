@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use mnode::{Database, Mnode, MnodeOptions, VnodeControl as _};
 use model::{Clock, Code, Error, Result, VgroupId};
+use routing::{Components, SystemClock};
 use wal::Disk;
 
 use super::data_dir::DataDir;
@@ -14,8 +15,6 @@ use super::mnode_client::LocalMnode;
 use super::report::{Reporter, SingleNode};
 use super::snapshots::LocalSnapshots;
 use super::vnodes::Vnodes;
-use crate::clock::SystemClock;
-use crate::config::{Components, Limits};
 
 /// The running mnode and vnodes of one data directory.
 #[derive(Debug)]
@@ -28,6 +27,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// Opens the mnode, then every vnode. A vnode that fails to open only takes its vgroup offline.
+    /// `storage_bytes` is the memory budget of all vnodes together.
     ///
     /// # Errors
     /// If the metadata cannot be opened or does not match the vgroup directories.
@@ -35,13 +35,14 @@ impl LocalNode {
         data_dir: DataDir,
         disk: Arc<dyn Disk>,
         clock: Arc<SystemClock>,
-        limits: &Limits,
+        storage_bytes: usize,
     ) -> Result<Self> {
         check_alone(&*disk, &data_dir)?;
         data_dir.check_mnode()?;
         let options = MnodeOptions { ticking: !clock.is_held(), ..MnodeOptions::new(data_dir.mnode()) };
         let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
-        let vnodes = Arc::new(Vnodes::new(data_dir, Arc::clone(&disk), Arc::clone(&dyn_clock), limits, None));
+        let vnodes =
+            Arc::new(Vnodes::new(data_dir, Arc::clone(&disk), Arc::clone(&dyn_clock), storage_bytes, None));
         let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
         let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
         // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.

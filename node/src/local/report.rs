@@ -8,13 +8,11 @@ use mnode::Mnode;
 use model::{Clock, DnodeId, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use raft::Role;
+use routing::{ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport};
 use vnode::Vnode;
 
 use super::scratch::blocking;
 use super::vnodes::{Slot, Vnodes};
-use crate::routing::{
-    ClusterView, DnodeLoad, DnodeReport, MNODE_GROUP, MemoryMeter, ReplicaLoad, ReplicaReport,
-};
 
 #[derive(Debug)]
 pub(crate) struct Reporter {

@@ -11,11 +11,11 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use model::{Code, Error, Result};
 use ring::digest;
+use routing::{FileRange, Snapshot, SnapshotContents};
 use wal::disk::{Access, DiskFile};
 use wal::{ClosedSegment, Disk, WalError};
 
 use super::scratch::{Scratch, blocking, io_error};
-use crate::routing::{FileRange, Snapshot, SnapshotContents};
 
 const CHUNK_BYTES: u64 = 1 << 20;
 

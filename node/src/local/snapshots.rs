@@ -8,13 +8,13 @@ use async_trait::async_trait;
 use mnode::Mnode;
 use model::backup::{File, Group};
 use model::{Error, Result, VgroupId};
+use routing::{MNODE_GROUP, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots};
 use vnode::ExportedCheckpoint;
 use wal::{Disk, ExportedLog};
 
 use super::scratch::{Scratch, blocking, io_error};
 use super::snapshot::{Check, LocalSnapshot, content_hash, of_wal};
 use super::vnodes::Vnodes;
-use crate::routing::{MNODE_GROUP, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots};
 
 /// A restore writes these Raft files anew.
 const OMITTED: [&str; 3] = ["vote", "floor", "commit"];

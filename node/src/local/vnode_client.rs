@@ -6,6 +6,10 @@ use async_trait::async_trait;
 use futures::FutureExt as _;
 use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version};
 use query::source::{TableListRequest, TimeRange, VnodeSource};
+use routing::{
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
+    VnodeClient, VnodeStatus,
+};
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
 use vnode::subscribe::{Read, Since, SubscribeRequest, Subscription};
@@ -14,10 +18,6 @@ use vnode::{
 };
 
 use super::write_meter::WriteMeter;
-use crate::routing::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
-    VnodeClient, VnodeStatus,
-};
 
 /// A follower answers every request with `NotLeader`, except those for maintenance.
 #[derive(Debug)]

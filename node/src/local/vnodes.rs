@@ -7,6 +7,7 @@ use futures::future::join_all;
 use model::{Clock, Code, DatabaseInfo, DnodeId, Error, Result, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Network, Replication};
+use routing::{VnodeClient, VnodeRouter};
 use tokio::sync::OwnedMutexGuard;
 use vnode::{Vnode, VnodeMemory, VnodeOptions};
 use wal::Disk;
@@ -15,8 +16,6 @@ use super::data_dir::{DataDir, unknown_vgroup};
 use super::scratch::{Scratch, blocking};
 use super::vnode_client::LocalVnode;
 use super::write_meter::WriteMeter;
-use crate::config::Limits;
-use crate::routing::{VnodeClient, VnodeRouter};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Slot {
@@ -41,16 +40,15 @@ pub(crate) struct Vnodes {
 }
 
 impl Vnodes {
-    /// An empty set whose vnodes share the memory that queries leave.
+    /// An empty set whose vnodes share `storage_bytes` of memory.
     pub fn new(
         data_dir: DataDir,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
-        limits: &Limits,
+        storage_bytes: usize,
         member: Option<(DnodeId, Arc<Network>)>,
     ) -> Self {
-        let memory =
-            Arc::new(VnodeMemory::new(limits.memory_bytes.saturating_sub(limits.queries.memory_bytes)));
+        let memory = Arc::new(VnodeMemory::new(storage_bytes));
         Self { slots: RwLock::default(), locks: Mutex::default(), data_dir, disk, clock, memory, member }
     }
 

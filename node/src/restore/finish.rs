@@ -8,13 +8,12 @@ use mnode::{MnodeRestore, MnodeState};
 use model::backup::{MNODE_GROUP, directory_of};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId};
 use raft::RestoreSource;
+use routing::{SystemClock, keep_minutes};
 use vnode::VnodeRestore;
 use wal::{Disk, StdDisk};
 
-use super::capture::keep_minutes;
 use super::plan::{LATER_LOGS_DIR, RestorePlan};
 use super::report::RestoreReport;
-use crate::clock::SystemClock;
 use crate::local::data_dir::write_format;
 use crate::local::scratch::{blocking, io_error};
 

@@ -5,9 +5,9 @@ use std::path::{Component, Path, PathBuf};
 
 use model::backup::{Listing, MNODE_GROUP, directory_of};
 use model::{Code, Error, Precision, Result, Version, Zone, format_timestamp};
+use routing::DATA_FORMAT;
 
 use super::coverage::{self, Chain};
-use crate::local::data_dir::FORMAT;
 
 /// Holds the WALs of later backups until they are joined.
 pub(super) const LATER_LOGS_DIR: &str = "tmp";
@@ -166,10 +166,10 @@ impl RestorePlan {
 /// The files of earlier formats are read like an earlier release's data directory.
 fn check_format(listing: &Listing) -> Result<()> {
     let Listing { format, release, .. } = listing;
-    if *format <= FORMAT {
+    if *format <= DATA_FORMAT {
         return Ok(());
     }
-    let detail = format!("the backup has format={format} (this version reads formats up to {FORMAT})");
+    let detail = format!("the backup has format={format} (this version reads formats up to {DATA_FORMAT})");
     Err(Error::with(Code::NewerFormat, detail)
         .hint(format!("restore it with Tidemark {release:.32} or later")))
 }
@@ -206,8 +206,8 @@ mod tests {
 
     #[test]
     fn a_backup_of_a_later_release_is_refused() {
-        assert_eq!(plan_restore(&listing(FORMAT - 1, "mnode/wal/end"), None).unwrap().files.len(), 1);
-        let error = plan_restore(&listing(FORMAT + 1, "mnode/wal/end"), None).unwrap_err();
+        assert_eq!(plan_restore(&listing(DATA_FORMAT - 1, "mnode/wal/end"), None).unwrap().files.len(), 1);
+        let error = plan_restore(&listing(DATA_FORMAT + 1, "mnode/wal/end"), None).unwrap_err();
         assert!(error.code() == Code::NewerFormat && error.help().contains("9.9.9"), "{error}");
     }
 
@@ -215,7 +215,7 @@ mod tests {
     fn a_path_outside_the_directory_is_refused() {
         for path in ["mnode/../../outside", "mnode//outside", "mnode/"] {
             assert_eq!(
-                plan_restore(&listing(FORMAT, path), None).unwrap_err().code(),
+                plan_restore(&listing(DATA_FORMAT, path), None).unwrap_err().code(),
                 Code::Damaged,
                 "{path}"
             );

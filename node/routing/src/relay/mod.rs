@@ -5,7 +5,7 @@
 
 mod inbox;
 mod outbox;
-pub(crate) mod rpc;
+pub mod rpc;
 #[cfg(test)]
 mod tests;
 
@@ -60,27 +60,50 @@ pub trait RelayReceiver: Send + Sync {
     fn gap(&self);
 }
 
+/// A call from one relay to another. The order of the variants is part of the peer protocol.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum RelayRequest {
+pub enum RelayRequest {
+    /// Asks for the addresses of the MQTT listeners.
     Listeners,
+    /// The next items of the caller's outbox.
     Deliver(Batch),
-    ToDevice { device: String, message: Arc<Message> },
-    RpcResponse { device: String, id: u32, payload: Vec<u8> },
+    /// A message for the connections of one device.
+    ToDevice {
+        /// The device's name.
+        device: String,
+        /// An RPC request or response.
+        message: Arc<Message>,
+    },
+    /// A device's response to an RPC request of the callee.
+    RpcResponse {
+        /// The device's name.
+        device: String,
+        /// The id of the request.
+        id: u32,
+        /// The body of the response.
+        payload: Vec<u8>,
+    },
 }
 
+/// The answer to a [`RelayRequest`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum RelayReply {
+pub enum RelayReply {
+    /// The `HOST:PORT` of each MQTT listener.
     Listeners(Vec<String>),
+    /// The callee has accepted the request.
     Delivered,
+    /// The callee has no recipient for the request.
     NoListener,
 }
 
 /// Reaches the relays of the other nodes.
 #[async_trait]
-pub(crate) trait RelayTransport: Send + Sync {
+pub trait RelayTransport: Send + Sync {
     /// All other nodes, online or not.
     fn peers(&self) -> Vec<DnodeId>;
+    /// Whether `peer` answers heartbeats. Does no I/O.
     fn is_online(&self, peer: DnodeId) -> bool;
+    /// Calls [`MqttRelay::handle`] on the node `to`.
     async fn call(&self, to: DnodeId, request: RelayRequest) -> Result<RelayReply>;
 }
 
@@ -105,7 +128,7 @@ struct Sender {
 
 impl MqttRelay {
     /// The relay of the cluster node at `endpoint`. `process` is a random number. Call it within a tokio runtime.
-    pub(crate) fn in_cluster(transport: Arc<dyn RelayTransport>, endpoint: &str, process: u64) -> Self {
+    pub fn in_cluster(transport: Arc<dyn RelayTransport>, endpoint: &str, process: u64) -> Self {
         let sender = Sender { transport, runtime: Handle::current(), process, outboxes: Mutex::default() };
         Self {
             sender: Some(Arc::new(sender)),
@@ -168,7 +191,7 @@ impl MqttRelay {
     }
 
     /// Answers the relay of another node.
-    pub(crate) fn handle(&self, from: DnodeId, request: RelayRequest) -> RelayReply {
+    pub fn handle(&self, from: DnodeId, request: RelayRequest) -> RelayReply {
         let taken = |is_taken| if is_taken { RelayReply::Delivered } else { RelayReply::NoListener };
         match request {
             RelayRequest::Listeners => RelayReply::Listeners(self.own_listeners()),

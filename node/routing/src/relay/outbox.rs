@@ -19,7 +19,7 @@ const ITEM_BYTES: usize = 320;
 
 /// Consecutive items of one sender. Times are ages, so that the clocks of the nodes need not agree.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Batch {
+pub struct Batch {
     pub(super) process: u64,
     /// The sequence number of the first item.
     pub(super) first: u64,

@@ -17,9 +17,10 @@ use tokio::time::timeout;
 
 use super::{CALL_TIMEOUT, MqttRelay, RelayReply, RelayRequest};
 
-/// Followed by the id of a request, in both directions.
-pub(crate) const REQUEST_TOPIC: &str = "v1/devices/me/rpc/request/";
-pub(crate) const RESPONSE_TOPIC: &str = "v1/devices/me/rpc/response/";
+/// The topic of a request in either direction, followed by its id.
+pub const REQUEST_TOPIC: &str = "v1/devices/me/rpc/request/";
+/// The topic of a response in either direction, followed by the id of the request.
+pub const RESPONSE_TOPIC: &str = "v1/devices/me/rpc/response/";
 /// The most requests of one node that wait for a response.
 const WAITING_MAX: usize = 10_000;
 const REQUEST_ID_BYTES_MAX: usize = 64;
@@ -98,10 +99,14 @@ impl Drop for Waiting<'_> {
 }
 
 /// A request from this node to a device.
-pub(crate) struct DeviceRequest<'a> {
+pub struct DeviceRequest<'a> {
+    /// This node.
     pub node: DnodeId,
+    /// A random number, from which the first request id is derived.
     pub random: u32,
+    /// The device's name.
     pub device: &'a str,
+    /// The payload.
     pub body: &'a str,
     /// How long to wait for the response. `None` for a one-way request.
     pub patience: Option<Duration>,
@@ -114,7 +119,7 @@ impl MqttRelay {
     }
 
     /// Sends a request and returns the device's response, or `None` if it is one-way.
-    pub(crate) async fn call_device(&self, request: DeviceRequest<'_>) -> Result<Option<Vec<u8>>> {
+    pub async fn call_device(&self, request: DeviceRequest<'_>) -> Result<Option<Vec<u8>>> {
         let DeviceRequest { node, random, device, body, patience } = request;
         let mut waiting = self.calls.begin(node, random, device)?;
         self.send_to_device(device, format!("{REQUEST_TOPIC}{}", waiting.id), body).await?;
@@ -130,13 +135,13 @@ impl MqttRelay {
     }
 
     /// Answers a request of a device.
-    pub(crate) async fn answer_device(&self, device: &str, request_id: &str, body: &str) -> Result<()> {
+    pub async fn answer_device(&self, device: &str, request_id: &str, body: &str) -> Result<()> {
         check_request_id(request_id)?;
         self.send_to_device(device, format!("{RESPONSE_TOPIC}{request_id}"), body).await
     }
 
     /// Passes a device's response to the request that waits for it, if there is one.
-    pub(crate) async fn pass_response(&self, device: &str, request_id: &str, payload: &[u8]) {
+    pub async fn pass_response(&self, device: &str, request_id: &str, payload: &[u8]) {
         let Ok(id) = request_id.parse::<u32>() else { return };
         if !self.calls.complete(device, id, payload) {
             let request =
@@ -179,8 +184,8 @@ impl MqttRelay {
     }
 }
 
-/// An id becomes the last level of a topic.
-pub(crate) fn check_request_id(id: &str) -> Result<()> {
+/// Checks that a request id is valid as the last level of a topic.
+pub fn check_request_id(id: &str) -> Result<()> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if (1..=REQUEST_ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_allowed) {
         return Ok(());

@@ -16,6 +16,7 @@ use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
 use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
+use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
@@ -25,7 +26,6 @@ use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::{Peers, Retry};
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::mnode_client::LocalMnode;
-use crate::routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
 
 /// How long a best-effort report may delay its caller.
 const REPORT_WAIT: Duration = Duration::from_millis(500);

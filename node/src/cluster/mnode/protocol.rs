@@ -4,11 +4,10 @@ use mnode::{ConsumerSpec, Heartbeat, OwnerCommit};
 use model::executor::{Check, Report};
 use model::integration::IntegrationId;
 use model::{ConsumerId, Epoch, Origin, Result, TopicId, Version, VgroupId};
+use routing::{MetadataChange, WatchMode};
 use serde::{Deserialize, Serialize};
 
-use crate::routing::{MetadataChange, WatchMode};
-
-/// A call of the [`MnodeClient`](crate::routing::MnodeClient) method of the same name. It has no `Debug`, because it can
+/// A call of the [`MnodeClient`](routing::MnodeClient) method of the same name. It has no `Debug`, because it can
 /// hold a password.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {

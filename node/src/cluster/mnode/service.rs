@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use model::{Code, DnodeId, Error, Result};
+use routing::{MNODE_GROUP, MnodeClient as _};
 use serde::Serialize;
 
 use super::protocol::{Reply, Request, Watch};
@@ -15,7 +16,6 @@ use crate::cluster::peers::Peers;
 use crate::cluster::wire::PeerHandler;
 use crate::cluster::wire::{decode, encode};
 use crate::local::mnode_client::LocalMnode;
-use crate::routing::{MNODE_GROUP, MnodeClient as _};
 
 /// The leader's side of [`ClusterMnode`](super::ClusterMnode). Other replicas answer [`Code::NotLeader`].
 #[derive(Clone, Debug)]

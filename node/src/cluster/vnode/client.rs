@@ -8,6 +8,10 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use model::{Code, DnodeId, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, VgroupId};
 use query::source::{TableListRequest, TimeRange};
+use routing::{
+    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
+    VnodeClient, VnodeStatus,
+};
 use serde::de::DeserializeOwned;
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::store::{CompactionProgress, FileMeta};
@@ -27,10 +31,6 @@ use crate::cluster::peers::{Peers, Retry};
 use crate::cluster::wire::{Service, decode, encode};
 use crate::local::vnode_client::LocalVnode;
 use crate::local::vnodes::Vnodes;
-use crate::routing::{
-    GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, TableLookup, TopicReader, TopicSource,
-    VnodeClient, VnodeStatus,
-};
 
 /// SHOW statements report a vgroup as offline after this long. It covers an election.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt as _};
 use model::{Code, DnodeId, Error, Result, Version, VgroupId};
 use query::source::TimeRange;
+use routing::VnodeClient as _;
 use serde::{Deserialize, Serialize};
 use vnode::store::{CompactionProgress, CompactionSize};
 
@@ -14,7 +15,6 @@ use super::request::{Open, open_stream};
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{decode, encode};
 use crate::local::vnode_client::LocalVnode;
-use crate::routing::VnodeClient as _;
 
 const REPORT_PERIOD: Duration = Duration::from_millis(200);
 

@@ -10,6 +10,8 @@ use futures::FutureExt as _;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, VgroupId};
 use rand::rngs::OsRng;
 use rand::{Rng as _, TryRngCore as _};
+use routing::PendingWrite;
+use routing::layout::{divide_write, join_writes};
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 use vnode::{WriteId, WriteOutcome, WriteRequest};
@@ -22,8 +24,6 @@ use super::write_queue::{
 use super::write_stream::{self, WriteSender};
 use crate::cluster::peers::{Peers, Retry};
 use crate::local::vnodes::Vnodes;
-use crate::routing::PendingWrite;
-use crate::routing::layout::{divide_write, join_writes};
 
 /// The memory for writes that wait for a leader or travel to it. A larger write goes alone.
 const WINDOW_BYTES: usize = 16 << 20;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::{Result, VgroupId};
+use routing::TopicReader;
 use tokio::time::Instant;
 use vnode::subscribe::{Read, SubscribeRequest};
 
@@ -11,7 +12,6 @@ use super::failover::{BACKOFF, TIMEOUT, is_leader_lost};
 use super::topic_stream::{LeaderReader, RemoteReader};
 use crate::cluster::peers::{Peers, Retry};
 use crate::local::vnodes::Vnodes;
-use crate::routing::TopicReader;
 
 /// After a leader change, it continues with the message after the last one that it returned.
 pub(super) struct ClusterReader {

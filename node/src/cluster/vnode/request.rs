@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use model::{DnodeId, Origin, Result, TableUid, TopicId, Version, VgroupId};
 use query::source::TimeRange;
+use routing::{GroupPosition, Maintenance};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use vnode::changes::ChangesRequest;
@@ -13,7 +14,6 @@ use vnode::{CommitRequest, DeleteRequest, Fence, TableDdl};
 use super::failover::Messages;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{Service, encode};
-use crate::routing::{GroupPosition, Maintenance};
 
 /// A call, sent with its vgroup. The reply is what the `VnodeClient` method of the same name returns.
 #[derive(Debug, Serialize, Deserialize)]

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use mnode::Metadata;
 use model::{Code, Error, Result, VgroupId};
 use parking_lot::RwLock;
+use routing::{VnodeClient, VnodeRouter};
 
 use super::client::ClusterVnode;
 use super::pipeline::Pipeline;
 use crate::cluster::peers::Peers;
 use crate::local::vnodes::Vnodes;
-use crate::routing::{VnodeClient, VnodeRouter};
 
 /// Routes each request to the leader of its vgroup.
 pub(crate) struct ClusterRouter(Arc<Routes>);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use model::{Code, DnodeId, Error, Result, Version, VgroupId};
 use query::source::TableListRequest;
+use routing::VnodeClient as _;
 
 use super::failover::Messages;
 use super::request::{Call, Open};
@@ -16,7 +17,6 @@ use super::{compaction, topic_stream, write_stream};
 use crate::cluster::wire::{PeerHandler, decode, encode};
 use crate::local::vnode_client::LocalVnode;
 use crate::local::vnodes::Vnodes;
-use crate::routing::VnodeClient as _;
 
 /// How long maintenance waits for a lagging follower before it works on what that has.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);

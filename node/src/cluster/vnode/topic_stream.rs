@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use model::{Clock, Code, DnodeId, Error, Result, VgroupId};
+use routing::{TopicReader, VnodeClient as _};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use vnode::subscribe::{Read, SubscribeRequest};
@@ -17,7 +18,6 @@ use super::request::{Open, open_stream};
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{decode, encode};
 use crate::local::vnode_client::LocalVnode;
-use crate::routing::{TopicReader, VnodeClient as _};
 
 /// A reader on this node that fails once the node has lost the leadership.
 pub(super) struct LeaderReader {

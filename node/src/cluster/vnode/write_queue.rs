@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use futures::future::Shared;
 use model::{Code, Error, Result, VgroupId};
+use routing::PendingWrite;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 use vnode::{WriteId, WriteOutcome, WriteRequest};
 
 use super::failover::{TIMEOUT, is_leader_lost};
-use crate::routing::PendingWrite;
 
 /// The writes that one node can have on their way to a remote vgroup.
 pub(super) const WRITES_MAX: usize = 1_024;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use model::{Code, DnodeId, Error, Result, VgroupId};
+use routing::PendingWrite;
 use tokio::sync::{Mutex, mpsc};
 use vnode::{WriteOutcome, WriteRequest};
 
@@ -18,7 +19,6 @@ use super::write_queue::{Attempt, Permit, Ticket, WRITES_MAX, needs_resend};
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::{decode, encode};
 use crate::local::vnode_client::LocalVnode;
-use crate::routing::PendingWrite;
 
 /// An unused stream is closed after this long, so that idle vgroups cost nothing.
 const IDLE_MAX: Duration = Duration::from_secs(30);
