@@ -34,6 +34,7 @@ pub mod propose;
 pub mod record;
 mod replica;
 mod scan;
+#[cfg(any(test, debug_assertions))]
 #[doc(hidden)]
 pub mod sim;
 pub mod state;

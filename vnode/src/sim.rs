@@ -11,8 +11,7 @@ use std::sync::Arc;
 
 use model::{Clock, DatabaseInfo, Error, Result, TopicId, Version, VgroupId};
 use parking_lot::{RwLock, RwLockReadGuard};
-use wal::sim::SimDisk;
-use wal::{NewRecord, Options, Wal};
+use wal::{Disk, NewRecord, Options, Wal};
 
 use crate::propose::write::{self, SchemaBlocks};
 use crate::propose::{
@@ -37,7 +36,7 @@ pub struct SimVnode {
     vgroup: VgroupId,
     database: Arc<DatabaseInfo>,
     clock: Arc<dyn Clock>,
-    disk: SimDisk,
+    disks: SimDisks,
     wal: Wal,
     state: Arc<RwLock<VnodeState>>,
     /// Compiled once for all vnodes of a simulation: they key it alike.
@@ -47,6 +46,14 @@ pub struct SimVnode {
     schemas: SchemaBlocks,
     queue: VecDeque<(Ticket, Checked, i64)>,
     tickets: Ticket,
+}
+
+/// The in-memory disks of one vnode.
+pub struct SimDisks {
+    /// Holds the WAL. Crash it to simulate a power loss.
+    pub wal: Arc<dyn Disk>,
+    /// Holds the store's directory, which stays empty because nothing is flushed.
+    pub data: Arc<dyn Disk>,
 }
 
 /// Compiled topics, shared by the vnodes of one simulation.
@@ -62,21 +69,21 @@ impl SimVnode {
         vgroup: VgroupId,
         database: Arc<DatabaseInfo>,
         clock: Arc<dyn Clock>,
+        disks: SimDisks,
         topics: &SimTopics,
     ) -> Result<Self> {
-        let disk = SimDisk::new();
-        let wal = open_wal(&disk, clock.now_ns())?;
-        let state = Arc::new(RwLock::new(empty(&database)?));
+        let wal = open_wal(&disks.wal, clock.now_ns())?;
+        let state = Arc::new(RwLock::new(empty(&database, &disks.data)?));
         Ok(Self {
             vgroup,
             database,
             clock,
-            disk,
+            disks,
             wal,
             state,
             topics: Arc::clone(&topics.0),
             findings: Arc::new(Findings::new(vgroup)),
-            overlay: Overlay::starting(1),
+            overlay: Overlay::default(),
             schemas: SchemaBlocks::default(),
             queue: VecDeque::new(),
             tickets: 0,
@@ -184,14 +191,13 @@ impl SimVnode {
         self.wal.sync().map(drop).map_err(Error::internal)
     }
 
-    /// Loses the unsynced writes that `seed` picks and reopens the log. Returns the version after the last surviving
-    /// record. Recovery goes on with [`pad`](Self::pad) and [`restart`](Self::restart).
+    /// Reopens the WAL after its disk has crashed. Returns the version after the last surviving record. Recovery
+    /// continues with [`pad`](Self::pad) and [`restart`](Self::restart).
     ///
     /// # Errors
     /// Of the log.
-    pub fn lose_power(&mut self, seed: u64) -> Result<Version> {
-        self.disk.crash(seed);
-        self.wal = open_wal(&self.disk, self.clock.now_ns())?;
+    pub fn reopen_wal(&mut self) -> Result<Version> {
+        self.wal = open_wal(&self.disks.wal, self.clock.now_ns())?;
         Ok(self.wal.next_version())
     }
 
@@ -208,12 +214,12 @@ impl SimVnode {
     /// # Errors
     /// Of the log.
     pub fn restart(&mut self) -> Result<()> {
-        let mut state = empty(&self.database)?;
+        let mut state = empty(&self.database, &self.disks.data)?;
         let mut reader = self.wal.reader(FIRST);
         while let Some(record) = reader.next().map_err(Error::internal)? {
             state.apply_record(record.version, record.time_ns, record.kind, &record.body);
         }
-        self.overlay = Overlay::starting(state.next_table());
+        self.overlay = Overlay::default();
         self.state = Arc::new(RwLock::new(state));
         self.findings = Arc::new(Findings::new(self.vgroup));
         self.schemas = SchemaBlocks::default();
@@ -286,15 +292,14 @@ impl SimVnode {
     }
 }
 
-fn open_wal(disk: &SimDisk, now_ns: i64) -> Result<Wal> {
+fn open_wal(disk: &Arc<dyn Disk>, now_ns: i64) -> Result<Wal> {
     let options =
         Options { filler_bytes: 0, read_bytes: 4 << 10, reserved_versions: 8, ..Options::default() };
-    let (wal, _) =
-        Wal::open(Arc::new(disk.clone()), Path::new(DIR), options, now_ns).map_err(Error::internal)?;
+    let (wal, _) = Wal::open(Arc::clone(disk), Path::new(DIR), options, now_ns).map_err(Error::internal)?;
     Ok(wal)
 }
 
-fn empty(database: &DatabaseInfo) -> Result<VnodeState> {
+fn empty(database: &DatabaseInfo, disk: &Arc<dyn Disk>) -> Result<VnodeState> {
     let options = StoreOptions {
         dir: PathBuf::from(DIR).join("data"),
         precision: database.options.precision,
@@ -302,7 +307,7 @@ fn empty(database: &DatabaseInfo) -> Result<VnodeState> {
         levels: CompressionLevels::default(),
         memory: Arc::default(),
     };
-    let store = Store::new(options, Arc::new(SimDisk::new()), Manifest::default())?;
+    let store = Store::new(options, Arc::clone(disk), Manifest::default())?;
     Ok(VnodeState::new(store, Version(0), i64::MIN, 1))
 }
 

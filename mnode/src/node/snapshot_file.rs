@@ -76,9 +76,9 @@ fn io_error(path: &Path, error: std::io::Error) -> Error {
 mod tests {
     use std::collections::HashSet;
 
-    use formats::testing::{crash_at_each_step, format_1_files};
-    use wal::sim::SimDisk;
+    use formats_testing::{crash_at_each_step, format_1_files};
     use wal::{DumpFilter, Kind};
+    use wal_sim::SimDisk;
 
     use super::*;
     use crate::state::Command;

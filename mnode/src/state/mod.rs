@@ -328,6 +328,7 @@ impl MnodeState {
     }
 }
 
+#[cfg(any(test, debug_assertions))]
 impl MnodeState {
     /// Adds a vgroup without a split, for simulations of rebalancing.
     ///

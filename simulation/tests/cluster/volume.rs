@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tempfile::TempDir;
-use wal::sim::SimDisk;
 use wal::{Disk, StdDisk};
+use wal_sim::SimDisk;
 
 /// The directories of a volume.
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, sleep};
 use wal::Disk;
-use wal::sim::{Op, SimFault};
+use wal_sim::{Op, SimFault};
 
 use crate::clients::{self, Shared};
 use crate::links::Links;

@@ -7,7 +7,9 @@
 //! is removed who was heard of. After the storm: quiet within two ticks, even shares, shards and metadata of one mind,
 //! every row that is owed to a group was handled, and nothing moves while nothing changes.
 //!
-//! `SEED=n` replays one seed with its history, `SEEDS=n` runs that many.
+//! `SEED=n` replays one seed with its history, `SEEDS=n` runs that many. The test needs debug assertions, because
+//! release builds leave out `vnode::sim`.
+#![cfg(debug_assertions)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "a test")]
 
 mod calls;

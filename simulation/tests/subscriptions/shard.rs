@@ -1,6 +1,7 @@
 //! Shards, and the server's side of consume streams.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use model::{Code, ConsumerId, DatabaseInfo, Epoch, Error, Result, TopicId, Version, VgroupId};
 use proto::status::to_detail;
@@ -8,8 +9,9 @@ use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event;
 use rand::Rng;
-use vnode::sim::{SimReader, SimVnode, Ticket};
+use vnode::sim::{SimDisks, SimReader, SimVnode, Ticket};
 use vnode::subscribe::{Batch, OffsetReset, Range, Read, ReadOptions, SubscribeRequest};
+use wal_sim::SimDisk;
 
 use crate::leader::{Ask, ShardCall, to_shard, unreachable};
 use crate::rows::{self, Filter, Row};
@@ -18,6 +20,7 @@ use crate::world::{Planted, World};
 #[derive(Debug)]
 pub struct Shard {
     pub sim: SimVnode,
+    wal_disk: SimDisk,
     /// Refuses every change, and says that it does not serve.
     pub broken: bool,
     /// Serves and takes no record: its disk is full.
@@ -138,8 +141,10 @@ impl World {
     pub fn add_shard(&mut self, vgroup: VgroupId, mut info: DatabaseInfo) {
         // Every name is placed here.
         info.vgroups = vec![vgroup];
-        let sim = SimVnode::new(vgroup, info.into(), self.clock.clone(), &self.topics).unwrap();
-        let mut shard = Shard { sim, broken: false, full: false, rows: BTreeMap::new() };
+        let wal_disk = SimDisk::new();
+        let disks = SimDisks { wal: Arc::new(wal_disk.clone()), data: Arc::new(SimDisk::new()) };
+        let sim = SimVnode::new(vgroup, info.into(), self.clock.clone(), disks, &self.topics).unwrap();
+        let mut shard = Shard { sim, wal_disk, broken: false, full: false, rows: BTreeMap::new() };
         shard.sim.apply_stable(vnode::StableDdl::Create(rows::meter())).unwrap();
         shard.sim.sync().unwrap();
         self.shards.insert(vgroup, shard);
@@ -253,9 +258,10 @@ impl World {
     pub fn lose_power(&mut self) {
         self.shard_calls.clear();
         for vgroup in self.shards.keys().copied().collect::<Vec<_>>() {
-            let sim = &mut self.shards.get_mut(&vgroup).unwrap().sim;
+            let Shard { sim, wal_disk, .. } = self.shards.get_mut(&vgroup).unwrap();
             let end = sim.state().applied().next();
-            let kept = sim.lose_power(self.rng.random()).unwrap();
+            wal_disk.crash(self.rng.random());
+            let kept = sim.reopen_wal().unwrap();
             if self.planted != Some(Planted::ReusesVersions) {
                 sim.pad().unwrap();
             }

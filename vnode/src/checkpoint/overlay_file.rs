@@ -101,7 +101,7 @@ mod tests {
     use proptest::prelude::*;
     use wal::Disk as _;
     use wal::disk::Access;
-    use wal::sim::SimDisk;
+    use wal_sim::SimDisk;
 
     use super::*;
     use crate::checkpoint::memory_file::MemoryFile;

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use formats::testing::{crash_at_each_step, format_1_files};
+use formats_testing::{crash_at_each_step, format_1_files};
 use model::{Code, TopicId};
 use wal::Disk as _;
 use wal::disk::Access;
-use wal::sim::SimDisk;
+use wal_sim::SimDisk;
 
 use super::file::decode;
 use super::format::FORMAT;

@@ -22,7 +22,7 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordError
 
 #[cfg(test)]
 mod tests {
-    use formats::testing::Golden;
+    use formats_testing::Golden;
 
     use super::*;
     use crate::record::schema::StoredSchema;

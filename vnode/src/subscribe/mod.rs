@@ -199,10 +199,10 @@ async fn remember_latest(replica: &Replica, request: &SubscribeRequest) -> Resul
             context.check_not_sealed(state)?;
         }
         here = state.applied().next();
-        start::remember(state, request)
+        remember(state, request)
     };
     replica.proposer.pipelined(start).await?;
     // If a power loss took the record, the next owner would start later and miss the rows in between.
     replica.proposer.sync().await?;
-    Ok(start::known(&replica.state.read(), request).unwrap_or(here))
+    Ok(known(&replica.state.read(), request).unwrap_or(here))
 }

@@ -93,8 +93,8 @@ pub(super) fn options(dir: &Path, database: DatabaseInfo) -> VnodeOptions {
 }
 
 /// A vnode with a super table on a disk that the test can fill.
-pub(crate) async fn on_a_small_disk(dir: &Path) -> (Arc<Vnode>, wal::sim::SimDisk) {
-    let disk = wal::sim::SimDisk::new();
+pub(crate) async fn on_a_small_disk(dir: &Path) -> (Arc<Vnode>, wal_sim::SimDisk) {
+    let disk = wal_sim::SimDisk::new();
     let vnode = Vnode::open(options(dir, database(1)), Arc::new(disk.clone()), clock()).await.unwrap();
     with_meter(&vnode).await;
     (vnode, disk)

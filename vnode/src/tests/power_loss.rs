@@ -1,7 +1,7 @@
 //! Power loss at WAL_LEVEL 1: the disk keeps what was fsynced, and any part of the rest.
 
 use model::Version;
-use wal::sim::{Op, SimDisk, SimFault};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use super::*;
 use crate::record::SchemaChange;

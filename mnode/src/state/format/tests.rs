@@ -1,4 +1,4 @@
-use formats::testing::Golden;
+use formats_testing::Golden;
 use model::Code;
 
 use super::snapshot::frame;

@@ -80,7 +80,7 @@ impl Entry for Fences {
 
 #[cfg(test)]
 mod tests {
-    use formats::testing::Golden;
+    use formats_testing::Golden;
 
     use super::*;
 

@@ -1,7 +1,7 @@
-//! The machine ends at every step of flushing and compacting, on a disk that lies ([`wal::sim`]).
+//! The machine ends at every step of flushing and compacting, on a disk that lies ([`wal_sim`]).
 //!
 //! # Fault budget
-//! The disk's, as `wal::sim` states it. The manifest stands for the checkpoint: it is swapped as a whole and durably, and
+//! The disk's, as `wal_sim` states it. The manifest stands for the checkpoint: it is swapped as a whole and durably, and
 //! log records up to the crash are there for the replay.
 //!
 //! # What must hold
@@ -10,7 +10,7 @@
 
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
-use wal::sim::{Op, SimDisk, SimFault};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use super::*;
 

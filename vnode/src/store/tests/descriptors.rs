@@ -2,7 +2,7 @@
 
 use model::Code;
 use wal::disk::{DescriptorCache, Disk};
-use wal::sim::{Op, SimDisk, SimFault};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use super::*;
 
