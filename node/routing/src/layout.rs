@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use arrow::array::{BooleanArray, BooleanBufferBuilder};
 use arrow::compute::FilterBuilder;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, Version, VgroupId};
 use proto::write::{TableRun, WriteBlock};
 use vnode::{WriteOutcome, WriteRequest};
@@ -29,36 +29,46 @@ impl CatalogCache {
     ///
     /// # Errors
     /// `error`, unless a split explains it and has finished in time.
-    pub async fn await_new_layout(&self, used: &DatabaseInfo, error: Error) -> Result<Arc<DatabaseInfo>> {
-        let is_new = |layout: &DatabaseInfo| layout.vgroups != used.vgroups;
-        match error.code() {
-            Code::VgroupSplit => self.await_layout(used.id, is_new).await?.ok_or(error),
-            // The parent is deleted once no consumer needs it.
-            Code::InvalidVgroup | Code::DatabaseDropping => {
-                self.layout(used.id).ok().filter(|layout| is_new(layout)).ok_or(error)
+    #[inline(never)]
+    pub fn await_new_layout<'a>(
+        &'a self,
+        used: &'a DatabaseInfo,
+        error: Error,
+    ) -> BoxFuture<'a, Result<Arc<DatabaseInfo>>> {
+        Box::pin(async move {
+            let is_new = |layout: &DatabaseInfo| layout.vgroups != used.vgroups;
+            match error.code() {
+                Code::VgroupSplit => self.await_layout(used.id, &is_new).await?.ok_or(error),
+                // The parent is deleted once no consumer needs it.
+                Code::InvalidVgroup | Code::DatabaseDropping => {
+                    self.layout(used.id).ok().filter(|layout| is_new(layout)).ok_or(error)
+                }
+                _ => Err(error),
             }
-            _ => Err(error),
-        }
+        })
     }
 
     /// Waits for a layout that satisfies `is_wanted`. `None` after a timeout.
-    pub async fn await_layout(
-        &self,
+    #[inline(never)]
+    pub fn await_layout<'a>(
+        &'a self,
         database: DatabaseId,
-        is_wanted: impl Fn(&DatabaseInfo) -> bool,
-    ) -> Result<Option<Arc<DatabaseInfo>>> {
-        let mut cache = self.clone();
-        let wait = async {
-            loop {
-                cache.take_change();
-                let layout = cache.layout(database)?;
-                if is_wanted(&layout) {
-                    return Ok(layout);
+        is_wanted: &'a (dyn Fn(&DatabaseInfo) -> bool + Sync),
+    ) -> BoxFuture<'a, Result<Option<Arc<DatabaseInfo>>>> {
+        Box::pin(async move {
+            let mut cache = self.clone();
+            let wait = async {
+                loop {
+                    cache.take_change();
+                    let layout = cache.layout(database)?;
+                    if is_wanted(&layout) {
+                        return Ok(layout);
+                    }
+                    cache.changed().await?;
                 }
-                cache.changed().await?;
-            }
-        };
-        tokio::time::timeout(SPLIT_WAIT_MAX, wait).await.ok().transpose()
+            };
+            tokio::time::timeout(SPLIT_WAIT_MAX, wait).await.ok().transpose()
+        })
     }
 }
 

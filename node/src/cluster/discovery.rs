@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use model::{Code, Error};
 use proto::status::to_status;
 use tokio::sync::watch;
@@ -29,9 +30,12 @@ impl Discovery {
     }
 
     /// The advertised address of such a peer, if one calls within a second.
-    pub async fn peer(&self) -> Option<String> {
-        let mut peer = self.peer.subscribe();
-        timeout(LISTEN_TIME, peer.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
+    #[inline(never)]
+    pub fn peer(&self) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async move {
+            let mut peer = self.peer.subscribe();
+            timeout(LISTEN_TIME, peer.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use mnode::{Metadata, Mnode, MnodeOptions};
 use model::{Clock, Code, DnodeId, Result};
 use routing::{ClusterView as _, MNODE_GROUP};
@@ -34,10 +35,18 @@ impl MnodeOpener {
         Mnode::open(self.options.clone(), disk, Arc::clone(&self.clock), control).await
     }
 
-    pub async fn download(&self, links: &Links, leader: DnodeId, lost_state: bool) -> Result<Scratch> {
-        let (connection, request) =
-            (links.connection(leader, Lane::Bulk)?, SnapshotRequest { group: MNODE_GROUP, lost_state });
-        snapshot::download(connection, request, Arc::clone(self.vnodes.disk()), self.vnodes.scratch()?).await
+    pub fn download<'a>(
+        &'a self,
+        links: &'a Links,
+        leader: DnodeId,
+        lost_state: bool,
+    ) -> BoxFuture<'a, Result<Scratch>> {
+        Box::pin(async move {
+            let (connection, request) =
+                (links.connection(leader, Lane::Bulk)?, SnapshotRequest { group: MNODE_GROUP, lost_state });
+            snapshot::download(connection, request, Arc::clone(self.vnodes.disk()), self.vnodes.scratch()?)
+                .await
+        })
     }
 
     /// Replaces a replica that is too far behind the leader's log.

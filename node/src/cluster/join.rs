@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use model::{Code, DnodeId, Error, Result, Version};
 use serde::{Deserialize, Serialize};
@@ -65,56 +66,62 @@ pub(super) enum Attempt {
 }
 
 /// Asks `endpoints`, and the nodes that they name, until the mnode leader answers.
-pub(super) async fn register(
-    connector: &Connector,
+pub(super) fn register<'a>(
+    connector: &'a Connector,
     cluster: Option<u64>,
-    registration: &Registration,
+    registration: &'a Registration,
     endpoints: impl IntoIterator<Item = String>,
-) -> Attempt {
-    let ask = |endpoint: String| async move {
-        let connection =
-            connector.connect(&endpoint, Claim { cluster, from: registration.dnode, to: None })?;
-        let reply =
-            timeout(CALL_TIMEOUT, connection.call(Service::Join, Version::ZERO, encode(registration)?)).await;
-        let silent = |_| Error::with(Code::Unreachable, format_args!("peer={endpoint} does not answer"));
-        match reply.map_err(silent)? {
-            Ok(reply) => decode::<Reply>(&reply),
-            Err(error) if cluster.is_none() => Err(explain_failed_join(connector, &endpoint, error).await),
-            Err(error) => Err(error),
-        }
-    };
-    let mut asked = BTreeSet::from([registration.endpoint.clone()]);
-    let mut calls: FuturesUnordered<_> =
-        endpoints.into_iter().filter(|e| asked.insert(e.clone())).map(ask).collect();
-    let (mut answered, mut mismatch, mut cause) = (BTreeMap::new(), None, None);
-    while let Some(reply) = calls.next().await {
-        match reply {
-            Ok(Reply { cluster, responder, endpoints, registered: Some((dnode, metadata_version)) }) => {
-                return Attempt::Registered(Registered {
-                    cluster,
-                    dnode,
-                    leader: responder,
-                    metadata_version,
-                    endpoints,
-                });
+) -> BoxFuture<'a, Attempt> {
+    Box::pin(async move {
+        let ask = |endpoint: String| async move {
+            let connection =
+                connector.connect(&endpoint, Claim { cluster, from: registration.dnode, to: None })?;
+            let reply =
+                timeout(CALL_TIMEOUT, connection.call(Service::Join, Version::ZERO, encode(registration)?))
+                    .await;
+            let silent = |_| Error::with(Code::Unreachable, format_args!("peer={endpoint} does not answer"));
+            match reply.map_err(silent)? {
+                Ok(reply) => decode::<Reply>(&reply),
+                Err(error) if cluster.is_none() => {
+                    Err(explain_failed_join(connector, &endpoint, error).await)
+                }
+                Err(error) => Err(error),
             }
-            Ok(Reply { responder, mut endpoints, .. }) => {
-                calls.extend(endpoints.values().filter(|e| asked.insert((*e).clone())).cloned().map(ask));
-                answered.extend(endpoints.remove_entry(&responder));
+        };
+        let mut asked = BTreeSet::from([registration.endpoint.clone()]);
+        let mut calls: FuturesUnordered<_> =
+            endpoints.into_iter().filter(|e| asked.insert(e.clone())).map(ask).collect();
+        let (mut answered, mut mismatch, mut cause) = (BTreeMap::new(), None, None);
+        while let Some(reply) = calls.next().await {
+            match reply {
+                Ok(Reply { cluster, responder, endpoints, registered: Some((dnode, metadata_version)) }) => {
+                    return Attempt::Registered(Registered {
+                        cluster,
+                        dnode,
+                        leader: responder,
+                        metadata_version,
+                        endpoints,
+                    });
+                }
+                Ok(Reply { responder, mut endpoints, .. }) => {
+                    calls.extend(endpoints.values().filter(|e| asked.insert((*e).clone())).cloned().map(ask));
+                    answered.extend(endpoints.remove_entry(&responder));
+                }
+                // One stale address may belong to a stranger by now.
+                Err(error) if error.code() == Code::ClusterMismatch => mismatch = Some(error),
+                Err(error) if !error.may_retry() => return Attempt::Refused(error),
+                Err(error) => cause = Some(error),
             }
-            // One stale address may belong to a stranger by now.
-            Err(error) if error.code() == Code::ClusterMismatch => mismatch = Some(error),
-            Err(error) if !error.may_retry() => return Attempt::Refused(error),
-            Err(error) => cause = Some(error),
         }
-    }
-    match mismatch {
-        Some(error) if answered.is_empty() => Attempt::Refused(error),
-        _ => {
-            let cause = cause.filter(|_| answered.is_empty()).unwrap_or_else(|| Error::not_leader(1, None));
-            Attempt::NoLeader { answered, cause }
+        match mismatch {
+            Some(error) if answered.is_empty() => Attempt::Refused(error),
+            _ => {
+                let cause =
+                    cause.filter(|_| answered.is_empty()).unwrap_or_else(|| Error::not_leader(1, None));
+                Attempt::NoLeader { answered, cause }
+            }
         }
-    }
+    })
 }
 
 /// Replaces the error if `endpoint` is an HTTP port. The gRPC client reports that as a lost connection.
@@ -179,11 +186,16 @@ impl JoinService {
     }
 
     /// Registers on the local mnode. Fails with [`Code::NotLeader`] unless that leads.
-    pub async fn register_here(&self, registration: &Registration) -> Result<(DnodeId, Version)> {
-        let mnode = self.peers.mnode.get()?;
-        mnode.read_barrier().await?;
-        let dnode = mnode.register_dnode(registration.dnode, &registration.endpoint).await?;
-        Ok((dnode, self.peers.metadata_version()))
+    pub fn register_here<'a>(
+        &'a self,
+        registration: &'a Registration,
+    ) -> BoxFuture<'a, Result<(DnodeId, Version)>> {
+        Box::pin(async move {
+            let mnode = self.peers.mnode.get()?;
+            mnode.read_barrier().await?;
+            let dnode = mnode.register_dnode(registration.dnode, &registration.endpoint).await?;
+            Ok((dnode, self.peers.metadata_version()))
+        })
     }
 }
 

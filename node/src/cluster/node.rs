@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use mnode::{Mnode, MnodeOptions};
 use model::{Clock, Code, DnodeId, Error, Result};
 use parking_lot::Mutex;
@@ -32,7 +32,7 @@ use super::peers::Peers;
 use super::query::QueryPeers;
 use super::reconcile::Reconciler;
 use super::registrar::Registrar;
-use super::server::PeerService;
+use super::server::{Dispatcher, PeerService};
 use super::vnode::{ClusterRouter, VnodeService};
 use super::wire::{PeerHandler, Service};
 use crate::local::data_dir::DataDir;
@@ -65,7 +65,7 @@ pub struct ClusterOptions {
 #[derive(Debug)]
 pub struct ClusterNode {
     host: Host,
-    service: PeerService,
+    dispatcher: Dispatcher,
     mqtt_relay: Arc<MqttRelay>,
     leaders: Arc<ClusterLeaders>,
     endpoint: String,
@@ -85,80 +85,87 @@ impl ClusterNode {
     /// # Errors
     /// [`Code::ClusterMismatch`] for a wrong secret or a directory of another cluster, [`Code::Unreachable`] if a new
     /// node cannot join, and the errors of opening the metadata.
-    pub async fn open(
+    #[inline(never)]
+    pub fn open(
         data_dir: DataDir,
         disk: Arc<dyn Disk>,
         clock: Arc<SystemClock>,
         storage_bytes: usize,
         options: ClusterOptions,
-    ) -> Result<Self> {
-        let ClusterOptions { secret, endpoint, mut join, dialer } = options;
-        join.retain(|address| *address != endpoint);
-        let connector = Connector { secret, dialer, origin: endpoint.clone() };
-        let identity = identify(&*disk, &data_dir, &connector, &endpoint, &join).await?;
-        let links = Arc::new(Links::new(&identity, connector));
-        let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
-        // Before this node sends Raft messages: a copy of another node's directory is refused here.
-        let expects_quorum = registrar.announce().await?;
-        let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
-        network.set_peers(links.identity().peers.into_keys().collect());
+    ) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            let ClusterOptions { secret, endpoint, mut join, dialer } = options;
+            join.retain(|address| *address != endpoint);
+            let connector = Connector { secret, dialer, origin: endpoint.clone() };
+            let identity = identify(&*disk, &data_dir, &connector, &endpoint, &join).await?;
+            let links = Arc::new(Links::new(&identity, connector));
+            let registrar = Registrar::new(Arc::clone(&links), endpoint.clone(), join);
+            // Before this node sends Raft messages: a copy of another node's directory is refused here.
+            let expects_quorum = registrar.announce().await?;
+            let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
+            network.set_peers(links.identity().peers.into_keys().collect());
 
-        let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
-        let replication = Replication { network: Some(Arc::clone(&network)), initial_voters: Vec::new() };
-        let options =
-            MnodeOptions { ticking: !clock.is_held(), replication, ..MnodeOptions::new(data_dir.mnode()) };
-        let member = Some((links.id, Arc::clone(&network)));
-        let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member));
-        let control = Arc::new(ClusterControl::default());
-        let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
-        let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };
-        let mnode = open_metadata(&opener, &links, &registrar).await?;
+            let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
+            let replication = Replication { network: Some(Arc::clone(&network)), initial_voters: Vec::new() };
+            let options = MnodeOptions {
+                ticking: !clock.is_held(),
+                replication,
+                ..MnodeOptions::new(data_dir.mnode())
+            };
+            let member = Some((links.id, Arc::clone(&network)));
+            let vnodes = Arc::new(Vnodes::new(data_dir, disk, Arc::clone(&dyn_clock), storage_bytes, member));
+            let control = Arc::new(ClusterControl::default());
+            let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
+            let opener = MnodeOpener { options, vnodes: Arc::clone(&vnodes), clock: dyn_clock, control };
+            let mnode = open_metadata(&opener, &links, &registrar).await?;
 
-        let metadata = watch::Sender::new(Arc::clone(&mnode.watch_metadata().borrow()));
-        let peers = Arc::new(Peers { links, network, mnode: MnodeSlot::default(), metadata });
-        peers.mnode.replace(Some(mnode.clone()));
-        let host = Host::new(peers, vnodes, reporter);
-        opener.control.0.get_or_init(|| host.clone());
+            let metadata = watch::Sender::new(Arc::clone(&mnode.watch_metadata().borrow()));
+            let peers = Arc::new(Peers { links, network, mnode: MnodeSlot::default(), metadata });
+            peers.mnode.replace(Some(mnode.clone()));
+            let host = Host::new(peers, vnodes, reporter);
+            opener.control.0.get_or_init(|| host.clone());
 
-        let joins = Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone() });
-        let mqtt_relay =
-            Arc::new(MqttRelay::in_cluster(Arc::<Peers>::clone(&host.peers), &endpoint, random_id()));
-        let leaders = Arc::new(ClusterLeaders::new(Arc::clone(&host.peers), Arc::clone(&host.vnodes)));
-        let service = peer_service(&host, &joins, &mqtt_relay, &leaders);
-        let (stopping, stop) = watch::channel(false);
-        let ((set_opened, opened), (set_dropped, dropped)) = (watch::channel(false), watch::channel(None));
-        let (set_current, mut current) = watch::channel(false);
-        let stopped =
-            |mut stop: watch::Receiver<bool>| async move { drop(stop.wait_for(|stop| *stop).await) };
-        let mut tasks = JoinSet::new();
-        let (following, until) = (host.clone(), stopped(stop.clone()));
-        tasks.spawn(async move { opener.follow(&following, until).await });
-        let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
-        tasks.spawn(async move {
+            let joins = Arc::new(JoinService { peers: Arc::clone(&host.peers), endpoint: endpoint.clone() });
+            let mqtt_relay =
+                Arc::new(MqttRelay::in_cluster(Arc::<Peers>::clone(&host.peers), &endpoint, random_id()));
+            let leaders = Arc::new(ClusterLeaders::new(Arc::clone(&host.peers), Arc::clone(&host.vnodes)));
+            let dispatcher = dispatcher(&host, &joins, &mqtt_relay, &leaders);
+            let (stopping, stop) = watch::channel(false);
+            let ((set_opened, opened), (set_dropped, dropped)) =
+                (watch::channel(false), watch::channel(None));
+            let (set_current, mut current) = watch::channel(false);
+            let stopped =
+                |mut stop: watch::Receiver<bool>| async move { drop(stop.wait_for(|stop| *stop).await) };
+            let mut tasks = JoinSet::new();
+            let (following, until) = (host.clone(), stopped(stop.clone()));
+            tasks.spawn(async move { opener.follow(&following, until).await });
+            let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
+            tasks.spawn(async move {
             tokio::select! {
                 error = registrar.run(&joins, &vnodes, &set_current) => drop(set_dropped.send_replace(Some(error))),
                 () = until => {}
             }
         });
-        let reconciler = Reconciler::new(host.clone(), stop);
-        tasks.spawn(async move {
-            if current.wait_for(|current| *current).await.is_ok() {
-                reconciler.run(&set_opened).await;
-            }
-        });
-        mnode.start().await;
-        Ok(Self {
-            host,
-            service,
-            mqtt_relay,
-            leaders,
-            endpoint,
-            clock,
-            expects_quorum,
-            opened,
-            dropped,
-            stopping,
-            tasks: Mutex::new(tasks),
+            let reconciler = Reconciler::new(host.clone(), stop);
+            tasks.spawn(async move {
+                if current.wait_for(|current| *current).await.is_ok() {
+                    reconciler.run(&set_opened).await;
+                }
+            });
+            mnode.start().await;
+            Ok(Self {
+                host,
+                dispatcher,
+                mqtt_relay,
+                leaders,
+                endpoint,
+                clock,
+                expects_quorum,
+                opened,
+                dropped,
+                stopping,
+                tasks: Mutex::new(tasks),
+            })
         })
     }
 
@@ -181,11 +188,12 @@ impl ClusterNode {
         }
     }
 
-    /// The gRPC service for peers, and the guard to mount it behind.
+    /// The gRPC service for peers, and its guard, for other services that only peers may call.
     #[must_use]
     pub fn peer_service(&self) -> (PeerService, PeerGuard) {
         let links = &self.host.peers.links;
-        (self.service.clone(), PeerGuard::new(links.connector.secret.clone(), links.cluster, links.id))
+        let guard = PeerGuard::new(links.connector.secret.clone(), links.cluster, links.id);
+        (PeerService::new(self.dispatcher.clone(), guard.clone()), guard)
     }
 
     /// This node's replica of the mnode.
@@ -198,66 +206,78 @@ impl ClusterNode {
 
     /// Waits for a short while until this node has current metadata and has opened its replicas. Peers must be able to
     /// call it by now. The first node of a stopped cluster does not wait.
-    pub async fn settle(&self) {
-        let mut opened = self.opened.clone();
-        let settled = async { drop(opened.wait_for(|opened| *opened).await) };
-        if !self.expects_quorum || timeout(SETTLE_TIMEOUT, settled).await.is_err() {
-            tracing::warn!("this node serves its vgroups once a majority of the mnodes is running");
-        }
+    #[inline(never)]
+    pub fn settle(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut opened = self.opened.clone();
+            let settled = async { drop(opened.wait_for(|opened| *opened).await) };
+            if !self.expects_quorum || timeout(SETTLE_TIMEOUT, settled).await.is_err() {
+                tracing::warn!("this node serves its vgroups once a majority of the mnodes is running");
+            }
+        })
     }
 
     /// Returns if the cluster has dropped this node.
-    pub async fn dropped(&self) -> Error {
-        let dropped =
-            self.dropped.clone().wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
-        match dropped {
-            Some(error) => error,
-            None => std::future::pending().await,
-        }
+    #[inline(never)]
+    pub fn dropped(&self) -> BoxFuture<'_, Error> {
+        Box::pin(async move {
+            let dropped =
+                self.dropped.clone().wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
+            match dropped {
+                Some(error) => error,
+                None => std::future::pending().await,
+            }
+        })
     }
 
     /// Transfers the leadership of every group that has other voters. Peers must still be able to call this node.
-    pub async fn hand_over(&self) {
-        let id = self.host.peers.id();
-        let may_transfer = |status: &raft::Status| status.leader == Some(id) && status.voters.len() > 1;
-        let vnodes = self.host.vnodes.online();
-        let leading = vnodes.iter().filter(|vnode| may_transfer(&vnode.status().borrow()));
-        let vnodes = join_all(leading.map(|vnode| vnode.transfer_leader(None)));
-        let mnode = async {
-            let mnode = self.mnode()?;
-            let leads = may_transfer(&mnode.status().borrow());
-            if leads { mnode.transfer_leader(None).await } else { Ok(()) }
-        };
-        match timeout(HAND_OVER_TIMEOUT, futures::future::join(vnodes, mnode)).await {
-            Ok((vnodes, mnode)) if mnode.is_ok() && vnodes.iter().all(Result::is_ok) => {}
-            _ => tracing::warn!("could not transfer every leadership before stopping"),
-        }
+    #[inline(never)]
+    pub fn hand_over(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let id = self.host.peers.id();
+            let may_transfer = |status: &raft::Status| status.leader == Some(id) && status.voters.len() > 1;
+            let vnodes = self.host.vnodes.online();
+            let leading = vnodes.iter().filter(|vnode| may_transfer(&vnode.status().borrow()));
+            let vnodes = join_all(leading.map(|vnode| vnode.transfer_leader(None)));
+            let mnode = async {
+                let mnode = self.mnode()?;
+                let leads = may_transfer(&mnode.status().borrow());
+                if leads { mnode.transfer_leader(None).await } else { Ok(()) }
+            };
+            match timeout(HAND_OVER_TIMEOUT, futures::future::join(vnodes, mnode)).await {
+                Ok((vnodes, mnode)) if mnode.is_ok() && vnodes.iter().all(Result::is_ok) => {}
+                _ => tracing::warn!("could not transfer every leadership before stopping"),
+            }
+        })
     }
 
     /// Stops the mnode replica, then flushes and syncs every vnode.
     ///
     /// # Errors
     /// The first failure. Everything else is still closed.
-    pub async fn close(&self) -> Result<()> {
-        self.stopping.send_replace(true);
-        let mut tasks = std::mem::take(&mut *self.tasks.lock());
-        while tasks.join_next().await.is_some() {}
-        let mnode = match self.host.peers.mnode.replace(None) {
-            Some(mnode) => mnode.close().await,
-            None => Ok(()),
-        };
-        let vnodes = self.host.vnodes.close().await;
-        self.host.peers.network.stop();
-        mnode.and(vnodes)
+    #[inline(never)]
+    pub fn close(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.stopping.send_replace(true);
+            let mut tasks = std::mem::take(&mut *self.tasks.lock());
+            while tasks.join_next().await.is_some() {}
+            let mnode = match self.host.peers.mnode.replace(None) {
+                Some(mnode) => mnode.close().await,
+                None => Ok(()),
+            };
+            let vnodes = self.host.vnodes.close().await;
+            self.host.peers.network.stop();
+            mnode.and(vnodes)
+        })
     }
 }
 
-fn peer_service(
+fn dispatcher(
     host: &Host,
     joins: &Arc<JoinService>,
     mqtt_relay: &Arc<MqttRelay>,
     leaders: &Arc<ClusterLeaders>,
-) -> PeerService {
+) -> Dispatcher {
     let Host { peers, vnodes, .. } = host;
     let handlers: [(Service, Arc<dyn PeerHandler>); _] = [
         (Service::Raft, Arc::<Network>::clone(&peers.network)),
@@ -270,42 +290,44 @@ fn peer_service(
         (Service::Mqtt, Arc::<MqttRelay>::clone(mqtt_relay)),
         (Service::Leader, Arc::<ClusterLeaders>::clone(leaders)),
     ];
-    PeerService { peers: Arc::clone(peers), handlers: handlers.into() }
+    Dispatcher { peers: Arc::clone(peers), handlers: handlers.into() }
 }
 
 /// The directory's identity. A directory without one joins the cluster, or starts one as its first node.
-async fn identify(
-    disk: &dyn Disk,
-    data_dir: &DataDir,
-    connector: &Connector,
-    endpoint: &str,
-    join: &[String],
-) -> Result<Identity> {
-    if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
-        return Ok(identity);
-    }
-    let has_data = data_dir.mnode().exists() || !data_dir.vnodes()?.is_empty();
-    let identity = if join.is_empty() {
-        data_dir.check_mnode()?;
-        check_never_joined(data_dir)?;
-        Identity { cluster: random_id(), dnode: DnodeId::FIRST, peers: [].into() }
-    } else if has_data {
-        return Err(Error::with(Code::ClusterMismatch, "its data directory holds a database of its own")
+fn identify<'a>(
+    disk: &'a dyn Disk,
+    data_dir: &'a DataDir,
+    connector: &'a Connector,
+    endpoint: &'a str,
+    join: &'a [String],
+) -> BoxFuture<'a, Result<Identity>> {
+    Box::pin(async move {
+        if let Some(identity) = Identity::read(disk, &data_dir.identity())? {
+            return Ok(identity);
+        }
+        let has_data = data_dir.mnode().exists() || !data_dir.vnodes()?.is_empty();
+        let identity = if join.is_empty() {
+            data_dir.check_mnode()?;
+            check_never_joined(data_dir)?;
+            Identity { cluster: random_id(), dnode: DnodeId::FIRST, peers: [].into() }
+        } else if has_data {
+            return Err(Error::with(Code::ClusterMismatch, "its data directory holds a database of its own")
             .hint("join with an empty --data-dir; to grow this database, start it without --join and let the others join it"));
-    } else {
-        let registration = Registration { dnode: None, endpoint: endpoint.to_owned() };
-        let attempt = || async {
-            match register(connector, None, &registration, join.to_vec()).await {
-                Attempt::Registered(registered) => Ok(registered),
-                Attempt::NoLeader { cause: error, .. } | Attempt::Refused(error) => Err(error),
-            }
+        } else {
+            let registration = Registration { dnode: None, endpoint: endpoint.to_owned() };
+            let attempt = || async {
+                match register(connector, None, &registration, join.to_vec()).await {
+                    Attempt::Registered(registered) => Ok(registered),
+                    Attempt::NoLeader { cause: error, .. } | Attempt::Refused(error) => Err(error),
+                }
+            };
+            let Registered { cluster, dnode, mut endpoints, .. } = retrying(attempt).await?;
+            tracing::info!(%dnode, cluster, "joined the cluster");
+            endpoints.remove(&dnode);
+            Identity { cluster, dnode, peers: endpoints }
         };
-        let Registered { cluster, dnode, mut endpoints, .. } = retrying(attempt).await?;
-        tracing::info!(%dnode, cluster, "joined the cluster");
-        endpoints.remove(&dnode);
-        Identity { cluster, dnode, peers: endpoints }
-    };
-    identity.write(disk, &data_dir.identity()).map(|()| identity)
+        identity.write(disk, &data_dir.identity()).map(|()| identity)
+    })
 }
 
 /// Refuses the metadata of a cluster without its `NODE` file. The directory might be that of any of its nodes.
@@ -320,36 +342,44 @@ fn check_never_joined(data_dir: &DataDir) -> Result<()> {
 }
 
 /// Opens the mnode replica. One that is missing or damaged is downloaded if the cluster has other nodes.
-async fn open_metadata(opener: &MnodeOpener, links: &Links, registrar: &Registrar) -> Result<Mnode> {
-    let (data_dir, identity) = (opener.vnodes.data_dir(), links.identity());
-    if identity.peers.is_empty() {
-        data_dir.check_mnode()?;
-        let mnode = opener.open().await?;
-        let metadata = Arc::clone(&mnode.watch_metadata().borrow());
-        if metadata.cluster_id().is_none() {
-            opener.vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
-            mnode.init_cluster(identity.cluster, registrar.endpoint()).await?;
-        }
-        return Ok(mnode);
-    }
-    let mut damage = None;
-    if data_dir.has_mnode_log() {
-        match opener.open().await {
-            Err(error) if error.code() == Code::Damaged => {
-                tracing::error!(%error, "the metadata replica is damaged, restoring it from the leader");
-                damage = Some(error);
+fn open_metadata<'a>(
+    opener: &'a MnodeOpener,
+    links: &'a Links,
+    registrar: &'a Registrar,
+) -> BoxFuture<'a, Result<Mnode>> {
+    Box::pin(async move {
+        let (data_dir, identity) = (opener.vnodes.data_dir(), links.identity());
+        if identity.peers.is_empty() {
+            data_dir.check_mnode()?;
+            let mnode = opener.open().await?;
+            let metadata = Arc::clone(&mnode.watch_metadata().borrow());
+            if metadata.cluster_id().is_none() {
+                opener.vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
+                mnode.init_cluster(identity.cluster, registrar.endpoint()).await?;
             }
-            opened => return opened,
+            return Ok(mnode);
         }
-    }
-    let download = || async { opener.download(links, registrar.find_leader().await?, true).await };
-    let staged = retrying(download).await.map_err(|error| match damage {
-        Some(damage) => damage.hint(format!("no other node could supply the metadata: {}", error.message())),
-        None => error,
-    })?;
-    let dir = data_dir.mnode();
-    blocking(move || staged.install(&dir)).await?;
-    opener.open().await
+        let mut damage = None;
+        if data_dir.has_mnode_log() {
+            match opener.open().await {
+                Err(error) if error.code() == Code::Damaged => {
+                    tracing::error!(%error, "the metadata replica is damaged, restoring it from the leader");
+                    damage = Some(error);
+                }
+                opened => return opened,
+            }
+        }
+        let download = || async { opener.download(links, registrar.find_leader().await?, true).await };
+        let staged = retrying(download).await.map_err(|error| match damage {
+            Some(damage) => {
+                damage.hint(format!("no other node could supply the metadata: {}", error.message()))
+            }
+            None => error,
+        })?;
+        let dir = data_dir.mnode();
+        blocking(move || staged.install(&dir)).await?;
+        opener.open().await
+    })
 }
 
 /// Positive also as the BIGINT of SHOW CLUSTER.

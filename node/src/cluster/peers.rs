@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use mnode::Metadata;
@@ -63,40 +63,44 @@ impl Peers {
     }
 
     /// Fails with [`Code::Unreachable`] if the request was not sent, and with [`Code::OutcomeUnknown`] if it may have been.
-    pub async fn call(&self, to: DnodeId, service: Service, body: Bytes) -> Result<Bytes> {
-        self.check_reachable(to)?;
-        let connection = self.links.connection(to, Lane::Requests)?;
-        tokio::select! {
-            biased;
-            reply = connection.call(service, self.metadata_version(), body) => reply,
-            error = lost(Arc::clone(&self.network), to) => Err(error),
-        }
+    pub fn call(&self, to: DnodeId, service: Service, body: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            self.check_reachable(to)?;
+            let connection = self.links.connection(to, Lane::Requests)?;
+            tokio::select! {
+                biased;
+                reply = connection.call(service, self.metadata_version(), body) => reply,
+                error = lost(Arc::clone(&self.network), to) => Err(error),
+            }
+        })
     }
 
     /// Like [`Self::call`]. The responses end with an error if the peer becomes unreachable.
-    pub async fn stream(
+    pub fn stream(
         &self,
         to: DnodeId,
         service: Service,
         requests: BoxStream<'static, Bytes>,
-    ) -> Result<BoxStream<'static, Result<Bytes>>> {
-        self.check_reachable(to)?;
-        let connection = self.links.connection(to, Lane::Requests)?;
-        let mut lost = Box::pin(lost(Arc::clone(&self.network), to));
-        let responses = tokio::select! {
-            biased;
-            responses = connection.stream(service, self.metadata_version(), requests) => responses?,
-            error = &mut lost => return Err(error),
-        };
-        let guarded = stream::unfold(Some((responses, lost)), |open| async {
-            let (mut responses, mut lost) = open?;
-            tokio::select! {
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Bytes>>>> {
+        Box::pin(async move {
+            self.check_reachable(to)?;
+            let connection = self.links.connection(to, Lane::Requests)?;
+            let mut lost = Box::pin(lost(Arc::clone(&self.network), to));
+            let responses = tokio::select! {
                 biased;
-                response = responses.next() => Some((response?, Some((responses, lost)))),
-                error = &mut lost => Some((Err(error), None)),
-            }
-        });
-        Ok(guarded.fuse().boxed())
+                responses = connection.stream(service, self.metadata_version(), requests) => responses?,
+                error = &mut lost => return Err(error),
+            };
+            let guarded = stream::unfold(Some((responses, lost)), |open| async {
+                let (mut responses, mut lost) = open?;
+                tokio::select! {
+                    biased;
+                    response = responses.next() => Some((response?, Some((responses, lost)))),
+                    error = &mut lost => Some((Err(error), None)),
+                }
+            });
+            Ok(guarded.fuse().boxed())
+        })
     }
 
     /// The connection for query results.
@@ -170,19 +174,21 @@ impl Peers {
     }
 
     /// Waits until every reachable node has this node's metadata. A node that takes too long catches up by itself.
-    pub async fn publish_metadata(&self) {
-        let version = self.metadata_version();
-        let wait = |dnode| async move {
-            let reached = match dnode == self.id() {
-                true => self.await_metadata(version).await,
-                false => self.call(dnode, Service::Host, Bytes::new()).await.map(drop),
+    pub fn publish_metadata(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let version = self.metadata_version();
+            let wait = |dnode| async move {
+                let reached = match dnode == self.id() {
+                    true => self.await_metadata(version).await,
+                    false => self.call(dnode, Service::Host, Bytes::new()).await.map(drop),
+                };
+                if let Err(error) = reached {
+                    tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
+                }
             };
-            if let Err(error) = reached {
-                tracing::debug!(%dnode, %version, %error, "node has not confirmed the metadata");
-            }
-        };
-        let dnodes = self.links.identity().peers.into_keys().chain([self.id()]);
-        join_all(dnodes.map(wait)).await;
+            let dnodes = self.links.identity().peers.into_keys().chain([self.id()]);
+            join_all(dnodes.map(wait)).await;
+        })
     }
 
     /// Waits until this node's catalog cache has `version`.

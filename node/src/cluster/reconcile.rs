@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
 use model::{Code, DnodeId, Error, Result, VgroupId};
@@ -190,16 +191,18 @@ impl Reconciler {
         (plan, is_opening)
     }
 
-    async fn perform(&self, vgroup: VgroupId, action: Action) -> Result<()> {
-        let _changing = self.host.vnodes.lock(vgroup).await;
-        match action {
-            Action::Open if self.host.vnodes.get(vgroup).is_ok() => Ok(()),
-            Action::Open => self.open_or_restore(vgroup).await,
-            Action::InstallSnapshot => self.install_snapshot(vgroup).await,
-            Action::Rebuild => self.rebuild(vgroup).await,
-            Action::ReleaseRows => self.host.vnodes.get(vgroup)?.release_rows().await,
-            Action::Remove => self.remove(vgroup).await,
-        }
+    fn perform(&self, vgroup: VgroupId, action: Action) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let _changing = self.host.vnodes.lock(vgroup).await;
+            match action {
+                Action::Open if self.host.vnodes.get(vgroup).is_ok() => Ok(()),
+                Action::Open => self.open_or_restore(vgroup).await,
+                Action::InstallSnapshot => self.install_snapshot(vgroup).await,
+                Action::Rebuild => self.rebuild(vgroup).await,
+                Action::ReleaseRows => self.host.vnodes.get(vgroup)?.release_rows().await,
+                Action::Remove => self.remove(vgroup).await,
+            }
+        })
     }
 
     async fn open(&self, vgroup: VgroupId) -> Result<()> {
@@ -296,23 +299,25 @@ impl Reconciler {
     }
 
     /// Downloads the leader's directory.
-    async fn download(&self, vgroup: VgroupId, lost_state: bool) -> Result<Scratch> {
-        let Host { peers, vnodes, .. } = &self.host;
-        let attempt = |leader| async move {
-            if leader == peers.id() {
-                return Err(Error::not_leader(vgroup.0, None));
+    fn download(&self, vgroup: VgroupId, lost_state: bool) -> BoxFuture<'_, Result<Scratch>> {
+        Box::pin(async move {
+            let Host { peers, vnodes, .. } = &self.host;
+            let attempt = |leader| async move {
+                if leader == peers.id() {
+                    return Err(Error::not_leader(vgroup.0, None));
+                }
+                let _permit = self.downloads.acquire().await.map_err(Error::internal)?;
+                let (connection, request) = (
+                    peers.links.connection(leader, Lane::Bulk)?,
+                    SnapshotRequest { group: vgroup.0, lost_state },
+                );
+                snapshot::download(connection, request, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
+            };
+            tokio::select! {
+                staged = peers.on_leader(vgroup.0, Retry::Always, attempt) => staged,
+                () = self.stopped() => Err(Error::of(Code::ShuttingDown)),
             }
-            let _permit = self.downloads.acquire().await.map_err(Error::internal)?;
-            let (connection, request) = (
-                peers.links.connection(leader, Lane::Bulk)?,
-                SnapshotRequest { group: vgroup.0, lost_state },
-            );
-            snapshot::download(connection, request, Arc::clone(vnodes.disk()), vnodes.scratch()?).await
-        };
-        tokio::select! {
-            staged = peers.on_leader(vgroup.0, Retry::Always, attempt) => staged,
-            () = self.stopped() => Err(Error::of(Code::ShuttingDown)),
-        }
+        })
     }
 
     async fn remove(&self, vgroup: VgroupId) -> Result<()> {

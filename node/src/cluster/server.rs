@@ -1,30 +1,69 @@
 //! The gRPC service that peers call.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryFutureExt as _, stream};
 use model::{DnodeId, Error, Result, Version};
-use proto::peer::peer_server::Peer;
+use proto::MESSAGE_BYTES_MAX;
+use proto::peer::peer_server::{Peer, PeerServer};
 use proto::peer::{Request, Response};
 use proto::status::{from_status, to_status};
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::server::NamedService;
+use tonic::service::interceptor::InterceptedService;
 use tonic::{Status, Streaming};
 
-use super::credentials::Claim;
+use super::credentials::{Claim, PeerGuard};
 use super::peers::Peers;
 use super::wire::{PeerHandler, Service, encode, malformed};
 
-/// Hands each call to the handler of its service. Mount it behind a [`PeerGuard`](super::PeerGuard).
+/// The gRPC service that peers call, behind its [`PeerGuard`]. The type is opaque, so that only this crate compiles
+/// the generated server.
+#[derive(Clone, Debug)]
+pub struct PeerService(InterceptedService<PeerServer<Dispatcher>, PeerGuard>);
+
+impl PeerService {
+    pub(super) fn new(dispatcher: Dispatcher, guard: PeerGuard) -> Self {
+        let server = PeerServer::new(dispatcher).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        Self(InterceptedService::new(server, guard))
+    }
+}
+
+impl NamedService for PeerService {
+    const NAME: &'static str = <PeerServer<Dispatcher> as NamedService>::NAME;
+}
+
+impl tower::Service<http::Request<Body>> for PeerService {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        tower::Service::<http::Request<Body>>::poll_ready(&mut self.0, cx)
+    }
+
+    #[inline(never)]
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        Box::pin(self.0.call(request).map_ok(|response| response.map(Body::new)))
+    }
+}
+
+/// Hands each call to the handler of its service.
 #[derive(Clone)]
-pub struct PeerService {
+pub(super) struct Dispatcher {
     pub(super) peers: Arc<Peers>,
     pub(super) handlers: Arc<[(Service, Arc<dyn PeerHandler>)]>,
 }
 
-impl PeerService {
+impl Dispatcher {
     /// The caller and its handler, once this node has the caller's metadata.
     async fn admit(&self, claim: Option<Claim>, request: &Request) -> Result<(DnodeId, &dyn PeerHandler)> {
         let found = self.handlers.iter().find(|(service, _)| *service as u32 == request.service);
@@ -41,7 +80,7 @@ impl PeerService {
 }
 
 #[async_trait]
-impl Peer for PeerService {
+impl Peer for Dispatcher {
     type StreamStream = BoxStream<'static, Result<Response, Status>>;
 
     async fn call(&self, request: tonic::Request<Request>) -> Result<tonic::Response<Response>, Status> {
@@ -86,8 +125,8 @@ impl PeerHandler for raft::Network {
     }
 }
 
-impl fmt::Debug for PeerService {
+impl fmt::Debug for Dispatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PeerService").finish_non_exhaustive()
+        f.debug_struct("Dispatcher").finish_non_exhaustive()
     }
 }

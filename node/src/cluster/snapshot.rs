@@ -5,6 +5,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use model::{Code, Error, Result};
@@ -97,15 +98,17 @@ fn send_directory(
 }
 
 /// Downloads the directory of the leader behind `connection` into `staged`, durably.
-pub(super) async fn download(
+pub(super) fn download(
     connection: Connection,
     request: SnapshotRequest,
     disk: Arc<dyn Disk>,
     staged: Scratch,
-) -> Result<Scratch> {
-    let requests = stream::iter([encode(&request)?]).boxed();
-    let messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
-    receive(messages, disk, staged).await
+) -> BoxFuture<'static, Result<Scratch>> {
+    Box::pin(async move {
+        let requests = stream::iter([encode(&request)?]).boxed();
+        let messages = connection.stream(Service::Host, model::Version::ZERO, requests).await?;
+        receive(messages, disk, staged).await
+    })
 }
 
 async fn receive(

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use mnode::{Database, Mnode, OwnerChange, StableDdl, TopicDdl, VnodeControl};
 use model::{Code, DatabaseInfo, DnodeId, Error, Origin, Result, TopicId, VgroupId};
 use vnode::Vnode;
@@ -17,30 +18,37 @@ impl Vnodes {
     /// Gives a vnode that is its vgroup's only replica the catalog's super tables, topics and owners, and removes the super
     /// tables and topics that were dropped. It misses such changes if it was offline at the time, restored from a backup or
     /// repaired. One that cannot write now is told at the next start.
-    pub(crate) async fn catch_up(&self, mnode: &Mnode, database: &Database, vnode: &Vnode) {
-        let catch_up = async {
-            let missed = mnode.missed_drops(database.info.id, &vnode.stables(), &vnode.topic_versions());
-            for topic in missed.topics {
-                vnode.apply_topic(vnode::TopicDdl::Drop(topic)).await?;
+    pub(crate) fn catch_up<'a>(
+        &'a self,
+        mnode: &'a Mnode,
+        database: &'a Database,
+        vnode: &'a Vnode,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let catch_up = async {
+                let missed = mnode.missed_drops(database.info.id, &vnode.stables(), &vnode.topic_versions());
+                for topic in missed.topics {
+                    vnode.apply_topic(vnode::TopicDdl::Drop(topic)).await?;
+                }
+                for uid in missed.stables.into_iter().filter(|_| vnode.sealed_at().is_none()) {
+                    tracing::info!(vgroup = %vnode.vgroup(), ?uid, "removing a super table that was dropped");
+                    vnode.apply_stable(vnode::StableDdl::Drop { uid }, Origin::Client).await?;
+                }
+                for stable in database.stables.values().filter(|_| vnode.sealed_at().is_none()) {
+                    vnode.restore_stable(stable).await?;
+                }
+                for topic in mnode.catalog().topics_of(database.info.id) {
+                    vnode.apply_topic(vnode::TopicDdl::Create(topic_definition(topic))).await?;
+                }
+                for owner in mnode.owners_of(vnode.vgroup()) {
+                    vnode.set_owner(owner_change(&owner)).await?;
+                }
+                Ok::<_, Error>(())
+            };
+            if let Err(error) = catch_up.await {
+                tracing::warn!(vgroup = %vnode.vgroup(), %error, "vgroup could not catch up with the catalog");
             }
-            for uid in missed.stables.into_iter().filter(|_| vnode.sealed_at().is_none()) {
-                tracing::info!(vgroup = %vnode.vgroup(), ?uid, "removing a super table that was dropped");
-                vnode.apply_stable(vnode::StableDdl::Drop { uid }, Origin::Client).await?;
-            }
-            for stable in database.stables.values().filter(|_| vnode.sealed_at().is_none()) {
-                vnode.restore_stable(stable).await?;
-            }
-            for topic in mnode.catalog().topics_of(database.info.id) {
-                vnode.apply_topic(vnode::TopicDdl::Create(topic_definition(topic))).await?;
-            }
-            for owner in mnode.owners_of(vnode.vgroup()) {
-                vnode.set_owner(owner_change(&owner)).await?;
-            }
-            Ok::<_, Error>(())
-        };
-        if let Err(error) = catch_up.await {
-            tracing::warn!(vgroup = %vnode.vgroup(), %error, "vgroup could not catch up with the catalog");
-        }
+        })
     }
 
     /// The vnode, or `None` if the vgroup is [lost](Self::is_lost). That must not make anything undroppable.

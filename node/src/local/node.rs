@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use mnode::{Database, Mnode, MnodeOptions, VnodeControl as _};
 use model::{Clock, Code, Error, Result, VgroupId};
 use routing::{Components, SystemClock};
@@ -31,36 +32,44 @@ impl LocalNode {
     ///
     /// # Errors
     /// If the metadata cannot be opened or does not match the vgroup directories.
-    pub async fn open(
+    #[inline(never)]
+    pub fn open(
         data_dir: DataDir,
         disk: Arc<dyn Disk>,
         clock: Arc<SystemClock>,
         storage_bytes: usize,
-    ) -> Result<Self> {
-        check_alone(&*disk, &data_dir)?;
-        data_dir.check_mnode()?;
-        let options = MnodeOptions { ticking: !clock.is_held(), ..MnodeOptions::new(data_dir.mnode()) };
-        let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
-        let vnodes =
-            Arc::new(Vnodes::new(data_dir, Arc::clone(&disk), Arc::clone(&dyn_clock), storage_bytes, None));
-        let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
-        let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
-        // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.
-        vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
-        let catalog = mnode.catalog();
-        let mut openings = Vec::new();
-        for database in catalog.databases() {
-            for vgroup in database.info.log_vgroups() {
-                openings.push(open_vnode(&vnodes, &mnode, database, vgroup));
+    ) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            check_alone(&*disk, &data_dir)?;
+            data_dir.check_mnode()?;
+            let options = MnodeOptions { ticking: !clock.is_held(), ..MnodeOptions::new(data_dir.mnode()) };
+            let dyn_clock: Arc<dyn Clock> = Arc::<SystemClock>::clone(&clock);
+            let vnodes = Arc::new(Vnodes::new(
+                data_dir,
+                Arc::clone(&disk),
+                Arc::clone(&dyn_clock),
+                storage_bytes,
+                None,
+            ));
+            let reporter = Reporter::new(Arc::clone(&vnodes), Arc::clone(&dyn_clock));
+            let mnode = Mnode::open(options, disk, dyn_clock, Arc::<Vnodes>::clone(&vnodes)).await?;
+            // Before any vnode opens: it would delete data by the KEEP and retention of stale metadata.
+            vnodes.check_directories(|vgroup| mnode.knows_vgroup(vgroup))?;
+            let catalog = mnode.catalog();
+            let mut openings = Vec::new();
+            for database in catalog.databases() {
+                for vgroup in database.info.log_vgroups() {
+                    openings.push(open_vnode(&vnodes, &mnode, database, vgroup));
+                }
             }
-        }
-        // Recovery keeps one core busy for each vnode.
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        futures::stream::iter(openings).buffer_unordered(cores).collect::<()>().await;
-        // Resumes DDL that a crash interrupted, and starts the consumers' timeouts.
-        mnode.start().await;
-        let view = Arc::new(SingleNode { reporter, mnode: mnode.clone() });
-        Ok(Self { mnode, vnodes, view, clock })
+            // Recovery keeps one core busy for each vnode.
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            futures::stream::iter(openings).buffer_unordered(cores).collect::<()>().await;
+            // Resumes DDL that a crash interrupted, and starts the consumers' timeouts.
+            mnode.start().await;
+            let view = Arc::new(SingleNode { reporter, mnode: mnode.clone() });
+            Ok(Self { mnode, vnodes, view, clock })
+        })
     }
 
     /// The components of an engine that serves everything from this node.
@@ -94,10 +103,13 @@ impl LocalNode {
     ///
     /// # Errors
     /// The first failure. Everything else is still closed.
-    pub async fn close(&self) -> Result<()> {
-        let mnode = self.mnode.close().await;
-        let vnodes = self.vnodes.close().await;
-        mnode.and(vnodes)
+    #[inline(never)]
+    pub fn close(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let mnode = self.mnode.close().await;
+            let vnodes = self.vnodes.close().await;
+            mnode.and(vnodes)
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::{Clock, Code, DatabaseInfo, DnodeId, Error, Result, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Network, Replication};
@@ -120,21 +120,23 @@ impl Vnodes {
     }
 
     /// Opens a vnode, or creates it with the given voters. It serves nothing until it is [published](Self::publish).
-    pub(super) async fn open(
-        &self,
-        database: &Arc<DatabaseInfo>,
+    pub(super) fn open<'a>(
+        &'a self,
+        database: &'a Arc<DatabaseInfo>,
         vgroup: VgroupId,
-        voters: &[DnodeId],
-    ) -> Result<Arc<Vnode>> {
-        let network = self.member.as_ref().map(|(_, network)| Arc::clone(network));
-        let options = VnodeOptions {
-            vgroup,
-            database: Arc::clone(database),
-            dir: self.data_dir.vnode(vgroup),
-            memory: Arc::clone(&self.memory),
-            replication: Replication { network, initial_voters: voters.to_vec() },
-        };
-        Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock)).await
+        voters: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<Arc<Vnode>>> {
+        Box::pin(async move {
+            let network = self.member.as_ref().map(|(_, network)| Arc::clone(network));
+            let options = VnodeOptions {
+                vgroup,
+                database: Arc::clone(database),
+                dir: self.data_dir.vnode(vgroup),
+                memory: Arc::clone(&self.memory),
+                replication: Replication { network, initial_voters: voters.to_vec() },
+            };
+            Vnode::open(options, Arc::clone(&self.disk), Arc::clone(&self.clock)).await
+        })
     }
 
     /// Opens a vnode that must exist.
@@ -154,38 +156,42 @@ impl Vnodes {
     }
 
     /// Closes a vnode without a flush. With a `reason`, the vgroup stays listed as being restored.
-    pub async fn discard(&self, vgroup: VgroupId, reason: Option<Error>) {
-        let slot = match reason {
-            Some(reason) => self.slots.write().insert(vgroup, Slot::Restoring(reason)),
-            None => self.slots.write().remove(&vgroup),
-        };
-        if let Some(Slot::Online(vnode)) = slot {
-            vnode.0.discard().await;
-        }
+    pub fn discard(&self, vgroup: VgroupId, reason: Option<Error>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let slot = match reason {
+                Some(reason) => self.slots.write().insert(vgroup, Slot::Restoring(reason)),
+                None => self.slots.write().remove(&vgroup),
+            };
+            if let Some(Slot::Online(vnode)) = slot {
+                vnode.0.discard().await;
+            }
+        })
     }
 
     /// Builds and opens this node's replicas of the children of a sealed vnode. Idempotent.
-    pub async fn fork(
-        &self,
-        parent: &Vnode,
-        database_after: &Arc<DatabaseInfo>,
+    pub fn fork<'a>(
+        &'a self,
+        parent: &'a Vnode,
+        database_after: &'a Arc<DatabaseInfo>,
         children: [VgroupId; 2],
-        voters: &[DnodeId],
-    ) -> Result<()> {
-        for child in children {
-            let _changing = self.lock(child).await;
-            if self.get(child).is_ok() {
-                continue;
+        voters: &'a [DnodeId],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            for child in children {
+                let _changing = self.lock(child).await;
+                if self.get(child).is_ok() {
+                    continue;
+                }
+                let dir = self.data_dir.vnode(child);
+                if !dir.exists() {
+                    let staged = self.scratch()?;
+                    parent.fork(Arc::clone(database_after), child, voters, staged.path()).await?;
+                    blocking(move || staged.install(&dir)).await?;
+                }
+                self.publish(self.reopen(database_after, child).await?);
             }
-            let dir = self.data_dir.vnode(child);
-            if !dir.exists() {
-                let staged = self.scratch()?;
-                parent.fork(Arc::clone(database_after), child, voters, staged.path()).await?;
-                blocking(move || staged.install(&dir)).await?;
-            }
-            self.publish(self.reopen(database_after, child).await?);
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Refuses vgroup directories that the metadata does not know. Their rows would be unreachable, and a new
@@ -199,18 +205,20 @@ impl Vnodes {
     }
 
     /// Flushes and closes every vnode.
-    pub async fn close(&self) -> Result<()> {
-        let online = self.online();
-        self.slots.write().clear();
-        let closing = online.iter().map(|vnode| async { (vnode.vgroup(), vnode.close().await) });
-        let mut first_error = Ok(());
-        for (vgroup, closed) in join_all(closing).await {
-            if let Err(error) = closed {
-                tracing::error!(%vgroup, %error, "vgroup did not close cleanly");
-                first_error = first_error.and(Err(error));
+    pub fn close(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let online = self.online();
+            self.slots.write().clear();
+            let closing = online.iter().map(|vnode| async { (vnode.vgroup(), vnode.close().await) });
+            let mut first_error = Ok(());
+            for (vgroup, closed) in join_all(closing).await {
+                if let Err(error) = closed {
+                    tracing::error!(%vgroup, %error, "vgroup did not close cleanly");
+                    first_error = first_error.and(Err(error));
+                }
             }
-        }
-        first_error
+            first_error
+        })
     }
 }
 

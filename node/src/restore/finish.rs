@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mnode::{MnodeRestore, MnodeState};
 use model::backup::{MNODE_GROUP, directory_of};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId};
@@ -21,9 +22,12 @@ use crate::local::scratch::{blocking, io_error};
 ///
 /// # Errors
 /// [`Code::TimeNotCovered`] if the backups lack a vgroup that existed at the restored time; damage; I/O errors.
-pub async fn finish_restore(staged: &Path, plan: &RestorePlan) -> Result<RestoreReport> {
-    let (staged, plan, now_ns) = (staged.to_owned(), plan.clone(), SystemClock::default().now_ns());
-    blocking(move || finish(&staged, &plan, now_ns)).await
+#[inline(never)]
+pub fn finish_restore<'a>(staged: &'a Path, plan: &'a RestorePlan) -> BoxFuture<'a, Result<RestoreReport>> {
+    Box::pin(async move {
+        let (staged, plan, now_ns) = (staged.to_owned(), plan.clone(), SystemClock::default().now_ns());
+        blocking(move || finish(&staged, &plan, now_ns)).await
+    })
 }
 
 fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreReport> {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use model::mqtt::Message;
 use model::{DnodeId, Result};
 use parking_lot::Mutex;
@@ -164,30 +164,36 @@ impl MqttRelay {
     }
 
     /// Waits until the online nodes have received everything that was sent. The caller bounds the wait.
-    pub async fn flush(&self) {
-        let Some(sender) = &self.sender else { return };
-        let is_behind =
-            |(peer, outbox): (&DnodeId, &Outbox)| outbox.has_task && sender.transport.is_online(*peer);
-        while sender.outboxes.lock().iter().any(is_behind) {
-            sleep(FLUSH_PAUSE).await;
-        }
+    #[inline(never)]
+    pub fn flush(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Some(sender) = &self.sender else { return };
+            let is_behind =
+                |(peer, outbox): (&DnodeId, &Outbox)| outbox.has_task && sender.transport.is_online(*peer);
+            while sender.outboxes.lock().iter().any(is_behind) {
+                sleep(FLUSH_PAUSE).await;
+            }
+        })
     }
 
     /// The `HOST:PORT` of the MQTT listeners of all reachable nodes. In a cluster, a listener on a wildcard address is
     /// also listed under its node's advertised host.
-    pub async fn listeners(&self) -> Vec<String> {
-        let mut all = self.own_listeners();
-        if let Some(Sender { transport, .. }) = self.sender.as_deref() {
-            let ask = |peer| timeout(LISTENERS_TIMEOUT, transport.call(peer, RelayRequest::Listeners));
-            for reply in join_all(transport.peers().into_iter().map(ask)).await {
-                if let Ok(Ok(RelayReply::Listeners(listeners))) = reply {
-                    all.extend(listeners);
+    #[inline(never)]
+    pub fn listeners(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async move {
+            let mut all = self.own_listeners();
+            if let Some(Sender { transport, .. }) = self.sender.as_deref() {
+                let ask = |peer| timeout(LISTENERS_TIMEOUT, transport.call(peer, RelayRequest::Listeners));
+                for reply in join_all(transport.peers().into_iter().map(ask)).await {
+                    if let Ok(Ok(RelayReply::Listeners(listeners))) = reply {
+                        all.extend(listeners);
+                    }
                 }
             }
-        }
-        all.sort();
-        all.dedup();
-        all
+            all.sort();
+            all.dedup();
+            all
+        })
     }
 
     /// Answers the relay of another node.

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use model::mqtt::Message;
 use model::{Code, DnodeId, Error, Result};
@@ -119,35 +120,54 @@ impl MqttRelay {
     }
 
     /// Sends a request and returns the device's response, or `None` if it is one-way.
-    pub async fn call_device(&self, request: DeviceRequest<'_>) -> Result<Option<Vec<u8>>> {
-        let DeviceRequest { node, random, device, body, patience } = request;
-        let mut waiting = self.calls.begin(node, random, device)?;
-        self.send_to_device(device, format!("{REQUEST_TOPIC}{}", waiting.id), body).await?;
-        let Some(patience) = patience else { return Ok(None) };
-        let response = timeout(patience, &mut waiting.response).await.ok().and_then(Result::ok);
-        response.map(Some).ok_or_else(|| {
-            Error::with(
-                Code::DeviceUnreachable,
-                format_args!("device={device} timeout_ms={}", patience.as_millis()),
-            )
-            .hint(format!("have the device publish to {RESPONSE_TOPIC}ID, or raise timeoutInSeconds"))
+    #[inline(never)]
+    pub fn call_device<'a>(&'a self, request: DeviceRequest<'a>) -> BoxFuture<'a, Result<Option<Vec<u8>>>> {
+        Box::pin(async move {
+            let DeviceRequest { node, random, device, body, patience } = request;
+            let mut waiting = self.calls.begin(node, random, device)?;
+            self.send_to_device(device, format!("{REQUEST_TOPIC}{}", waiting.id), body).await?;
+            let Some(patience) = patience else { return Ok(None) };
+            let response = timeout(patience, &mut waiting.response).await.ok().and_then(Result::ok);
+            response.map(Some).ok_or_else(|| {
+                Error::with(
+                    Code::DeviceUnreachable,
+                    format_args!("device={device} timeout_ms={}", patience.as_millis()),
+                )
+                .hint(format!("have the device publish to {RESPONSE_TOPIC}ID, or raise timeoutInSeconds"))
+            })
         })
     }
 
     /// Answers a request of a device.
-    pub async fn answer_device(&self, device: &str, request_id: &str, body: &str) -> Result<()> {
-        check_request_id(request_id)?;
-        self.send_to_device(device, format!("{RESPONSE_TOPIC}{request_id}"), body).await
+    #[inline(never)]
+    pub fn answer_device<'a>(
+        &'a self,
+        device: &'a str,
+        request_id: &'a str,
+        body: &'a str,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            check_request_id(request_id)?;
+            self.send_to_device(device, format!("{RESPONSE_TOPIC}{request_id}"), body).await
+        })
     }
 
     /// Passes a device's response to the request that waits for it, if there is one.
-    pub async fn pass_response(&self, device: &str, request_id: &str, payload: &[u8]) {
-        let Ok(id) = request_id.parse::<u32>() else { return };
-        if !self.calls.complete(device, id, payload) {
-            let request =
-                || RelayRequest::RpcResponse { device: device.to_owned(), id, payload: payload.to_vec() };
-            self.offer(|peer| peer.0 % ID_STEP == id % ID_STEP, request).await;
-        }
+    #[inline(never)]
+    pub fn pass_response<'a>(
+        &'a self,
+        device: &'a str,
+        request_id: &'a str,
+        payload: &'a [u8],
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Ok(id) = request_id.parse::<u32>() else { return };
+            if !self.calls.complete(device, id, payload) {
+                let request =
+                    || RelayRequest::RpcResponse { device: device.to_owned(), id, payload: payload.to_vec() };
+                self.offer(|peer| peer.0 % ID_STEP == id % ID_STEP, request).await;
+            }
+        })
     }
 
     async fn send_to_device(&self, device: &str, topic: String, body: &str) -> Result<()> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use model::{Code, DnodeId, Error, Result};
 use routing::{MNODE_GROUP, MnodeClient as _};
@@ -34,50 +35,57 @@ impl MnodeService {
     }
 
     /// Answers an encoded [`Request`] with an encoded [`Reply`].
-    pub(super) async fn answer(&self, request: &[u8]) -> Result<Bytes> {
-        let mnode = self.local()?;
-        match decode(request)? {
-            Request::Execute { user, origin, change } => {
-                mnode.0.read_barrier().await.map_err(redirect_at_shutdown)?;
-                let result = mnode.execute(&user, origin, change).await.map_err(|error| match error.code() {
-                    // The change may be in the log, and then the next leader finishes it.
-                    Code::ShuttingDown => Error::with(Code::OutcomeUnknown, "mnode"),
-                    _ => error,
-                });
-                if result.is_ok() {
-                    self.peers.publish_metadata().await;
+    pub(super) fn answer<'a>(&'a self, request: &'a [u8]) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            let mnode = self.local()?;
+            match decode(request)? {
+                Request::Execute { user, origin, change } => {
+                    mnode.0.read_barrier().await.map_err(redirect_at_shutdown)?;
+                    let result =
+                        mnode.execute(&user, origin, change).await.map_err(|error| match error.code() {
+                            // The change may be in the log, and then the next leader finishes it.
+                            Code::ShuttingDown => Error::with(Code::OutcomeUnknown, "mnode"),
+                            _ => error,
+                        });
+                    if result.is_ok() {
+                        self.peers.publish_metadata().await;
+                    }
+                    self.reply(result)
                 }
-                self.reply(result)
+                Request::Subscribe { consumer, topics } => {
+                    self.reply(mnode.subscribe(consumer, topics).await)
+                }
+                Request::Unsubscribe(consumer) => self.reply(mnode.unsubscribe(consumer).await),
+                Request::ConsumerOwner { asking_user, consumer } => {
+                    self.reply(mnode.consumer_owner(&asking_user, consumer).await)
+                }
+                Request::CheckConsume { user, consumer, topics } => {
+                    self.reply(mnode.check_consume(&user, consumer, &topics).await)
+                }
+                Request::Heartbeat(heartbeat) => self.reply(mnode.heartbeat(heartbeat).await),
+                Request::ReportCommits(commits) => {
+                    mnode.report_commits(&commits).await;
+                    self.reply(Ok(()))
+                }
+                Request::ReportFenced { consumer, topic, vgroup, epoch } => {
+                    mnode.report_fenced(consumer, topic, vgroup, epoch).await;
+                    self.reply(Ok(()))
+                }
+                Request::Release { consumer, topic, epoch } => {
+                    self.reply(mnode.release(consumer, topic, epoch).await)
+                }
+                Request::Assignment(consumer) => self.reply(mnode.assignment(consumer).await),
+                Request::Consumers { user } => self.reply(mnode.consumers(&user).await),
+                Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
+                Request::PendingDdl { user } => self.reply(mnode.pending_ddl(&user).await),
+                Request::ExecutorSync(report) => self.reply(mnode.executor_sync(report).await),
+                Request::CheckIntegration { id, check } => {
+                    self.reply(mnode.check_integration(id, check).await)
+                }
+                Request::Streams => self.reply(mnode.streams().await),
+                Request::Executors => self.reply(mnode.executors().await),
             }
-            Request::Subscribe { consumer, topics } => self.reply(mnode.subscribe(consumer, topics).await),
-            Request::Unsubscribe(consumer) => self.reply(mnode.unsubscribe(consumer).await),
-            Request::ConsumerOwner { asking_user, consumer } => {
-                self.reply(mnode.consumer_owner(&asking_user, consumer).await)
-            }
-            Request::CheckConsume { user, consumer, topics } => {
-                self.reply(mnode.check_consume(&user, consumer, &topics).await)
-            }
-            Request::Heartbeat(heartbeat) => self.reply(mnode.heartbeat(heartbeat).await),
-            Request::ReportCommits(commits) => {
-                mnode.report_commits(&commits).await;
-                self.reply(Ok(()))
-            }
-            Request::ReportFenced { consumer, topic, vgroup, epoch } => {
-                mnode.report_fenced(consumer, topic, vgroup, epoch).await;
-                self.reply(Ok(()))
-            }
-            Request::Release { consumer, topic, epoch } => {
-                self.reply(mnode.release(consumer, topic, epoch).await)
-            }
-            Request::Assignment(consumer) => self.reply(mnode.assignment(consumer).await),
-            Request::Consumers { user } => self.reply(mnode.consumers(&user).await),
-            Request::Subscriptions { user } => self.reply(mnode.subscriptions(&user).await),
-            Request::PendingDdl { user } => self.reply(mnode.pending_ddl(&user).await),
-            Request::ExecutorSync(report) => self.reply(mnode.executor_sync(report).await),
-            Request::CheckIntegration { id, check } => self.reply(mnode.check_integration(id, check).await),
-            Request::Streams => self.reply(mnode.streams().await),
-            Request::Executors => self.reply(mnode.executors().await),
-        }
+        })
     }
 
     /// A stream of encoded [`Reply`] messages that ends with an error.

@@ -235,7 +235,7 @@ impl Pipeline {
         let is_split = |layout: &DatabaseInfo| !layout.vgroups.contains(&self.vgroup);
         let is_sealed = self.queue.lock().is_sealed();
         if is_sealed || is_split(&*cache.layout(self.database)?) {
-            if let Some(layout) = cache.await_layout(self.database, is_split).await? {
+            if let Some(layout) = cache.await_layout(self.database, &is_split).await? {
                 self.forward(&layout).await;
             }
             return Ok(false);
