@@ -33,6 +33,7 @@ use crate::operator::cooperative::hide_yields;
 use crate::operator::scan::VnodeTable;
 use crate::plan::{OutputColumn, Plan, Relations, Session, finish_standard, plan, standard_error};
 use crate::signed_zeros;
+use crate::tree::PlanTree as _;
 
 use plan_cache::{PlanCache, PlanCacheKey, Prepared};
 use states::States;
@@ -321,7 +322,7 @@ impl Engine {
 /// the rows of several together.
 fn row_bytes_max(plan: &LogicalPlan) -> DfResult<usize> {
     let mut bytes = 0_usize;
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(&mut |node| {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = source_as_provider(&scan.source)?.downcast_ref::<VnodeTable>()
         {

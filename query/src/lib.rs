@@ -10,8 +10,8 @@
 //! 2. Planning: [`plan`], `binder`
 //! 3. Physical operators: [`operator`]
 //! 4. Functions: [`function`]
-//! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `signed_zeros`, `error`
-//! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`binding`], [`literal`], [`lexer`], [`ast`], `opaque`
+//! 5. Shared types: [`source`], [`memory`], `session`, `calendar`, `expr`, `signed_zeros`, `error`, `tree`
+//! 6. Parsing: [`insert`], [`schemaless`], [`parser`], [`binding`], [`literal`], [`lexer`], [`ast`], `visitor`, `opaque`
 
 pub mod ast;
 mod binder;
@@ -38,6 +38,8 @@ pub mod stream;
 #[cfg(test)]
 mod tests;
 pub mod topic;
+mod tree;
+mod visitor;
 
 pub use calendar::zone_text;
 pub use error::from_datafusion;

@@ -4,28 +4,34 @@
 use std::sync::Arc;
 
 use arrow_schema::DataType;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Operator, SortExpr, lit};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Literal};
 
+use crate::tree::{PlanTree as _, Tree as _};
+
 /// `plan` must be optimized already, because the optimizer folds constants and turns OR into IN.
 pub(crate) fn in_plan(plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| {
         let node = in_keys(node)?;
         let names = NamePreserver::new(&node);
-        node.map_expressions(|expr| {
-            if !expr.exists(|part| Ok(missing_zero(part).is_some()))? {
+        node.rewrite_expressions(&mut |expr| {
+            if !expr.any_node(&mut |part| Ok(missing_zero(part).is_some()))? {
                 return Ok(Transformed::no(expr));
             }
-            let rewrite = |expr: Expr| -> DfResult<Transformed<Expr>> {
+            let mut rewrite = |expr: Expr| -> DfResult<Transformed<Expr>> {
                 let name = names.save(&expr);
                 Ok(Transformed::yes(name.restore(in_expr(expr)?)))
             };
             // Each key of a grouping set is a column.
-            if matches!(expr, Expr::GroupingSet(_)) { expr.map_children(rewrite) } else { rewrite(expr) }
+            if matches!(expr, Expr::GroupingSet(_)) {
+                expr.rewrite_children(&mut rewrite)
+            } else {
+                rewrite(expr)
+            }
         })
     });
     rewritten.data()
@@ -62,16 +68,18 @@ fn in_keys(node: LogicalPlan) -> DfResult<LogicalPlan> {
         }
         LogicalPlan::Aggregate(ref aggregate) => {
             let (schema, names) = (Arc::clone(aggregate.input.schema()), NamePreserver::new(&node));
-            let has_keys = |part: &Expr| {
+            let mut has_keys = |part: &Expr| {
                 Ok(matches!(part, Expr::AggregateFunction(call)
                     if call.params.distinct || call.params.order_by.len() > 1))
             };
-            let rewritten = node.map_expressions(|expr| {
-                if !expr.exists(has_keys)? {
+            let rewritten = node.rewrite_expressions(&mut |expr| {
+                if !expr.any_node(&mut has_keys)? {
                     return Ok(Transformed::no(expr));
                 }
                 let name = names.save(&expr);
-                Ok(expr.transform_up(|part| in_call(part, &schema))?.update_data(|expr| name.restore(expr)))
+                Ok(expr
+                    .rewrite_up(&mut |part| in_call(part, &schema))?
+                    .update_data(|expr| name.restore(expr)))
             });
             rewritten.data()
         }
@@ -95,7 +103,7 @@ fn in_sort_keys(keys: &mut [SortExpr], schema: &DFSchema) -> DfResult<()> {
 
 /// Adds the other zero to each list that has one.
 pub(crate) fn in_expr(expr: Expr) -> DfResult<Expr> {
-    let rewritten = expr.transform_up(|part| match (missing_zero(&part), part) {
+    let rewritten = expr.rewrite_up(&mut |part| match (missing_zero(&part), part) {
         (Some(zero), Expr::InList(mut list)) => {
             list.list.push(lit(zero));
             Ok(Transformed::yes(Expr::InList(list)))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_datafusion_err, internal_err};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
@@ -28,6 +28,7 @@ use url::Url;
 use super::task::TaskExec;
 use super::{Dnodes, failure};
 use crate::error::to_datafusion;
+use crate::tree::Tree as _;
 
 /// Workers are named `dnode:<id>`. Addresses are left to [`Dnodes`].
 const SCHEME: &str = "dnode";
@@ -198,7 +199,7 @@ impl WorkerChannel for Channel {
 /// Adds empty metrics for a task that reports none because it never ran. EXPLAIN ANALYZE would wait for them forever.
 fn ending_with_metrics(reports: Reports, stage: &Arc<dyn ExecutionPlan>) -> DfResult<Reports> {
     let mut pre_order_plan_metrics = Vec::new();
-    stage.apply(|_| {
+    stage.walk(&mut |_| {
         pre_order_plan_metrics.push(MetricsSet::new());
         Ok(TreeNodeRecursion::Continue)
     })?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
@@ -27,6 +27,7 @@ use crate::operator::cooperative::{InsertYields, YieldExec};
 use crate::operator::scan::{Reading, ScanParts, VnodeScan};
 use crate::operator::spill::{SpillExec, UseSpilling};
 use crate::source::VnodeSource;
+use crate::tree::Tree as _;
 
 /// A chain of operators over one scan, without its yield and spill nodes.
 #[derive(Debug)]
@@ -148,7 +149,7 @@ fn needs_coordinator(node: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
     let mut found =
         aggregate.is_some_and(|aggregate| aggregate.aggr_expr().iter().any(|call| call.is_reversed()));
     node.apply_expressions(&mut |expr| {
-        found |= expr.exists(|part| Ok(is_local(part)))?;
+        found |= expr.any_node(&mut |part| Ok(is_local(part)))?;
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(found)

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::TreeNode as _;
 use datafusion::common::{Result as DfResult, internal_datafusion_err};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
@@ -17,9 +16,12 @@ use super::fragment::Fragment;
 use super::task::{StageTasks, TaskExec};
 use crate::operator::scan::VnodeScan;
 use crate::source::VnodeSource;
+use crate::tree::Tree as _;
 
 pub(super) fn has_remote_scan(plan: &Arc<dyn ExecutionPlan>) -> DfResult<bool> {
-    plan.exists(|node| Ok(node.downcast_ref::<VnodeScan>().is_some_and(|scan| any_remote(scan.vnodes()))))
+    plan.any_node(&mut |node| {
+        Ok(node.downcast_ref::<VnodeScan>().is_some_and(|scan| any_remote(scan.vnodes())))
+    })
 }
 
 fn any_remote(vnodes: &[Arc<dyn VnodeSource>]) -> bool {

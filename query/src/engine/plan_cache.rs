@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use datafusion::common::Result as DfResult;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionConfig;
 use parking_lot::Mutex;
@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use crate::ast::Query;
 use crate::operator::scan::{ScanParameters, VnodeScan};
 use crate::plan::{OutputColumn, Relations, Session, parameterize};
+use crate::tree::Tree as _;
 
 const PLANS_MAX: usize = 64;
 /// Plans over more columns than this are not cached, because they can take megabytes.
@@ -95,7 +96,7 @@ pub(super) struct Prepared {
 impl Prepared {
     /// A copy with fresh execution state, whose scans use `parameters` and the vnodes of `relations`.
     pub(super) fn bind(&self, parameters: &ScanParameters, relations: &Relations) -> DfResult<Self> {
-        let fresh = Arc::clone(&self.physical).transform_up(|node| {
+        let fresh = Arc::clone(&self.physical).rewrite_up(&mut |node| {
             Ok(Transformed::yes(match node.downcast_ref::<VnodeScan>() {
                 Some(scan) => Arc::new(scan.bind(parameters, relations)),
                 None => node.reset_state()?,

@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray};
 use arrow::compute::cast;
 use arrow::datatypes::IntervalMonthDayNano;
 use arrow_schema::DataType as Arrow;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, col, lit};
 use model::Precision;
@@ -19,6 +19,7 @@ use super::standard;
 use super::vector::tests::{calendar, times};
 use crate::expr::physical_expr;
 use crate::session::Session;
+use crate::tree::Tree as _;
 
 fn assert_rows_agree(expr: &Expr, column: &ArrayRef) {
     let batch = RecordBatch::try_from_iter_with_nullable([("x", Arc::clone(column), true)]).unwrap();
@@ -29,7 +30,7 @@ fn assert_rows_agree(expr: &Expr, column: &ArrayRef) {
     let all = evaluate(expr, &batch);
     for row in (0..column.len()).step_by(7) {
         let value = lit(ScalarValue::try_from_array(column, row).unwrap());
-        let constant = expr.clone().transform(|part| {
+        let constant = expr.clone().rewrite_up(&mut |part| {
             Ok(if part == col("x") { Transformed::yes(value.clone()) } else { Transformed::no(part) })
         });
         assert_eq!(

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use datafusion::common::Result as DfResult;
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use model::{Code, Error, Result};
 
@@ -11,6 +11,7 @@ use crate::ast::Query;
 use crate::error::from_datafusion;
 use crate::expr::Typed;
 use crate::session::Session;
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// Expression nodes that one statement may copy. BETWEEN and NULLIF use an operand twice, so each level of nesting
 /// doubles the plan.
@@ -44,7 +45,7 @@ impl<'a> BindContext<'a> {
         let mut parts = 0;
         value
             .expr
-            .apply(|part| {
+            .walk(&mut |part| {
                 parts += 1;
                 if let Expr::ScalarSubquery(inner) = part {
                     parts += plan_nodes(&inner.subquery)?;
@@ -98,7 +99,7 @@ impl<'a> BindContext<'a> {
 
 fn plan_nodes(plan: &LogicalPlan) -> DfResult<usize> {
     let mut nodes = 0;
-    plan.apply_with_subqueries(|_| {
+    plan.walk_with_subqueries(&mut |_| {
         nodes += 1;
         Ok(TreeNodeRecursion::Continue)
     })?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
@@ -14,6 +14,7 @@ use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use super::aggregate::StrategyKind;
 use super::spill::SpillExec;
 use crate::function::Compiled;
+use crate::tree::Tree as _;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -23,7 +24,7 @@ pub(crate) struct CompileExpressions;
 
 impl PhysicalOptimizerRule for CompileExpressions {
     fn optimize(&self, plan: Plan, _config: &ConfigOptions) -> DfResult<Plan> {
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             Ok(match compiled(&node)?.filter(|compiled| has_same_properties(compiled, &node)) {
                 Some(compiled) => Transformed::yes(compiled),
                 None => Transformed::no(node),

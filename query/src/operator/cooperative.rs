@@ -12,13 +12,15 @@ use std::task::{Context, Poll, ready};
 use arrow::record_batch::RecordBatch;
 use arrow_schema::SchemaRef;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::execution_plan::{CardinalityEffect, EmissionType};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PhysicalExpr, PlanProperties};
 use futures::Stream;
+
+use crate::tree::Tree as _;
 
 /// Puts a [`YieldExec`] above every node that can produce a batch without consuming one: leaves, joins and
 /// pipeline breakers. Must be the last rule.
@@ -31,7 +33,7 @@ impl PhysicalOptimizerRule for InsertYields {
         plan: Arc<dyn ExecutionPlan>,
         _config: &ConfigOptions,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             let passes_on =
                 matches!(node.cardinality_effect(), CardinalityEffect::Equal | CardinalityEffect::LowerEqual)
                     && node.properties().emission_type == EmissionType::Incremental;

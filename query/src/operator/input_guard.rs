@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use arrow::record_batch::RecordBatch;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
 use datafusion::common::{DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -23,6 +23,7 @@ use proto::size::batch_bytes;
 use crate::error::to_datafusion;
 use crate::memory::{QueryMemory, Reservation};
 use crate::operator::scan::VnodeScan;
+use crate::tree::Tree as _;
 
 /// A nested loop join compares this many rows with its whole other side before it can be cancelled.
 const PROBE_ROWS_MAX: usize = 256;
@@ -37,7 +38,7 @@ impl PhysicalOptimizerRule for GuardInputs {
         plan: Arc<dyn ExecutionPlan>,
         _config: &ConfigOptions,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             let inputs = match node.children().as_slice() {
                 [input] if node.is::<WindowAggExec>() => vec![GuardExec::over(input, Guard::Reserve)],
                 [build, probe] if node.is::<NestedLoopJoinExec>() => {
@@ -66,9 +67,9 @@ impl PhysicalOptimizerRule for GuardInputs {
 /// Makes each scan in the step of a recursive query run once. Every iteration then sees the same rows, and no task of
 /// another node is executed twice, which the transport does not allow.
 fn replay_scans(step: &Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan>> {
-    let replayed = Arc::clone(step).transform_down(|node| {
-        let is_scan = |node: &Arc<dyn ExecutionPlan>| Ok(node.is::<VnodeScan>());
-        if node.exists(|node| Ok(node.is::<WorkTableExec>()))? || !node.exists(is_scan)? {
+    let replayed = Arc::clone(step).rewrite_down(&mut |node| {
+        let mut is_scan = |node: &Arc<dyn ExecutionPlan>| Ok(node.is::<VnodeScan>());
+        if node.any_node(&mut |node| Ok(node.is::<WorkTableExec>()))? || !node.any_node(&mut is_scan)? {
             return Ok(Transformed::no(node));
         }
         Ok(Transformed::new(

@@ -1,12 +1,13 @@
 //! What conditions say of time and of tables, read off DataFusion's expressions.
 
 use arrow_schema::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 
 use crate::expr::scalar_ticks;
 use crate::source::TimeRange;
+use crate::tree::Tree as _;
 
 /// Conditions, sorted by who can use them.
 #[derive(Debug)]
@@ -146,8 +147,9 @@ fn literal_text(expr: &Expr) -> Option<String> {
 
 /// Whether `filter` gives the same result for equal rows wherever it is evaluated.
 pub(crate) fn is_self_contained(filter: &Expr) -> bool {
-    let needs_plan = filter
-        .exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_))));
+    let needs_plan = filter.any_node(&mut |part| {
+        Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_)))
+    });
     !filter.is_volatile() && !filter.contains_outer() && matches!(needs_plan, Ok(false))
 }
 
@@ -162,12 +164,12 @@ pub(crate) fn can_fail(filter: &Expr) -> bool {
         Expr::IsNull(_) | Expr::IsNotNull(_) | Expr::IsTrue(_) | Expr::IsNotTrue(_) => true,
         _ => false,
     };
-    !matches!(filter.exists(|part| Ok(!is_safe(part))), Ok(false))
+    !matches!(filter.any_node(&mut |part| Ok(!is_safe(part))), Ok(false))
 }
 
 /// The expression with bare column names, for a schema without qualifiers.
 pub(crate) fn unqualified(expr: Expr) -> DfResult<Expr> {
-    expr.transform(|e| {
+    expr.rewrite_up(&mut |e| {
         Ok(match e {
             Expr::Column(c) if c.relation.is_some() => {
                 Transformed::yes(Expr::Column(Column::new_unqualified(c.name)))

@@ -6,8 +6,10 @@ use arrow::compute::cast as cast_array;
 use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::common::Result as DfResult;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::logical_expr::{Expr, cast};
+
+use crate::tree::Tree as _;
 
 pub(super) fn has_zone(field: &FieldRef) -> bool {
     matches!(field.data_type(), DataType::Timestamp(_, Some(_)))
@@ -33,7 +35,7 @@ pub(super) fn stored_schema(schema: SchemaRef) -> SchemaRef {
 
 /// `condition` on the columns of `schema`, for a vnode to evaluate. A direct cast to a zone would shift the values.
 pub(super) fn stored_condition(condition: Expr, schema: &Schema) -> DfResult<Expr> {
-    let rewritten = condition.transform_up(|part| {
+    let rewritten = condition.rewrite_up(&mut |part| {
         let column = part.try_as_col().and_then(|column| schema.fields().find(&column.name));
         Ok(match column.filter(|(_, field)| has_zone(field)) {
             Some((_, field)) => {

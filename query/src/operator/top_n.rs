@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use arrow_schema::DataType;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
@@ -25,6 +25,7 @@ use super::scan::VnodeScan;
 use crate::function::multi_row::best_rows;
 use crate::signed_zeros::unified_operand;
 use crate::source::TopN;
+use crate::tree::Tree as _;
 
 /// The largest N. With more, the bound costs about as much as it saves.
 const ROWS_MAX: usize = 100_000;
@@ -40,13 +41,13 @@ pub(crate) struct PushTopNIntoScan;
 
 impl PhysicalOptimizerRule for PushTopNIntoScan {
     fn optimize(&self, plan: Plan, _config: &ConfigOptions) -> DfResult<Plan> {
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             let top = match node.downcast_ref::<SortExec>() {
                 Some(sort) => of_sort(sort),
                 None => node.downcast_ref::<AggregateExec>().and_then(of_aggregate),
             };
             match top.filter(|top| (1..=ROWS_MAX).contains(&top.rows)) {
-                Some(top) => node.map_children(|input| push_down(input, &top)),
+                Some(top) => node.rewrite_children(&mut |input| push_down(input, &top)),
                 None => Ok(Transformed::no(node)),
             }
         })
@@ -141,7 +142,7 @@ fn push_down(plan: Plan, top: &TopN) -> DfResult<Transformed<Plan>> {
         }
     };
     match below {
-        Some(top) => plan.map_children(|input| push_down(input, &top)),
+        Some(top) => plan.rewrite_children(&mut |input| push_down(input, &top)),
         None => Ok(Transformed::no(plan)),
     }
 }

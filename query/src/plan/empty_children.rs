@@ -1,6 +1,6 @@
 //! Makes COUNT grouped by tags report 0 for child tables without rows, by adding a placeholder row per child.
 
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Column, ScalarValue};
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::{Expr as DfExpr, LogicalPlan, LogicalPlanBuilder, cast, lit};
@@ -16,6 +16,7 @@ use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::from::relation_table;
 use crate::plan::input::SelectInput;
+use crate::tree::Tree as _;
 
 /// Adds the placeholder rows to `input` if it groups a super table by tags only. Returns a column that is true on
 /// real rows and NULL on placeholders.
@@ -59,7 +60,7 @@ fn tag_condition(filter: &DfExpr, scope: &Scope, children: &ScopeTable) -> Resul
         let refs = part.column_refs();
         !refs.is_empty() && refs.iter().all(|c| matches!(scope.role(c), Some(Role::Tag | Role::Tbname)))
     });
-    let rename = |expr: DfExpr| {
+    let mut rename = |expr: DfExpr| {
         let column = expr.try_as_col().and_then(|column| scope.columns().find(|c| c.column == *column));
         Ok(match column.and_then(|column| child_column(children, column)) {
             Some(child) => Transformed::yes(DfExpr::Column(child)),
@@ -67,7 +68,7 @@ fn tag_condition(filter: &DfExpr, scope: &Scope, children: &ScopeTable) -> Resul
         })
     };
     let condition = all_of(parts.into_iter().cloned().collect());
-    condition.map(|condition| condition.transform(rename).data().map_err(from_datafusion)).transpose()
+    condition.map(|condition| condition.rewrite_up(&mut rename).data().map_err(from_datafusion)).transpose()
 }
 
 /// Replaces the plan and scope of `input` with their union with `list`. Returns the column that marks real rows.

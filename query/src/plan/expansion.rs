@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result as DfResult};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use model::{Code, Error, Result};
 
 use crate::error::{from_datafusion, to_datafusion};
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// Expression nodes that pushdown may copy into one filter.
 const INLINED_MAX: usize = 1 << 18;
@@ -41,7 +42,7 @@ fn too_complex(reason: &str) -> DataFusionError {
 }
 
 fn column_costs(plan: &LogicalPlan) -> DfResult<Costs> {
-    plan.apply_subqueries(|subquery| column_costs(subquery).map(|_| TreeNodeRecursion::Continue))?;
+    plan.walk_subqueries(&mut |subquery| column_costs(subquery).map(|_| TreeNodeRecursion::Continue))?;
     let mut below = Costs::new();
     for input in plan.inputs() {
         let costs = column_costs(input)?;
@@ -59,7 +60,7 @@ fn column_costs(plan: &LogicalPlan) -> DfResult<Costs> {
 /// Checks the expressions of one node, given the costs of its inputs' columns.
 fn computed_costs(plan: &LogicalPlan, below: Costs) -> DfResult<Costs> {
     let mut costs = Vec::new();
-    plan.apply_expressions(|expr| {
+    plan.walk_expressions(&mut |expr| {
         costs.push(expr_cost(expr, &below)?);
         Ok(TreeNodeRecursion::Continue)
     })?;
@@ -99,7 +100,7 @@ fn expr_cost(expr: &Expr, columns: &Costs) -> DfResult<Cost> {
         _ => {}
     }
     let mut cost = Cost::default();
-    expr.apply_children(|child| {
+    expr.walk_children(&mut |child| {
         let child = expr_cost(child, columns)?;
         cost.nodes = cost.nodes.saturating_add(child.nodes).saturating_add(1);
         cost.inlined = cost.inlined.saturating_add(child.inlined);

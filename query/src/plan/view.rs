@@ -12,6 +12,7 @@ use crate::plan::context::Context;
 use crate::plan::output::Planned;
 use crate::plan::query::plan_query;
 use crate::source::{RelationKind, ResolvedView, error_in_view};
+use crate::tree::PlanTree as _;
 
 /// Subqueries and views around a view. The parser limits each text by itself, so this bounds the stack for all of them.
 const DEPTH_MAX: usize = 64;
@@ -57,7 +58,7 @@ pub fn check_view_columns<'n>(mut names: impl Iterator<Item = &'n str>) -> Resul
 
 fn check_size(plan: &LogicalPlan) -> Result<()> {
     let mut operators = 0;
-    plan.apply_with_subqueries(|_| {
+    plan.walk_with_subqueries(&mut |_| {
         operators += 1;
         Ok(if operators > OPERATORS_MAX { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })

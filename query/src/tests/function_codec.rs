@@ -7,7 +7,7 @@ use arrow::array::{ArrayRef, StringArray};
 use arrow::compute::cast;
 use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType as Arrow, Field};
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF};
 use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -22,6 +22,7 @@ use crate::engine::{Engine, EngineSettings, block_on_collect};
 use crate::function::{decode_udaf, decode_udf, encode_udaf, encode_udf, registered_names};
 use crate::plan::{Plan, Relations, Session, plan, relations_named};
 use crate::source::{Relation, RelationKind, ScanRequest, TableChunks, TableListRequest, VnodeSource};
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// Must call every registered function and produce every registered UDF.
 const CORPUS: &[&str] = &[
@@ -160,8 +161,8 @@ impl Encoded {
 
     /// Replaces every function in `plan` with its decoded encoding.
     fn rebuild(&mut self, plan: Plan) -> Plan {
-        let rebuilt = (*plan.logical).clone().transform_up(|node| {
-            node.map_expressions(|expr| expr.transform_up(|expr| Ok(self.rebuild_call(expr))))
+        let rebuilt = (*plan.logical).clone().rewrite_up(&mut |node| {
+            node.rewrite_expressions(&mut |expr| expr.rewrite_up(&mut |expr| Ok(self.rebuild_call(expr))))
         });
         Plan { logical: crate::opaque::Opaque::new(rebuilt.unwrap().data), ..plan }
     }

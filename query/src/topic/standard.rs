@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, new_null_array};
 use arrow::compute::concat;
 use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType as Arrow, Field, Schema};
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::{Expr, cast};
 use datafusion::physical_expr::PhysicalExpr;
@@ -18,6 +18,7 @@ use crate::error::from_datafusion;
 use crate::plan::{RowQuery, plan_row_query};
 use crate::source::ScanColumn;
 use crate::topic::TopicDefinition;
+use crate::tree::Tree as _;
 
 /// Plans `query` over `sources`, which are the definition's columns and then the table name.
 pub(super) fn plan(
@@ -34,7 +35,7 @@ pub(super) fn plan(
     let input = Arc::new(Schema::new(names.zip(sources).map(field).collect::<Vec<_>>()));
     let RowQuery { filter, items } = plan_row_query(query, &input, &definition.session()?)?;
 
-    let source = |part: Expr| {
+    let mut source = |part: Expr| {
         let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
         let Some((scan, field)) = sources.get(input.index_of(&column.name)?) else {
             return Ok(Transformed::no(part));
@@ -43,7 +44,7 @@ pub(super) fn plan(
         Ok(Transformed::yes(if *scan == ScanColumn::Tbname { cast(source, Arrow::Utf8) } else { source }))
     };
     let over_sources =
-        |expr: Expr| expr.transform_up(source).map(|renamed| renamed.data).map_err(from_datafusion);
+        |expr: Expr| expr.rewrite_up(&mut source).map(|renamed| renamed.data).map_err(from_datafusion);
     let items = items.into_iter().map(|(mut output, value)| {
         // Arrow's types lack the width of text, and cannot tell VARCHAR from NCHAR or JSON.
         if let Expr::Column(column) = &value {

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
-use datafusion::common::tree_node::TreeNode as _;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::{
@@ -14,6 +13,7 @@ use datafusion::physical_expr_common::physical_expr::is_volatile;
 
 use super::shortcut::Shortcut;
 use super::{Action, Apply, Expr, Input, Step};
+use crate::tree::Tree as _;
 
 /// Functions of either SQL mode that cost less than filtering their arguments would.
 const CHEAP_FUNCTIONS: &[&str] = &[
@@ -152,5 +152,5 @@ fn is_cheap(expr: &Expr) -> bool {
 }
 
 fn contains(expr: &Expr, test: fn(&Expr) -> bool) -> bool {
-    expr.exists(|part| Ok(test(part))).unwrap_or(true)
+    expr.any_node(&mut |part| Ok(test(part))).unwrap_or(true)
 }

@@ -1,7 +1,7 @@
 //! Replaces the operators that would wrap or divide by zero silently, once their types are known.
 
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{merge_schema, split_conjunction};
@@ -11,6 +11,7 @@ use datafusion::optimizer::AnalyzerRule;
 use super::arithmetic::{NEGATE, checked};
 use super::udf::call;
 use crate::expr::all_of;
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// Conditions that are copied in front of one divisor.
 const GUARDS_MAX: usize = 4;
@@ -24,17 +25,17 @@ impl AnalyzerRule for CheckArithmetic {
     }
 
     fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> DfResult<LogicalPlan> {
-        let checked = plan.transform_up_with_subqueries(|node| {
+        let checked = plan.rewrite_up_with_subqueries(&mut |node| {
             let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
             let is_filter = matches!(node, LogicalPlan::Filter(_));
-            let rewrite = |expr: Expr| {
+            let mut rewrite = |expr: Expr| {
                 let name = names.save(&expr);
-                let expr = expr.transform_up(|part| check(part, &schema))?.data;
+                let expr = expr.rewrite_up(&mut |part| check(part, &schema))?.data;
                 Ok(Transformed::yes(name.restore(if is_filter { guard_divisors(expr)? } else { expr })))
             };
             // Each member of a grouping set is a column with its own name.
-            node.map_expressions(|expr| match expr {
-                Expr::GroupingSet(_) => expr.map_children(rewrite),
+            node.rewrite_expressions(&mut |expr| match expr {
+                Expr::GroupingSet(_) => expr.rewrite_children(&mut rewrite),
                 _ => rewrite(expr),
             })
         });
@@ -90,18 +91,18 @@ fn is_division(expr: &Expr) -> bool {
 /// Makes `WHERE b <> 0 AND a / b > 1` work, although each condition is evaluated for a whole batch: a divisor becomes
 /// NULL in the rows that a simple condition on its columns rejects.
 fn guard_divisors(predicate: Expr) -> DfResult<Expr> {
-    if !predicate.exists(|part| Ok(is_division(part)))? {
+    if !predicate.any_node(&mut |part| Ok(is_division(part)))? {
         return Ok(predicate);
     }
     let is_operand = |part: &Expr| matches!(part, Expr::Column(_) | Expr::Literal(..) | Expr::Cast(_));
     let is_simple = |condition: &&Expr| match condition {
         Expr::BinaryExpr(BinaryExpr { left, right, .. }) => [left, right]
             .iter()
-            .all(|side| side.exists(|part| Ok(!is_operand(part))).is_ok_and(|found| !found)),
+            .all(|side| side.any_node(&mut |part| Ok(!is_operand(part))).is_ok_and(|found| !found)),
         _ => false,
     };
     let simple: Vec<Expr> = split_conjunction(&predicate).into_iter().filter(is_simple).cloned().collect();
-    let guarded = predicate.transform_up(|mut part| {
+    let guarded = predicate.rewrite_up(&mut |mut part| {
         let Some(divisor) = divisor(&mut part) else { return Ok(Transformed::no(part)) };
         let columns = divisor.column_refs();
         let guards = simple.iter().filter(|condition| !condition.column_refs().is_disjoint(&columns));

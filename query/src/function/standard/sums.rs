@@ -4,7 +4,7 @@
 
 use arrow_schema::DataType as Arrow;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
@@ -13,6 +13,7 @@ use datafusion::optimizer::AnalyzerRule;
 
 use super::arithmetic::NARROW;
 use super::udf::call;
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// Decimals with more digits leave fewer than ten spare digits in 128 bits.
 const SAFE_DIGITS_MAX: u8 = 28;
@@ -26,7 +27,7 @@ impl AnalyzerRule for CheckSums {
     }
 
     fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> DfResult<LogicalPlan> {
-        Ok(plan.transform_up_with_subqueries(widen_node)?.data)
+        Ok(plan.rewrite_up_with_subqueries(&mut widen_node)?.data)
     }
 }
 
@@ -36,9 +37,9 @@ fn widen_node(node: LogicalPlan) -> DfResult<Transformed<LogicalPlan>> {
     }
     let (input, output, names) =
         (merge_schema(&node.inputs()), node.schema().clone(), NamePreserver::new(&node));
-    let widened = node.map_expressions(|expr| {
+    let widened = node.rewrite_expressions(&mut |expr| {
         let name = names.save(&expr);
-        let expr = expr.transform_down(|part| widen_call(part, &input))?;
+        let expr = expr.rewrite_down(&mut |part| widen_call(part, &input))?;
         Ok(if expr.transformed { expr.update_data(|expr| name.restore(expr)) } else { expr })
     })?;
     if !widened.transformed {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Result as DfResult, internal_datafusion_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -14,6 +14,7 @@ use datafusion::physical_plan::{ExecutionPlan, InputOrderMode};
 
 use crate::operator::spill;
 use crate::operator::stream_input::StreamInput;
+use crate::tree::Tree as _;
 
 /// The node that replaces an aggregation, or `None` if the rule does not apply.
 pub(super) type Replacement = DfResult<Option<Arc<dyn ExecutionPlan>>>;
@@ -31,7 +32,7 @@ impl PhysicalOptimizerRule for AggregateRule {
         plan: Arc<dyn ExecutionPlan>,
         _config: &ConfigOptions,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             let replacement = node.downcast_ref::<AggregateExec>().map_or(Ok(None), self.rewrite)?;
             Ok(replacement.map_or_else(|| Transformed::no(node), Transformed::yes))
         })

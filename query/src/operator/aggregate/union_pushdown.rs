@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Result as DfResult, ScalarValue};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{CaseExpr, CastExpr, Column, Literal};
@@ -15,6 +15,7 @@ use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 
 use super::rewrite::{AggregateRule, Replacement, is_simple};
+use crate::tree::Tree as _;
 
 pub(crate) const PUSH_BELOW_UNION: AggregateRule = AggregateRule { name: "PushAggregateBelowUnion", rewrite };
 
@@ -76,7 +77,7 @@ fn simplified(
     input: &Arc<dyn ExecutionPlan>,
 ) -> DfResult<Arc<dyn PhysicalExpr>> {
     let schema = input.schema();
-    expr.transform_up(|expr| {
+    expr.rewrite_up(&mut |expr| {
         if let Some(cast) = expr.downcast_ref::<CastExpr>()
             && cast.expr().data_type(&schema)? == *cast.cast_type()
         {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::physical_expr::LexOrdering;
 use datafusion::physical_expr::expressions::{CastExpr, Column};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -28,6 +28,7 @@ use crate::operator::run_sort::RunSortExec;
 use crate::operator::scan::VnodeScan;
 use crate::signed_zeros::unified_operand;
 use crate::source::ScanColumn;
+use crate::tree::Tree as _;
 
 /// Must run before `EnsureRequirements`, which would add the sort.
 #[derive(Debug)]
@@ -39,7 +40,7 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
         plan: Arc<dyn ExecutionPlan>,
         _config: &ConfigOptions,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             if let Some(exec) = node.downcast_ref::<OperatorExec>().filter(|exec| accepts_table_order(exec)) {
                 let input = ConcatExec::over(in_table_order(&exec.input)?);
                 let exec = OperatorExec::new(input, None, Arc::clone(&exec.operator));
@@ -70,7 +71,7 @@ impl PhysicalOptimizerRule for ScanInTableOrder {
 
 /// `plan` with its scan delivering table by table.
 fn in_table_order(plan: &Arc<dyn ExecutionPlan>) -> DfResult<Arc<dyn ExecutionPlan>> {
-    let ordered = Arc::clone(plan).transform_up(|node| {
+    let ordered = Arc::clone(plan).rewrite_up(&mut |node| {
         Ok(match node.downcast_ref::<VnodeScan>().map(VnodeScan::in_table_order) {
             Some(scan) => Transformed::yes(Arc::new(scan) as Arc<dyn ExecutionPlan>),
             None => Transformed::no(node),
@@ -106,7 +107,7 @@ fn sort_partitions_by_runs(window: Arc<dyn ExecutionPlan>) -> DfResult<Transform
         window.children().iter().all(|input| sort.iter().all(|key| is_of_table(input, &key.expr)))
     };
     let Some(sort) = sort.filter(is_by_tags) else { return sort_inputs_by_runs(window) };
-    window.map_children(|input| {
+    window.rewrite_children(&mut |input| {
         Ok(Transformed::yes(RunSortExec::by_keys(in_table_order(&input)?, sort.clone())))
     })
 }
@@ -120,7 +121,7 @@ fn keep_one_partition(node: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc<
     if !is_exposed {
         return Ok(Transformed::no(node));
     }
-    node.map_children(|input| {
+    node.rewrite_children(&mut |input| {
         Ok(Transformed::yes(
             Arc::new(OperatorExec::new(input, None, Arc::new(Barrier))) as Arc<dyn ExecutionPlan>
         ))
@@ -138,10 +139,10 @@ fn is_merged(plan: &Arc<dyn ExecutionPlan>) -> bool {
 /// Replaces the last sort of a query if its input comes table by table from an operator. Earlier sorts are left alone,
 /// because `EnsureRequirements` may remove them.
 fn sort_result_by_runs(root: Arc<dyn ExecutionPlan>) -> DfResult<Transformed<Arc<dyn ExecutionPlan>>> {
-    root.map_children(|node| {
+    root.rewrite_children(&mut |node| {
         let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(Transformed::no(node)) };
         let is_in_runs = is_by_tags_and_time(sort.input(), sort.expr())
-            && sort.input().exists(|node| Ok(node.is::<ConcatExec>()))?;
+            && sort.input().any_node(&mut |node| Ok(node.is::<ConcatExec>()))?;
         if !is_in_runs || sort.fetch().is_some() {
             return Ok(Transformed::no(node));
         }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
@@ -25,6 +25,8 @@ use datafusion::physical_plan::{
 };
 use datafusion_distributed::NetworkCoalesceExec;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+
+use crate::tree::Tree as _;
 
 /// The part of the budget that allows one more partition of narrow rows.
 const PARTITION_BYTES: usize = 16 << 20;
@@ -54,10 +56,10 @@ impl PhysicalOptimizerRule for LimitConcurrency {
         let batch_rows = config.execution.batch_size.get();
         let limit = partitions_max(self.budget_bytes, batch_rows);
         let merge_limit = if batch_rows < NARROW_BATCH_ROWS { limit } else { limit * MERGE_FACTOR };
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             let &[input] = node.children().as_slice() else { return Ok(Transformed::no(node)) };
             // The partitions of a repartitioning advance together, so they cannot be read one after another.
-            if partitions(input) <= limit || input.exists(|node| Ok(node.is::<RepartitionExec>()))? {
+            if partitions(input) <= limit || input.any_node(&mut |node| Ok(node.is::<RepartitionExec>()))? {
                 return Ok(Transformed::no(node));
             }
             let ignores_order = node.is::<CoalescePartitionsExec>()
@@ -95,7 +97,9 @@ fn sorted_chains(
     if let Some(chained) = chain_below_sort(merge.input(), limit)? {
         return Ok(Some(chained));
     }
-    if partitions(merge.input()) <= merge_limit && !merge.input().exists(|node| Ok(node.is::<SortExec>()))? {
+    if partitions(merge.input()) <= merge_limit
+        && !merge.input().any_node(&mut |node| Ok(node.is::<SortExec>()))?
+    {
         return Ok(None);
     }
     let sort = SortExec::new(merge.expr().clone(), ChainExec::over(Arc::clone(merge.input()), limit));
@@ -180,7 +184,7 @@ impl ExecutionPlan for ChainExec {
         let inputs = own.step_by(self.partitions()).map(move |own| input.execute(own, Arc::clone(&context)));
         // A local scan takes its snapshot when it is executed, and reads when it is polled. A task of another node starts
         // to read at once, so it is executed only when its turn comes.
-        let inputs = if self.input.exists(|node| Ok(node.is::<NetworkCoalesceExec>()))? {
+        let inputs = if self.input.any_node(&mut |node| Ok(node.is::<NetworkCoalesceExec>()))? {
             stream::iter(inputs).boxed()
         } else {
             stream::iter(inputs.collect::<Vec<_>>()).boxed()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::AggregateExec;
@@ -18,6 +18,7 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Phy
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{aggregate, can_aggregate, sort};
+use crate::tree::Tree as _;
 
 /// Wraps sorts and aggregations in a [`SpillExec`]. Must run after every rule that looks for them.
 #[derive(Debug)]
@@ -29,7 +30,7 @@ impl PhysicalOptimizerRule for UseSpilling {
         plan: Arc<dyn ExecutionPlan>,
         _config: &ConfigOptions,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| {
+        plan.rewrite_up(&mut |node| {
             let applies = node.is::<SortExec>() || node.downcast_ref().is_some_and(can_aggregate);
             Ok(if applies { Transformed::yes(SpillExec::around(node)) } else { Transformed::no(node) })
         })

@@ -8,7 +8,6 @@ use std::ops::ControlFlow;
 use model::{Code, Error, Place, Result};
 use sqlparser::ast::{
     self as sql, BinaryOperator, Expr, Ident, Query, Select, SetExpr, TableFactor, TableWithJoins,
-    Visit as _, Visitor, visit_expressions,
 };
 
 use super::refusals;
@@ -16,6 +15,7 @@ use super::rewrite::flow;
 use super::usage::Usage;
 use crate::ast::{At, ObjectName, span_place};
 use crate::parser::{NameKind, check_name};
+use crate::visitor::{Node, Visitor, for_each_expr, visit};
 
 /// The first part of `tidemark.db.table`.
 const CATALOG: &str = "tidemark";
@@ -23,10 +23,8 @@ const CATALOG: &str = "tidemark";
 /// The stored tables and views that `query` reads.
 pub(super) fn tables(query: &Query) -> Result<Vec<ObjectName>> {
     let mut analyzer = Analyzer::default();
-    match query.visit(&mut analyzer) {
-        ControlFlow::Break(error) => Err(error.or_at(analyzer.place)),
-        ControlFlow::Continue(()) => Ok(analyzer.tables),
-    }
+    visit(Node::Query(query), &mut analyzer).map_err(|error| error.or_at(analyzer.place))?;
+    Ok(analyzer.tables)
 }
 
 #[derive(Default)]
@@ -59,8 +57,6 @@ struct Cte {
 }
 
 impl Visitor for Analyzer {
-    type Break = Error;
-
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<Error> {
         flow(self.enter_query(query))
     }
@@ -217,13 +213,10 @@ fn repeated_operands(expr: &Expr) -> Option<usize> {
     }
 }
 
-/// The number of expressions in `node`.
-fn size(node: &impl sql::Visit) -> usize {
+/// The number of expressions in `window`.
+fn size(window: &sql::NamedWindowDefinition) -> usize {
     let mut count = 0;
-    let _: ControlFlow<()> = visit_expressions(node, |_| {
-        count += 1;
-        ControlFlow::Continue(())
-    });
+    for_each_expr(Node::Window(window), &mut |_| count += 1);
     count
 }
 

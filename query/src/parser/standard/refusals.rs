@@ -1,16 +1,14 @@
 //! Syntax that standard mode refuses by name. DataFusion would ignore some of it, and read or write files for other.
 
-use std::ops::ControlFlow;
-
 use model::{Code, Error, Result};
 use sqlparser::ast::{
     Distinct, Expr, GroupByExpr, JoinConstraint, JoinOperator, ObjectName, ObjectNamePart, OrderByKind,
     Query, Select, SetExpr, Spanned as _, TableAlias, TableFactor, TableWithJoins, Value, ValueWithSpan,
-    visit_expressions,
 };
 use sqlparser::tokenizer::Span;
 
 use crate::ast::span_place;
+use crate::visitor::{Node, for_each_expr};
 
 const NO_FILES: &str = "SQL cannot reach the server's files; load a file with tidemark import";
 const NO_TRANSACTIONS: &str = "there are no transactions: each statement takes effect by itself";
@@ -97,12 +95,12 @@ pub(super) fn check_select(select: &Select) -> Result<()> {
     check_columns(select.projection.len())?;
     // A named window is copied to each of its uses, so nesting would multiply it.
     for window in &select.named_window {
-        let nested = visit_expressions(window, |expr| match expr {
-            Expr::Function(function) if function.over.is_some() => ControlFlow::Break(()),
-            _ if is_subquery(expr) => ControlFlow::Break(()),
-            _ => ControlFlow::Continue(()),
+        let mut is_nested = false;
+        for_each_expr(Node::Window(window), &mut |expr| {
+            is_nested |=
+                is_subquery(expr) || matches!(expr, Expr::Function(function) if function.over.is_some());
         });
-        if nested.is_break() {
+        if is_nested {
             let construct = "a subquery or window function in a WINDOW clause";
             return refuse(construct, window.0.span, "compute it in a subquery in FROM");
         }

@@ -6,7 +6,6 @@ use std::ops::ControlFlow;
 use model::{Code, Error, Result};
 use sqlparser::ast::{
     BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Query, TimezoneInfo, Value, ValueWithSpan,
-    VisitMut as _, VisitorMut,
 };
 use sqlparser::tokenizer::Span;
 
@@ -14,6 +13,7 @@ use super::tokens::DISTINCT_FROM;
 use super::{refusals, too_deep};
 use crate::ast::{self, span_place};
 use crate::parser::DEPTH_MAX;
+use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 
 /// A longer chain of AND or OR is balanced. No balanced chain is this high, so none is balanced twice.
 const UNBALANCED_HEIGHT_MAX: usize = 16;
@@ -35,7 +35,7 @@ pub(super) fn rewrite(query: &mut Query, values: Values<'_>) -> Result<()> {
     let is_used =
         if let Values::Bound(constants) = values { vec![false; constants.len()] } else { Vec::new() };
     let mut rewriter = Rewriter { values, is_used, repeated_bytes: 0, depth: 0, last_span: Span::empty() };
-    query.visit(&mut rewriter).break_value().map_or(Ok(()), Err)
+    visit_mut(NodeMut::Query(query), &mut rewriter)
 }
 
 /// Stops a visitor at an error.
@@ -53,8 +53,6 @@ struct Rewriter<'a> {
 }
 
 impl VisitorMut for Rewriter<'_> {
-    type Break = Error;
-
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
         flow(refusals::check_ordering_parameters(query))
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, NullEquality, Result as DfResult};
 use datafusion::functions_window::expr_fn::row_number;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -14,10 +14,11 @@ use super::source::column_named;
 use super::types::TimeTypes;
 use super::{bytes, cast_names, casts, comparisons, floats, subqueries};
 use crate::function::standard;
+use crate::tree::{PlanTree as _, Tree as _};
 
 pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPlan> {
-    let plan = plan.transform_up_with_subqueries(count_duplicates)?.data;
-    let plan = plan.transform_up_with_subqueries(|node| subqueries::rewrite(node, times))?.data;
+    let plan = plan.rewrite_up_with_subqueries(&mut count_duplicates)?.data;
+    let plan = plan.rewrite_up_with_subqueries(&mut |node| subqueries::rewrite(node, times))?.data;
     let plan = rewrite_expressions(plan, |expr, schema| {
         let mut expr = cast_names::unnamed(expr);
         comparisons::align(&mut expr, schema, times)?;
@@ -40,17 +41,17 @@ fn rewrite_expressions(
     plan: LogicalPlan,
     rewrite: impl Fn(Expr, &DFSchema) -> DfResult<Expr>,
 ) -> DfResult<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| {
         let schema = merge_schema(&node.inputs());
         let names = NamePreserver::new(&node);
-        let rewrite_named = |expr: Expr| -> DfResult<Transformed<Expr>> {
+        let mut rewrite_named = |expr: Expr| -> DfResult<Transformed<Expr>> {
             let name = names.save(&expr);
-            let expr = expr.transform_up(|part| rewrite(part, &schema).map(Transformed::yes))?;
+            let expr = expr.rewrite_up(&mut |part| rewrite(part, &schema).map(Transformed::yes))?;
             Ok(expr.update_data(|expr| name.restore(expr)))
         };
-        let node = node.map_expressions(|expr| match expr {
+        let node = node.rewrite_expressions(&mut |expr| match expr {
             // Each key of a grouping set is a column.
-            Expr::GroupingSet(_) => expr.map_children(rewrite_named),
+            Expr::GroupingSet(_) => expr.rewrite_children(&mut rewrite_named),
             _ => rewrite_named(expr),
         })?;
         floats::align_union(node.data)?.recompute_schema().map(Transformed::yes)

@@ -9,9 +9,12 @@ use std::ops::ControlFlow;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use sqlparser::ast::{self, Query, Value, visit_expressions_mut};
+use model::Error;
+use sqlparser::ast::{self, Query, Value};
 
 use super::syntax::operator;
+use crate::tree::PlanTree as _;
+use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 
 /// The operator that gives `left` an alias.
 pub(super) const NAMED: &str = "NAMED";
@@ -19,7 +22,7 @@ const PREFIX: &str = "cast#";
 
 /// Whether two grouping keys of one aggregation have the same name.
 pub(super) fn has_collision(plan: &LogicalPlan) -> bool {
-    let walked = plan.apply_with_subqueries(|node| {
+    let walked = plan.walk_with_subqueries(&mut |node| {
         let LogicalPlan::Aggregate(aggregate) = node else { return Ok(TreeNodeRecursion::Continue) };
         let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
         let names: HashSet<String> = keys.iter().map(|key| key.schema_name().to_string()).collect();
@@ -30,14 +33,21 @@ pub(super) fn has_collision(plan: &LogicalPlan) -> bool {
 
 /// Puts [`NAMED`] around every cast that is not one of a literal.
 pub(super) fn mark(query: &mut Query) {
-    let _ = visit_expressions_mut(query, |expr| {
+    // The hook never fails.
+    let _ = visit_mut(NodeMut::Query(query), &mut Marker);
+}
+
+struct Marker;
+
+impl VisitorMut for Marker {
+    fn post_visit_expr(&mut self, expr: &mut ast::Expr) -> ControlFlow<Error> {
         if matches!(expr, ast::Expr::Cast { expr: operand, .. } if !matches!(**operand, ast::Expr::Value(_)))
         {
             let cast = std::mem::replace(expr, ast::Expr::value(Value::Null));
             *expr = operator(cast, NAMED, ast::Expr::value(Value::Null));
         }
-        ControlFlow::<()>::Continue(())
-    });
+        ControlFlow::Continue(())
+    }
 }
 
 /// `cast` with an alias that includes its type.

@@ -3,19 +3,20 @@
 //! DataFusion turns a scalar subquery into a join only if it is correlated by equalities. Here the subquery is joined
 //! with the distinct values of the outer columns, which it compares with instead, and is correlated by their equality.
 
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, Result as DfResult};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, LogicalPlanBuilder, Operator};
 
 use super::subqueries::check_size;
+use crate::tree::Tree as _;
 
 const VALUES: &str = "outer#values";
 
 /// `subquery` correlated by equalities, or unchanged if that is not possible. `outer` are the inputs of its operator.
 pub(super) fn correlate_by_equality(subquery: &LogicalPlan, outer: &[LogicalPlan]) -> DfResult<LogicalPlan> {
     let [outer] = outer else { return Ok(subquery.clone()) };
-    let rewritten = subquery.clone().transform_up(|node| match &node {
+    let rewritten = subquery.clone().rewrite_up(&mut |node| match &node {
         LogicalPlan::Filter(filter) => {
             Ok(joined(filter, outer)?.map_or(Transformed::no(node), Transformed::yes))
         }
@@ -31,7 +32,7 @@ fn joined(filter: &Filter, outer: &LogicalPlan) -> DfResult<Option<LogicalPlan>>
         return Ok(None);
     }
     let mut references: Vec<(Expr, Column)> = Vec::new();
-    let condition = filter.predicate.clone().transform_up(|part| {
+    let condition = filter.predicate.clone().rewrite_up(&mut |part| {
         let Expr::OuterReferenceColumn(_, column) = &part else { return Ok(Transformed::no(part)) };
         let index = references.iter().position(|(_, known)| known == column).unwrap_or(references.len());
         if index == references.len() {
@@ -78,7 +79,7 @@ fn is_equality(condition: &Expr) -> bool {
 fn rejects_null(condition: &Expr) -> bool {
     use Operator::{Divide, Eq, Gt, GtEq, Lt, LtEq, Minus, Modulo, Multiply, NotEq, Plus};
     let mut is_strict = true;
-    let _ = condition.apply(|part| {
+    let _ = condition.walk(&mut |part| {
         is_strict &= match part {
             _ if !part.contains_outer() => return Ok(TreeNodeRecursion::Jump),
             Expr::OuterReferenceColumn(..) | Expr::Cast(_) | Expr::Negative(_) => true,

@@ -3,18 +3,18 @@
 //! DataFusion has one kind of error for all mistakes in a query, so these are told apart by their text. Tests cover
 //! each case, and an unknown text still gives an error about the query.
 
-use std::ops::ControlFlow;
 use std::sync::LazyLock;
 
 use datafusion::common::{Column, DataFusionError, SchemaError};
 use model::{Code, Error, Place};
 use regex::Regex;
-use sqlparser::ast::{Expr, Spanned as _, visit_expressions};
+use sqlparser::ast::{Expr, Spanned as _};
 
 use super::names::{folded, folded_parts, shown_name};
 use crate::ast::StandardQuery;
 use crate::error::{from_datafusion, plain_text};
 use crate::function;
+use crate::visitor::{Node, for_each_expr};
 
 pub(super) const DIALECT: &str =
     "this belongs to the TDengine dialect: run SET sql_dialect = 'tdengine' first";
@@ -96,7 +96,11 @@ fn mentioned_place(message: &str, query: &StandardQuery) -> Option<Place> {
         [format!("'{name}'"), format!("'{name}(")].iter().any(|quoted| message.contains(quoted))
             || message.strip_suffix(name).is_some_and(|rest| rest.ends_with(": "))
     };
-    let found = visit_expressions(&query.query, |expr| {
+    let mut found = None;
+    for_each_expr(Node::Query(&query.query), &mut |expr| {
+        if found.is_some() {
+            return;
+        }
         let name = match expr {
             Expr::Identifier(ident) => Some(folded(ident)),
             Expr::CompoundIdentifier(parts) => Some(parts.iter().map(folded).collect::<Vec<_>>().join(".")),
@@ -105,12 +109,9 @@ fn mentioned_place(message: &str, query: &StandardQuery) -> Option<Place> {
             Expr::TypedString(literal) => literal.value.clone().into_string(),
             _ => None,
         };
-        match name.is_some_and(|name| mentions(&name)) {
-            true => ControlFlow::Break(expr.span()),
-            false => ControlFlow::Continue(()),
-        }
+        found = name.is_some_and(|name| mentions(&name)).then(|| expr.span());
     });
-    query.place(found.break_value()?)
+    query.place(found?)
 }
 
 fn classified(text: &str, otherwise: Code) -> Error {

@@ -1,7 +1,7 @@
 //! Corrects how DataFusion's windows treat floats.
 
 use arrow_schema::DataType;
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -10,15 +10,16 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan};
 use crate::function::comoments::statistic;
 use crate::function::over::Sliding;
 use crate::signed_zeros::unify;
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// `plan` must be optimized already, so that arguments have their final types.
 pub(super) fn correct_float_windows(plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| {
         let LogicalPlan::Window(window) = &node else { return Ok(Transformed::no(node)) };
         let (schema, names) = (window.input.schema().clone(), NamePreserver::new(&node));
-        node.map_expressions(|expr| {
+        node.rewrite_expressions(&mut |expr| {
             let name = names.save(&expr);
-            let corrected = expr.transform_up(|mut part| {
+            let corrected = expr.rewrite_up(&mut |mut part| {
                 if let Expr::WindowFunction(call) = &mut part {
                     unify_zeros(call, &schema)?;
                     avoid_subtraction(call, &schema);

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use arrow_schema::DataType as Arrow;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result as DfResult};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Projection, Union, cast};
 
 use super::operands::common_type_groups;
+use crate::tree::Tree as _;
 
 /// The widest float among `types`.
 fn widest_float<'t>(types: impl Iterator<Item = &'t Arrow>) -> Option<Arrow> {
@@ -44,7 +45,7 @@ pub(super) fn align_union(node: LogicalPlan) -> DfResult<LogicalPlan> {
         .iter()
         .zip(&floats)
         .any(|(field, float)| float.is_some() && field.data_type().is_decimal());
-    let aligned = node.map_children(|input| {
+    let aligned = node.rewrite_children(&mut |input| {
         let columns = input.schema().iter().zip(&floats).map(|((qualifier, field), float)| {
             let column = Expr::Column(Column::from((qualifier, field)));
             match float.clone().filter(|_| field.data_type().is_decimal()) {

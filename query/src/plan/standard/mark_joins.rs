@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use datafusion::common::Result as DfResult;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
+
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// Replaces each such subquery with the column of a mark join. Must run after ANY and ALL have become EXISTS.
 #[derive(Debug)]
@@ -29,12 +31,12 @@ impl OptimizerRule for MarkJoins {
             _ => return Ok(Transformed::no(plan)),
         };
         let names = NamePreserver::new(&plan);
-        let marked = plan.map_expressions(|expr| {
-            if !expr.exists(|part| Ok(is_test(part)))? {
+        let marked = plan.rewrite_expressions(&mut |expr| {
+            if !expr.any_node(&mut |part| Ok(is_test(part)))? {
                 return Ok(Transformed::no(expr));
             }
             let name = names.save(&expr);
-            let marked = expr.transform_up(|part| match is_test(&part) {
+            let marked = expr.rewrite_up(&mut |part| match is_test(&part) {
                 true => mark(part, &mut input, config),
                 false => Ok(Transformed::no(part)),
             })?;
@@ -43,7 +45,7 @@ impl OptimizerRule for MarkJoins {
         if !marked.transformed {
             return Ok(marked);
         }
-        marked.data.map_children(|_| Ok(Transformed::yes(input.as_ref().clone())))
+        marked.data.rewrite_children(&mut |_| Ok(Transformed::yes(input.as_ref().clone())))
     }
 }
 

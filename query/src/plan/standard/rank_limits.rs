@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType, SortOptions};
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{Column, Result as DfResult, ScalarValue};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Window};
@@ -11,17 +11,18 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Window};
 use crate::function::selector::is_number;
 use crate::operator::node::OperatorNode;
 use crate::operator::rank_limit::RankLimit;
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// With a larger N, a batch loses too few rows.
 const ROWS_MAX: usize = 500;
 
 /// Puts a [`RankLimit`] below each such window. `plan` must be optimized already, so that the filter is next to it.
 pub(super) fn limit_ranks(plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| {
         let LogicalPlan::Filter(filter) = &node else { return Ok(Transformed::no(node)) };
         let bounds: Vec<_> =
             split_conjunction(&filter.predicate).into_iter().filter_map(upper_bound).collect();
-        node.map_children(|input| limited(input, &bounds))
+        node.rewrite_children(&mut |input| limited(input, &bounds))
     });
     rewritten.data()
 }
@@ -50,10 +51,10 @@ fn limited(plan: LogicalPlan, bounds: &[(Column, usize)]) -> DfResult<Transforme
         LogicalPlan::Projection(projection)
             if projection.expr.iter().all(|expr| expr.try_as_col().is_some()) =>
         {
-            plan.map_children(|input| limited(input, bounds))
+            plan.rewrite_children(&mut |input| limited(input, bounds))
         }
         LogicalPlan::Window(window) if let Some(limit) = limit_of(window, bounds) => {
-            plan.map_children(|input| {
+            plan.rewrite_children(&mut |input| {
                 OperatorNode::plan(input, Vec::new(), Arc::new(limit.clone())).map(Transformed::yes)
             })
         }

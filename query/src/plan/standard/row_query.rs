@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Schema, SchemaRef};
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result as DfResult};
 use datafusion::logical_expr::logical_plan::builder::LogicalTableSource;
 use datafusion::logical_expr::{Expr, LogicalPlan};
@@ -17,6 +17,7 @@ use crate::ast::StandardQuery;
 use crate::function::conversion::Target;
 use crate::plan::OutputColumn;
 use crate::session::Session;
+use crate::tree::Tree as _;
 
 /// A query that works on each row separately. Its expressions read unqualified columns in their storage types.
 #[derive(Debug)]
@@ -83,17 +84,17 @@ pub(crate) fn plan_row_query(
 }
 
 fn has_subquery(expr: &Expr) -> bool {
-    let is_subquery = |part: &Expr| {
+    let mut is_subquery = |part: &Expr| {
         Ok(matches!(
             part,
             Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) | Expr::SetComparison(_)
         ))
     };
-    expr.exists(is_subquery).unwrap_or(true)
+    expr.any_node(&mut is_subquery).unwrap_or(true)
 }
 
 fn over_storage(expr: Expr, input: &Schema, times: TimeTypes) -> DfResult<Expr> {
-    let loaded = expr.transform_up(|part| {
+    let loaded = expr.rewrite_up(&mut |part| {
         let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
         let value = column_named(&column.name);
         Ok(Transformed::yes(match input.field_with_name(&column.name)?.data_type() {

@@ -8,20 +8,21 @@ use std::ops::ControlFlow;
 use model::{Code, Error, Result};
 use sqlparser::ast::{
     Distinct, Expr, OrderByKind, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr,
-    Spanned as _, Value, VisitMut, VisitorMut, WildcardAdditionalOptions,
+    Spanned as _, Value, WildcardAdditionalOptions,
 };
 
 use super::from_columns::{Cte, FromColumns, Named, output_names, rename, selected_names};
 use super::names::{default_name, folded, folded_parts, numbered, quoted, shown_name, unique_name};
 use super::source::Source;
 use crate::ast::span_place;
+use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 
 /// The most columns in one select list. Repeating `*` in nested queries multiplies them.
 const COLUMNS_MAX: usize = 8192;
 
 /// Rewrites every select list of `query`.
 pub(super) fn expand(query: &mut Query, sources: &[Source]) -> Result<()> {
-    query.visit(&mut Expander { sources, frames: Vec::new() }).break_value().map_or(Ok(()), Err)
+    visit_mut(NodeMut::Query(query), &mut Expander { sources, frames: Vec::new() })
 }
 
 struct Expander<'a> {
@@ -43,8 +44,6 @@ struct Frame {
 }
 
 impl VisitorMut for Expander<'_> {
-    type Break = Error;
-
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
         let ctes = query.with.iter_mut().flat_map(|with| &mut with.cte_tables).map(|cte| {
             let name = folded(&cte.alias.name);
@@ -78,7 +77,7 @@ impl VisitorMut for Expander<'_> {
             for key in keys {
                 match selected_position(&key.expr, &names) {
                     Some(index) => key.expr = Expr::value(Value::Number((index + 1).to_string(), false)),
-                    None if frame.is_select => replace_merged(&mut key.expr, &frame.merged),
+                    None if frame.is_select => replace_merged(NodeMut::Expr(&mut key.expr), &frame.merged),
                     None => {}
                 }
             }
@@ -129,7 +128,7 @@ impl Expander<'_> {
         }
         resolve_distinct_on(select);
         let merged = from.merged;
-        replace_merged(select, &merged);
+        replace_merged(NodeMut::Select(select), &merged);
 
         // The recursive part of a WITH query sees the columns of the first part.
         if let [.., parent, _] = self.frames.as_mut_slice()
@@ -204,26 +203,24 @@ fn resolve_distinct_on(select: &mut Select) {
 }
 
 /// Replaces the bare names of merged join columns, except in subqueries.
-fn replace_merged(node: &mut impl VisitMut, merged: &[Named]) {
+fn replace_merged(node: NodeMut<'_>, merged: &[Named]) {
     struct Replacer<'a> {
         merged: &'a [Named],
         depth: usize,
     }
 
     impl VisitorMut for Replacer<'_> {
-        type Break = ();
-
-        fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
             self.depth += 1;
             ControlFlow::Continue(())
         }
 
-        fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
             self.depth -= 1;
             ControlFlow::Continue(())
         }
 
-        fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
             if let (Expr::Identifier(ident), 0) = (&*expr, self.depth)
                 && let Some(column) = self.merged.iter().rfind(|column| column.name == folded(ident))
             {
@@ -234,6 +231,7 @@ fn replace_merged(node: &mut impl VisitMut, merged: &[Named]) {
     }
 
     if !merged.is_empty() {
-        let _ = node.visit(&mut Replacer { merged, depth: 0 });
+        // The hooks never fail.
+        let _ = visit_mut(node, &mut Replacer { merged, depth: 0 });
     }
 }

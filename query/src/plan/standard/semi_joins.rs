@@ -9,9 +9,11 @@ use datafusion::common::tree_node::{Transformed, TransformedResult as _};
 use datafusion::common::{JoinType, Result as DfResult};
 use datafusion::logical_expr::{Aggregate, Expr, Join, LogicalPlan};
 
+use crate::tree::PlanTree as _;
+
 /// `plan` must be optimized already, so that subqueries are joins and return only their keys.
 pub(super) fn deduplicate_semi_joins(plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| match node {
+    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| match node {
         LogicalPlan::Join(mut join) if only_tests_keys(&join) && !is_grouped(&join.right) => {
             let keys = join.right.schema().columns().into_iter().map(Expr::Column).collect();
             join.right = Arc::new(LogicalPlan::Aggregate(Aggregate::try_new(join.right, keys, Vec::new())?));

@@ -16,6 +16,7 @@ use super::types::TimeTypes;
 use crate::error::to_datafusion;
 use crate::expr::Typed;
 use crate::function::conversion::{INTERVAL, instant_type};
+use crate::tree::Tree as _;
 
 pub(super) const NAME: &str = "generate_series";
 
@@ -75,8 +76,9 @@ fn series_of(values: &[ScalarValue]) -> DfResult<GenSeriesArgs> {
 }
 
 fn constant(expr: Expr, times: TimeTypes) -> DfResult<ScalarValue> {
-    use datafusion::common::tree_node::TreeNode as _;
-    if expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::OuterReferenceColumn(..))))? {
+    if expr
+        .any_node(&mut |part| Ok(matches!(part, Expr::ScalarSubquery(_) | Expr::OuterReferenceColumn(..))))?
+    {
         return Err(invalid("the arguments must be constants"));
     }
     let plan: LogicalPlan = analyze(LogicalPlanBuilder::empty(true).project([expr])?.build()?, times)?;

@@ -21,6 +21,7 @@ use crate::plan::context::Context;
 use crate::plan::{build, from};
 
 use super::names::unique_name;
+use crate::tree::PlanTree as _;
 
 /// Plans a view or system table.
 pub(super) type PlanNamed = fn(&Context<'_>, &ObjectName) -> Result<from::From>;
@@ -144,7 +145,7 @@ fn columns_of(table: &ScopeTable) -> Vec<SourceColumn> {
 
 /// Replaces the placeholders of views and system tables with their plans.
 pub(super) fn inline_plans(plan: LogicalPlan, sources: &[Source]) -> DfResult<LogicalPlan> {
-    let inlined = plan.transform_up_with_subqueries(|node| {
+    let inlined = plan.rewrite_up_with_subqueries(&mut |node| {
         let LogicalPlan::TableScan(scan) = &node else { return Ok(Transformed::no(node)) };
         let Some(plan) = Source::scanned(sources, scan).and_then(|source| source.plan.clone()) else {
             return Ok(Transformed::no(node));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, Result as DfResult, ScalarValue};
 use datafusion::functions_aggregate::expr_fn::{count, first_value};
 use datafusion::logical_expr::expr::InSubquery;
@@ -19,6 +19,7 @@ use super::types::TimeTypes;
 use crate::error::to_datafusion;
 use crate::expr::binary;
 use crate::function::conversion::Target;
+use crate::tree::{PlanTree as _, Tree as _};
 
 /// The most operators in a subquery that is planned several times. Nesting such subqueries multiplies them.
 const REPEATED_OPERATORS_MAX: usize = 300;
@@ -42,9 +43,9 @@ pub(super) fn rewrite(node: LogicalPlan, times: TimeTypes) -> DfResult<Transform
         };
         joins.extend(split_conjunction(&filter.predicate).into_iter().filter(is_join).cloned());
     }
-    node.map_expressions(|expr| {
+    node.rewrite_expressions(&mut |expr| {
         let name = names.save(&expr);
-        let rewritten = expr.transform_down(|part| {
+        let rewritten = expr.rewrite_down(&mut |part| {
             let replacement = match &part {
                 Expr::Exists(test) if is_correlated_total(&test.subquery)? => Some(lit(!test.negated)),
                 Expr::InSubquery(test) if is_correlated_total(&test.subquery)? => {
@@ -106,16 +107,16 @@ fn is_correlated_total(subquery: &Subquery) -> DfResult<bool> {
 }
 
 fn has_set_comparison(expr: &Expr) -> bool {
-    expr.exists(|part| Ok(matches!(part, Expr::SetComparison(_)))).unwrap_or(true)
+    expr.any_node(&mut |part| Ok(matches!(part, Expr::SetComparison(_)))).unwrap_or(true)
 }
 
 /// The number of operators in `plan`, once ANY and ALL have become three EXISTS each.
 fn size(plan: &LogicalPlan) -> DfResult<usize> {
     let mut operators = 0_usize;
-    plan.apply(|node| {
+    plan.walk(&mut |node| {
         let copies = if node.expressions().iter().any(has_set_comparison) { 3 } else { 1 };
         operators = operators.saturating_add(1);
-        node.apply_subqueries(|subquery| {
+        node.walk_subqueries(&mut |subquery| {
             operators = operators.saturating_add(size(subquery)?.saturating_mul(copies));
             Ok(TreeNodeRecursion::Continue)
         })

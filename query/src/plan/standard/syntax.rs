@@ -6,7 +6,7 @@ use model::{Error, Precision, Result, Zone, format_timestamp};
 use sqlparser::ast::{
     BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, TimezoneInfo,
-    UnaryOperator, Value, VisitMut as _, VisitorMut,
+    UnaryOperator, Value,
 };
 
 use super::names::folded_parts;
@@ -14,13 +14,14 @@ use super::operators::{AT_TIME_ZONE, NEGATE, TYPED_AS};
 use super::types::TimeTypes;
 use super::{intervals, patterns};
 use crate::session::Session;
+use crate::visitor::{NodeMut, VisitorMut, visit_mut};
 
 /// The longest argument that is copied for its type. Copies of nested calls would multiply.
 const COPIED_BYTES_MAX: usize = 200;
 
 /// Rewrites `query` and all of its subqueries.
 pub(super) fn rewrite(query: &mut Query, session: &Session, times: TimeTypes) -> Result<()> {
-    query.visit(&mut Rewriter { session, times }).break_value().map_or(Ok(()), Err)
+    visit_mut(NodeMut::Query(query), &mut Rewriter { session, times })
 }
 
 struct Rewriter<'a> {
@@ -29,8 +30,6 @@ struct Rewriter<'a> {
 }
 
 impl VisitorMut for Rewriter<'_> {
-    type Break = Error;
-
     /// Turns FETCH FIRST into LIMIT.
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
         let Some(fetch) = query.fetch.take() else { return ControlFlow::Continue(()) };

@@ -18,6 +18,7 @@ use datafusion::physical_plan::empty::EmptyExec;
 use crate::operator::aggregate::PartitionAggregates;
 use crate::operator::node::{Operator, OperatorNode};
 use crate::operator::sequence::{FrameAggregates, FrameCall, Shift};
+use crate::tree::PlanTree as _;
 
 /// Aggregates whose results do not depend on the order of rows.
 const UNORDERED: [&str; 10] =
@@ -26,7 +27,7 @@ const UNORDERED: [&str; 10] =
 /// Rewrites each window if our operators have all of its functions. `plan` must be optimized already, because no
 /// rule sees through them.
 pub(super) fn use_window_operators(plan: LogicalPlan) -> DfResult<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_up_with_subqueries(&mut |node| {
         let LogicalPlan::Window(window) = &node else { return Ok(Transformed::no(node)) };
         Ok(rewrite(window)?.map_or(Transformed::no(node), Transformed::yes))
     });

@@ -9,7 +9,7 @@ use arrow::compute::take;
 use arrow::datatypes::Int32Type;
 use arrow::record_batch::RecordBatch;
 use arrow_schema::{DataType, FieldRef, Schema, SchemaRef};
-use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
 use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::Column;
@@ -18,6 +18,7 @@ use datafusion::physical_plan::PhysicalExpr;
 
 use crate::function::Evaluator;
 use crate::operator::aggregate::lineage::depends_only_on;
+use crate::tree::Tree as _;
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -48,7 +49,7 @@ impl InputColumns {
 
     /// An expression over the actual columns with the results that `expr` has over the planned ones.
     pub(super) fn adapt(&self, expr: &Expr) -> DfResult<Expr> {
-        let adapted = Arc::clone(expr).transform_down(|part| {
+        let adapted = Arc::clone(expr).rewrite_down(&mut |part| {
             let columns = self.dictionaries_of(&part);
             let Some([column]) = columns.as_deref() else { return Ok(Transformed::no(part)) };
             let schema = Arc::new(self.planned.project(&[column.index()])?);
@@ -70,7 +71,7 @@ impl InputColumns {
 
 /// `expr` over a batch that has only `columns`, which are sorted.
 pub(super) fn renumbered(expr: Expr, columns: &[usize]) -> DfResult<Expr> {
-    let renumbered = expr.transform_up(|part| {
+    let renumbered = expr.rewrite_up(&mut |part| {
         let Some(column) = part.downcast_ref::<Column>() else { return Ok(Transformed::no(part)) };
         let index = columns.partition_point(|index| *index < column.index());
         Ok(Transformed::yes(Arc::new(Column::new(column.name(), index)) as Expr))
