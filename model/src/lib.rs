@@ -1,10 +1,11 @@
 //! The words that every part of Tidemark shares: ids, data types and schemas, timestamps and their precision, values,
 //! database options, and the one table of error codes.
 //!
-//! Nothing here reads a clock, a disk or a socket, and nothing here knows SQL text beyond the literals of time and
-//! duration, which the command line, the importer and the SQL parser must read alike. The one exception is the system's
-//! time zone database, which is read when a zone is first named.
+//! Nothing here reads a clock, a disk or a socket, and nothing here knows SQL text beyond quoting and the literals of
+//! time and duration, which the command line, the importer and the SQL parser must treat alike. The one exception is the
+//! system's time zone database, which is read when a zone is first named.
 
+mod backoff;
 pub mod backup;
 mod catalog;
 mod clock;
@@ -22,6 +23,7 @@ mod origin;
 mod partial;
 mod placement;
 mod precision;
+mod quoting;
 pub mod rules;
 mod schema;
 pub mod secrets;
@@ -34,6 +36,7 @@ mod types;
 mod tzdb;
 mod value;
 
+pub use backoff::Backoff;
 pub use catalog::{DatabaseInfo, StableInfo, TableInfo, TableKind};
 pub use clock::{Clock, ManualClock};
 pub use decimal::{DECIMAL_DIGITS_MAX, Decimal, DecimalText};
@@ -47,6 +50,7 @@ pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};
 pub use placement::{RetiredVgroup, Splits, vgroup_slot};
 pub use precision::Precision;
+pub use quoting::{quote_name, quote_text, unquote_name};
 pub use schema::{
     ColumnDef, ColumnStorage, Compression, Encoding, Level, StoredLevel, TableSchema, check_key_type,
 };

@@ -307,6 +307,38 @@ impl DataType {
             Self::Decimal { precision, scale } => Arrow::Decimal128(precision, scale.cast_signed()),
         }
     }
+
+    /// The type that can store the values of `arrow`, or `None` if there is none. Text becomes `VARCHAR(length)` and
+    /// bytes become `VARBINARY(length)`. A dictionary has the type of its values.
+    #[must_use]
+    pub fn from_arrow(arrow: &Arrow, length: u16) -> Option<Self> {
+        Some(match *arrow {
+            Arrow::Boolean => Self::Bool,
+            Arrow::Int8 => Self::TinyInt,
+            Arrow::Int16 => Self::SmallInt,
+            Arrow::Int32 => Self::Int,
+            Arrow::Int64 => Self::BigInt,
+            Arrow::UInt8 => Self::UTinyInt,
+            Arrow::UInt16 => Self::USmallInt,
+            Arrow::UInt32 => Self::UInt,
+            Arrow::UInt64 => Self::UBigInt,
+            Arrow::Float16 | Arrow::Float32 => Self::Float,
+            Arrow::Float64 => Self::Double,
+            Arrow::Timestamp(..) | Arrow::Date32 | Arrow::Date64 => Self::Timestamp,
+            Arrow::Null | Arrow::Utf8 | Arrow::LargeUtf8 | Arrow::Utf8View => Self::Varchar(length),
+            Arrow::Binary | Arrow::LargeBinary | Arrow::BinaryView | Arrow::FixedSizeBinary(_) => {
+                Self::Varbinary(length)
+            }
+            Arrow::Decimal32(precision, scale)
+            | Arrow::Decimal64(precision, scale)
+            | Arrow::Decimal128(precision, scale) => {
+                let scale = u8::try_from(scale).ok()?;
+                Self::decimal(precision.max(scale), scale)?
+            }
+            Arrow::Dictionary(_, ref values) => Self::from_arrow(values, length)?,
+            _ => return None,
+        })
+    }
 }
 
 /// Arrow's unit for ticks of `precision`.
@@ -328,6 +360,42 @@ impl fmt::Display for DataType {
             }
             Self::Decimal { precision, scale } => write!(f, "DECIMAL({precision},{scale})"),
             _ => f.write_str(self.name()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::DataType::*;
+    use super::*;
+
+    #[test]
+    fn types_round_trip_through_arrow() {
+        let integers = [TinyInt, SmallInt, Int, BigInt, UTinyInt, USmallInt, UInt, UBigInt];
+        let decimal = Decimal { precision: 38, scale: 2 };
+        let others = [Bool, Float, Double, Timestamp, Varchar(7), Varbinary(7), decimal];
+        for data_type in integers.into_iter().chain(others) {
+            assert_eq!(DataType::from_arrow(&data_type.arrow(Precision::Us), 7), Some(data_type));
+        }
+    }
+
+    #[test]
+    fn other_arrow_types_map_to_the_nearest_type_or_to_none() {
+        for (arrow, expected) in [
+            (Arrow::Float16, Some(Float)),
+            (Arrow::Date32, Some(Timestamp)),
+            (Arrow::Timestamp(ArrowUnit::Second, Some("UTC".into())), Some(Timestamp)),
+            (Arrow::Null, Some(Varchar(7))),
+            (Arrow::Dictionary(Box::new(Arrow::Int8), Box::new(Arrow::Utf8View)), Some(Varchar(7))),
+            (Arrow::LargeBinary, Some(Varbinary(7))),
+            (Arrow::FixedSizeBinary(16), Some(Varbinary(7))),
+            (Arrow::Decimal32(2, 5), Some(Decimal { precision: 5, scale: 5 })),
+            (Arrow::Decimal128(5, -1), None),
+            (Arrow::Decimal128(39, 0), None),
+            (Arrow::Decimal256(10, 0), None),
+            (Arrow::Duration(ArrowUnit::Second), None),
+        ] {
+            assert_eq!(DataType::from_arrow(&arrow, 7), expected, "{arrow}");
         }
     }
 }

@@ -1,0 +1,54 @@
+//! Quoted identifiers and string literals in SQL text.
+
+use crate::SqlDialect;
+
+/// `name` as a quoted identifier of the TDengine dialect: in backticks, with its own backticks doubled.
+#[must_use]
+pub fn quote_name(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+/// The name in a quoted identifier of either dialect. `token` includes its backticks or double quotes.
+#[must_use]
+pub fn unquote_name(token: &str) -> String {
+    let inner = token.get(1..token.len().saturating_sub(1)).unwrap_or_default();
+    if token.starts_with('"') { inner.replace("\"\"", "\"") } else { inner.replace("``", "`") }
+}
+
+/// `text` as a string literal of the TDengine dialect, in which a backslash starts an escape.
+#[must_use]
+pub fn quote_text(text: &str) -> String {
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+impl SqlDialect {
+    /// `name` as a quoted identifier of this dialect.
+    #[must_use]
+    pub fn quote_name(self, name: &str) -> String {
+        match self {
+            Self::Tdengine => quote_name(name),
+            Self::Standard => format!("\"{}\"", name.replace('"', "\"\"")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_dialects_own_quote_is_doubled() {
+        assert_eq!(quote_name(r#"a`"\b"#), r#"`a``"\b`"#);
+        assert_eq!(SqlDialect::Standard.quote_name(r#"a`"\b"#), r#""a`""\b""#);
+        assert_eq!(quote_text(r#"a'"\b"#), r#"'a''"\\b'"#);
+    }
+
+    #[test]
+    fn quoted_names_round_trip() {
+        for dialect in [SqlDialect::Tdengine, SqlDialect::Standard] {
+            for name in ["", "a", "`", "``", "\"", "\"\"`", "a.b; --", "电表"] {
+                assert_eq!(unquote_name(&dialect.quote_name(name)), name);
+            }
+        }
+    }
+}
