@@ -12,8 +12,6 @@ mod macros;
 mod mqtt;
 mod rules;
 mod stream;
-#[cfg(feature = "testing")]
-pub mod testing;
 pub mod v1;
 pub mod v2;
 mod wrappers;

@@ -39,6 +39,12 @@
 //! # }
 //! ```
 
+#![allow(unexpected_cfgs, reason = "cargo-fuzz sets `fuzzing`")]
+
+// Lets the source of `sim` name this crate.
+#[cfg(any(test, debug_assertions, fuzzing))]
+extern crate self as wal;
+
 mod batch;
 mod cursor;
 pub mod disk;
@@ -48,6 +54,7 @@ mod export;
 mod exported;
 mod find;
 mod format;
+#[cfg(any(debug_assertions, fuzzing))]
 #[doc(hidden)]
 pub mod fuzz;
 mod index;
@@ -66,7 +73,11 @@ mod salt;
 mod scan;
 mod segment;
 mod shared;
-pub mod sim;
+// `wal-sim` depends on this crate, so `fuzz` and the unit tests compile its source as a module.
+#[cfg(any(test, debug_assertions, fuzzing))]
+#[allow(dead_code, unused_imports, reason = "this crate uses only a part of it")]
+#[path = "../sim/src/lib.rs"]
+mod sim;
 mod sync;
 mod turn;
 mod verify;

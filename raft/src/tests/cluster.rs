@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use model::{Code, DnodeId, Error, ManualClock, Result};
 use parking_lot::{Mutex, RwLock};
-use wal::sim::SimDisk;
 use wal::{Disk, Retention, Version};
+use wal_sim::SimDisk;
 
 use super::support::{Seen, State, data};
 use crate::{Checkpoint, Group, GroupOptions, Network, Replication, Status, Transport};

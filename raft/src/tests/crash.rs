@@ -9,8 +9,8 @@ use bytes::Bytes;
 use model::Result;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{Kind, Version};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use super::support::{Bench, Seen, data};
 use crate::{Checkpoint, Fsync, Group};

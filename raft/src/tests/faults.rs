@@ -181,12 +181,12 @@ async fn a_segment_that_cannot_be_started_is_mended() -> Result<()> {
 
 #[tokio::test]
 async fn sync_before_apply_never_shows_an_unsynced_record() {
-    let disk = wal::sim::SimDisk::new();
+    let disk = wal_sim::SimDisk::new();
     let mut bench = Bench::new("/group".as_ref(), Arc::new(disk.clone()), Fsync::BeforeAck);
     bench.options.sync_before_apply = true;
     let (group, state) = bench.open().await.unwrap();
     group.propose(data("synced")).await.unwrap();
-    disk.fail_nth(wal::sim::Op::Sync, 0, wal::sim::SimFault::Errno(5));
+    disk.fail_nth(wal_sim::Op::Sync, 0, wal_sim::SimFault::Errno(5));
     group.propose(data("in doubt")).await.unwrap_err();
     assert_eq!(state.read().bodies(), ["synced"]);
     group.propose(data("healed")).await.unwrap();

@@ -4,8 +4,8 @@ use std::task::{Context, Waker};
 
 use bytes::Bytes;
 use model::{Code, Result};
-use wal::sim::{Op, SimDisk};
 use wal::{Kind, Retention, Version};
+use wal_sim::{Op, SimDisk};
 
 use super::disk::FaultyDisk;
 use super::support::{Bench, Seen, data};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use model::{Code, Result};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{Retention, SchemaBlock, SchemaKey};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use super::ledger::{Ledger, Outcome, must_say_try_again};
 use super::support::{Bench, Seen, State};

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use model::{Code, Result};
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{SchemaBlock, SchemaKey};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use super::ledger::{Ledger, must_say_try_again};
 use super::support::{Bench, Seen, State};

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use model::{Code, Result};
 use wal::Version;
-use wal::sim::Op;
+use wal_sim::Op;
 
 use super::cluster::{Cluster, DIR, ids, pass, until};
 use super::support::{Bench, Seen, data};

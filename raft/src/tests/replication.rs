@@ -4,8 +4,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use model::{Code, Result};
-use wal::sim::{Op, SimFault};
 use wal::{SchemaBlock, SchemaKey, Version};
+use wal_sim::{Op, SimFault};
 
 use super::cluster::{Cluster, DIR, pass, until};
 use super::support::data;

@@ -7,8 +7,8 @@ use model::ManualClock;
 use openraft::testing::log::{StoreBuilder, Suite};
 use parking_lot::RwLock;
 use tempfile::TempDir;
-use wal::sim::SimDisk;
 use wal::{Disk, StdDisk, Wal};
+use wal_sim::SimDisk;
 
 use super::support::Seen;
 use crate::log_store::LogStore;

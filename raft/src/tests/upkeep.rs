@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use model::{Result, WalOptions};
-use wal::sim::SimDisk;
 use wal::{Retention, Version};
+use wal_sim::SimDisk;
 
 use super::disk::FaultyDisk;
 use super::support::{Bench, data};

@@ -1,5 +1,5 @@
 //! The seam to the file system. Everything that the log does to files goes through [`Disk`] and [`DiskFile`], so that a
-//! test can stand in for the disk ([`sim`](crate::sim)) and lie as real ones do.
+//! test can stand in for the disk (`wal/sim`) and lie as real ones do.
 
 mod buffer;
 mod descriptor_cache;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use wal::sim::SimDisk;
 use wal::{Disk, Kind, NewRecord, OpenReport, Options, Record, Result, SchemaBlock, SchemaKey, Version, Wal};
+use wal_sim::SimDisk;
 
 pub(crate) const S: i64 = 1_000_000_000;
 

@@ -72,7 +72,7 @@ fn readers_see_each_record_once_in_order() {
 
 #[test]
 fn one_sync_serves_many_waiting_writers() {
-    use wal::sim::{Op, SimDisk};
+    use wal_sim::{Op, SimDisk};
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, Options::default()).unwrap();
     let next = parking_lot::Mutex::new(0);

@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use wal::sim::SimDisk;
 use wal::{OpenReport, Version, Wal, WalError};
+use wal_sim::SimDisk;
 
 use crate::common::*;
 

@@ -4,8 +4,8 @@ use std::io::{ErrorKind, IoSlice};
 use std::path::Path;
 
 use wal::disk::Access;
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{Disk, StdDisk, read_file, write_file_atomic};
+use wal_sim::{Op, SimDisk, SimFault};
 
 fn write(disk: &SimDisk, path: &str, content: &[u8]) {
     let file = disk.create(Path::new(path)).unwrap();

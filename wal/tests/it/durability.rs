@@ -1,7 +1,7 @@
 //! When what is written counts as durable, and what happens when the disk refuses.
 
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{Version, WalError};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use crate::common::*;
 

@@ -2,8 +2,8 @@
 
 use rand::{Rng, SeedableRng};
 use wal::repair::plan;
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{Disk, Kind, Options, Version, Wal};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use crate::common::*;
 

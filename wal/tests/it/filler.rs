@@ -1,7 +1,7 @@
 //! The zeros behind a large append: a matter of speed that nothing else may notice.
 
-use wal::sim::SimDisk;
 use wal::{OpenReport, Options, SegmentState, Version, Wal, verify};
+use wal_sim::SimDisk;
 
 use crate::common::*;
 

@@ -1,8 +1,8 @@
 //! The bytes of format 1. If this test fails, the format has changed: that needs another format number, and the readers
 //! of this one stay.
 
-use wal::sim::SimDisk;
 use wal::{Kind, NewRecord, Version};
+use wal_sim::SimDisk;
 
 use crate::common::*;
 

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 
-use wal::sim::SimDisk;
 use wal::{Options, Version};
+use wal_sim::SimDisk;
 
 use crate::common::*;
 

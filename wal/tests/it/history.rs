@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{Kind, Options, Planted, Reader, Record, Retention, SchemaKey, Version, Wal, WalError};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use crate::common::*;
 use crate::model::{Content, Rec};

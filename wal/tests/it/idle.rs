@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use wal::disk::{Access, DirEntry, DiskLock};
-use wal::sim::{Op, SimDisk};
 use wal::{Disk, DiskFile, Options, Version, Wal};
+use wal_sim::{Op, SimDisk};
 
 use crate::common::*;
 

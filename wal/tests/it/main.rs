@@ -9,6 +9,7 @@ mod disk;
 mod durability;
 mod end_marker;
 mod filler;
+#[cfg(debug_assertions)]
 mod fuzz;
 mod golden;
 mod handover;

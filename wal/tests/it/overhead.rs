@@ -1,8 +1,8 @@
 //! What the log costs in bytes.
 
 use wal::record_bytes;
-use wal::sim::SimDisk;
 use wal::{Options, Version};
+use wal_sim::SimDisk;
 
 use crate::common::*;
 

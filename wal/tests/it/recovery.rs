@@ -1,7 +1,7 @@
 //! What opening makes of what a crash leaves.
 
-use wal::sim::{Op, SimDisk};
 use wal::{Fault, Ignored, Version, WalError};
+use wal_sim::{Op, SimDisk};
 
 use crate::common::*;
 
@@ -217,7 +217,7 @@ fn an_io_error_is_neither_damage_nor_the_end() {
             let (wal, _) = open(&disk);
             append(&wal, 0, 30);
             drop(wal);
-            disk.fail_nth(op, nth, wal::sim::SimFault::Errno(5));
+            disk.fail_nth(op, nth, wal_sim::SimFault::Errno(5));
             match open_with(&disk, small()) {
                 Err(e) => assert!(matches!(e, WalError::Io { .. }), "{e}"),
                 Ok((wal, report)) => {

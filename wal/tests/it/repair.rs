@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use wal::repair::{Repair, Why, plan};
-use wal::sim::{Op, SimDisk, SimFault};
 use wal::{Disk, Fault, Retention, Version, WalError};
+use wal_sim::{Op, SimDisk, SimFault};
 
 use wal::DumpFilter;
 

@@ -1,7 +1,7 @@
 //! Deletion of old segments; the rule itself has its table beside the code.
 
-use wal::sim::SimDisk;
 use wal::{Retention, Version};
+use wal_sim::SimDisk;
 
 use crate::common::*;
 
@@ -65,7 +65,7 @@ fn a_reader_in_a_deleted_segment_finishes_it() {
 #[test]
 fn a_failed_deletion_is_tried_again() {
     let (disk, wal) = log();
-    disk.fail_nth(wal::sim::Op::Remove, 2, wal::sim::SimFault::Errno(5));
+    disk.fail_nth(wal_sim::Op::Remove, 2, wal_sim::SimFault::Errno(5));
     assert!(wal.retain(1000 * S, Version(45), AT_ONCE).is_err());
     assert_holds(&wal, 40, 45);
     wal.retain(1000 * S, Version(45), AT_ONCE).unwrap();
@@ -298,7 +298,7 @@ fn a_first_segment_that_vanished_is_noticed() {
 
 #[test]
 fn a_crash_while_segments_are_deleted_leaves_a_log_that_opens() {
-    use wal::sim::{Op, SimFault};
+    use wal_sim::{Op, SimFault};
     for (op, nth) in [Op::Create, Op::Write, Op::Sync, Op::Rename, Op::SyncDir, Op::Remove]
         .into_iter()
         .flat_map(|op| (0..4).map(move |nth| (op, nth)))

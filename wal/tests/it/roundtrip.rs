@@ -1,7 +1,7 @@
 //! What is appended is read back, whichever way one reads.
 
-use wal::sim::SimDisk;
 use wal::{Kind, LastRecord, NewRecord, SchemaKey, StdDisk, Version, Wal, WalError};
+use wal_sim::SimDisk;
 
 use crate::common::*;
 

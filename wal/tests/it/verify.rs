@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use wal::sim::SimDisk;
 use wal::{SegmentState, Version};
+use wal_sim::SimDisk;
 
 use wal::DumpFilter;
 
@@ -92,14 +92,14 @@ fn a_dump_takes_versions_kinds_and_times() {
     }
     drop(wal);
     let dumped = |filter: DumpFilter| -> Vec<u64> {
-        let reads = disk.counts().of(wal::sim::Op::Read);
+        let reads = disk.counts().of(wal_sim::Op::Read);
         let found = wal::dump(&sim(&disk), dir(), filter.clone()).unwrap();
         let versions = found.map(|d| d.unwrap()).map(|d| {
             assert_eq!(d.record.body, body(d.record.version.0));
             d.record.version.0
         });
         let versions = versions.collect();
-        assert!(filter.from.is_none() || disk.counts().of(wal::sim::Op::Read) - reads < 30, "reads little");
+        assert!(filter.from.is_none() || disk.counts().of(wal_sim::Op::Read) - reads < 30, "reads little");
         versions
     };
     let (from, to_inclusive) = (Some(Version(20)), Some(Version(23)));

@@ -1,15 +1,22 @@
 use super::state::{Inode, State, Write};
-use crate::salt::Salts;
 
 /// The unit that a disk writes whole or not at all.
 const SECTOR: usize = 512;
 
-/// Chances of a crash, one after the other.
-struct Chance(Salts);
+/// The random choices of one crash (SplitMix64).
+struct Chance(u64);
 
 impl Chance {
+    fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.0;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        z ^ (z >> 31)
+    }
+
     fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.0.next() % (bound.max(1) as u64)).unwrap_or(0)
+        usize::try_from(self.next() % (bound.max(1) as u64)).unwrap_or(0)
     }
 
     fn one_in(&mut self, n: usize) -> bool {
@@ -19,7 +26,7 @@ impl Chance {
 
 impl State {
     pub(super) fn crash(&mut self, seed: u64) {
-        let mut chance = Chance(Salts::new(seed));
+        let mut chance = Chance(seed);
         self.epoch += 1;
         self.faults.clear();
         self.locked.clear();

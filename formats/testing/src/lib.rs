@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use wal::sim::{Op, SimDisk, SimFault};
+use wal_sim::{Op, SimDisk, SimFault};
 
 /// One paragraph of a golden file: a type name, the value as `Debug` prints it, and one line of hex per format.
 /// The line is `-` for a format that cannot hold the value.
@@ -44,7 +44,7 @@ impl<'a> Golden<'a> {
 #[must_use]
 pub fn format_1_files(folder: &str) -> Vec<(PathBuf, Vec<u8>)> {
     let archive =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/upgrade/format-1/data.tar.gz");
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/upgrade/format-1/data.tar.gz");
     let tar = |flags: &str, member: &str| {
         let output = Command::new("tar").arg(flags).arg(&archive).arg(member).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

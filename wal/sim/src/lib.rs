@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 pub use state::{Counts, Op, SimFault};
 use state::{DirChange, State};
 
-use crate::disk::{Access, DirEntry, Disk, DiskFile, DiskLock};
+use wal::disk::{Access, DirEntry, Disk, DiskFile, DiskLock};
 
 /// A simulated disk. Clones are the same disk.
 #[derive(Clone, Debug, Default)]
