@@ -12,14 +12,12 @@ use tokio::sync::{oneshot, watch};
 use wal::{Disk, Kind, OpenReport, Version, WalReader, Watermark};
 
 use crate::checkpoint::Checkpoint;
+use crate::erased::ErasedGroup;
 use crate::error::outcome_unknown;
 use crate::format::{self, position_of};
-use crate::opaque::{Opaque, boxed};
 use crate::options::GroupOptions;
 use crate::proposal::{Proposal, StateMachine};
-use crate::replica::Replica;
 use crate::shared::Shared;
-use crate::snapshot;
 use crate::status::Status;
 
 /// This node's replica of one Raft group: a replicated log, and the state machine that its records have built.
@@ -27,7 +25,7 @@ use crate::status::Status;
 /// [`close`](Self::close) stops it in order. Dropped without that it stops in its own time, and the directory must not
 /// be opened again by this process before.
 pub struct Group<S> {
-    replica: Opaque<Replica>,
+    pub(crate) erased: ErasedGroup,
     pub(crate) shared: Arc<Shared>,
     state: Arc<RwLock<S>>,
     /// Segments with records from here on survive retention.
@@ -104,10 +102,10 @@ impl<S: StateMachine> Group<S> {
         state: Arc<RwLock<S>>,
         checkpoint: Option<Checkpoint>,
     ) -> Result<(Self, OpenReport)> {
-        let (replica, report) =
-            boxed(Replica::open(options, disk, clock, Arc::clone(&state) as _, checkpoint)).await?;
-        let shared = Arc::clone(&replica.shared);
-        Ok((Self { replica: Box::new(replica), shared, state, keep: Mutex::new(None) }, report))
+        let (erased, report) =
+            ErasedGroup::open(options, disk, clock, Arc::clone(&state) as _, checkpoint).await?;
+        let shared = Arc::clone(&erased.replica.shared);
+        Ok((Self { erased, shared, state, keep: Mutex::new(None) }, report))
     }
 
     /// Queues a proposal and returns once its place in the order is fixed: what is enqueued after this has returned
@@ -129,19 +127,19 @@ impl<S: StateMachine> Group<S> {
     /// Those of [`enqueue`](Self::enqueue).
     pub async fn enqueue_in(&self, term: u64, proposal: Proposal) -> Result<Pending> {
         check(&proposal)?;
-        let answer = boxed(self.replica.enqueue(term, proposal)).await?;
+        let answer = self.erased.enqueue(term, proposal).await?;
         Ok(Pending { answer, shared: Arc::clone(&self.shared) })
     }
 
     /// Returns once everything queued before has been applied or has failed, whoever waits for it.
     pub async fn settled(&self) {
-        drop(boxed(self.replica.drain()).await);
+        self.erased.settled().await;
     }
 
     /// This replica's role and the group's members, updated when they change.
     #[must_use]
     pub fn status(&self) -> watch::Receiver<Status> {
-        self.replica.status.subscribe()
+        self.erased.replica.status.subscribe()
     }
 
     /// See [`Status::serving_term`]. It may be stale: reads also need [`read_barrier`](Self::read_barrier).
@@ -149,7 +147,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// [`Code::NotLeader`]; [`Code::ShuttingDown`] after [`close`](Self::close).
     pub fn serving_term(&self) -> Result<u64> {
-        self.replica.serving_term()
+        self.erased.replica.serving_term()
     }
 
     /// Returns once the state machine holds every write that was acknowledged before the call. Concurrent calls share a
@@ -158,7 +156,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// [`Code::NotLeader`], also if no quorum confirms the leadership within a few seconds.
     pub async fn read_barrier(&self) -> Result<()> {
-        boxed(self.replica.read_barrier()).await
+        self.erased.read_barrier().await
     }
 
     /// Changes the members. New voters join as learners and are promoted once they have caught up. Idempotent.
@@ -167,7 +165,7 @@ impl<S: StateMachine> Group<S> {
     /// A retryable error if the change is not complete after a few seconds. [`Code::NotLeader`] on a follower, and after
     /// a leader that is not in `voters` has handed over.
     pub async fn set_members(&self, voters: &[DnodeId], learners: &[DnodeId]) -> Result<()> {
-        boxed(self.replica.set_members(voters, learners)).await
+        self.erased.set_members(voters, learners).await
     }
 
     /// Hands leadership to the voter `to`, or to the most up-to-date reachable voter, and returns when it leads.
@@ -176,7 +174,7 @@ impl<S: StateMachine> Group<S> {
     /// [`Code::NotLeader`]; [`Code::InvalidPlacement`] if there is no such voter; [`Code::DnodeOffline`] if it does not
     /// catch up or take over within a few seconds.
     pub async fn transfer_leader(&self, to: Option<DnodeId>) -> Result<()> {
-        boxed(self.replica.transfer_leader(to)).await
+        self.erased.transfer_leader(to).await
     }
 
     /// Returns once a quorum has confirmed this leader and everything appended so far is applied. An export after this
@@ -185,7 +183,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// As [`read_barrier`](Self::read_barrier).
     pub async fn export_barrier(&self) -> Result<()> {
-        boxed(self.replica.export_barrier()).await
+        self.erased.export_barrier().await
     }
 
     /// Writes the retained log up to the applied record, and the Raft state, into the replica directory `into`. Call it
@@ -194,8 +192,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// I/O errors.
     pub async fn export_log(&self, into: &Path) -> Result<()> {
-        let into = into.to_owned();
-        self.shared.blocking(move |shared| snapshot::export(shared, &into)).await
+        self.erased.export_log(into.to_owned()).await
     }
 
     /// [`enqueue`](Self::enqueue), and waits for the outcome.
@@ -294,13 +291,13 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// [`Code::Io`] if the log could not be made durable. The group is closed all the same.
     pub async fn close(&self) -> Result<()> {
-        boxed(self.replica.close()).await
+        self.erased.close().await
     }
 }
 
 impl<S> Drop for Group<S> {
     fn drop(&mut self) {
-        self.replica.detach();
+        self.erased.replica.detach();
         self.shared.syncer.stop();
     }
 }

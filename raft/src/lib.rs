@@ -7,17 +7,18 @@
 //! This crate knows no tables, topics or SQL, decides no retention and moves no snapshots: a snapshot is a replica
 //! directory, which the host downloads and opens. No type of openraft appears in a public signature.
 //!
-//! From the top: `group` and `upkeep` (the API) > `replica` (one open replica), `leadership`, `membership`, `driver`
-//! (elections and recovery), `inbound` (requests of peers) > `core` (one run of openraft) > `log_store`, `log_reader`,
-//! `machine`, `peer`, `runtime` (openraft's traits) > `recovery`, `state_files`, `format` (disk) and `wire` (messages).
-//! `network` sends the node heartbeats, `liveness` turns them into timeouts, and `syncer` batches fsyncs. `restore`
-//! builds a log from backups.
+//! From the top: `group` and `upkeep` (the API) > `erased` (its non-generic, boxed futures) > `replica` (one open
+//! replica), `leadership`, `membership`, `driver` (elections and recovery), `inbound` (requests of peers) > `core` (one
+//! run of openraft) > `log_store`, `log_reader`, `machine`, `peer`, `runtime` (openraft's traits) > `recovery`,
+//! `state_files`, `format` (disk) and `wire` (messages). `network` sends the node heartbeats, `liveness` turns them
+//! into timeouts, and `syncer` batches fsyncs. `restore` builds a log from backups.
 
 mod checkpoint;
 mod core;
 mod coverage;
 mod driver;
 mod entry;
+mod erased;
 mod error;
 mod floor;
 mod format;

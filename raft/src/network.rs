@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use model::{Code, DnodeId, Error, Result};
 use parking_lot::{Mutex, RwLock};
 use rand::{Rng, SeedableRng};
@@ -20,7 +21,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
 
 use crate::liveness::TICK;
-use crate::opaque::{Opaque, boxed};
+use crate::opaque::Opaque;
 use crate::replica::Replica;
 use crate::types::dnode;
 use crate::wire::{self, Answer, Claim, Request};
@@ -98,7 +99,12 @@ impl Network {
     ///
     /// # Errors
     /// The message is malformed, its group is not open here, or the group cannot store it.
-    pub async fn handle(&self, from: DnodeId, message: Bytes) -> Result<Bytes> {
+    #[inline(never)]
+    pub fn handle(&self, from: DnodeId, message: Bytes) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(self.answer(from, message))
+    }
+
+    async fn answer(&self, from: DnodeId, message: Bytes) -> Result<Bytes> {
         if from == self.node {
             return Err(Error::with(
                 Code::ClusterMismatch,
@@ -111,7 +117,7 @@ impl Network {
                 let closed =
                     || Error::with(Code::Unreachable, format_args!("replica is not open group={group}"));
                 let replica = self.replica(group).ok_or_else(closed)?;
-                boxed(async move { replica.handle(from.0.into(), request, payload).await }).await
+                replica.handle(from.0.into(), request, payload).await
             }
         }
     }

@@ -5,10 +5,4 @@
 
 use std::ops::Deref;
 
-use futures::future::BoxFuture;
-
 pub(crate) type Opaque<T> = Box<dyn Deref<Target = T> + Send + Sync>;
-
-pub(crate) fn boxed<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
-    Box::pin(future)
-}

@@ -5,14 +5,9 @@ use model::{Result, WalOptions};
 use wal::{RetainOutcome, Retention, Version};
 
 use crate::checkpoint::Checkpoint;
-use crate::error::of_wal;
 use crate::group::Group;
 use crate::options::{Fsync, rolling_of};
 use crate::proposal::StateMachine;
-use crate::shared::Shared;
-use crate::state_files;
-use crate::syncer::Syncer;
-use crate::types::log_id;
 
 impl<S: StateMachine> Group<S> {
     /// A checkpoint has been stored: the floor rises to it. Consumers and lagging followers can read the records below
@@ -22,8 +17,7 @@ impl<S: StateMachine> Group<S> {
     /// I/O errors. The floor stays then; call again.
     pub async fn compacted(&self, checkpoint: &Checkpoint) -> Result<()> {
         let Some(applied) = checkpoint.applied else { return Ok(()) };
-        let upto = log_id(applied.version, applied.term);
-        self.shared.blocking(move |shared| state_files::store_floor(shared, upto)).await
+        self.erased.store_floor(applied).await
     }
 
     /// Makes everything that is in the log now durable.
@@ -31,7 +25,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// [`model::Code::Io`]: the log is read-only then, and mends itself with the next proposal.
     pub async fn sync(&self) -> Result<Version> {
-        let next = Syncer::sync(&self.shared).await?;
+        let next = self.erased.sync().await?;
         Ok(next.prev().unwrap_or_default())
     }
 
@@ -40,7 +34,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// I/O errors.
     pub async fn roll(&self) -> Result<()> {
-        self.log_work(|shared| shared.wal.roll(shared.clock.now_ns())).await
+        self.erased.roll().await
     }
 
     /// Closes the log's segment if it is older than the roll period, and lets an idle log [rest](wal::Wal::rest). For a
@@ -49,11 +43,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// I/O errors.
     pub async fn roll_if_due(&self) -> Result<()> {
-        let work = |shared: &Shared| {
-            shared.wal.roll_if_due(shared.clock.now_ns())?;
-            shared.wal.rest()
-        };
-        self.log_work(work).await
+        self.erased.roll_if_due().await
     }
 
     /// Whether [`roll_if_due`](Self::roll_if_due) or [`retain`](Self::retain) have anything to do. For a timer: it does not
@@ -88,7 +78,7 @@ impl<S: StateMachine> Group<S> {
     /// # Errors
     /// I/O errors.
     pub async fn retain(&self, retention: Retention) -> Result<RetainOutcome> {
-        self.delete_below(self.retained_below(), retention).await
+        self.erased.delete_below(self.retained_below(), retention).await
     }
 
     /// Deletes segments as [`retain`](Self::retain) does, those with records at or above the keep version too: TRIM
@@ -106,11 +96,7 @@ impl<S: StateMachine> Group<S> {
     /// I/O errors.
     pub async fn trim_below(&self, held: Option<Version>, retention: Retention) -> Result<RetainOutcome> {
         let floor_next = self.shared.floor_next();
-        self.delete_below(held.map_or(floor_next, |held| held.min(floor_next)), retention).await
-    }
-
-    async fn delete_below(&self, below: Version, retention: Retention) -> Result<RetainOutcome> {
-        self.log_work(move |shared| shared.wal.retain(shared.clock.now_ns(), below, retention)).await
+        self.erased.delete_below(held.map_or(floor_next, |held| held.min(floor_next)), retention).await
     }
 
     /// Sets from which version on segments survive [`retain`](Self::retain); none, as after opening, holds nothing back.
@@ -130,16 +116,5 @@ impl<S: StateMachine> Group<S> {
     /// Changes what an answer rests on. Proposals in flight may still be answered as before.
     pub fn set_fsync(&self, fsync: Fsync) {
         self.shared.syncer.set_when(fsync);
-    }
-
-    async fn log_work<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Shared) -> wal::Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let done = self.shared.blocking(move |shared| work(shared).map_err(of_wal)).await;
-        // Rolling makes records durable, and may find out that it cannot.
-        self.shared.syncer.serve(&self.shared);
-        self.shared.note_poison();
-        done
     }
 }
