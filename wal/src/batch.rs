@@ -1,4 +1,4 @@
-//! Turns records into the bytes of one write.
+//! Encodes records as the buffers of one vectored write.
 
 use std::collections::BTreeSet;
 use std::io::IoSlice;
@@ -12,15 +12,15 @@ use crate::format::{ALIGN, block_bytes};
 use crate::record::NewRecord;
 use crate::{SchemaKey, Version};
 
-/// Bodies up to this are copied beside their headers; larger ones are handed to the disk where they lie.
+/// Bodies up to this size are copied next to their headers. Larger ones are written without a copy.
 const COPY_BYTES_MAX: usize = 4096;
 
-/// Where in a segment a batch goes.
+/// The position of a batch in its segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place {
     pub(crate) seed: u32,
     pub(crate) offset: u64,
-    /// Header CRC of the block before.
+    /// Header CRC of the previous block.
     pub(crate) chain: u32,
     pub(crate) version: Version,
     pub(crate) durable_next: Version,
@@ -41,8 +41,8 @@ enum Piece {
 }
 
 impl Batch {
-    /// Encodes `records` for `place`. `stored` tells which schemas the segment has already. Keeps the memory of the
-    /// batch before.
+    /// Encodes `records` at `position`, reusing the buffers of the previous batch. `stored` returns whether the segment
+    /// already has a schema.
     pub(crate) fn encode(
         &mut self,
         mut place: Place,
@@ -111,7 +111,7 @@ impl Batch {
         slices.collect()
     }
 
-    /// Size of all of it.
+    /// Total size in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         match (self.blocks.first(), self.blocks.last()) {
             (Some(first), Some(last)) => last.end() - first.offset,
@@ -119,14 +119,14 @@ impl Batch {
         }
     }
 
-    /// Lets go of the bodies.
+    /// Drops the references to the bodies.
     pub(crate) fn release(&mut self) {
         self.pieces.clear();
         self.copied.shrink_to(1 << 20);
     }
 }
 
-/// Upper bound of what `records` take in a segment: as if it had none of their schemas.
+/// Upper bound of the size of `records` in a segment. Assumes that all their schemas must be written.
 pub(crate) fn bytes_max(records: &[NewRecord]) -> u64 {
     let record_bytes = |record: &NewRecord| {
         let schemas = record.schemas.iter().map(|schema| block_bytes(schema.bytes.len())).sum::<usize>();
@@ -135,7 +135,7 @@ pub(crate) fn bytes_max(records: &[NewRecord]) -> u64 {
     records.iter().map(record_bytes).sum::<usize>() as u64
 }
 
-/// What a record with a body of `len` bytes takes in the log.
+/// The size in the log of a record with a body of `body_len` bytes.
 #[must_use]
 pub const fn record_bytes(body_len: usize) -> u64 {
     (HEADER_BYTES + body_len.next_multiple_of(ALIGN)) as u64

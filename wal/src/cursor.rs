@@ -1,5 +1,5 @@
-//! Walks the blocks of one segment file, verifying each. Recovery, readers, index building and `verify` all go through
-//! here, so there is one answer to what an intact block is.
+//! Iterates over the blocks of one segment file and verifies each. Recovery, readers, index building and `verify` all
+//! use it, so they agree on which blocks are intact.
 
 use std::io;
 use std::ops::Range;
@@ -12,19 +12,19 @@ use crate::error::Fault;
 use crate::format::record::{self, BadRecord, DecodedHeader, RecordHeader, What, body_crc};
 use crate::{SchemaKey, Version};
 
-/// Where to start, and what is known about the block that stands there.
+/// A start offset, and what is known about the block at that offset.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Start {
     pub(crate) offset: u64,
     /// The version that the block must have.
     pub(crate) version: Option<Version>,
-    /// The header CRC of the block before it.
+    /// The header CRC of the previous block.
     pub(crate) chain: Option<u32>,
-    /// How far it is to the next known place; 0 if there is none.
+    /// Distance to the next index entry, or 0 if there is none.
     pub(crate) bytes: u64,
 }
 
-/// A block whose header is intact and in its place. Its body is verified when it is asked for.
+/// A block whose header is intact and in sequence. Its body is verified when it is read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Block {
     pub(crate) offset: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// Byte after the block.
+    /// Offset after the block.
     pub(crate) fn end(&self) -> u64 {
         self.offset + self.header.block_bytes()
     }
@@ -46,7 +46,7 @@ impl Block {
     }
 }
 
-/// Why a walk cannot go on.
+/// Why a cursor cannot continue.
 #[derive(Debug)]
 pub(crate) enum Stop {
     Io(io::Error),
@@ -59,7 +59,7 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// The first read of a cursor.
+/// Size of a cursor's first read.
 const AHEAD_BYTES_FIRST: usize = 16 << 10;
 
 pub(crate) struct Cursor {
@@ -67,9 +67,9 @@ pub(crate) struct Cursor {
     seed: u32,
     at: Start,
     read_bytes: usize,
-    /// How much the next read asks for: little at first, since many a reader wants one record, then more.
+    /// Size of the next read. It starts small, because many readers want one record, and then grows.
     ahead: usize,
-    /// Size of the block before, as a guess at those to come.
+    /// Size of the previous block, as an estimate for the following ones.
     block_bytes: u64,
     may_map: bool,
     buffer: ReadBuffer,
@@ -78,10 +78,10 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// `seed` is the segment's; `read_bytes` is how much is read ahead at most.
+    /// `seed` is the segment's CRC seed. `read_bytes` is the largest read-ahead.
     pub(crate) fn new(file: Arc<dyn DiskFile>, seed: u32, at: Start, read_bytes: usize) -> Self {
         let (buffer, chunk) = (ReadBuffer::default(), Bytes::new());
-        // A block as large as that lies between two known places, or the one that is looked for among smaller ones.
+        // The range between two index entries holds either one large block, or the wanted block among smaller ones.
         let expected = usize::try_from(at.bytes).unwrap_or(usize::MAX);
         let ahead = read_bytes.min(AHEAD_BYTES_FIRST.max(expected));
         Self {
@@ -102,7 +102,7 @@ impl Cursor {
         self.at.offset
     }
 
-    /// Reads into the buffer of a cursor before it.
+    /// Reuses the buffer of an earlier cursor.
     pub(crate) fn with_buffer(self, buffer: ReadBuffer) -> Self {
         Self { buffer, ..self }
     }
@@ -115,12 +115,12 @@ impl Cursor {
         (self.buffer, self.chunk) = Default::default();
     }
 
-    /// Lets the disk map the file. Only for a sealed segment, and only if no `limit` passes the segment's end.
+    /// Lets the disk map the file. Call it only for a sealed segment, and only if no `limit` exceeds the segment's end.
     pub(crate) fn allow_mapping(&mut self) {
         self.may_map = true;
     }
 
-    /// Goes on in another segment, keeping the buffer.
+    /// Moves to another segment and keeps the buffer.
     pub(crate) fn restart(&mut self, file: Arc<dyn DiskFile>, seed: u32, at: Start) {
         self.file = file;
         self.seed = seed;
@@ -129,7 +129,7 @@ impl Cursor {
         self.chunk = Bytes::new();
     }
 
-    /// The block at the cursor, none at `limit`: blocks end at or before it.
+    /// The block at the cursor, or `None` at `limit`. No block may extend past `limit`.
     #[inline(always)]
     pub(crate) fn block(&mut self, limit: u64) -> Result<Option<Block>, Stop> {
         let offset = self.at.offset;
@@ -181,7 +181,7 @@ impl Cursor {
         from..from + block.header.body_len as usize
     }
 
-    /// Moves behind a block.
+    /// Moves past a block.
     #[inline]
     pub(crate) fn pass(&mut self, block: &Block) {
         let version = match block.header.what {
@@ -192,7 +192,7 @@ impl Cursor {
         self.block_bytes = block.header.block_bytes();
     }
 
-    /// Goes to an offset about which nothing is known.
+    /// Moves to `offset`, and expects no particular version or chain CRC there.
     pub(crate) fn jump(&mut self, offset: u64) {
         self.at = Start { offset, version: None, chain: None, bytes: 0 };
     }
@@ -210,7 +210,7 @@ impl Cursor {
         })
     }
 
-    /// Makes the chunk hold `len` bytes at `offset`, which lies on 64 bytes like all headers.
+    /// Ensures that the chunk holds `len` bytes at `offset`, which is 64-byte aligned like all headers.
     #[inline]
     fn fetch(&mut self, offset: u64, len: usize, limit: u64) -> io::Result<()> {
         let held = self.chunk_offset..self.chunk_offset + self.chunk.len() as u64;
@@ -223,7 +223,7 @@ impl Cursor {
     #[cold]
     fn read_chunk(&mut self, offset: u64, len: usize, limit: u64) -> io::Result<()> {
         let available = usize::try_from(limit - offset).unwrap_or(usize::MAX);
-        // Whole blocks, if they are all alike: a part of one is read again with the next.
+        // Round down to whole blocks, assuming equal sizes, because a partial block would be read twice.
         let ahead = match usize::try_from(self.block_bytes) {
             Ok(block) if block <= self.ahead => self.ahead - self.ahead.checked_rem(block).unwrap_or(0),
             _ => self.ahead,
@@ -233,7 +233,7 @@ impl Cursor {
         let is_sequential = self.ahead == self.read_bytes;
         let sealed_len = (self.may_map && is_sequential).then_some(limit);
         self.ahead = (self.ahead * 2).min(self.read_bytes);
-        self.chunk = Bytes::new(); // lets the buffer be used again
+        self.chunk = Bytes::new(); // Frees the buffer for reuse.
         self.chunk = self.file.read(ReadRange { offset, len: wanted, sealed_len }, &mut self.buffer)?;
         self.chunk_offset = offset;
         Ok(())

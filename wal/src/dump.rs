@@ -1,4 +1,4 @@
-//! Reading logs from outside, record by record: what `wal dump` prints. Reads only, and may run beside a live server.
+//! Reads log files record by record for `wal dump`. It only reads, so it can run while a server has the log open.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,14 +17,14 @@ use crate::record::Record;
 use crate::scan::judge;
 use crate::{Kind, Version};
 
-/// Which records a dump takes. The default takes all.
+/// Selects the records of a dump. The default selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DumpFilter {
     /// The first version.
     pub from: Option<Version>,
     /// The last version, included.
     pub to_inclusive: Option<Version>,
-    /// Kinds; none for all.
+    /// Record kinds. Empty selects all.
     pub kinds: Vec<Kind>,
     /// Received at this time or later, nanoseconds since the epoch.
     pub since_ns: Option<i64>,
@@ -42,7 +42,7 @@ impl DumpFilter {
             && self.until_ns.is_none_or(|until| header.time_ns < until)
     }
 
-    /// Whether a segment may hold any of them, as far as versions tell.
+    /// Whether the segment's version range overlaps the filter's.
     fn may_take(&self, segment: &Found) -> bool {
         let early = self.from.zip(segment.below).is_some_and(|(from, below)| below <= from);
         let late = self.to_inclusive.is_some_and(|to| segment.first > to);
@@ -50,12 +50,12 @@ impl DumpFilter {
     }
 }
 
-/// The intact records of a segment, of a log's folder, or of all logs in a tree of folders, in order, as far as `filter`
-/// takes them; what is not intact comes as an error, after which the next segment follows. Segments that hold only other
-/// versions are not read, and neither are bodies of records that are not asked for: [`verify`](crate::verify()) does that.
+/// Iterates in order over the intact records that match `filter`, in a segment, a log's directory, or all logs in a
+/// directory tree. Damage yields an error, and the iteration continues with the next segment. It skips segments outside
+/// the version range and the bodies of other records; [`verify`](crate::verify()) checks those.
 ///
 /// # Errors
-/// I/O errors of listing folders.
+/// I/O errors from listing directories.
 pub fn dump(disk: &Arc<dyn Disk>, path: &Path, filter: DumpFilter) -> Result<Dump> {
     let mut dump =
         Dump { disk: Arc::clone(disk), filter, missing: Vec::new(), left: VecDeque::new(), current: None };
@@ -70,13 +70,13 @@ pub fn dump(disk: &Arc<dyn Disk>, path: &Path, filter: DumpFilter) -> Result<Dum
 pub struct Dump {
     disk: Arc<dyn Disk>,
     filter: DumpFilter,
-    /// Segments that should be before the first ones.
+    /// Errors for segments that are missing at the start or end of a log.
     missing: Vec<WalError>,
     left: VecDeque<Found>,
     current: Option<Walk>,
 }
 
-/// A record and the file that it lies in.
+/// A record and its segment file.
 #[derive(Debug)]
 pub struct Dumped {
     /// The segment.
@@ -93,7 +93,7 @@ struct Walk {
 }
 
 impl Walk {
-    /// None for a segment that holds nothing, or is gone.
+    /// Returns `None` if the segment is blank, superseded or deleted.
     fn open(disk: &Arc<dyn Disk>, found: Found) -> Result<Option<Self>> {
         let path = found.path();
         let file = match disk.open(&path, Access::Read) {
@@ -115,7 +115,7 @@ impl Walk {
             let segment = &self.opened.segment;
             let offset = self.cursor.offset();
             let read = self.cursor.block(limit).and_then(|block| match block {
-                // What is not asked for is passed by its header.
+                // Skip the bodies of records that do not match.
                 Some(block) if filter.takes(&block.header) => {
                     Ok(Some((block, self.cursor.body(&block, limit)?)))
                 }
@@ -126,7 +126,7 @@ impl Walk {
                 Ok(Some(read)) if read.0.header.version < self.opened.below => read,
                 Ok(_) => return self.check_end(disk).map(|()| None),
                 Err(Stop::Bad(_)) if self.found.is_last => {
-                    // A torn tail is an end; anything else is told with its place.
+                    // A torn tail ends the dump. Any other fault is reported with its position.
                     return self.judge_end().map(|()| None);
                 }
                 Err(stop) => return Err(segment.stopped(stop, offset, self.version)),
@@ -156,7 +156,7 @@ impl Walk {
         }
     }
 
-    /// Whether what was read is all that the segment after this one says.
+    /// Checks the segment's end against its successor's header.
     fn check_end(&self, disk: &dyn Disk) -> Result<()> {
         let segment = &self.opened.segment;
         match self.found.next {

@@ -7,23 +7,23 @@ use crate::Version;
 /// Result of a log operation.
 pub type Result<T, E = WalError> = std::result::Result<T, E>;
 
-/// What went wrong in the log. An I/O error is always [`WalError::Io`]: it is never reported as damage or as the end of
-/// the log.
+/// An error of the log. An I/O error is always [`WalError::Io`], and is never reported as damage or as the end of the
+/// log.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WalError {
-    /// The operating system refused an operation. The log is as it was before the call; a failed append has sealed the
-    /// segment, and the next append starts another.
+    /// An I/O operation failed. The log's content is unchanged. A failed append seals the segment, and the next append
+    /// starts a new one.
     #[error("failed to {op} file={}", file.display())]
     Io {
-        /// What was tried, as a verb phrase.
+        /// The operation, as a verb phrase.
         op: &'static str,
         /// The file or directory concerned.
         file: PathBuf,
-        /// The answer of the operating system.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// Bytes on disk are not what was written. Nothing was changed; `wal verify` shows the extent.
+    /// Stored data is corrupt. Nothing was changed; `wal verify` shows the extent.
     #[error(transparent)]
     Damaged(#[from] Damage),
     /// A newer release wrote this file.
@@ -55,10 +55,10 @@ pub enum WalError {
     Gap {
         /// The version that must come next.
         expected: Version,
-        /// The version that was offered.
+        /// The version that the caller gave.
         got: Version,
     },
-    /// Receive times never fall along the log.
+    /// Receive times must not decrease along the log.
     #[error(
         "record is older than the previous one version={version} time_ns={time_ns} previous_ns={previous_ns}"
     )]
@@ -83,13 +83,13 @@ pub enum WalError {
     /// Retention has deleted this version.
     #[error("version is no longer in the log version={version} first={first}")]
     Purged {
-        /// The version asked for.
+        /// The requested version.
         version: Version,
-        /// The first version that is still there.
+        /// The first remaining version.
         first: Version,
     },
-    /// An fsync failed. What the page cache shows proves nothing about the disk, so nothing is written until
-    /// [`Wal::heal`](crate::Wal::heal) has stored the doubtful records anew; reading goes on.
+    /// An fsync failed, so the page cache may differ from the disk. The log is read-only until
+    /// [`Wal::heal`](crate::Wal::heal) has rewritten the unsynced records.
     #[error("log is read-only after a failed fsync dir={}", dir.display())]
     Poisoned {
         /// The log's directory.
@@ -108,14 +108,14 @@ impl WalError {
         matches!(self, Self::Io { source, .. } if crate::disk::is_out_of_space(source))
     }
 
-    /// Whether bytes on disk are wrong, so that trying again cannot help.
+    /// Whether stored data is corrupt or unsupported, so that a retry cannot help.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::Damaged(_) | Self::NewerFormat { .. } | Self::UnknownKind { .. })
     }
 }
 
-/// A place in a segment where the bytes are not what was written.
+/// The position and type of corruption in a log.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("log is damaged: {what} file={} offset={offset} version={version}", file.display())]
 pub struct Damage {
@@ -133,15 +133,15 @@ pub struct Damage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// The segment header is not one, or its checksum fails.
+    /// The segment header is malformed, or fails its checksum.
     SegmentHeader,
-    /// The segment header names another first version than the file name.
+    /// The segment header and the file name have different first versions.
     SegmentName,
-    /// The segment does not continue the one before it: a segment is missing or was exchanged.
+    /// The segment does not continue the previous one: a segment is missing or was replaced.
     SegmentLink,
-    /// A segment is not there, and neither retention nor a reset took it away.
+    /// A segment is missing, and neither retention nor a reset removed it.
     Missing,
-    /// The file that tells where retention lets the log begin is not one, or its checksum fails.
+    /// The `retained` file is malformed, or fails its checksum.
     Retained,
     /// The segment that the `end` file names is missing or blank.
     LastSegment,
@@ -149,15 +149,15 @@ pub enum Fault {
     EndMarker,
     /// The file ends before its records do.
     Truncated,
-    /// No record header stands where one must.
+    /// A record header is missing at the expected offset.
     Magic,
-    /// The checksum of a record header fails.
+    /// A record header fails its checksum.
     HeaderCrc,
-    /// An intact header, but not the successor of the one before it.
+    /// An intact header does not chain to the previous one.
     Chain,
-    /// An intact header with another version than its place demands.
+    /// An intact header has an unexpected version.
     Version,
-    /// The checksum of a body fails.
+    /// A body fails its checksum.
     BodyCrc,
 }
 

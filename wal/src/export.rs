@@ -48,8 +48,9 @@ impl Wal {
         CopyReader { reader: self.reader(from).unmapped(), segment: None, schemas: VecDeque::new() }
     }
 
-    /// Appends the records of `later` that follow this log and were received by `until_ns`, and takes over its padded
-    /// ranges. Segments are closed where those of `later` are; no other roll may happen, or a record would lack its schemas.
+    /// Appends the records of `later` that follow this log and were received by `until_ns`, and copies its padded
+    /// ranges. Segments are closed at the same versions as in `later`. No other roll may happen, or a record would lack
+    /// its schemas.
     ///
     /// # Errors
     /// As [`Reader::next`] and [`append`](Self::append).

@@ -12,7 +12,7 @@ use crate::open::open_header;
 use crate::verify::{SegmentState, verify_segment};
 use crate::{LastRecord, Version};
 
-/// A log that nobody writes to.
+/// An exported log, which has no writer.
 #[derive(Debug)]
 pub struct ExportedLog {
     /// The version of its first record.

@@ -1,4 +1,4 @@
-//! Finds logs and their segments from outside: what belongs to a log, and where each segment of it ends.
+//! Finds logs on disk without opening them: which segments belong to each log, and where each segment ends.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,41 +13,42 @@ use crate::scan::{Scan, scan_below};
 use crate::segment::Segment;
 use crate::{Options, Version};
 
-/// Folders below the given one that are searched for logs.
+/// The deepest directory level that is searched for logs.
 const DEPTH_MAX: usize = 8;
 
-/// The folders of logs: that of a segment, a log's own, or all in a tree of folders.
+/// The log directories for `path`, which is a segment, a log's directory or a directory tree.
 ///
 /// # Errors
-/// I/O errors of listing folders.
+/// I/O errors from listing directories.
 pub fn log_dirs(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<PathBuf>> {
     Ok(find(&**disk, path)?.into_iter().map(|log| log.dir).collect())
 }
 
-/// The segments of one log, or those of them that were asked for.
+/// All segments of one log, or the requested one.
 pub(crate) struct Log {
     pub(crate) dir: PathBuf,
-    /// Set if a segment before the first one has vanished.
+    /// Set if a segment before the first one is missing.
     pub(crate) begin_fault: Option<WalError>,
-    /// Set if the last segment has vanished, or the `end` file is damaged.
+    /// Set if the last segment is missing, or the `end` file is damaged.
     pub(crate) end_fault: Option<WalError>,
     pub(crate) segments: Vec<Found>,
 }
 
-/// A segment file and its place in its log.
+/// A segment file and its position in its log.
 #[derive(Debug, Clone)]
 pub(crate) struct Found {
     pub(crate) dir: PathBuf,
     pub(crate) first: Version,
-    /// Whether it stands at the end and holds nothing.
+    /// Whether it is a trailing file without content.
     pub(crate) blank: bool,
-    /// Whether a cut or a reset took it out of the log.
+    /// Whether a truncation or a reset removed it from the log.
     pub(crate) superseded: bool,
-    /// Whether the log ends in it.
+    /// Whether it is the last segment of the log.
     pub(crate) is_last: bool,
-    /// Header of the segment after it, which tells where it ends; none for the last one, or if that header is damaged.
+    /// The next segment's header, which stores this segment's end. `None` for the last segment, or if that header is
+    /// damaged.
     pub(crate) next: Option<SegmentHeader>,
-    /// Its records end below this version: a later segment begins there, or one that is gone.
+    /// Its records are below this version, where a later segment begins. That segment may be missing.
     pub(crate) below: Option<Version>,
 }
 
@@ -95,7 +96,7 @@ fn find_in(disk: &dyn Disk, dir: &Path, depth: usize, logs: &mut Vec<Log>) -> Re
 
 fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker>) -> Result<Log> {
     let (files, blank) = files.split_at(files.len() - blanks_at_end(disk, dir, files)?);
-    // What is wrong with a header is told where its segment is looked at.
+    // A damaged header is reported later, when its segment is read.
     let headers: Vec<_> = files.iter().map(|first| open_header(disk, dir, *first).ok()).collect();
     let readable: Vec<_> = headers.iter().flatten().copied().collect();
     let mut is_in = in_log(&readable).into_iter();
@@ -128,7 +129,7 @@ fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker
     let segments = segments.chain(blank.iter().map(nothing)).collect();
     let begin = in_order().find(|(_, is_in)| **is_in).map(|((_, header), _)| header);
     let begin_fault = match begin {
-        Some(None) => None, // told with that segment
+        Some(None) => None, // reported with that segment
         Some(Some(header)) => retained::check(disk, dir, Some(header)).err(),
         None => retained::check(disk, dir, None).err(),
     };
@@ -141,9 +142,9 @@ fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker
 
 pub(crate) struct Opened {
     pub(crate) segment: Arc<Segment>,
-    /// Where its blocks end, or its file if nothing says so.
+    /// The end of its blocks, or the file size if no successor stores the end.
     pub(crate) limit: u64,
-    /// Its records have lower versions. What has others was cut off.
+    /// Its records are below this version. Any others were truncated.
     pub(crate) below: Version,
 }
 

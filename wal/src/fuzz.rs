@@ -1,6 +1,6 @@
-//! What the fuzz targets run, and what a test runs over their corpus and seeded mutations of it: bytes from anywhere
-//! are an answer or an error, never a panic, a hang or a wrong record. Checksums are put right first, so that the bytes
-//! get past them.
+//! The bodies of the fuzz targets. A test also runs them over the corpus and seeded mutations of it. Arbitrary bytes
+//! must give a result or an error, never a panic, a hang or a wrong record. Checksums are recomputed first, so that the
+//! input reaches the code behind them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ fn record(body: Bytes, schemas: Vec<SchemaBlock>) -> NewRecord {
     NewRecord { term: 1, time_ns: 0, kind: Kind::Data, flags: 0, body, schemas }
 }
 
-/// Reads all that there is. `body` tells what a version must hold, where that is known.
+/// Reads the whole log. `body` returns the expected body of a version, if it is known.
 fn read(wal: &Wal, body: impl Fn(Version) -> Option<Bytes>) -> crate::Result<()> {
     let mut reader = wal.reader(wal.first_version());
     while let Some(record) = reader.next()? {
@@ -46,7 +46,7 @@ fn expect_damage(result: crate::Result<()>) {
     }
 }
 
-/// A block header.
+/// Decodes a block header and checks its round trip.
 pub fn record_header(data: &[u8]) {
     let Some((bytes, rest)) = data.split_first_chunk::<HEADER_BYTES>() else { return };
     let seed = rest.first().copied().map_or(0, u32::from);
@@ -62,7 +62,7 @@ pub fn record_header(data: &[u8]) {
     }
 }
 
-/// A segment, alone in its log: opened, read, appended to, opened again; looked at from outside; repaired.
+/// Uses `data` as the only segment of a log: verifies, dumps, opens, reads, appends, repairs and reopens it.
 pub fn segment(data: &[u8]) {
     let mut bytes = data.to_vec();
     let mut first = Version::default();
@@ -98,12 +98,12 @@ fn use_log(wal: &Wal) -> crate::Result<()> {
     let new = NewRecord { time_ns: last, ..record(Bytes::from_static(b"more"), vec![]) };
     match wal.append(wal.next_version(), &[new], 0) {
         Ok(_) => read(wal, |_| None),
-        Err(WalError::Gap { .. }) => Ok(()), // versions are used up
+        Err(WalError::Gap { .. }) => Ok(()), // The versions are exhausted.
         Err(e) => Err(e),
     }
 }
 
-/// An index file beside a segment that is intact: whatever it says, readers find the right record or none.
+/// Uses `data` as the index of an intact segment. Readers must find the right record or report damage.
 pub fn index(data: &[u8]) {
     let body = |version: Version| Some(Bytes::from(format!("record {version}")));
     let disk = SimDisk::new();
@@ -140,7 +140,7 @@ pub fn index(data: &[u8]) {
     expect_damage(look());
 }
 
-/// Makes an index fit its segment, and its checksum fit its bytes.
+/// Makes an index's header match its segment, and recomputes its checksum.
 fn put_right(content: &mut Vec<u8>, intact: &IndexFile) {
     let Some(header) = content.get_mut(..index::HEADER_BYTES) else { return };
     header[..8].copy_from_slice(&index::MAGIC);
@@ -152,7 +152,7 @@ fn put_right(content: &mut Vec<u8>, intact: &IndexFile) {
     content.extend_from_slice(&sum.to_le_bytes());
 }
 
-/// A schema block: any key, any bytes. Read back as written, and under no other key.
+/// Stores a schema block with any key and bytes. It must read back unchanged, and only under that key.
 pub fn schema_block(data: &[u8]) {
     let Some((head, bytes)) = data.split_first_chunk::<12>() else { return };
     let fields = Fields(*head);

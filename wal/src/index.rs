@@ -1,4 +1,4 @@
-//! The sparse index in memory: where in a segment a reader may start, and where the schema blocks are.
+//! The in-memory sparse index of a segment: start positions for readers, and the offsets of schema blocks.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ use crate::{SchemaKey, Version};
 pub(crate) struct Index {
     entries: Vec<IndexEntry>,
     schemas: BTreeMap<SchemaKey, u64>,
-    /// Offset from which on the next block gets an entry.
+    /// The first block at or after this offset gets the next entry.
     due: u64,
 }
 
 impl Index {
-    /// Takes note of the next block.
+    /// Adds the next block.
     pub(crate) fn add(&mut self, block: &Block, index_bytes: u64) {
         if let Some(key) = block.schema_key() {
             self.schemas.entry(key).or_insert(block.offset);
@@ -27,21 +27,21 @@ impl Index {
         }
     }
 
-    /// Forgets all that lies at or behind `end`.
+    /// Removes all entries at or after `end`.
     pub(crate) fn cut(&mut self, end: u64) {
         self.entries.retain(|entry| entry.offset < end);
         self.schemas.retain(|_, offset| *offset < end);
         self.due = end;
     }
 
-    /// The last entry at or before `version`, and the one behind it.
+    /// The last entry at or before `version`, and the entry after it.
     pub(crate) fn floor(&self, version: Version) -> Option<(IndexEntry, Option<IndexEntry>)> {
         let after = self.entries.partition_point(|entry| entry.version <= version);
         let floor = after.checked_sub(1).and_then(|at| self.entries.get(at)).copied()?;
         Some((floor, self.entries.get(after).copied()))
     }
 
-    /// The last entry whose time lies before `time_ns`.
+    /// The last entry that is older than `time_ns`.
     pub(crate) fn before_time(&self, time_ns: i64) -> Option<IndexEntry> {
         let after = self.entries.partition_point(|entry| entry.time_ns < time_ns);
         after.checked_sub(1).and_then(|at| self.entries.get(at)).copied()
@@ -51,7 +51,7 @@ impl Index {
         self.schemas.get(&key).copied()
     }
 
-    /// Memory that it takes, roughly.
+    /// Approximate memory use.
     pub(crate) fn bytes(&self) -> usize {
         self.entries.capacity() * size_of::<IndexEntry>()
             + self.schemas.len() * (size_of::<SchemaKey>() + size_of::<u64>())

@@ -1,21 +1,20 @@
-//! A write-ahead log that is also a queue and a Raft log: numbered records in segment files, read by any number of
-//! readers beside one writer. It knows records, not tables: bodies and schema blocks are opaque bytes.
+//! A write-ahead log that also serves as a queue and a Raft log. It stores numbered records in segment files, with one
+//! writer and any number of readers. Record bodies and schema blocks are opaque bytes.
 //!
-//! It is *not* for: deciding when to sync or what an acknowledgement means (the owner calls [`Wal::sync`] and looks at
-//! the version it answers), votes and other Raft state, locking the directory against other processes. It has no
-//! threads, no runtime and no clock: `now_ns` and the seed of salts come in as arguments. The one thing to await is
-//! [`Reader::ready`], which any executor drives.
+//! The owner decides when to call [`Wal::sync`] and what an acknowledgement means. It also stores votes and other Raft
+//! state, and locks the directory against other processes. This crate has no threads, runtime or clock: `now_ns` and the
+//! salt seed are arguments. Its only future is [`Reader::ready`], which runs on any executor.
 //!
 //! # Positions
-//! A [`Version`] counts records from wherever the first append chose, without gaps. Of every log
-//! `first_version <= durable_next <= next_version`: versions from the first up to, not including, `next_version` can be
-//! read, and those below `durable_next` survive any crash.
+//! A [`Version`] numbers records without gaps, starting where the first append chose. In every log,
+//! `first_version <= durable_next <= next_version`. The versions in `first_version..next_version` can be read, and those
+//! below `durable_next` survive any crash.
 //!
 //! # Reading top down
-//! [`Wal`] (`log`, `writer`, `rewind`, `reservation`, `open`) > `segment` > `cursor` (walks blocks) > `format` (fixes the bytes) >
-//! [`disk`]. [`Reader`] stands beside the writer and shares with it only what `shared` publishes. [`verify()`], [`dump()`]
-//! and [`repair`] look at a log from outside; `find` tells them what belongs to it. `docs/internals/wal-format.md` draws the bytes,
-//! `docs/decisions/0001-record-header-and-crc-chain.md` says why they are so.
+//! [`Wal`] (`log`, `writer`, `rewind`, `reservation`, `open`) > `segment` > `cursor` > `format` > [`disk`].
+//!
+//! `docs/internals/wal-format.md` describes the file format, and
+//! `docs/decisions/0001-record-header-and-crc-chain.md` the reasons for it.
 //!
 //! # Example
 //! ```

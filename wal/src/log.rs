@@ -1,4 +1,4 @@
-//! The log: what its owner calls.
+//! [`Wal`]: the interface for the owner of a log.
 
 use std::fmt;
 use std::path::Path;
@@ -24,54 +24,54 @@ use crate::{LastRecord, Options, Rolling, Version};
 
 /// A write-ahead log in one directory.
 ///
-/// All methods take `&self`: appends and whatever else changes the log follow one another under a lock of the writer.
-/// [`sync`](Self::sync) does not hold that lock while the disk works, so that appends go on and one fsync serves all
-/// that were written before it. Readers take neither lock.
+/// All methods take `&self`. The writer lock serializes appends and all other changes. [`sync`](Self::sync) releases
+/// that lock during the fsync, so appends continue, and one fsync covers all that were written before it. Readers take
+/// neither the writer lock nor the sync permit.
 ///
-/// Dropping it syncs nothing: whoever shuts down calls [`sync`](Self::sync) before.
+/// Dropping the log does not sync it. Call [`sync`](Self::sync) before shutting down.
 pub struct Wal {
     pub(crate) shared: Arc<Shared>,
     pub(crate) writer: Mutex<Writer>,
-    /// Taken through an fsync, and by what moves the end of the log backwards. Before `writer`.
+    /// Its permit is held during an fsync and while the end of the log moves backwards. Lock order: before `writer`.
     pub(crate) turns: Turns,
 }
 
-/// How long a caller that must not block waits for the writer: an append takes less, and what takes longer waits for the
+/// How long a non-blocking call waits for the writer lock. An append takes less; a longer holder is waiting for the
 /// disk.
 const PATIENCE: Duration = Duration::from_micros(500);
 
-/// What an append did.
+/// The result of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendOutcome {
     /// Version of the first record of the batch.
     pub first: Version,
-    /// Version after its last.
+    /// Version after its last record.
     pub next: Version,
-    /// Every version below this one is durable. The batch itself is not before a [`Wal::sync`].
+    /// Every version below this one is durable. The batch itself is durable only after [`Wal::sync`].
     pub durable_next: Version,
 }
 
-/// What retention did.
+/// The result of [`Wal::retain`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RetainOutcome {
     /// Segments deleted.
     pub segments: usize,
     /// Bytes deleted.
     pub bytes: u64,
-    /// The first version that is left.
+    /// The first remaining version.
     pub first: Version,
 }
 
 impl Wal {
-    /// Opens the log in `dir`, creating the directory if need be. Checks every segment's header, scans the last
-    /// segment, cuts a torn tail (and says so), and makes durable what it found. The caller sees to it that no other
-    /// process writes here.
+    /// Opens the log in `dir`, creating the directory if necessary. Checks every segment header, scans the last
+    /// segment, discards and reports a torn tail, and syncs the remaining records. The caller must ensure that no other
+    /// process writes to the directory.
     ///
-    /// A log that a failed sync had made read-only is healed; where the disk does not let that happen, because it is full
-    /// say, the log is open for reading and [`is_poisoned`](Self::is_poisoned) until [`heal`](Self::heal) succeeds.
+    /// A log that was read-only after a failed sync is healed. If that fails, for example on a full disk, the log opens
+    /// for reading and [`is_poisoned`](Self::is_poisoned) until [`heal`](Self::heal) succeeds.
     ///
     /// # Errors
-    /// I/O errors; damage, that is anything that a crash cannot explain; a newer format.
+    /// I/O errors; damage, meaning anything that a crash cannot explain; a newer format.
     pub fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -113,21 +113,21 @@ impl Wal {
         Ok((wal, found.report))
     }
 
-    /// Appends records at `first`, which must be the next version; in a log that never had a record the caller chooses.
-    /// The batch lies in one segment and goes out in one write. It is then visible to readers, and durable after the
+    /// Appends records at `first`, which must be the next version. In a log that never had a record, it may be any
+    /// version. The batch goes into one segment with one write. It is then visible to readers, and durable after the
     /// next [`sync`](Self::sync).
     ///
     /// # Errors
-    /// [`WalError::Gap`], [`WalError::TimeFalls`], [`WalError::TooLarge`] refuse the batch before anything is written.
-    /// After an I/O error none of it is visible, and the next append starts another segment; should the process end
-    /// before that, records of the batch may yet be found at the next opening. [`WalError::Poisoned`] after a failed
+    /// [`WalError::Gap`], [`WalError::TimeFalls`] and [`WalError::TooLarge`] reject the batch before anything is
+    /// written. After an I/O error no record of the batch is visible, and the next append starts a new segment. If the
+    /// process stops before that, recovery may still find records of the batch. [`WalError::Poisoned`] after a failed
     /// sync.
     pub fn append(&self, first: Version, records: &[NewRecord], now_ns: i64) -> Result<AppendOutcome> {
         self.append_locked(&mut self.writer.lock(), first, records, now_ns)
     }
 
-    /// [`append`](Self::append) for a caller that must not wait for the disk: none, and nothing has happened, if a
-    /// segment must be started or the `end` file updated for it, or another call holds the log meanwhile.
+    /// A non-blocking [`append`](Self::append). Returns `None` and changes nothing if the batch needs a new segment or
+    /// an update of the `end` file, or if another call holds the writer lock.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -199,8 +199,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Makes all that was appended before the call durable and answers the version up to which (not included) the log
-    /// is durable now. Calls that wait for one another share one fsync; with nothing new there is none.
+    /// Makes all earlier appends durable and returns the version after the last durable record. Concurrent calls share
+    /// one fsync. No fsync happens if nothing new was appended.
     ///
     /// # Errors
     /// A failed fsync makes the log read-only, see [`heal`](Self::heal).
@@ -211,31 +211,31 @@ impl Wal {
             self.shared.check_writable()?;
             return Ok(self.shared.durable_next());
         };
-        // Take what is there now, not only what was there when the call began: more waiters are served.
+        // Read the end again after the wait, so that this fsync covers more waiters.
         let (next, file, segment) = {
             let mut writer = self.writer.lock();
             let Some(tail) = &mut writer.tail else { return Ok(self.shared.durable_next()) };
             (self.shared.next(), tail.file(&self.shared)?, Arc::clone(&tail.segment))
         };
         sync_or_poison(&self.shared, &*file, &segment)?;
-        // A roll may have got further meanwhile; nothing moves back while the turn is held.
+        // A roll may have raised the durable version further. Nothing lowers it while the permit is held.
         self.shared.raise_durable(next);
         let durable = self.shared.durable_next();
         turn.serve(durable);
         Ok(durable)
     }
 
-    /// Takes disk space for `bytes` of records ([`record_bytes`](crate::record_bytes) each) to come, so that a full
-    /// disk shows before a proposal instead of in the middle of it. Count everything that is proposed and not yet
-    /// appended.
+    /// Preallocates disk space for `bytes` of future records ([`record_bytes`](crate::record_bytes) each), so that a
+    /// full disk is detected before a proposal and not in the middle of it. Include all records that are proposed but
+    /// not yet appended.
     ///
     /// # Errors
-    /// As [`append`](Self::append); [`WalError::is_out_of_space`] is the one to expect.
+    /// As [`append`](Self::append). Expect [`WalError::is_out_of_space`].
     pub fn reserve(&self, bytes: u64, now_ns: i64) -> Result<()> {
         let mut writer = self.writer.lock();
         self.shared.check_writable()?;
         if writer.tail.is_none() {
-            return Ok(()); // the first append chooses the version and with it the name
+            return Ok(()); // The first append chooses the version, and so the file name.
         }
         if writer.must_roll(&self.shared, bytes, now_ns) {
             writer.start_segment(&self.shared, now_ns)?;
@@ -244,8 +244,8 @@ impl Wal {
         writer.reserve(&self.shared, bytes)
     }
 
-    /// [`reserve`](Self::reserve) for a caller that must not wait for the disk: false, and nothing has happened, unless
-    /// there is space that an earlier call took.
+    /// A non-blocking [`reserve`](Self::reserve). Returns false and changes nothing unless an earlier call preallocated
+    /// enough space.
     ///
     /// # Errors
     /// [`WalError::Poisoned`] after a failed sync.
@@ -258,12 +258,12 @@ impl Wal {
                 && writer.is_marked(&self.shared, self.shared.options.version_headroom())))
     }
 
-    /// Alters when segments are closed, from the next append on.
+    /// Changes when segments are closed, from the next append on.
     pub fn set_rolling(&self, rolling: Rolling) {
         self.writer.lock().rolling = rolling;
     }
 
-    /// Closes the segment if it holds anything; the next one starts at the next version.
+    /// Closes the last segment unless it is empty. The new segment starts at the next version.
     ///
     /// # Errors
     /// As [`sync`](Self::sync) and [`append`](Self::append).
@@ -276,9 +276,9 @@ impl Wal {
         Ok(())
     }
 
-    /// Lets go of file handles and memory that the log did not need since the last call. What was appended is made
-    /// durable first: an fsync through a handle that is opened later could miss the failure of an earlier write. For a
-    /// timer: an idle log then costs no handle, and of memory some hundred bytes a segment.
+    /// Releases file handles and memory that were not used since the last call. Call it from a timer: an idle log then
+    /// holds no handle, and a few hundred bytes for each segment. It syncs first, because an fsync on a new handle may
+    /// not report earlier write errors.
     ///
     /// # Errors
     /// As [`sync`](Self::sync).
@@ -295,7 +295,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Closes the segment if it is older than the roll period. For a timer; appends look for themselves.
+    /// Closes the last segment if it is older than the roll period. Call it from a timer; appends make this check
+    /// themselves.
     ///
     /// # Errors
     /// As [`roll`](Self::roll).
@@ -304,22 +305,22 @@ impl Wal {
         if due { self.roll(now_ns) } else { Ok(()) }
     }
 
-    /// Deletes closed segments past their retention that lie wholly below `below`, oldest first.
+    /// Deletes expired closed segments whose records are all below `below`, oldest first.
     ///
     /// # Errors
-    /// I/O errors. What could not be deleted is out of the log all the same, and tried again the next time; until then
-    /// another opening would find it.
+    /// I/O errors. A segment that could not be deleted has still left the log, and the next call retries the deletion.
+    /// Reopening the log before that brings the segment back.
     pub fn retain(&self, now_ns: i64, below: Version, retention: Retention) -> Result<RetainOutcome> {
         let mut writer = self.writer.lock();
         writer.delete_expired(&self.shared)?;
         let (count, bytes) = self.past_retention(now_ns, below, retention);
-        // Readers first: they find a version with its file, or learn that it is gone.
+        // Unpublish before deleting, so that a reader either finds the file or learns that the version is gone.
         self.shared.publish_segments(|all| writer.expired.extend(all.drain(..count)));
         writer.delete_expired(&self.shared)?;
         Ok(RetainOutcome { segments: count, bytes, first: self.shared.first() })
     }
 
-    /// How many segments are past their retention, and their bytes.
+    /// The number of expired segments, and their size in bytes.
     fn past_retention(&self, now_ns: i64, below: Version, retention: Retention) -> (usize, u64) {
         let segments = self.shared.segments();
         let total = segments.iter().map(|segment| segment.end()).sum();
@@ -332,8 +333,8 @@ impl Wal {
         (count, candidates.iter().take(count).map(|candidate| candidate.bytes).sum())
     }
 
-    /// Whether [`roll_if_due`](Self::roll_if_due), [`rest`](Self::rest) or [`retain`](Self::retain) have anything to do.
-    /// Does not wait for the disk: a timer over a thousand idle logs asks this first.
+    /// Whether [`roll_if_due`](Self::roll_if_due), [`rest`](Self::rest) or [`retain`](Self::retain) has work to do.
+    /// Does not block, so a timer can check many idle logs cheaply.
     #[must_use]
     pub fn needs_upkeep(&self, now_ns: i64, below: Version, retention: Retention) -> bool {
         let Some(writer) = self.writer.try_lock() else { return true };
@@ -346,8 +347,7 @@ impl Wal {
             || self.past_retention(now_ns, below, retention).0 > 0
     }
 
-    /// Whether segments that are past their retention would go if records below `reachable`, and not only those below
-    /// `below`, were not needed. Does not wait for the disk.
+    /// Whether retention would delete more segments with the limit `reachable` than with `below`. Does not block.
     #[must_use]
     pub fn holds_back(&self, now_ns: i64, below: Version, reachable: Version, retention: Retention) -> bool {
         self.past_retention(now_ns, reachable, retention).0 > self.past_retention(now_ns, below, retention).0
@@ -359,7 +359,7 @@ impl Wal {
         self.handle().reader(from)
     }
 
-    /// A handle that makes readers and tells positions, for other threads.
+    /// A handle with which other threads create readers and query positions.
     #[must_use]
     pub fn handle(&self) -> WalReader {
         WalReader::new(Arc::clone(&self.shared))
@@ -383,7 +383,7 @@ impl Wal {
         self.shared.durable_next()
     }
 
-    /// The last record that was appended, also when retention has deleted it since; none in a log that never had one.
+    /// The last appended record, even if retention has deleted it. `None` if the log never had a record.
     #[must_use]
     pub fn last(&self) -> Option<LastRecord> {
         self.writer.lock().last
@@ -395,7 +395,7 @@ impl Wal {
         self.shared.is_poisoned()
     }
 
-    /// How many segments there are, and their bytes.
+    /// The number of segments and their size.
     #[must_use]
     pub fn size(&self) -> Size {
         let segments = self.shared.segments();

@@ -1,4 +1,4 @@
-//! Opening: finds the segments, checks that they fit together, recovers the end of the last one.
+//! Recovery: lists the segments, checks their links, and finds the end of the last one.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use crate::shared::DOUBT_MARK;
 use crate::writer::Tail;
 use crate::{LastRecord, Options, Version};
 
-/// What opening found.
+/// The state in which a log was opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OpenReport {
     /// The first version that can be read.
@@ -29,9 +29,9 @@ pub struct OpenReport {
     pub segments: usize,
     /// Bytes of the last segment that were verified.
     pub scanned_bytes: u64,
-    /// The torn tail that was cut, if there was one.
+    /// The torn tail that was discarded, if any.
     pub torn: Option<TornTail>,
-    /// Files that hold nothing of the log, and what was done about them.
+    /// Files that are not part of the log, and how they were handled.
     pub ignored: Vec<IgnoredFile>,
 }
 
@@ -42,36 +42,36 @@ pub struct TornTail {
     pub file: PathBuf,
     /// Where the log ends now.
     pub offset: u64,
-    /// The version that would have followed, and that the next append gets.
+    /// The first discarded version, which the next append gets.
     pub version: Version,
-    /// Bytes given up.
+    /// Bytes discarded.
     pub bytes: u64,
-    /// Whole blocks among them, behind one that was lost.
+    /// Intact blocks that were discarded because they follow a lost block.
     pub blocks: u64,
 }
 
-/// A file that opening passed over.
+/// A file that recovery ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IgnoredFile {
     /// The file.
     pub file: PathBuf,
-    /// Why, and what was done.
+    /// The reason, which also determines how it was handled.
     pub why: Ignored,
 }
 
-/// Why a file was passed over.
+/// Why a file was ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ignored {
     /// A last segment that is empty or all zeros, and to which no record was ever appended. Removed.
     BlankSegment,
-    /// A segment that was being made. Removed.
+    /// A segment whose creation was interrupted. Removed.
     Unfinished,
-    /// An empty index. Built again when needed.
+    /// An empty index. Rebuilt when needed.
     EmptyIndex,
     /// An index without its segment. Removed.
     StrayIndex,
-    /// A segment that a cut or a reset took out of the log. Removed.
+    /// A segment that a truncation or a reset removed from the log. Its file is removed.
     Superseded,
 }
 
@@ -80,9 +80,9 @@ pub(crate) struct Opened {
     pub(crate) tail: Option<Tail>,
     pub(crate) last: Option<LastRecord>,
     pub(crate) next: Version,
-    /// Number of the next segment.
+    /// Sequence number of the next segment.
     pub(crate) sequence: u64,
-    /// Set if a sync failed and the log was not healed: from here on, what can be read may not be on disk.
+    /// Set if a sync failed and the log was not healed. Records from this version on may be only in the page cache.
     pub(crate) doubtful_from: Option<Version>,
     pub(crate) marker: EndMarker,
     pub(crate) report: OpenReport,
@@ -131,9 +131,9 @@ pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path, options: &Options) -> Resul
             Opened { tail: None, last: None, next, segments, sequence, doubtful_from: None, marker, report }
         }
     };
-    // Only now that nothing refuses.
+    // Remove files only after all checks have passed.
     remove_ignored(&**disk, &opened.report.ignored)?;
-    // This also makes names durable that were made just before the last process ended.
+    // This also syncs the names that the previous process created just before it stopped.
     disk.sync_dir(dir).map_err(WalError::io("sync directory", dir))?;
     Ok(finish(opened))
 }
@@ -155,7 +155,7 @@ pub(crate) fn segment_files(listed: &[DirEntry]) -> Vec<Version> {
     files.filter_map(|entry| parse_file_name(&entry.name)).collect()
 }
 
-/// Passes over files at the end that have no content. A name of theirs tells where a log went on that has nothing else.
+/// Skips blank files at the end, and returns the first one's version. A log without other segments continues there.
 fn pass_blank(
     disk: &dyn Disk,
     dir: &Path,
@@ -169,7 +169,7 @@ fn pass_blank(
     Ok(blank.first().copied())
 }
 
-/// How many of the last files are empty, or zeros throughout.
+/// The number of trailing files that are empty or all zeros.
 pub(crate) fn blanks_at_end(disk: &dyn Disk, dir: &Path, files: &[Version]) -> Result<usize> {
     let mut blank = 0;
     for first in files.iter().rev() {
@@ -194,8 +194,8 @@ pub(crate) fn open_header(disk: &dyn Disk, dir: &Path, first: Version) -> Result
     read_header(&*file, &path, first)
 }
 
-/// Which segments, in order of their versions, are still of the log: not those with a lower number than one before
-/// them, which a cut took off; and nothing before one that a reset started, which continues nothing.
+/// Which of the segments, given in version order, belong to the log. A segment was truncated if an earlier one has a
+/// higher sequence number. A reset starts a segment without a predecessor, which supersedes all earlier ones.
 pub(crate) fn in_log(headers: &[SegmentHeader]) -> Vec<bool> {
     let mut highest = 0;
     let rising = headers.iter().map(|header| {
@@ -209,7 +209,7 @@ pub(crate) fn in_log(headers: &[SegmentHeader]) -> Vec<bool> {
     in_log
 }
 
-/// A cut or a reset starts a segment and then removes those that it supersedes. A crash may leave some.
+/// A truncation or a reset starts a segment and then removes those that it supersedes. A crash may leave some of them.
 fn pass_superseded(dir: &Path, headers: &mut Vec<SegmentHeader>, ignored: &mut Vec<IgnoredFile>) {
     let mut in_log = in_log(headers).into_iter();
     for header in headers.extract_if(.., |_| in_log.next() == Some(false)) {
@@ -217,7 +217,7 @@ fn pass_superseded(dir: &Path, headers: &mut Vec<SegmentHeader>, ignored: &mut V
     }
 }
 
-/// Checks that `next` was started where `header`'s segment ends, and that the end is there.
+/// Checks that `next` starts where `header`'s segment ends, and that the last block of that segment exists.
 pub(crate) fn check_link(
     disk: &dyn Disk,
     dir: &Path,
@@ -257,7 +257,7 @@ fn last_block_fault(disk: &dyn Disk, path: &Path, seed: u32, prev: PrevSegment) 
     })
 }
 
-/// What a crash left half made, and indexes without a segment.
+/// Skips unfinished segments, empty indexes and indexes without a segment.
 fn pass_leftovers(
     dir: &Path,
     listed: &[DirEntry],
@@ -287,7 +287,7 @@ fn remove_ignored(disk: &dyn Disk, ignored: &[IgnoredFile]) -> Result<()> {
     Ok(())
 }
 
-/// Scans the last segment, cuts a torn tail by moving the logical end, and makes durable what is left.
+/// Scans the last segment, discards a torn tail by moving the logical end, and syncs the rest.
 fn recover(
     disk: &Arc<dyn Disk>,
     segment: &Arc<Segment>,
@@ -316,15 +316,15 @@ fn recover(
         tracing::warn!(file = %path.display(), offset, %version, bytes = torn.bytes, %fault, "discarded an incomplete write at the end of the log");
         report.torn = Some(torn);
     }
-    // What was read may so far be in the page cache only, and from here on it counts as written.
+    // The scanned records may be only in the page cache, and from now on they count as durable.
     file.sync().map_err(WalError::io("sync", path))?;
     segment.publish_end(found.end.offset);
     segment.set_index(std::mem::take(&mut found.index));
     report.scanned_bytes = found.end.offset;
-    // Behind a torn tail nothing is written: what is there must not be mistaken for something newer.
+    // Never append after a torn tail, or its stale bytes could be mistaken for newer records.
     let open = report.torn.is_none();
     let segment = Arc::clone(segment);
-    // An idle log costs no handle: the first append opens the file again.
+    // An idle log holds no handle. The first append reopens the file.
     let tail = Tail::new(segment, found.end, file_len, found.next);
     Ok((Tail { open, ..tail }, found))
 }

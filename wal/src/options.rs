@@ -1,8 +1,8 @@
 use crate::format::FILLER_BYTES_MAX;
 use crate::format::segment::SegmentHeader;
 
-/// Settings of one log. Plain data. What may be altered while the log is open: [`Rolling`], and retention, which is
-/// passed to [`Wal::retain`](crate::Wal::retain).
+/// Settings of one log. Only [`Rolling`] and retention, which is passed to [`Wal::retain`](crate::Wal::retain), can
+/// change while the log is open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
     /// A segment that would grow past this is closed first. A single larger record still gets its segment.
@@ -12,32 +12,33 @@ pub struct Options {
     pub roll_period_ns: i64,
     /// Distance of entries in the sparse index.
     pub index_bytes: u64,
-    /// How much a sequential reader asks of the disk at once, after smaller reads at its start.
+    /// The read size of a sequential reader, after some smaller reads at its start.
     pub read_bytes: usize,
-    /// A large append also writes zeros up to the next multiple of this, over which the next one goes; a power of two,
-    /// 64 KiB at most, 0 = never. The page cache takes an aligned range in one piece and any other page by page.
+    /// A large append also writes zeros up to the next multiple of this, which later appends overwrite. A power of two
+    /// up to 64 KiB; 0 turns it off. The page cache takes an aligned range in one piece, and any other page by page.
     pub filler_bytes: u64,
-    /// Start of the generator of segment salts. Give each opening another number; tests give a fixed one.
+    /// Seed for the segment salts. Use a different value for each opening. Tests use a fixed one.
     pub salt_seed: u64,
-    /// How many versions are reserved on disk at a time, at least, so that none is assigned twice after a power loss
-    /// (see [`Wal::pad`](crate::Wal::pad)). 0 turns this off, for logs whose versions nobody sees before they are durable.
+    /// The smallest number of versions that is reserved on disk at a time, so that none is assigned twice after a power
+    /// loss (see [`Wal::pad`](crate::Wal::pad)). 0 turns this off, for logs whose versions are not visible before they
+    /// are durable.
     pub reserved_versions: u64,
-    /// A bug to plant, for tests that show that they would find it.
+    /// An injected bug, to show that the tests detect it.
     #[doc(hidden)]
     pub planted: Option<Planted>,
 }
 
-/// Bugs that a test plants.
+/// Bugs that tests can inject.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Planted {
-    /// Checksums of blocks start from 0 instead of the segment's own number.
+    /// Block checksums start from 0 instead of the segment's seed.
     UnseededCrc,
     /// Opening takes the end of a closed segment from its file, not from its successor.
     EndIgnored,
 }
 
-/// When a segment is closed. May be altered while the log is open.
+/// When a segment is closed. Can change while the log is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rolling {
     /// A segment that would grow past this is closed first. A single larger record still gets its segment.
@@ -48,12 +49,12 @@ pub struct Rolling {
 }
 
 impl Options {
-    /// What the checksums of a segment's blocks start from.
+    /// The initial value for the checksums of a segment's blocks.
     pub(crate) fn seed(&self, header: &SegmentHeader) -> u32 {
         if self.planted == Some(Planted::UnseededCrc) { 0 } else { header.seed() }
     }
 
-    /// Reserved versions to keep in hand for proposals in flight, so that their appends need not wait for the disk.
+    /// Spare reserved versions for proposals in flight, so that their appends need not wait for the disk.
     pub(crate) const fn version_headroom(&self) -> u64 {
         self.reserved_versions / 4
     }

@@ -1,4 +1,4 @@
-//! Reading: any number of readers beside one writer.
+//! Readers. Any number of them can run concurrently with the writer.
 
 use std::fmt;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use crate::shared::Shared;
 use crate::watermark::Passed;
 use crate::{LastRecord, Version};
 
-/// How often a reader looks again for a segment that vanished between finding and opening it.
+/// How often a reader retries when a segment is deleted between its lookup and its opening.
 const LOOKUPS_MAX: usize = 8;
 
 /// A cheap handle for reading a log from other threads.
@@ -28,8 +28,7 @@ impl WalReader {
         Self { shared }
     }
 
-    /// A reader that starts at `from`, which may also be the next version to be appended or a later one. The files are
-    /// first touched by [`Reader::next`].
+    /// A reader that starts at `from`, which need not be appended yet. It opens no file before [`Reader::next`].
     #[must_use]
     pub fn reader(&self, from: Version) -> Reader {
         Reader {
@@ -41,7 +40,7 @@ impl WalReader {
         }
     }
 
-    /// The record at `version`; none if it has not been appended yet. For several in a row use a [`Reader`].
+    /// The record at `version`, or `None` if it has not been appended yet. Use a [`Reader`] for consecutive records.
     ///
     /// # Errors
     /// As [`Reader::next`].
@@ -49,8 +48,8 @@ impl WalReader {
         self.reader(version).next()
     }
 
-    /// Term and time of the record at `version`, without reading its body; none if it has not been appended yet. Also
-    /// answers for the version just before the first that is left, as long as its successor's segment knows it.
+    /// Term and time of the record at `version`, without reading its body. `None` if it has not been appended yet. Also
+    /// works for the version just before the first one, if the first segment's header stores it.
     ///
     /// # Errors
     /// As [`Reader::next`].
@@ -73,7 +72,7 @@ impl WalReader {
         self.shared.next()
     }
 
-    /// Every version below this one is on disk for certain. Never above [`next_version`](Self::next_version).
+    /// Every version below this one is durable. Never above [`next_version`](Self::next_version).
     #[must_use]
     pub fn durable_next(&self) -> Version {
         self.shared.durable_next()
@@ -95,8 +94,8 @@ impl WalReader {
         overlap(&range).saturating_sub(self.shared.padding.read().iter().map(overlap).sum())
     }
 
-    /// The record before [`first_version`](Self::first_version), known after retention has deleted it or a reset named
-    /// it: Raft's last purged log id.
+    /// The record before [`first_version`](Self::first_version), known after retention or a reset. This is Raft's last
+    /// purged log id.
     #[must_use]
     pub fn before_first(&self) -> Option<LastRecord> {
         self.shared.segments().first().and_then(|segment| segment.header.before)
@@ -108,7 +107,7 @@ impl WalReader {
     /// As [`Reader::next`].
     pub fn version_at_time(&self, time_ns: i64) -> Result<Version> {
         let segments = self.shared.segments();
-        // A segment's successor knows the time of its last record: skip those that end too early.
+        // Each header stores the time of the previous segment's last record. Skip the segments that end too early.
         let ends = segments.iter().skip(1);
         let early =
             ends.take_while(|next| next.header.before.is_none_or(|last| last.time_ns < time_ns)).count();
@@ -123,18 +122,18 @@ impl WalReader {
     }
 }
 
-/// Reads records one after the other. Sees exactly the versions below the published
-/// [`next_version`](WalReader::next_version); at the end it answers `None` and goes on when more was appended.
+/// Reads records in order. It sees exactly the versions below the published [`next_version`](WalReader::next_version).
+/// At the end it returns `None`, and it continues after further appends.
 ///
-/// A reader in the middle of a segment that retention deletes finishes that segment. A reader that is past a point
-/// where the log is cut (Raft conflict) goes on at its version in the new history; readers that stay below the
-/// committed version never see that, since Raft cuts nothing committed.
+/// A reader in the middle of a segment that retention deletes finishes that segment. If the log is truncated (Raft
+/// conflict) before the reader's position, the reader continues at its version in the new history. That never affects
+/// readers below the committed version, because Raft never truncates committed records.
 pub struct Reader {
     shared: Arc<Shared>,
     at: Version,
     /// Boxed, because every record moves it out and back.
     position: Option<Box<Position>>,
-    /// Buffer of the position before a seek.
+    /// The read buffer from before a seek, kept for reuse.
     spare: ReadBuffer,
     may_map: bool,
 }
@@ -158,7 +157,7 @@ impl Reader {
         self.at
     }
 
-    /// Goes to another version.
+    /// Moves to `version`.
     pub fn seek(&mut self, version: Version) {
         if version != self.at {
             self.at = version;
@@ -176,11 +175,11 @@ impl Reader {
         }
     }
 
-    /// The next record; none at the end of what has been appended. Blocks for disk reads only.
+    /// The next record, or `None` at the end of the log. Blocks only for disk reads.
     ///
     /// # Errors
-    /// [`WalError::Purged`] if retention has deleted the version, I/O errors, damage, and kinds of a later release. The
-    /// reader stays where it is.
+    /// [`WalError::Purged`] if retention has deleted the version; I/O errors; damage; a record kind of a later release.
+    /// The reader keeps its position.
     #[allow(clippy::should_implement_trait, reason = "fallible, and not at its end after None")]
     #[inline]
     pub fn next(&mut self) -> Result<Option<Record>> {
@@ -197,7 +196,7 @@ impl Reader {
         })
     }
 
-    /// Passes the next record without reading its body.
+    /// Skips the next record without reading its body, and returns its identity.
     ///
     /// # Errors
     /// As [`next`](Self::next).
@@ -208,20 +207,20 @@ impl Reader {
         })
     }
 
-    /// Waits until there is something to read: at once, or with the append of the version that this reader stands at.
-    /// No wake-up is missed, and nothing polls.
+    /// Waits until the version at the reader's position has been appended. Misses no wake-up, and does not poll.
     pub fn ready(&self) -> Passed<'_> {
         self.shared.next.passed(self.at)
     }
 
-    /// Finds the block of the record at `self.at`, hands it to `take` and moves behind it.
+    /// Finds the block of the record at `self.at`, passes it to `take` and moves past it.
     #[inline]
     fn advance<T>(
         &mut self,
         take: impl FnOnce(&mut Position, &crate::cursor::Block, u64) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
         loop {
-            // First the version, then the end of the segment: what is published in the other order is then covered.
+            // Load the version before the segment's end. The writer publishes them in the opposite order, so the end
+            // covers the version.
             if self.at >= self.shared.next() {
                 return Ok(None);
             }
@@ -233,7 +232,7 @@ impl Reader {
             let offset = position.cursor.offset();
             let block = position.cursor.block(limit);
             let block = block.map_err(|stop| position.segment.stopped(stop, offset, self.at))?;
-            let Some(block) = block else { continue }; // cut meanwhile: look again
+            let Some(block) = block else { continue }; // truncated meanwhile: retry
             match block.header.what {
                 What::Unknown(kind) => return Err(position.segment.unknown_kind(&block, kind)),
                 What::Record { .. } if block.header.version == self.at => {
@@ -249,7 +248,7 @@ impl Reader {
         }
     }
 
-    /// Opens the segment of `self.at`, near that version. Uses the buffer of the position before.
+    /// Opens the segment of `self.at`, near that version. Reuses the previous position's buffer.
     #[cold]
     fn locate(&mut self, mut old: Option<Box<Position>>) -> Result<Box<Position>> {
         let mut tries = 0;

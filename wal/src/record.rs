@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::segment::Segment;
 use crate::{Kind, Result, Version};
 
-/// Names a schema: who owns it (a table, a super table; the log does not care) and which version of it.
+/// Identifies a schema by its owner and version. The owner, such as a table or a super table, is opaque to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SchemaKey {
     /// Id of the owner.
@@ -20,20 +20,20 @@ pub struct SchemaKey {
 pub struct SchemaBlock {
     /// The key.
     pub key: SchemaKey,
-    /// Whatever a reader needs to decode bodies that name this key.
+    /// The data that a reader needs to decode bodies with this key.
     pub bytes: Bytes,
 }
 
-/// A record to append. Its version follows from its place in the batch.
+/// A record to append. Its position in the batch determines its version.
 #[derive(Debug, Clone)]
 pub struct NewRecord {
     /// Raft term.
     pub term: u64,
     /// Receive time at the leader, nanoseconds since the epoch. Never below that of the record before it.
     pub time_ns: i64,
-    /// What the body is.
+    /// The type of the body.
     pub kind: Kind,
-    /// Free for the owner of the log; stored and handed back.
+    /// Opaque to the log, which stores and returns them.
     pub flags: u8,
     /// The body.
     pub body: Bytes,
@@ -51,7 +51,7 @@ pub struct Record {
     pub term: u64,
     /// Receive time at the leader, nanoseconds since the epoch.
     pub time_ns: i64,
-    /// What the body is.
+    /// The type of the body.
     pub kind: Kind,
     /// As appended.
     pub flags: u8,
@@ -59,13 +59,13 @@ pub struct Record {
     /// segment's mapping alive. To keep bodies for long, copy them or use [`Reader::unmapped`](crate::Reader::unmapped).
     pub body: Bytes,
     pub(crate) segment: Arc<Segment>,
-    /// Where the record starts in its segment.
+    /// Offset of the record in its segment.
     pub(crate) offset: u64,
 }
 
 impl Record {
-    /// The schema stored under `key` in this record's own segment; none if the writer did not name it there. Reads the
-    /// block from disk: keep what you decoded from it.
+    /// The schema stored under `key` in this record's segment, if any. Every call reads the block from disk, so cache
+    /// the decoded schema.
     ///
     /// # Errors
     /// I/O errors and damage of that block.

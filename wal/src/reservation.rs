@@ -1,4 +1,4 @@
-//! Version reservation: a version is never assigned twice, even if a power loss takes unsynced records away.
+//! Version reservation: a version is never assigned twice, even if a power loss destroys unsynced records.
 //!
 //! Readers see records before they are durable and keep their versions as offsets. The writer therefore reserves versions
 //! in the `end` file before it uses them. After an unclean stop, recovery pads the log with no-op records up to the
@@ -69,7 +69,7 @@ impl Reservation {
             || shared.next().0.saturating_add(records) < self.marker.limit.0
     }
 
-    /// Busy logs reserve much and sync seldom; quiet logs reserve little and need little padding.
+    /// Busy logs get large reservations, which need few syncs. Quiet logs get small ones, which need little padding.
     fn next_size(&self, shared: &Shared, now_ns: i64) -> u64 {
         let is_busy = now_ns.saturating_sub(self.reserved_ns) < TARGET_LIFETIME_NS;
         let versions = if is_busy { self.versions.saturating_mul(4) } else { self.versions / 2 };
@@ -109,8 +109,8 @@ impl Writer {
 }
 
 impl Wal {
-    /// Stops reserving versions and cancels pending padding. For a replicated log, whose records are durable before
-    /// anyone sees them, and which only its leader may extend.
+    /// Stops reserving versions and cancels pending padding. Use it for a replicated log: its records are durable
+    /// before consumers see them, and only its leader may extend it.
     pub fn suspend_reservation(&self) {
         let reservation = &mut self.writer.lock().reservation;
         reservation.is_suspended = true;
@@ -153,7 +153,8 @@ impl Wal {
         writer.sync(&self.shared)
     }
 
-    /// [Pads](Self::pad) the log up to `next`, whatever was reserved. For a restored log, whose original went on.
+    /// [Pads](Self::pad) the log up to `next`, regardless of the reservation. Use it for a restored log whose original
+    /// continued after the backup.
     ///
     /// # Errors
     /// As [`pad`](Self::pad).
@@ -173,7 +174,7 @@ impl Wal {
         reservation.store(&self.shared, marker)
     }
 
-    /// Gives back the unused part of the reservation at a clean stop, so that the next opening pads nothing.
+    /// Releases the unused part of the reservation at a clean stop, so that the next opening pads nothing.
     ///
     /// # Errors
     /// As [`sync`](Self::sync). The next opening then pads, which is harmless.
@@ -190,7 +191,8 @@ impl Wal {
     }
 }
 
-/// Adds `new`, merged with the ranges it overlaps: padding that a crash interrupted, or that a repair cut off.
+/// Adds `new` and merges it with overlapping ranges, which come from padding that a crash interrupted or a repair
+/// truncated.
 fn add_padding(padding: &mut Vec<Range<Version>>, mut new: Range<Version>) {
     while let Some(old) = padding.pop_if(|old| old.end > new.start) {
         new.start = new.start.min(old.start);

@@ -1,4 +1,4 @@
-//! Whether the log still begins where it should: the `retained` file against the first segment that is there.
+//! Reads and stores the `retained` file, and detects a missing first segment with it.
 
 use std::path::{Path, PathBuf};
 
@@ -13,24 +13,24 @@ pub(crate) fn path(dir: &Path) -> PathBuf {
     dir.join(FILE_NAME)
 }
 
-/// Notes, durably, that segments which begin below `first` may be gone. Before they are deleted.
+/// Durably records that segments starting below `first` may be missing. Call it before deleting them.
 pub(crate) fn store(disk: &dyn Disk, dir: &Path, first: Version) -> Result<()> {
     let path = path(dir);
     write_file_atomic(disk, &path, &retained::encode(first))
         .map_err(WalError::io("write retention marker", &path))
 }
 
-/// Takes the space that the next [`store`] needs, so that retention can make room on a full disk.
+/// Preallocates space for the next [`store`], so that retention can free space on a full disk.
 pub(crate) fn reserve(disk: &dyn Disk, dir: &Path) -> Result<()> {
     let path = path(dir);
     reserve_replacement(disk, &path, retained::BYTES).map_err(WalError::io("reserve space", &path))
 }
 
-/// Refuses a log that does not begin where a log was started, where a reset let it go on, or where retention left it:
-/// a segment before the first one has vanished. `first` is the first segment's header.
+/// Fails if a segment before the first one is missing. A log must begin with its original first segment, at a reset, or
+/// where retention left it. `first` is the first segment's header.
 pub(crate) fn check(disk: &dyn Disk, dir: &Path, first: Option<&SegmentHeader>) -> Result<()> {
     if first.is_some_and(|first| first.prev.is_none()) {
-        return Ok(()); // nothing was ever before it
+        return Ok(()); // It never had a predecessor.
     }
     let file = path(dir);
     let read = read_file(disk, &file).map_err(WalError::io("read", &file))?;

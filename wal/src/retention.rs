@@ -1,11 +1,11 @@
 //! Decides which sealed segments retention deletes.
 
-/// How long closed segments are kept. May be altered while the log is open.
+/// How long closed segments are kept. Can change while the log is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
-    /// Seconds that a segment is kept after it was closed; -1 for ever, 0 not at all.
+    /// Seconds that a segment is kept after it was closed. -1 keeps it forever, and 0 not at all.
     pub period_s: i64,
-    /// Above this total the oldest go, in KiB; 0 and -1: no limit.
+    /// The oldest segments are deleted while the log is larger than this, in KiB. 0 and -1 mean no limit.
     pub size_kb: i64,
 }
 
@@ -15,15 +15,15 @@ impl Default for Retention {
     }
 }
 
-/// A closed segment that nothing but retention holds back.
+/// A closed segment that may be deleted once it expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Candidate {
     pub(crate) bytes: u64,
     pub(crate) closed_ns: i64,
 }
 
-/// How many of `candidates`, oldest first, go. A candidate goes if the log is over its size limit, or if its period is
-/// over; everything before the last one that goes, goes too. `total_bytes` is the whole log, the open segment included.
+/// How many of `candidates` to delete, oldest first. A candidate expires if the log exceeds its size limit or its
+/// period is over. All candidates before an expired one are deleted too. `total_bytes` includes the open segment.
 pub(crate) fn count_expired(
     candidates: &[Candidate],
     total_bytes: u64,
@@ -78,9 +78,9 @@ mod tests {
             (0, 3600, 40, 0), // exactly at the limit
             (0, 3600, 39, 1), // over it: one is enough
             (0, 3600, 20, 2),
-            (0, 3600, 1, 3),  // the open one stays whatever the limit
-            (0, -1, 20, 2),   // size counts where the period is endless
-            (251, 50, 30, 2), // both: whichever takes more
+            (0, 3600, 1, 3),  // the open segment is never deleted
+            (0, -1, 20, 2),   // the size limit applies without a period
+            (251, 50, 30, 2), // both: the one that deletes more wins
             (151, 50, 1, 3),
         ] {
             assert_eq!(
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn everything_before_the_last_that_goes_goes_too() {
-        // The clock was set back between the first closing and the second.
+        // The clock was set back between the closing of the two segments.
         let closed = [500, 100].map(|s| Candidate { bytes: KB, closed_ns: s * S });
         assert_eq!(count_expired(&closed, 3 * KB, 200 * S, Retention { period_s: 50, size_kb: 0 }), 2);
     }

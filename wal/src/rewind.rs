@@ -1,5 +1,6 @@
-//! What moves the end of the log: a cut (Raft conflict), a reset (snapshot installed), healing after a failed sync.
-//! None of them truncates or overwrites a file; each starts a segment whose header says where the one before it ends.
+//! Operations that move the end of the log: truncation (Raft conflict), reset (snapshot installed), and healing after a
+//! failed sync. None of them shrinks or overwrites a file. Each starts a segment whose header stores the end of the
+//! previous one.
 
 use std::sync::Arc;
 
@@ -21,9 +22,9 @@ impl Wal {
     /// Removes all versions from `from` on. Durable when it returns.
     ///
     /// # Errors
-    /// [`WalError::Purged`] if `from` lies below the first version. After an I/O error
-    /// [`next_version`](Self::next_version) tells whether the versions are still there. If not, they are gone for
-    /// readers and appends, and the next append makes that durable; after a crash before it they may be back.
+    /// [`WalError::Purged`] if `from` is below the first version. After an I/O error,
+    /// [`next_version`](Self::next_version) shows whether the versions were removed. If so, readers and appends no
+    /// longer see them, and the next append makes the removal durable. A crash before that may bring them back.
     pub fn cut_from(&self, from: Version, now_ns: i64) -> Result<()> {
         let (_turn, mut writer) = self.lock_all();
         self.shared.check_writable()?;
@@ -37,12 +38,12 @@ impl Wal {
         writer.start_segment(&self.shared, now_ns)
     }
 
-    /// Empties the log and lets it go on at `next`, with `before` as the record that stands before it: a snapshot has
-    /// been installed. Durable when it returns.
+    /// Empties the log after a snapshot was installed. The log continues at `next`, and `before` is the preceding
+    /// record. Durable when it returns.
     ///
     /// # Errors
-    /// I/O errors. To readers and appends the log is reset all the same, and the next append tries again what failed;
-    /// after a crash before that, the old log may be back, whole.
+    /// I/O errors. Readers and appends still see the reset, and the next append retries the failed step. A crash before
+    /// that may bring back the whole old log.
     pub fn reset(&self, next: Version, before: Option<LastRecord>, now_ns: i64) -> Result<()> {
         let (_turn, mut writer) = self.lock_all();
         self.shared.check_writable()?;
@@ -57,9 +58,8 @@ impl Wal {
         writer.start_segment(&self.shared, now_ns)
     }
 
-    /// Makes a log writable again that a failed sync has made read-only: reads the records that are not known to be
-    /// durable, as far as the page cache has them, and stores them anew in another segment. Opening does the same if
-    /// the process ended before.
+    /// Makes the log writable again after a failed sync. Reads the records that are not known to be durable, as far as
+    /// the page cache has them, and rewrites them in a new segment. Opening does the same if the process stopped first.
     ///
     /// # Errors
     /// I/O errors; the log then stays read-only.
@@ -84,13 +84,13 @@ impl Wal {
     }
 
     fn lock_all(&self) -> (Option<Turn<'_>>, MutexGuard<'_, Writer>) {
-        // No sync serves this one.
+        // No sync covers this version, so the call always gets the permit.
         let turn = self.turns.take_unless(Version(u64::MAX), || false);
         (turn, self.writer.lock())
     }
 
-    /// Records from `from` on, the first with all schemas of its segment: which of them a later record needs is for its
-    /// owner to know.
+    /// Reads the records from `from` on. The first carries all schemas of its segment, because the log does not know
+    /// which ones a record needs.
     fn read_back(&self, from: Version) -> Result<Vec<NewRecord>> {
         let mut reader = self.reader(from);
         let mut records = Vec::new();
@@ -109,8 +109,8 @@ impl Wal {
 }
 
 impl Writer {
-    /// Moves the end of the log to `from`, in memory; the segment started next makes it durable. Nothing has changed if
-    /// this fails.
+    /// Moves the end of the log to `from` in memory. The next segment makes the change durable. Changes nothing on
+    /// failure.
     fn move_end(&mut self, shared: &Shared, from: Version) -> Result<()> {
         let segments = shared.segments();
         let kept = segments.partition_point(|segment| segment.first() <= from);
@@ -133,13 +133,13 @@ impl Writer {
         Ok(())
     }
 
-    /// Takes note of segments that are out of the log; whoever reads there looks its version up again.
+    /// Marks segments as removed from the log. Their readers look up their version again.
     fn supersede(&mut self, segments: &[Arc<Segment>]) {
         segments.iter().for_each(|segment| segment.publish_end(0));
         self.superseded.extend_from_slice(segments);
     }
 
-    /// Starts a segment that holds `records` from its beginning, in place of what the tail has behind `old_end`.
+    /// Starts a segment with `records`, which replace the tail's content after `old_end`.
     fn store_anew(
         &mut self,
         shared: &Shared,
@@ -167,7 +167,7 @@ impl Writer {
     }
 }
 
-/// The end that a segment has without `version` and what follows, and the record before that.
+/// The end of `segment` if it were truncated at `version`, and the last record before that version.
 pub(crate) fn end_before(segment: &Segment, version: Version) -> Result<(End, Option<LastRecord>)> {
     let start = match version.prev() {
         Some(before) => segment.start_near(before)?,

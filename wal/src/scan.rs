@@ -1,4 +1,4 @@
-//! Reads a segment from its start, for recovery and for `verify`, and judges what stopped it.
+//! Scans a segment for recovery and `verify`, and distinguishes a torn tail from damage.
 
 use crate::cursor::{Start, Stop};
 use crate::disk::DiskFile;
@@ -10,29 +10,29 @@ use crate::segment::Segment;
 use crate::writer::End;
 use crate::{LastRecord, Version};
 
-/// The unit in which a disk keeps or loses what was written to it.
+/// A disk writes a sector of this size atomically.
 const SECTOR: usize = 512;
 
-/// What a segment holds up to its end or its first block that is not intact.
+/// The result of scanning a segment up to its end or its first invalid block.
 pub(crate) struct Scan {
     pub(crate) end: End,
     pub(crate) next: Version,
     pub(crate) last: Option<LastRecord>,
     pub(crate) records: u64,
-    /// Everything below this was durable when the last block was written.
+    /// Every version below this one was durable when the last block was written.
     pub(crate) durable_next: Version,
     pub(crate) index: Index,
-    /// Why the scan ended before the limit; the place is `end.offset`.
+    /// Why the scan stopped at `end.offset`, before its limit.
     pub(crate) stopped: Option<Fault>,
 }
 
-/// Verifies blocks, headers and bodies, up to `limit`.
+/// Verifies the headers and bodies of all blocks up to `limit`.
 pub(crate) fn scan(segment: &Segment, index_bytes: u64, limit: u64) -> Result<Scan> {
     scan_below(segment, index_bytes, limit, Version(u64::MAX))
 }
 
-/// The same, up to the first record of version `below` or a later one: where the header that tells a segment's end is
-/// lost, what lies behind may have been cut off.
+/// Like [`scan`], but stops at the first record with version `below` or higher. If the header that stores the segment's
+/// end is lost, such records may have been truncated.
 pub(crate) fn scan_below(segment: &Segment, index_bytes: u64, limit: u64, below: Version) -> Result<Scan> {
     let mut cursor = segment.cursor(segment.start())?;
     let mut scan = Scan {
@@ -79,25 +79,25 @@ pub(crate) fn scan_below(segment: &Segment, index_bytes: u64, limit: u64, below:
     }
 }
 
-/// What stands behind the place where a scan of the last segment stopped.
+/// The content of the last segment after the offset where its scan stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Beyond {
-    /// Intact blocks there.
+    /// Number of intact blocks.
     pub(crate) blocks: u64,
-    /// Whether there is nothing but zeros that an append may have left behind its blocks: then nothing is torn.
+    /// Whether it is only the zero filler of an append, in which case nothing is torn.
     pub(crate) is_filler: bool,
-    /// Where the first of them stands.
+    /// Offset of the first intact block.
     first: Option<u64>,
-    /// Version after the last of them.
+    /// Version after the last intact record.
     pub(crate) next: Version,
-    /// Everything below this was durable when they were written.
+    /// Every version below this one was durable when these blocks were written.
     durable_next: Version,
 }
 
-/// Decides whether a crash explains where a scan of the *last* segment stopped. A crash may lose any sectors of any
-/// write since the last sync, and lost sectors of our files read as zeros, since nothing is ever written twice. So the
-/// tail is torn if nothing intact follows; or if all that follows was written before the damaged place was durable, and
-/// a lost sector is there to see. Anything else is damage.
+/// Decides whether a crash explains why a scan of the *last* segment stopped. A crash may lose any sectors written
+/// since the last sync. Lost sectors read as zeros, because data is never overwritten. So the tail is torn if no intact
+/// block follows. It is also torn if all following blocks were written before the bad block was durable, and a zeroed
+/// sector is visible. Anything else is damage.
 pub(crate) fn judge(segment: &Segment, scan: &Scan, fault: Fault, file_len: u64) -> Result<Beyond> {
     let at = scan.end.offset;
     let beyond = intact_behind(segment, scan, fault, file_len)?;
@@ -116,7 +116,7 @@ pub(crate) fn judge(segment: &Segment, scan: &Scan, fault: Fault, file_len: u64)
     Err(Damage { file: segment.path().to_path_buf(), offset: at, version: scan.next, what: fault }.into())
 }
 
-/// Looks for intact blocks behind the place where a scan stopped.
+/// Searches for intact blocks after the offset where a scan stopped.
 pub(crate) fn intact_behind(segment: &Segment, scan: &Scan, fault: Fault, file_len: u64) -> Result<Beyond> {
     let at = scan.end.offset;
     let mut cursor = segment.cursor(Start { offset: at, version: None, chain: None, bytes: 0 })?;
@@ -153,7 +153,7 @@ pub(crate) fn intact_behind(segment: &Segment, scan: &Scan, fault: Fault, file_l
     Ok(beyond)
 }
 
-/// Whether no header was ever written at `from`, or a sector's share of `from..to` is all zeros.
+/// Whether the header at `from` is all zeros, or the part of any sector within `from..to` is.
 fn shows_lost_write(file: &dyn DiskFile, from: u64, to: u64) -> std::io::Result<bool> {
     let mut buf = [0; SECTOR];
     let mut is_zero = |from: u64, to: u64| {
@@ -174,7 +174,7 @@ fn shows_lost_write(file: &dyn DiskFile, from: u64, to: u64) -> std::io::Result<
     Ok(false)
 }
 
-/// Whether the file holds nothing but zeros, or nothing.
+/// Whether the file is empty or all zeros.
 pub(crate) fn is_blank(file: &dyn DiskFile) -> std::io::Result<bool> {
     is_zero(file, 0, file.len()?)
 }

@@ -1,4 +1,4 @@
-//! One segment as readers see it: a file that only grows, up to a published end.
+//! A segment as readers see it: an append-only file, readable up to a published end.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::format::{BadHeader, FORMAT_VERSION};
 use crate::index::Index;
 use crate::{Options, SchemaKey, Version};
 
-/// Schema blocks are small: no need to read far ahead.
+/// Schema blocks are small, so they need little read-ahead.
 const SCHEMA_READ_BYTES: usize = 4096;
 
 /// An idle segment may keep an index of this size in memory.
@@ -30,15 +30,15 @@ pub(crate) struct Segment {
     pub(crate) seed: u32,
     index_bytes: u64,
     read_bytes: usize,
-    /// Cleared when looking from outside: then nothing is written, not even a missing index.
+    /// False for the inspection tools, which write nothing, not even a missing index.
     keeps_index: bool,
-    /// Byte after the last block that readers may see. Grows with appends; a cut lowers it.
+    /// Offset after the last block that readers may see. Appends raise it, and a truncation lowers it.
     end: AtomicU64,
-    /// None until it is needed: an idle segment costs no memory for it.
+    /// Loaded on demand, so that an idle segment uses no memory for it.
     index: RwLock<Option<Index>>,
-    /// Whether somebody looked at the index since it was last asked about.
+    /// Whether the index was used since the last `unload_unused_index`.
     index_used: AtomicBool,
-    /// Open while somebody reads or writes: an idle segment costs no handle.
+    /// Open only while a reader or the writer holds it, so that an idle segment uses no handle.
     file: Mutex<Option<Weak<dyn DiskFile>>>,
 }
 
@@ -66,7 +66,7 @@ impl Segment {
         }
     }
 
-    /// The same, never writing anything.
+    /// Prevents the segment from writing its index file.
     pub(crate) fn read_only(mut self) -> Self {
         self.keeps_index = false;
         self
@@ -89,7 +89,6 @@ impl Segment {
         self.end.store(end, Ordering::Release);
     }
 
-    /// Gives the segment an index that was built along the way.
     /// Whether its index is in memory.
     pub(crate) fn has_index(&self) -> bool {
         self.index.read().is_some()
@@ -99,13 +98,13 @@ impl Segment {
         *self.index.write() = Some(index);
     }
 
-    /// Shares a handle that is open anyway.
+    /// Lets readers use a handle that is already open.
     pub(crate) fn share_file(&self, file: &Arc<dyn DiskFile>) {
         *self.file.lock() = Some(Arc::downgrade(file));
     }
 
-    /// The file, opened unless it is open. Fails with `NotFound` if the segment has been deleted, or replaced by
-    /// another of the same name.
+    /// The file, opened if necessary. Fails with `NotFound` if the segment has been deleted, or replaced by another of
+    /// the same name.
     pub(crate) fn file(&self) -> Result<Arc<dyn DiskFile>> {
         let mut known = self.file.lock();
         if let Some(file) = known.as_ref().and_then(Weak::upgrade) {
@@ -126,7 +125,7 @@ impl Segment {
         Start { offset: HEADER_BYTES as u64, version: Some(self.first()), chain: Some(self.seed), bytes: 0 }
     }
 
-    /// The nearest known place at or before `version`.
+    /// The nearest indexed position at or before `version`.
     pub(crate) fn start_near(&self, version: Version) -> Result<Start> {
         if version <= self.first() {
             return Ok(self.start());
@@ -137,7 +136,7 @@ impl Segment {
         Ok(Start { offset: entry.offset, version: Some(entry.version), chain: None, bytes })
     }
 
-    /// The nearest known version whose record is older than `time_ns`.
+    /// The last indexed version whose record is older than `time_ns`, or the segment's first version.
     pub(crate) fn version_before_time(&self, time_ns: i64) -> Result<Version> {
         let entry = self.with_index(|index| index.before_time(time_ns))?;
         Ok(entry.map_or(self.first(), |e| e.version))
@@ -151,7 +150,8 @@ impl Segment {
     pub(crate) fn schema(&self, key: SchemaKey) -> Result<Option<Bytes>> {
         let Some(offset) = self.with_index(|index| index.schema_offset(key))? else { return Ok(None) };
         let file = self.file()?;
-        // Not the published end: a record that was cut meanwhile still has its schema.
+        // Use the file size and not the published end, so that a record that was truncated meanwhile still finds its
+        // schema.
         let limit = file.len().map_err(WalError::io("read segment", &self.path))?;
         let mut cursor = Cursor::new(
             file,
@@ -170,7 +170,7 @@ impl Segment {
         self.with_index(Index::schema_keys)
     }
 
-    /// Runs `look` on the index, loading or rebuilding it first if need be.
+    /// Runs `read` on the index, loading or rebuilding it first if necessary.
     pub(crate) fn with_index<T>(&self, look: impl FnOnce(&Index) -> T) -> Result<T> {
         self.index_used.store(true, Ordering::Relaxed);
         if let Some(index) = &*self.index.read() {
@@ -187,28 +187,28 @@ impl Segment {
                 }
             };
             let mut known = self.index.write();
-            // Appends note their blocks in the index that is here. One that was loaded before them is too old.
+            // Appends update only an installed index. If the end moved while this one was loading, it is stale.
             if known.is_some() || self.end() == end {
                 return Ok(look(known.get_or_insert(loaded)));
             }
         }
     }
 
-    /// Drops the index of a segment that is idle, unless it is small. The next look loads it.
+    /// Unloads the index of an idle segment, unless it is small. The next use loads it again.
     pub(crate) fn rest_index(&self) {
         if self.index.read().as_ref().is_some_and(|index| index.bytes() > INDEX_KEPT_BYTES) {
             self.close_index();
         }
     }
 
-    /// Drops the index of a closed segment if nobody has looked at it since the last call.
+    /// Unloads the index of a closed segment if it was not used since the last call.
     pub(crate) fn forget_index(&self) {
         if !self.index_used.swap(false, Ordering::Relaxed) && self.index.read().is_some() {
             *self.index.write() = None;
         }
     }
 
-    /// Notes blocks that were appended. Called before they are published.
+    /// Adds appended blocks to the index. Call it before they are published.
     pub(crate) fn index_blocks(&self, blocks: &[Block]) {
         let mut index = self.index.write();
         if let Some(index) = &mut *index {
@@ -216,15 +216,14 @@ impl Segment {
         }
     }
 
-    /// Makes the index fit a lowered end.
+    /// Removes the index entries at and after `end`.
     pub(crate) fn cut_index(&self, end: u64) {
         if let Some(index) = &mut *self.index.write() {
             index.cut(end);
         }
     }
 
-    /// Writes the index beside a segment that is closed, and drops it from memory. Failure costs no more than building
-    /// it again some day.
+    /// Writes the index file of a closed segment and unloads the index. After a failure it is rebuilt when needed.
     pub(crate) fn close_index(&self) {
         let index = self.index.write().take();
         if let Some(index) = index {
@@ -258,7 +257,7 @@ impl Segment {
         }
     }
 
-    /// Writes without syncing: a crash leaves an index that fails its checksum, and that is built again.
+    /// Writes without syncing. An index that a crash damaged fails its checksum and is rebuilt.
     fn store_index(&self, index: &Index, end: u64) {
         if !self.keeps_index {
             return;
@@ -274,7 +273,7 @@ impl Segment {
         }
     }
 
-    /// The error for a walk that stopped at `offset`, where `version` was expected.
+    /// The error for a cursor that failed at `offset`, where `version` was expected.
     pub(crate) fn stopped(&self, stop: Stop, offset: u64, version: Version) -> WalError {
         match stop {
             Stop::Io(source) => WalError::io("read segment", &self.path)(source),

@@ -1,4 +1,4 @@
-//! What the writer and the readers of one log share. The writer publishes; readers never wait for it.
+//! State shared by the writer and the readers of one log. The writer publishes changes, and readers never wait for it.
 
 use std::io::ErrorKind;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use crate::segment::Segment;
 use crate::watermark::Watermark;
 use crate::{Options, Version};
 
-/// A file of this name says that a sync failed here: what the page cache holds may not be on disk.
+/// Name of the file that records a failed sync: data in the page cache may not be on disk.
 pub(crate) const DOUBT_MARK: &str = "sync-failed";
 
 #[derive(Debug)]
@@ -23,15 +23,16 @@ pub(crate) struct Shared {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) options: Options,
-    /// In order of versions. Locked only to copy or to exchange the pointer.
+    /// In version order. Locked only to clone or replace the pointer.
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
-    /// Version of the next append. Stored after the bytes and ends that it covers, loaded before them.
+    /// Version of the next append. The writer stores it after the bytes and segment ends that it covers; readers load
+    /// it before them.
     pub(crate) next: Watermark,
     durable_next: AtomicU64,
     poisoned: AtomicBool,
     /// Ranges that recovery filled with no-op records, in ascending order.
     pub(crate) padding: RwLock<Vec<Range<Version>>>,
-    /// Held through an fsync and no lock taken under it.
+    /// Held during an fsync. No other lock is taken while it is held.
     pub(crate) fsync: Mutex<()>,
     pub(crate) appended_records: Counter,
     pub(crate) appended_bytes: Counter,
@@ -108,8 +109,8 @@ impl Shared {
         if self.is_poisoned() { Err(WalError::Poisoned { dir: self.dir.clone() }) } else { Ok(()) }
     }
 
-    /// Removes a segment's files, durably. In this order and one by one: a crash may leave an index without its
-    /// segment, which the next opening tidies, but never a hole between segments.
+    /// Durably removes a segment file, then its index. A crash may leave an index without a segment, which the next
+    /// opening removes. Deleting segments one at a time never leaves a gap between them.
     pub(crate) fn delete(&self, segment: &Segment) -> Result<()> {
         self.delete_file(segment.path())?;
         let index = segment.index_path();
@@ -121,7 +122,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Removes a file, durably; also if an earlier try removed it but failed to make that durable.
+    /// Durably removes a file. Also succeeds if an earlier attempt removed it but failed to sync the directory.
     pub(crate) fn delete_file(&self, path: &Path) -> Result<()> {
         match self.disk.remove(path) {
             Err(e) if e.kind() == ErrorKind::NotFound => {}
@@ -130,9 +131,9 @@ impl Shared {
         self.disk.sync_dir(&self.dir).map_err(WalError::io("sync directory", &self.dir))
     }
 
-    /// Leaves word for the next process, should this one end before the log is healed. The name alone is the word, and
-    /// it is not synced: it is needed for as long as the page cache lasts that it warns of, and no longer. The disk is in
-    /// trouble, so the less is asked of it the better; this may fail too.
+    /// Records a failed sync for the next process, in case this one stops before the log is healed. The file is empty
+    /// and not synced: it matters only while the page cache survives, and a failing disk should get as little work as
+    /// possible. Creating it may fail too.
     pub(crate) fn leave_doubt_mark(&self) {
         if let Err(error) = self.disk.create(&self.dir.join(DOUBT_MARK)) {
             tracing::error!(dir = %self.dir.display(), %error, "cannot create the sync-failed marker");
@@ -143,12 +144,12 @@ impl Shared {
         self.delete_file(&self.dir.join(DOUBT_MARK))
     }
 
-    /// Whether `segment` has a successor. It is then never appended to again, not even after a cut.
+    /// Whether `segment` has a successor. It is then never appended to again, even after a truncation.
     pub(crate) fn is_sealed(&self, segment: &Segment) -> bool {
         self.segments.read().last().is_some_and(|last| last.first() > segment.first())
     }
 
-    /// The segment that holds `version`, or would.
+    /// The segment whose range includes `version`, which need not be appended yet.
     pub(crate) fn segment_of(&self, version: Version) -> Result<Arc<Segment>> {
         let segments = self.segments();
         let after = segments.partition_point(|segment| segment.first() <= version);

@@ -1,5 +1,5 @@
-//! What [`watermark`](crate::watermark) and [`turn`](crate::turn) synchronise with. Their tests put the types of a model
-//! checker in its place.
+//! The synchronization primitives of [`watermark`](crate::watermark) and [`sync_queue`](crate::sync_queue). Their tests
+//! substitute loom's types.
 
 pub(crate) use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 pub(crate) use std::thread::{Thread, current as current_thread, park};

@@ -1,6 +1,6 @@
-//! Whose turn it is to sync: one at a time. A sync wakes those whom it served and hands the turn to one of the others; the
-//! rest sleep on, since a wake-up for nothing costs as much as the fsync of a fast disk. It stands alone for the same
-//! reason as [`watermark`](crate::watermark).
+//! Group commit: one thread syncs at a time. It then wakes the waiters that its fsync covered, and passes the permit to
+//! one of the rest. The others keep sleeping, because a needless wake-up costs as much as an fsync on a fast disk. Like
+//! [`watermark`](crate::watermark), this file is self-contained so that tests can compile it against loom.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ struct Queue {
 }
 
 struct Waiter {
-    /// Up to where (not included) the log is to be durable.
+    /// The waiter needs every version below this one to be durable.
     wanted: Version,
     thread: Thread,
     told: AtomicUsize,
@@ -33,7 +33,7 @@ impl Waiter {
     }
 }
 
-/// Holds the turn while it lives.
+/// The right to sync. Dropping it passes it to the next waiter.
 pub(crate) struct Turn<'a> {
     turns: &'a Turns,
     served: Option<Version>,
@@ -44,8 +44,8 @@ impl Turns {
         Self(Mutex::new(Queue { is_taken: false, waiting: VecDeque::new() }))
     }
 
-    /// Waits for the turn; none if meanwhile a turn has [served](Turn::serve) `wanted`, or `is_done` says that it is not
-    /// needed any more.
+    /// Waits for the permit. Returns `None` if another sync has [covered](SyncPermit::complete) `wanted` meanwhile, or
+    /// if `is_done` returns true.
     pub(crate) fn take_unless(&self, wanted: Version, is_done: impl Fn() -> bool) -> Option<Turn<'_>> {
         if is_done() {
             return None;
@@ -59,12 +59,12 @@ impl Turns {
                 }
             }
         }
-        // Held from here on: dropped, it goes to the next one.
+        // Create the permit before the check, so that dropping it passes it on.
         let turn = Turn { turns: self, served: None };
         (!is_done()).then_some(turn)
     }
 
-    /// Takes the turn if it is free (then there is nothing to wait for), else stands in line for it.
+    /// Takes the permit and returns `None` if it is free. Otherwise adds a waiter to the queue.
     fn join(&self, wanted: Version) -> Option<Arc<Waiter>> {
         let mut queue = self.0.lock();
         if !queue.is_taken {
@@ -78,7 +78,7 @@ impl Turns {
 }
 
 impl Turn<'_> {
-    /// Ends it: the log is durable up to `next`, not included.
+    /// Releases the permit after a successful sync: every version below `next` is durable.
     pub(crate) fn serve(mut self, next: Version) {
         self.served = Some(next);
     }
@@ -95,7 +95,7 @@ impl Drop for Turn<'_> {
             queue.is_taken = leader.is_some();
             (served, leader)
         };
-        // The leader first: the disk is idle until it runs.
+        // Wake the leader first, because the disk is idle until it runs.
         leader.iter().for_each(|waiter| waiter.tell(LEAD));
         served.iter().for_each(|waiter| waiter.tell(SERVED));
     }

@@ -1,4 +1,4 @@
-//! Looking at logs from outside: what `wal verify` and `wal dump` print. Reads only, and may run beside a live server.
+//! Checks log files for `wal verify`. It only reads, so it can run while a server has the log open.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use crate::find::{Found, Opened, find};
 use crate::open::check_link;
 use crate::scan::judge;
 
-/// What is in one segment.
+/// The result of verifying one segment.
 #[derive(Debug)]
 pub struct SegmentReport {
     /// The file.
     pub file: PathBuf,
-    /// Version of its first record, as its name says.
+    /// Version of its first record, from the file name.
     pub first: Version,
     /// Version after its last intact record.
     pub next: Version,
@@ -23,44 +23,44 @@ pub struct SegmentReport {
     pub records: u64,
     /// Bytes up to the end of the last intact record.
     pub bytes: u64,
-    /// Bytes of the file.
+    /// Size of the file.
     pub file_bytes: u64,
-    /// Whether all is well.
+    /// Whether it is intact.
     pub state: SegmentState,
 }
 
-/// Whether all is well with a segment.
+/// The condition of a segment.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum SegmentState {
     /// Everything up to its logical end is intact.
     Intact,
-    /// The last segment of a log, without content: the next opening removes it.
+    /// A trailing segment without content. The next opening removes it.
     Blank,
-    /// Taken out of the log by a cut or a reset, its file not removed yet: the next opening does.
+    /// Removed from the log by a truncation or a reset. The next opening deletes the file.
     Superseded,
-    /// The last segment of a log, ending in bytes that a crash, or an append under way, explains. The next opening cuts
-    /// them.
+    /// The last segment ends in an incomplete write, from a crash or an append in progress. The next opening discards
+    /// it.
     TornTail {
-        /// How many.
+        /// Size of the incomplete write.
         bytes: u64,
     },
-    /// Not what was written, or not readable.
+    /// Damaged or unreadable.
     Bad(WalError),
 }
 
 impl SegmentState {
-    /// Whether this is damage, as against what follows from a crash.
+    /// Whether this is damage, as opposed to the normal result of a crash.
     #[must_use]
     pub fn is_bad(&self) -> bool {
         matches!(self, Self::Bad(_))
     }
 }
 
-/// Verifies every record of a segment, of a log's folder, or of all logs in a tree of folders.
+/// Verifies every record of a segment, of a log's directory, or of all logs in a directory tree.
 ///
 /// # Errors
-/// I/O errors of listing folders; whatever is wrong with a segment is in its report.
+/// I/O errors from listing directories. Errors of a segment are in its report.
 pub fn verify(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<SegmentReport>> {
     let mut reports = Vec::new();
     for log in find(&**disk, path)? {
@@ -75,7 +75,7 @@ pub fn verify(disk: &Arc<dyn Disk>, path: &Path) -> Result<Vec<SegmentReport>> {
     Ok(reports)
 }
 
-/// What is told of a segment that should be there.
+/// The report for a missing segment.
 fn missing(fault: WalError) -> SegmentReport {
     let (file, first) = match &fault {
         WalError::Damaged(damage) => (damage.file.clone(), damage.version),
@@ -93,7 +93,7 @@ fn missing(fault: WalError) -> SegmentReport {
     }
 }
 
-/// None if the segment is gone: retention was faster.
+/// Returns `None` if retention has deleted the segment meanwhile.
 pub(crate) fn verify_segment(disk: &Arc<dyn Disk>, found: &Found) -> Option<SegmentReport> {
     let mut report = SegmentReport {
         file: found.path(),

@@ -1,6 +1,5 @@
-//! The hand-over between whoever publishes a position and those who wait for it: "nothing new, so park" against
-//! "published, so wake". It stands alone so that a model checker can run through every order of the two
-//! (`wal/tests/it/handover.rs` compiles this file against loom).
+//! Wakes tasks that wait for a published position, without losing a wake-up when publishing races with parking. This
+//! file is self-contained, so that `wal/tests/it/handover.rs` can compile it against loom and check every interleaving.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,11 +10,11 @@ use std::task::{Context, Poll, Waker};
 use super::Version;
 use super::sync::{AtomicU64, AtomicUsize, Mutex, Ordering, fence};
 
-/// A position that one side moves and any number of tasks wait for. Publishing takes no lock while nobody waits, so
-/// waiting costs an appender nothing before somebody does; and whoever waits is woken, never polls.
+/// A position that one side sets and any number of tasks wait for, without polling. Setting it takes no lock while no
+/// task waits.
 pub struct Watermark {
     at: AtomicU64,
-    /// How many wait. Looked at without the lock.
+    /// Number of waiters. Read without the lock.
     parked: AtomicUsize,
     waiting: Mutex<Waiting>,
 }
@@ -23,12 +22,12 @@ pub struct Watermark {
 #[derive(Default)]
 struct Waiting {
     tickets: u64,
-    /// By ticket: above which position to wake whom.
+    /// For each ticket, a waker and the position that the watermark must exceed.
     wakers: BTreeMap<u64, (u64, Waker)>,
 }
 
 impl Watermark {
-    /// A mark that stands at `at`.
+    /// A watermark at `at`.
     #[must_use]
     pub fn new(at: Version) -> Self {
         Self {
@@ -38,17 +37,17 @@ impl Watermark {
         }
     }
 
-    /// Where it stands. What was written before it was moved there can be seen.
+    /// The current position. All writes that preceded setting it are visible to the caller.
     #[must_use]
     #[inline]
     pub fn get(&self) -> Version {
         Version(self.at.load(Ordering::Acquire))
     }
 
-    /// Moves it, forwards or (a cut) backwards, and wakes who waits for that.
+    /// Moves the position forwards, or backwards after a truncation, and wakes the waiters that it has passed.
     pub fn set(&self, to: Version) {
         self.at.store(to.0, Ordering::Release);
-        // With the fence in `poll`: either this sees that somebody has parked, or they see where the mark is now.
+        // Pairs with the fence in `poll`: either this thread sees the waiter, or the waiter sees the new position.
         fence(Ordering::SeqCst);
         if self.parked.load(Ordering::Relaxed) > 0 {
             self.wake();
@@ -68,7 +67,7 @@ impl Watermark {
         woken.into_iter().for_each(Waker::wake);
     }
 
-    /// Waits until the mark stands above `version`. Safe to drop and to call again.
+    /// Waits until the position is above `version`. Cancel safe.
     pub fn passed(&self, version: Version) -> Passed<'_> {
         Passed { mark: self, above: version.0, ticket: None }
     }

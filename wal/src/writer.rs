@@ -1,4 +1,4 @@
-//! The appending side: one open segment at the end of the log, and how the next one is started.
+//! The writer: appends to the last segment, and starts new segments.
 
 use std::io::IoSlice;
 use std::sync::Arc;
@@ -18,30 +18,30 @@ use crate::segment::Segment;
 use crate::shared::Shared;
 use crate::{LastRecord, Rolling, Version};
 
-/// Disk space is taken in steps of this.
+/// Disk space is preallocated in multiples of this.
 const RESERVE_BYTES: u64 = 1 << 20;
 
-/// What stands behind the blocks of a large append.
+/// The zeros that follow the blocks of a large append.
 static FILLER: [u8; FILLER_BYTES_MAX] = [0; FILLER_BYTES_MAX];
 
-/// State of the one writer. Owned by whoever holds the log's writer lock.
+/// State that the writer lock protects.
 pub(crate) struct Writer {
-    /// The last segment; none in a log that never had one.
+    /// The last segment. `None` if the log never had one.
     pub(crate) tail: Option<Tail>,
-    /// The last record of the log, also if it is no longer there.
+    /// The last record of the log, even if it has been deleted.
     pub(crate) last: Option<LastRecord>,
-    /// Segments that retention took out of the log and whose files are still to be deleted, oldest first.
+    /// Segments that retention removed from the log and whose files still exist, oldest first.
     pub(crate) expired: Vec<Arc<Segment>>,
-    /// What the `retained` file is known to say: where the log may begin.
+    /// The first version that is known to be stored in the `retained` file.
     pub(crate) retained: Version,
-    /// Whether there is room for the next `retained` file.
+    /// Whether space is preallocated for the next `retained` file.
     pub(crate) retained_reserved: bool,
-    /// Segments that a cut or a reset took out of the log. Their files go once the segment is there that supersedes
-    /// them.
+    /// Segments that a truncation or a reset removed from the log. Their files are deleted once the segment that
+    /// supersedes them exists.
     pub(crate) superseded: Vec<Arc<Segment>>,
-    /// Whether the next version is fixed though there is no segment: a reset said so.
+    /// Whether a reset has fixed the next version, even if there is no segment.
     pub(crate) anchored: bool,
-    /// Number of the next segment.
+    /// Sequence number of the next segment.
     pub(crate) sequence: u64,
     pub(crate) reservation: Reservation,
     pub(crate) salts: Salts,
@@ -52,22 +52,23 @@ pub(crate) struct Writer {
 /// The last segment.
 pub(crate) struct Tail {
     pub(crate) segment: Arc<Segment>,
-    /// Open while the log is written to: it also serves the readers.
+    /// Open while the log is being written. Readers share the handle.
     pub(crate) file: Option<Arc<dyn DiskFile>>,
-    /// Whether it was written to since the log was last asked to rest.
+    /// Whether the file was used since the last [`Wal::rest`](crate::Wal::rest).
     pub(crate) used: bool,
     pub(crate) end: End,
-    /// Cleared by a failed write and by a cut: bytes behind the end are then not ours to write over.
+    /// Whether it accepts appends. Cleared by a failed write or a truncation, because the bytes after the end must not
+    /// be overwritten.
     pub(crate) open: bool,
-    /// How many bytes of the file have disk space for certain.
+    /// Length of the file's prefix that is known to have disk space.
     pub(crate) reserved: u64,
-    /// Size of the file as far as we know. Behind the end it holds zeros up to here.
+    /// The last known file size. The bytes between `end` and this size are zeros.
     pub(crate) file_len: u64,
-    /// The next version when the blocks last passed a multiple of the filler's step.
+    /// The log's next version when an append last crossed a multiple of `filler_bytes`.
     pub(crate) last_step: Version,
 }
 
-/// Where the blocks of a segment end, and what the next one continues.
+/// The end of a segment's blocks, and the CRC that the next block chains to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct End {
     pub(crate) offset: u64,
@@ -85,13 +86,13 @@ impl End {
 }
 
 impl Tail {
-    /// Whether it has no record; a crash may have left schema blocks. `next` is the log's next version.
+    /// Whether it has no record. It may still have schema blocks from a crash. `next` is the log's next version.
     pub(crate) fn is_empty(&self, next: Version) -> bool {
         self.segment.first() == next
     }
 
-    /// What the header of a segment that starts at `next`, if this one ends at `end`, says of its predecessor. An empty
-    /// tail is replaced by its successor, which has the same name.
+    /// The predecessor link for a new segment that starts at `next`, if this one ends at `end`. A new segment replaces
+    /// an empty tail, which has the same name, and inherits its link.
     pub(crate) fn prev(&self, end: End, next: Version) -> Option<PrevSegment> {
         if self.is_empty(next) {
             return self.segment.header.prev;
@@ -106,12 +107,12 @@ impl Tail {
 }
 
 impl Tail {
-    /// A tail that goes on at `end`, before `next`, with a file of `file_len` bytes.
+    /// A tail that continues at `end` with version `next`, in a file of `file_len` bytes.
     pub(crate) fn new(segment: Arc<Segment>, end: End, file_len: u64, next: Version) -> Self {
         Self { segment, file: None, used: false, end, open: true, reserved: 0, file_len, last_step: next }
     }
 
-    /// The file, opened unless it is open.
+    /// The file, opened if necessary.
     pub(crate) fn file(&mut self, shared: &Shared) -> Result<Arc<dyn DiskFile>> {
         self.used = true;
         if let Some(file) = &self.file {
@@ -122,12 +123,12 @@ impl Tail {
         Ok(Arc::clone(self.file.insert(file)))
     }
 
-    /// Takes disk space for the first `wanted` bytes.
+    /// Preallocates the first `wanted` bytes.
     fn reserve(&mut self, shared: &Shared, wanted: u64) -> Result<()> {
         if wanted <= self.reserved {
             return Ok(());
         }
-        // Some more, so that not every small write asks the file system.
+        // Round up, so that most small writes need no system call.
         let wanted = wanted.checked_next_multiple_of(RESERVE_BYTES).unwrap_or(wanted);
         let reserved = self.file(shared)?.reserve(wanted);
         reserved.map_err(WalError::io("reserve space", self.segment.path()))?;
@@ -135,7 +136,7 @@ impl Tail {
         Ok(())
     }
 
-    /// Gives back space taken ahead. Nothing depends on it.
+    /// Frees preallocated space. A failure is harmless.
     fn release(&mut self) {
         let Some(file) = self.file.as_ref().filter(|_| self.reserved > self.end.offset) else { return };
         if let Err(error) = file.release() {
@@ -144,18 +145,18 @@ impl Tail {
         self.reserved = 0;
     }
 
-    /// Closes the file and lets go of the index. For a tail that is durable: what an fsync through another handle may
-    /// not tell of is then behind us.
+    /// Closes the file and unloads a large index. Call it only when the tail is durable: an fsync on a new handle may
+    /// not report earlier write errors.
     fn rest(&mut self) {
         self.release();
         self.file = None;
         self.segment.rest_index();
     }
 
-    /// Zeros to write behind a batch of `bytes`, up to a round place; the next ones go over them. The page cache takes
-    /// what reaches to a round place in one piece, and what ends anywhere page by page (decision 10). Only where space is
-    /// certain, so that the zeros never cost a batch its place, and while the owner does not sync with every step, which
-    /// would store the zeros too.
+    /// The zeros to write after a batch of `bytes`, up to an aligned offset. Later appends overwrite them. The page
+    /// cache takes a write with an aligned end in one piece, and any other page by page (decision 10). Returns no zeros
+    /// if their space cannot be preallocated, so that they never make a batch fail, or if the log was synced since the
+    /// last step, because frequent syncs would write the zeros to disk too.
     fn filler(&mut self, shared: &Shared, bytes: u64) -> &'static [u8] {
         let step = shared.options.filler_bytes.min(FILLER_BYTES_MAX as u64);
         let end = self.end.offset.saturating_add(bytes);
@@ -176,7 +177,7 @@ impl Tail {
 }
 
 impl Writer {
-    /// Whether a batch of `bytes` belongs into another segment than the last.
+    /// Whether a batch of `bytes` needs a new segment.
     pub(crate) fn must_roll(&self, shared: &Shared, bytes: u64, now_ns: i64) -> bool {
         let Some(tail) = self.tail.as_ref().filter(|tail| tail.open) else { return true };
         let full = tail.end.offset.saturating_add(bytes) > self.rolling.segment_bytes_max;
@@ -201,8 +202,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Closes the last segment and starts the one of `shared.next()`. Closed segments are durable: only the last
-    /// segment of a log can ever be torn.
+    /// Closes the last segment and starts a new one at `shared.next()`. Closed segments are durable, so only the last
+    /// segment of a log can be torn.
     pub(crate) fn start_segment(&mut self, shared: &Shared, now_ns: i64) -> Result<()> {
         self.sync(shared)?;
         let prev = self.tail.as_ref().and_then(|tail| tail.prev(tail.end, shared.next()));
@@ -231,7 +232,7 @@ impl Writer {
         }
     }
 
-    /// Makes a segment file with `blocks` in it, durably, under its final name: whoever sees the name sees all of it.
+    /// Durably creates a segment file that contains `blocks`. It gets its final name only when it is complete.
     pub(crate) fn create(
         &mut self,
         shared: &Shared,
@@ -249,8 +250,8 @@ impl Writer {
             Ok(file)
         });
         let file = written.map_err(WalError::io("start segment", &path))?;
-        // Should this fail half way, the name may be there and say that the log goes on in it. So nothing more is
-        // written to the segment before it; the next one takes the name, or supersedes what has it.
+        // If the rename fails halfway, the new file may exist and continue the log. So the previous segment takes no
+        // more appends, and the next segment replaces or supersedes that file.
         if let Some(tail) = &mut self.tail {
             tail.open = false;
         }
@@ -263,7 +264,7 @@ impl Writer {
         Ok(file)
     }
 
-    /// Makes a created segment the last one, in place of an empty tail if there is one.
+    /// Makes a newly created segment the tail. It replaces an empty tail.
     pub(crate) fn adopt(
         &mut self,
         shared: &Shared,
@@ -289,12 +290,13 @@ impl Writer {
         self.delete_superseded(shared, header.first);
     }
 
-    /// Deletes the files of expired segments, oldest first, so that a crash leaves no hole. Superseded ones go before:
-    /// opening knows them only beside the segment that superseded them, which may be among the expired.
+    /// Deletes the files of expired segments, oldest first, so that a crash leaves no gap. Superseded segments are
+    /// deleted first: recovery recognizes them only by the segment that superseded them, which may be among the
+    /// expired.
     pub(crate) fn delete_expired(&mut self, shared: &Shared) -> Result<()> {
         let superseding = self.tail.as_ref().is_some_and(|tail| tail.open);
         if !superseding && !self.superseded.is_empty() {
-            return Ok(()); // later
+            return Ok(()); // Retry once the superseding segment exists.
         }
         while let Some(segment) = self.superseded.last() {
             shared.delete(segment)?;
@@ -302,7 +304,7 @@ impl Writer {
         }
         let first = shared.first();
         if !self.expired.is_empty() && self.retained < first {
-            // What it had is used now, also where this fails half way.
+            // This uses up the preallocated space, even if it fails halfway.
             self.retained_reserved = false;
             retained::store(&*shared.disk, &shared.dir, first)?;
             self.retained = first;
@@ -315,8 +317,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Takes space for the note that retention makes before it deletes, once there is something that it may delete some
-    /// day. Without it, retention needs room to make room.
+    /// Preallocates the next `retained` file once the log has had a closed segment. Retention writes that file before
+    /// it deletes anything, so it could otherwise not free space on a full disk.
     fn reserve_retained(&mut self, shared: &Shared) {
         if self.retained_reserved || self.tail.as_ref().is_none_or(|tail| tail.segment.header.prev.is_none())
         {
@@ -330,14 +332,14 @@ impl Writer {
         }
     }
 
-    /// Deletes the files of superseded segments as far as it goes, now that the one that starts at `first` is there.
+    /// Tries to delete the files of superseded segments, now that the segment starting at `first` exists.
     fn delete_superseded(&mut self, shared: &Shared, first: Version) {
-        // A name that is in use again is not to be deleted.
+        // The new segment may have reused a file name, which must not be deleted.
         self.expired.retain(|segment| segment.first() != first);
         self.superseded.retain(|segment| segment.first() != first && shared.delete(segment).is_err());
     }
 
-    /// Lets go of what a log needs only while it is written to, unless it was since the last call.
+    /// Releases the file handle and the write buffers, unless the tail was used since the last call.
     pub(crate) fn rest(&mut self, shared: &Shared) {
         let durable = shared.durable_next() >= shared.next() && !shared.is_poisoned();
         if let Some(tail) = &mut self.tail
@@ -349,7 +351,7 @@ impl Writer {
         }
     }
 
-    /// Whether there is nothing to delete, to close or to let go of.
+    /// Whether there is nothing to delete, close or release.
     pub(crate) fn is_at_rest(&self, shared: &Shared, now_ns: i64) -> bool {
         let tail_rests = self.tail.as_ref().is_none_or(|tail| {
             let must_close = self.is_due(now_ns) && !tail.is_empty(shared.next());
@@ -358,18 +360,18 @@ impl Writer {
         tail_rests && self.expired.is_empty() && self.superseded.is_empty()
     }
 
-    /// Whether `bytes` behind the tail's end have disk space already.
+    /// Whether `bytes` after the tail's end are already preallocated.
     pub(crate) fn has_reserved(&self, bytes: u64) -> bool {
         self.tail.as_ref().is_some_and(|tail| tail.end.offset.saturating_add(bytes) <= tail.reserved)
     }
 
-    /// Takes disk space for `bytes` behind the tail's end.
+    /// Preallocates `bytes` after the tail's end.
     pub(crate) fn reserve(&mut self, shared: &Shared, bytes: u64) -> Result<()> {
         let Some(tail) = &mut self.tail else { return Ok(()) };
         tail.reserve(shared, tail.end.offset.saturating_add(bytes))
     }
 
-    /// Appends a batch that was checked to the open tail, and publishes it.
+    /// Appends a validated batch to the open tail, and publishes it.
     pub(crate) fn write(&mut self, shared: &Shared, records: &[NewRecord]) -> Result<Version> {
         let Some(tail) = &mut self.tail else { return Ok(shared.next()) };
         let file = tail.file(shared)?;
@@ -401,7 +403,7 @@ impl Writer {
         Ok(self.publish(shared))
     }
 
-    /// Shows the blocks of the batch, which are in the tail's file, to readers.
+    /// Makes the batch visible to readers. Its blocks must already be in the tail's file.
     pub(crate) fn publish(&mut self, shared: &Shared) -> Version {
         let mut next = shared.next();
         if let (Some(tail), Some(block)) = (&mut self.tail, self.batch.blocks.last()) {
@@ -419,8 +421,8 @@ impl Writer {
     }
 }
 
-/// Syncs the last segment. After a failure the page cache proves nothing, so nothing more is written until the log has
-/// been healed. One sync at a time: the kernel tells a failure once, and who waited must hear of it too.
+/// Syncs the last segment. After a failure the page cache may differ from the disk, so the log is read-only until it is
+/// healed. Syncs are serialized, because the kernel reports a failure only once and every waiter must see it.
 pub(crate) fn sync_or_poison(shared: &Shared, file: &dyn DiskFile, segment: &Segment) -> Result<()> {
     let _one = shared.fsync.lock();
     shared.check_writable()?;
@@ -437,16 +439,16 @@ pub(crate) fn sync_or_poison(shared: &Shared, file: &dyn DiskFile, segment: &Seg
     })
 }
 
-/// A handle of a segment that is or becomes the last one.
+/// Opens a segment that is the tail or is about to become it.
 pub(crate) fn open_for_writing(shared: &Shared, segment: &Segment) -> Result<Arc<dyn DiskFile>> {
     shared.disk.open(segment.path(), Access::Write).map_err(WalError::io("open segment", segment.path()))
 }
 
-/// Tidies a segment that is written no more. Nothing depends on it.
+/// Frees the preallocated space of a finished segment and stores its index. A failure is harmless.
 fn close(tail: &mut Tail, replaced: bool) {
     tail.release();
     if replaced {
-        tail.segment.publish_end(0); // whoever stands in it looks the version up again
+        tail.segment.publish_end(0); // Makes its readers look up their version again.
     } else {
         tail.segment.close_index();
     }

@@ -1,6 +1,6 @@
 use super::state::{Inode, State, Write};
 
-/// The unit that a disk writes whole or not at all.
+/// A disk writes a sector of this size atomically.
 const SECTOR: usize = 512;
 
 /// The random choices of one crash (SplitMix64).
@@ -56,8 +56,8 @@ fn crash_file(inode: &mut Inode, freed: &[(u64, Inode)], chance: &mut Chance) {
     inode.data = inode.durable.clone();
 }
 
-/// In order, up to a write that is torn at any byte. Sometimes the file has its new size already, and behind that place
-/// shows what a file that is gone had there.
+/// Keeps writes in order, up to one that is torn at any byte. Sometimes the file already has its new size, and shows
+/// stale data of a deleted file after the tear.
 fn keep_until_torn(inode: &mut Inode, mut pending: Vec<Write>, freed: &[(u64, Inode)], chance: &mut Chance) {
     let size = pending.iter().map(|write| write.offset + write.bytes.len()).max().unwrap_or(0);
     pending.truncate(chance.below(pending.len() + 1));
@@ -74,7 +74,7 @@ fn keep_until_torn(inode: &mut Inode, mut pending: Vec<Write>, freed: &[(u64, In
     }
 }
 
-/// In any order: some writes whole, some not at all, some in part.
+/// Keeps each write completely, partly or not at all, independently of the others.
 fn keep_any_sectors(inode: &mut Inode, pending: &[Write], chance: &mut Chance) {
     for write in pending {
         match chance.below(3) {

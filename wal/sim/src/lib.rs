@@ -1,18 +1,18 @@
-//! A disk that lies: [`SimDisk`] keeps what was written apart from what was synced, and at a crash decides by a seed
-//! what of the rest a real disk would have kept. For tests of whatever stands on [`Disk`].
+//! A simulated disk for tests of code that uses [`Disk`]. [`SimDisk`] tracks written and synced data separately. At a
+//! crash, a seed decides which unsynced data survives.
 //!
 //! # Fault budget
-//! What may happen, and no more:
-//! - At a crash each unsynced write is kept, lost, or torn. Either the writes of a file are kept in order up to one that
-//!   is torn at any byte, and behind it the file may show what a deleted file had there; or any of them are lost, and any
-//!   512-byte sectors of the others, which then read as zeros.
-//! - Each unsynced change of a directory (create, rename, remove) is kept or lost by itself. Syncing a file does not
+//! Only these faults can happen:
+//! - At a crash, each unsynced write is kept, lost or torn, in one of two ways for each file. Either writes are kept in
+//!   order up to one that is torn at any byte, and stale data of a deleted file may follow. Or any writes, and any
+//!   512-byte sectors of the others, are lost and read as zeros.
+//! - Each unsynced directory change (create, rename, remove) is kept or lost independently. Syncing a file does not
 //!   make its name durable.
-//! - Any call may fail with an error of the operating system, writes after a part was written. Writes may be short.
-//! - A sync that fails takes the unsynced data with it: it can still be read, looks clean, and no later sync stores it.
+//! - Any call may fail with an operating system error, and a write may do so after a partial write. Writes may be short.
+//! - A failed sync loses the unsynced data: it stays readable and looks clean, but no later sync stores it.
 //! - Space may run out.
 //!
-//! What was synced stays. Damage at rest is for tests to do, with [`SimDisk::damage`].
+//! Synced data is never lost. Tests can corrupt it with [`SimDisk::damage`].
 
 mod crash;
 mod state;
@@ -28,7 +28,7 @@ use state::{DirChange, State};
 
 use wal::disk::{Access, DirEntry, Disk, DiskFile, DiskLock};
 
-/// A simulated disk. Clones are the same disk.
+/// A simulated disk. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct SimDisk(Arc<Mutex<State>>);
 
@@ -39,25 +39,25 @@ impl SimDisk {
         Self::default()
     }
 
-    /// Lets the `nth` call of `op` from now (0 is the next) fail once.
+    /// Makes the `nth` call of `op` from now (0 is the next) fail once.
     pub fn fail_nth(&self, op: Op, nth: u64, fault: SimFault) {
         let mut state = self.0.lock();
         let at = state.counts.of(op) + nth;
         state.faults.push((op, at, fault));
     }
 
-    /// Forgets faults that have not happened yet.
+    /// Cancels the faults that have not happened yet.
     pub fn clear_faults(&self) {
         self.0.lock().faults.clear();
     }
 
-    /// Lets [`Op::Sync`] or [`Op::SyncDir`] say yes and do nothing from now on: as if the call had been forgotten, to see
-    /// whether a test would notice.
+    /// Makes [`Op::Sync`] or [`Op::SyncDir`] succeed without effect from now on, to check that a test detects a missing
+    /// sync.
     pub fn skip(&self, op: Op) {
         self.0.lock().skipped.insert(op);
     }
 
-    /// Limits the bytes of all files together; none for no limit.
+    /// Limits the total size of all files. `None` removes the limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.0.lock().capacity = bytes;
     }
@@ -68,7 +68,7 @@ impl SimDisk {
         self.0.lock().counts
     }
 
-    /// Ends the machine: decides by `seed` what the disk kept. All handles are dead afterwards.
+    /// Simulates a power loss. `seed` decides which unsynced data survives. All open handles become invalid.
     pub fn crash(&self, seed: u64) {
         self.0.lock().crash(seed);
     }
@@ -79,12 +79,12 @@ impl SimDisk {
         self.0.lock().files()
     }
 
-    /// Puts a file there, durably, whatever was there before.
+    /// Durably creates or replaces a file.
     pub fn put(&self, path: &Path, content: &[u8]) {
         self.0.lock().put(path, content);
     }
 
-    /// Changes a file's content at rest, written and synced alike; false if there is no such file.
+    /// Changes both the cached and the durable content of a file. Returns false if it does not exist.
     pub fn damage(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> bool {
         self.0.lock().damage(path, change)
     }
@@ -135,7 +135,7 @@ impl Disk for SimDisk {
     }
 
     fn create_dir_all(&self, _: &Path) -> io::Result<()> {
-        Ok(()) // directories are but parts of names here
+        Ok(()) // Directories exist only as path prefixes.
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
@@ -176,7 +176,7 @@ impl Drop for SimLock {
 struct SimFile {
     disk: SimDisk,
     inode: u64,
-    /// A crash ends the life of a handle.
+    /// The disk's crash count at opening. A later crash invalidates the handle.
     epoch: u64,
 }
 

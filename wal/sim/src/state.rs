@@ -21,13 +21,13 @@ pub enum Op {
     Reserve,
 }
 
-/// What goes wrong.
+/// An injected fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SimFault {
-    /// The call fails with this number (28 is ENOSPC, 5 is EIO) and does nothing; a sync also loses what it should have
-    /// stored.
+    /// The call fails with this error number (28 is ENOSPC, 5 is EIO) and has no effect. A failed sync also loses the
+    /// data that it should have stored.
     Errno(i32),
-    /// A write takes only this many bytes.
+    /// A write stores only this many bytes.
     Short(usize),
 }
 
@@ -45,9 +45,9 @@ impl Counts {
 
 #[derive(Debug, Default)]
 pub(super) struct Inode {
-    /// What a process reads.
+    /// The content that a process reads.
     pub(super) data: Vec<u8>,
-    /// What is on the platter.
+    /// The content that survives a crash.
     pub(super) durable: Vec<u8>,
     /// Writes since the last sync, in order.
     pub(super) pending: Vec<Write>,
@@ -109,7 +109,7 @@ pub(super) struct State {
     pub(super) dir_changes: Vec<DirChange>,
     pub(super) faults: Vec<(Op, u64, SimFault)>,
     pub(super) counts: Counts,
-    /// Operations that say yes and do nothing.
+    /// Operations that succeed without effect.
     pub(super) skipped: BTreeSet<Op>,
     pub(super) capacity: Option<u64>,
     pub(super) epoch: u64,
@@ -118,7 +118,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Counts a call and answers the fault that was planned for it.
+    /// Counts a call and returns the fault that was planned for it.
     pub(super) fn count_fault(&mut self, op: Op) -> Option<SimFault> {
         let at = self.counts.of(op);
         self.counts.0[op as usize] += 1;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::format::ALIGN;
 
-/// Memory of `len` bytes starting on [`ALIGN`]: a vector with slack, and where in it the aligned part starts.
+/// `len` bytes aligned to [`ALIGN`], at offset `start` of a slightly larger vector.
 struct Aligned {
     memory: Vec<u8>,
     start: usize,
@@ -38,8 +38,8 @@ impl AsRef<[u8]> for Shared {
     }
 }
 
-/// Hands out filled buffers. Reuses the last one if all slices of it are gone: then its pages are mapped and its lines
-/// lie in the cache.
+/// Allocates read buffers. It reuses the last one if no slice of it is left, because its pages are already mapped and
+/// likely in the CPU cache.
 #[derive(Default)]
 pub struct ReadBuffer {
     last: Option<Arc<Aligned>>,
@@ -59,7 +59,7 @@ impl ReadBuffer {
                 buffer = Arc::new(Aligned::new(len));
                 match Arc::get_mut(&mut buffer) {
                     Some(unused) => unused,
-                    None => return Err(io::ErrorKind::Other.into()), // cannot be: nobody else knows it yet
+                    None => return Err(io::ErrorKind::Other.into()), // unreachable: the buffer is not shared yet
                 }
             }
         };

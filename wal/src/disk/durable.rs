@@ -7,12 +7,12 @@ use bytes::Bytes;
 
 use super::{Access, Disk, DiskFile, write_all_at};
 
-/// Replaces the content of a small file so that after a crash it holds the old or the new content, whole: writes a
-/// temporary file beside it, syncs it, renames it, syncs the directory. Needs no disk space where
-/// [`reserve_replacement`] has taken it before, on a file system that writes in place.
+/// Atomically replaces a small file, so that after a crash it has the complete old or new content. Writes a temporary
+/// file, syncs it, renames it and syncs the directory. After [`reserve_replacement`] it needs no more disk space, on a
+/// file system that writes in place.
 ///
 /// # Errors
-/// Any I/O error. After an error of the last step the new content is visible, but may be gone after a crash.
+/// Any I/O error. If the last step fails, the new content is visible but may be lost in a crash.
 pub fn write_file_atomic(disk: &dyn Disk, path: &Path, content: &[u8]) -> io::Result<()> {
     let temp = temp_path(path);
     let file = match spare(disk, &temp, content.len())? {
@@ -25,8 +25,8 @@ pub fn write_file_atomic(disk: &dyn Disk, path: &Path, content: &[u8]) -> io::Re
     disk.sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
-/// Takes the disk space that a later [`write_file_atomic`] of `len` bytes at `path` will need, in the temporary file that
-/// it writes. For what makes room on a full disk and has to note something first.
+/// Preallocates the temporary file for a later [`write_file_atomic`] of `len` bytes at `path`. Use it for a file that
+/// must be written before space can be freed on a full disk.
 ///
 /// # Errors
 /// Any I/O error. The replacement then needs disk space of its own.
@@ -36,12 +36,12 @@ pub fn reserve_replacement(disk: &dyn Disk, path: &Path, len: usize) -> io::Resu
         return Ok(());
     }
     let file = disk.create(&temp)?;
-    // Written and synced: until then a file system may only have promised the space.
+    // Write and sync it, because a file system may delay the allocation until then.
     write_all_at(&*file, &mut [IoSlice::new(&vec![0; len])], 0)?;
     file.sync()
 }
 
-/// The temporary file, if it is there with this size.
+/// The temporary file, if it exists and has this size.
 fn spare(disk: &dyn Disk, temp: &Path, len: usize) -> io::Result<Option<Arc<dyn DiskFile>>> {
     match disk.open(temp, Access::Write) {
         Ok(file) => Ok((file.len()? == len as u64).then_some(file)),
@@ -57,7 +57,7 @@ pub fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// The content of a small file, none if there is no such file.
+/// The content of a small file, or `None` if it does not exist.
 ///
 /// # Errors
 /// Any I/O error but `NotFound`.
@@ -97,7 +97,7 @@ pub(crate) fn copy_prefix(
     to.sync()
 }
 
-/// `<path>.tmp`: never a valid name of anything, removed when found at start.
+/// `<path>.tmp`. No stored file has such a name, and leftovers are removed at startup.
 pub(crate) fn temp_path(path: &Path) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(".tmp");

@@ -1,5 +1,5 @@
-//! The seam to the file system. Everything that the log does to files goes through [`Disk`] and [`DiskFile`], so that a
-//! test can stand in for the disk (`wal/sim`) and lie as real ones do.
+//! The file system interface. All file access of the log goes through [`Disk`] and [`DiskFile`], so that tests can
+//! substitute a simulated disk (`wal/sim`) that loses unsynced data as real ones do.
 
 mod buffer;
 mod descriptor_cache;
@@ -54,16 +54,16 @@ pub struct ReadRange {
     pub(crate) sealed_len: Option<u64>,
 }
 
-/// A file system, as little of it as a log needs. All calls may block.
+/// The file system operations that a log needs. All calls may block.
 pub trait Disk: Send + Sync + fmt::Debug {
     /// Opens an existing file.
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>>;
-    /// Creates an empty file for reading and writing; an existing one of that name is emptied.
+    /// Creates an empty file for reading and writing. An existing file is truncated.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
-    /// Gives a file another name, replacing what had it. Durable after [`sync_dir`](Disk::sync_dir).
+    /// Renames a file, replacing any file at `to`. Durable after [`sync_dir`](Disk::sync_dir).
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Makes the content of `from`, which is durable and never changes again, available as the new file `to`: a hard link,
-    /// or a synced copy where there are none. The name is durable after [`sync_dir`](Disk::sync_dir).
+    /// Makes the content of `from`, which is durable and immutable, available as the new file `to`. Uses a hard link,
+    /// or a synced copy if links are not supported. The name is durable after [`sync_dir`](Disk::sync_dir).
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
         durable::copy(self, from, to)
     }
@@ -71,14 +71,14 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Makes created, renamed and removed names of this directory durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// What is in a directory, sorted by name.
+    /// The entries of a directory, sorted by name.
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>>;
     /// Creates a directory with its parents and makes the new names durable.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
-    /// Removes a directory with everything in it; a missing one is fine.
+    /// Removes a directory recursively. Succeeds if it does not exist.
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()>;
-    /// Takes an exclusive lock on a file, creating it if need be, without waiting: `WouldBlock` if another holds it.
-    /// Held until the guard is dropped or the process ends.
+    /// Locks a file exclusively, creating it if necessary. Fails with `WouldBlock` if it is already locked. The lock is
+    /// held until the guard is dropped or the process ends.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
 }
 
@@ -93,13 +93,13 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn read(&self, range: ReadRange, buffer: &mut ReadBuffer) -> io::Result<Bytes> {
         buffer.filled(range.len, |buf| self.read_at(buf, range.offset))
     }
-    /// Writes from `offset` on and says how many bytes were taken, which may be fewer than given.
+    /// Writes at `offset` and returns the number of bytes written, which may be fewer than given.
     fn write_at(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize>;
     /// Makes the file's content and size durable.
     fn sync(&self) -> io::Result<()>;
-    /// Takes disk space for the first `len` bytes without changing the file's size.
+    /// Preallocates the first `len` bytes without changing the file's size.
     fn reserve(&self, len: u64) -> io::Result<()>;
-    /// Gives back space taken beyond the file's size.
+    /// Frees preallocated space beyond the file's size.
     fn release(&self) -> io::Result<()>;
     /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
@@ -107,7 +107,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     }
 }
 
-/// Holds a lock while it lives.
+/// Releases a file lock when dropped.
 pub trait DiskLock: Send + Sync + fmt::Debug {}
 
 /// Writes all of `bufs` at `offset`, in as few calls as the disk allows.

@@ -16,7 +16,7 @@ use rustix::fs::FlockOperation;
 use super::mmap::LazyMapping;
 use super::{Access, DirEntry, Disk, DiskFile, DiskLock, ReadBuffer, ReadRange};
 
-/// `writev` takes no more slices than this at once (IOV_MAX on Linux and macOS).
+/// The most slices that one `writev` accepts (IOV_MAX on Linux and macOS).
 const IOV_MAX: usize = 1024;
 
 /// The machine's file system.
@@ -61,7 +61,7 @@ impl Disk for StdDisk {
             let entry = entry?;
             let meta = match entry.metadata() {
                 Ok(meta) => meta,
-                // deleted since the directory was read: as good as never seen
+                // The file was deleted after the directory was read.
                 Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
                 Err(e) => return Err(e),
             };
@@ -163,7 +163,7 @@ impl DiskFile for StdFile {
     #[cfg(target_os = "linux")]
     fn reserve(&self, len: u64) -> io::Result<()> {
         match rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, len) {
-            // a file system without the call: the write itself will tell
+            // The file system cannot preallocate, so the write itself reports a full disk.
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => Ok(()),
             answer => Ok(answer?),
         }

@@ -1,4 +1,4 @@
-//! Sparse index: the `.idx` file beside a closed segment. Wholly derived from the segment.
+//! Sparse index: the `.idx` file of a closed segment. It can always be rebuilt from the segment.
 
 use bytes::{Buf, BufMut};
 
@@ -10,7 +10,7 @@ pub(crate) const HEADER_BYTES: usize = 64;
 pub(crate) const ENTRY_BYTES: usize = 24;
 pub(crate) const SCHEMA_BYTES: usize = 24;
 
-/// A place where a reader may start: the first block that belongs to `version`.
+/// A position where a reader may start: the first block that belongs to `version`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexEntry {
     pub(crate) version: Version,
@@ -23,7 +23,7 @@ pub(crate) struct IndexEntry {
 pub(crate) struct IndexFile {
     /// Salt of the segment that it belongs to.
     pub(crate) salt: u64,
-    /// Logical end of that segment: an index made before a cut does not fit after it.
+    /// Logical end of that segment. A truncation changes it, which invalidates the index.
     pub(crate) end: u64,
     pub(crate) entries: Vec<IndexEntry>,
     pub(crate) schemas: Vec<(SchemaKey, u64)>,
@@ -56,7 +56,7 @@ impl IndexFile {
         out
     }
 
-    /// None for anything but an intact index file: the caller then builds it anew from the segment.
+    /// Returns `None` unless the file is intact. The caller then rebuilds the index from the segment.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (mut content, mut sum) = bytes.split_at_checked(bytes.len().checked_sub(4)?)?;
         if content.len() < HEADER_BYTES || sum.get_u32_le() != crc(0, content) || content[..8] != MAGIC {
@@ -90,8 +90,8 @@ impl IndexFile {
         Some(Self { salt, end, entries, schemas: keys })
     }
 
-    /// Whether all places lie within the segment, which starts at `first`, and in order: a reader sent beyond its end
-    /// would look for ever.
+    /// Whether all entries are in order and within the segment, which starts at `first`. An offset beyond the end would
+    /// make a reader loop forever.
     pub(crate) fn lies_within(&self, first: Version) -> bool {
         let is_place = |offset: u64| {
             offset >= segment::HEADER_BYTES as u64 && offset < self.end && offset.is_multiple_of(ALIGN as u64)
@@ -110,7 +110,7 @@ pub(crate) fn file_name(first: Version) -> String {
     format!("{first:020}{SUFFIX}")
 }
 
-/// The first version that a file name tells, none if it is no index's name.
+/// The first version in an index's file name. `None` for other names.
 pub(crate) fn parse_file_name(name: &str) -> Option<Version> {
     segment::parse_numbered(name, SUFFIX)
 }

@@ -1,4 +1,4 @@
-//! The `end` file: what the segments cannot say about the end of their own log.
+//! The `end` file: names the last segment, and stores the version reservation and the padded ranges.
 
 use std::ops::Range;
 

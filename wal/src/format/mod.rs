@@ -1,5 +1,5 @@
-//! The bytes on disk and nothing else: every offset, magic number and checksum rule of segments, records and indexes is
-//! fixed here and drawn in `docs/internals/wal-format.md`. Little-endian throughout.
+//! The on-disk format. Every offset, magic number and checksum rule of segments, records and indexes is defined here
+//! and drawn in `docs/internals/wal-format.md`. All numbers are little-endian.
 
 pub(crate) mod index;
 pub(crate) mod marker;
@@ -13,7 +13,7 @@ pub const FORMAT_VERSION: u32 = 1;
 /// Headers and bodies start on multiples of this, so that a body can be used as Arrow memory in place.
 pub(crate) const ALIGN: usize = 64;
 
-/// At most so many zeros stand behind the last block of a segment that a batch may still be written over.
+/// The largest zero filler after the last block of a segment. Later appends may overwrite the filler.
 pub(crate) const FILLER_BYTES_MAX: usize = 64 << 10;
 
 /// The largest body. A length above it is damage.
@@ -32,18 +32,19 @@ pub(crate) fn crc(seed: u32, bytes: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// No release will use a higher format number, so one is damage.
+/// No release will use a higher format number, so a higher one is damage.
 const FORMAT_MAX: u32 = 255;
 
-/// Why bytes are not what their place demands.
+/// Why a header cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BadHeader {
     Newer(u32),
     Damaged,
 }
 
-/// Checks format number and checksum of `bytes`. A later format may place its checksum elsewhere, so a higher number
-/// counts as one, unless all the rest is this format to the bit: then the number itself is damaged.
+/// Checks the format number and checksum of `bytes`. A later format may store its checksum elsewhere, so a higher
+/// number is reported as a newer format. But if the checksum matches with this format's number, the number itself is
+/// damaged.
 fn check_format<const N: usize>(bytes: &[u8; N], at_format: usize, at_crc: usize) -> Result<(), BadHeader> {
     let mut f = Fields(*bytes);
     let format = f.u32(at_format);
@@ -56,7 +57,7 @@ fn check_format<const N: usize>(bytes: &[u8; N], at_format: usize, at_crc: usize
     }
 }
 
-/// Reads and writes numbers at fixed places of a fixed-size block.
+/// Reads and writes numbers at fixed offsets of a fixed-size block.
 pub(crate) struct Fields<const N: usize>(pub(crate) [u8; N]);
 
 macro_rules! number {

@@ -25,10 +25,10 @@ const _: () = assert!(AT_CRC + 4 == HEADER_BYTES);
 /// of the first 60, because crc32fast works in blocks of 16.
 const CRC_RESIDUE: u32 = 0x2144_df1c;
 
-/// Kind number of a schema block. From here up, numbers belong to the log itself.
+/// Kind number of a schema block. This and all higher numbers are reserved for the log itself.
 const SCHEMA: u8 = 0xf0;
 
-/// What a record is. The numbers are on disk: never change or reuse one. Consumers see the first three.
+/// The type of a record. The numbers are stored on disk: never change or reuse one. Consumers see the first three.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 #[repr(u8)]
@@ -43,13 +43,13 @@ pub enum Kind {
     Offset = 16,
     /// A vgroup's owner within a consumer group, with its epoch.
     Owner = 17,
-    /// A topic made, reloaded or dropped, with its compiled definition.
+    /// A topic was created, reloaded or dropped, with its compiled definition.
     Topic = 18,
     /// A command of the metadata group.
     Command = 32,
     /// Raft membership.
     Membership = 64,
-    /// Nothing: the entry by which a Raft leader begins its term.
+    /// No operation: the entry with which a Raft leader begins its term.
     Noop = 65,
 }
 
@@ -103,14 +103,14 @@ impl Kind {
     }
 }
 
-/// What stands behind a header.
+/// The type of a block, with the header fields that depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum What {
     /// A record.
     Record { term: u64, kind: Kind, flags: u8 },
-    /// A schema block, which takes no version: the header's version is that of the record which needs it.
+    /// A schema block. It uses no version: its header has the version of the record that needs it.
     Schema(SchemaKey),
-    /// A kind that a later release may know.
+    /// A kind that this build does not know. A later release may have written it.
     Unknown(u8),
 }
 
@@ -119,12 +119,12 @@ pub(crate) enum What {
 pub(crate) struct RecordHeader {
     pub(crate) body_len: u32,
     pub(crate) body_crc: u32,
-    /// CRC of the header before this one in the segment; of the segment header for the first.
+    /// CRC of the previous block's header, or of the segment header for the first block.
     pub(crate) chain: u32,
     pub(crate) version: Version,
     pub(crate) time_ns: i64,
-    /// Everything below this version was durable when the block was written. Tells recovery whether a hole before this
-    /// block is a write that a crash may lose, or damage.
+    /// Every version below this one was durable when the block was written. Recovery uses it to decide whether a gap
+    /// before this block is a lost unsynced write or damage.
     pub(crate) durable_next: Version,
     pub(crate) what: What,
 }
@@ -163,8 +163,7 @@ impl RecordHeader {
         EncodedHeader { bytes: out.0, crc: sum }
     }
 
-    /// Checks a header by itself: magic number and checksum. That it follows its predecessor is for the reader to
-    /// check.
+    /// Checks the magic number and checksum. The caller checks that the header follows its predecessor.
     #[inline(always)]
     pub(crate) fn decode(bytes: &[u8; HEADER_BYTES], seed: u32) -> Result<DecodedHeader, BadRecord> {
         let f = Fields(*bytes);

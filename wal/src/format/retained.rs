@@ -1,5 +1,5 @@
-//! The `retained` file: where the log begins since retention deleted what was before. Without it, a first segment that
-//! continues another one is a segment whose predecessor vanished.
+//! The `retained` file: the first version that retention kept. Without this file, a first segment that links to a
+//! predecessor means that a segment is missing.
 
 use super::{BadHeader, FORMAT_VERSION, Fields, check_format, crc};
 use crate::Version;
@@ -14,7 +14,7 @@ const AT_FIRST: usize = 16;
 const AT_CRC: usize = 28;
 const _: () = assert!(AT_CRC + 4 == BYTES);
 
-/// Every segment that begins below `first` may be gone.
+/// Encodes that segments starting below `first` may be missing.
 pub(crate) fn encode(first: Version) -> [u8; BYTES] {
     let mut out = Fields([0; BYTES]);
     out.0[..MAGIC.len()].copy_from_slice(&MAGIC);

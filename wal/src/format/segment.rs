@@ -26,10 +26,10 @@ const AT_SEQUENCE: usize = 88;
 const AT_CRC: usize = 124;
 const _: () = assert!(AT_CRC + 4 == HEADER_BYTES);
 
-/// No log gets there, and from here there is always a next one.
+/// No log reaches this sequence number, and incrementing it cannot overflow.
 const SEQUENCE_MAX: u64 = u64::MAX >> 1;
 
-/// No such thing, where a version or an offset stands.
+/// Encodes an absent version or offset.
 const NONE: u64 = u64::MAX;
 
 /// The segment header.
@@ -37,26 +37,26 @@ const NONE: u64 = u64::MAX;
 pub(crate) struct SegmentHeader {
     /// Version of the first record, also the file's name.
     pub(crate) first: Version,
-    /// Different in every segment that was ever started, so that a block of another segment never verifies here.
+    /// Unique to each segment, so that a block of another segment never passes this one's checksums.
     pub(crate) salt: u64,
-    /// Segments of a log are numbered in the order of their making. One with a lower number than a segment before it
-    /// was cut off, whether or not its file could be removed.
+    /// Segments are numbered in creation order. A segment with a lower number than one before it was truncated, even if
+    /// its file still exists.
     pub(crate) sequence: u64,
     /// When the segment was started, which is when the one before it was closed.
     pub(crate) created_ns: i64,
-    /// The segment before this one; none at the start of a log.
+    /// The previous segment. `None` at the start of a log.
     pub(crate) prev: Option<PrevSegment>,
     /// The record before `first`; none at the start of a log.
     pub(crate) before: Option<LastRecord>,
 }
 
-/// Where the segment before this one ends. It says so here, in the successor, because a closed segment is never written
-/// again: a cut or a failed write only moves its logical end.
+/// The end of the previous segment. It is stored in the successor because a closed segment is never written again: a
+/// truncation or a failed write only moves its logical end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PrevSegment {
     /// Its first version.
     pub(crate) first: Version,
-    /// Byte after its last block.
+    /// Offset after its last block.
     pub(crate) end: u64,
     /// Offset of the header of its last block.
     pub(crate) last_offset: u64,
@@ -132,8 +132,8 @@ impl SegmentHeader {
         })
     }
 
-    /// What the checksums of this segment's block headers start from, and what its first block chains to: the CRC of
-    /// this header, which covers the salt.
+    /// The initial value for the CRCs of this segment's block headers, and the chain CRC of its first block. It is the
+    /// CRC of this header, which covers the salt.
     pub(crate) fn seed(&self) -> u32 {
         Fields(self.encode()).u32(AT_CRC)
     }
@@ -146,7 +146,7 @@ pub(crate) fn file_name(first: Version) -> String {
     format!("{first:020}{SUFFIX}")
 }
 
-/// The first version that a file name tells, none if it is no segment's name.
+/// The first version in a segment's file name. `None` for other names.
 pub(crate) fn parse_file_name(name: &str) -> Option<Version> {
     parse_numbered(name, SUFFIX)
 }

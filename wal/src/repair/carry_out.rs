@@ -1,5 +1,5 @@
-//! The steps of a repair. After a crash between any two of them the log is as damaged as it was, or repaired: planning
-//! and carrying out again ends the same.
+//! Executes a repair. A crash between any two steps leaves the log either damaged as before or repaired. Planning and
+//! executing again gives the same result.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -14,17 +14,17 @@ use crate::retained;
 const COPY_BYTES: usize = 1 << 20;
 
 impl Repair {
-    /// Does it. Durable when it returns; opening the log then finds what [`first`](Self::first) and
-    /// [`next`](Self::next) say.
+    /// Executes the repair. Durable when it returns. The log then opens with the versions from [`first`](Self::first)
+    /// up to [`next`](Self::next).
     ///
     /// # Errors
-    /// I/O errors; the log is then as damaged as before, or less, and another repair can go on.
+    /// I/O errors. The log is then no more damaged than before, and another repair can continue.
     pub fn carry_out(&self, disk: &dyn Disk) -> Result<()> {
         match self.begin {
             Begin::Keep | Begin::Remove => {}
             Begin::Store(first) => retained::store(disk, &self.dir, first)?,
         }
-        // The cut first: with the segments behind it gone, nothing would tell where the log ended in it.
+        // Truncate first: once the later segments are gone, nothing records this segment's logical end.
         if let Some(cut) = &self.cut {
             self.cut_file(disk, cut)?;
         }
@@ -50,7 +50,7 @@ impl Repair {
         Ok(())
     }
 
-    /// Whether the file as a whole leaves the log.
+    /// Whether the whole file is removed from the log.
     fn leaves(&self, part: &GivenUp) -> bool {
         part.aside.is_some() && self.cut.as_ref().is_none_or(|cut| cut.file != part.file)
     }
@@ -67,8 +67,8 @@ impl Repair {
         Ok(())
     }
 
-    /// Keeps the whole file aside, then puts its first bytes in its place. A copy, not a rename: at no moment is the
-    /// log without the records that it keeps.
+    /// Saves a copy of the whole file, then replaces the file with its intact prefix. It copies instead of renaming, so
+    /// that the retained records are never missing from the log.
     fn cut_file(&self, disk: &dyn Disk, cut: &Cut) -> Result<()> {
         let source = disk.open(&cut.file, Access::Read).map_err(WalError::io("open segment", &cut.file))?;
         let len = source.len().map_err(WalError::io("read segment", &cut.file))?;

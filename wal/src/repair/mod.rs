@@ -1,7 +1,7 @@
-//! Making a damaged log usable again, at the price of stating what is given up.
+//! Makes a damaged log usable again, and reports which records that discards.
 //!
-//! A log has no gaps, so of several intact stretches one is kept: [`plan`] tells which and why. Nothing is deleted:
-//! files that leave the log, and the originals of those that are shortened, stay beside it as `<name>.damaged`.
+//! A log has no gaps, so only one contiguous run of intact records is kept. [`plan`] chooses it. No data is deleted:
+//! removed segments, and the originals of truncated ones, stay in the directory as `<name>.damaged`.
 
 mod carry_out;
 mod survey;
@@ -17,44 +17,43 @@ use crate::format::marker::EndMarker;
 use crate::format::segment::file_name;
 use survey::{Part, Survey};
 
-/// What a repair of one log gives up and keeps. Nothing has been changed until [`carry_out`](Self::carry_out).
+/// The plan for repairing one log. Nothing changes until [`carry_out`](Self::carry_out).
 #[derive(Debug)]
 pub struct Repair {
     /// The log's directory.
     pub dir: PathBuf,
-    /// The first version that the log holds afterwards; `next` if it holds none.
+    /// The first version after the repair. Equal to `next` if no record is kept.
     pub first: Version,
-    /// The version after the last record that is kept. Zero if no segment is left: the log is as new.
+    /// The version after the last record that is kept. Zero if no segment is left, as in a new log.
     pub next: Version,
-    /// What is given up, in order of versions. Empty if there is nothing to repair.
+    /// The discarded records, in version order. Empty if there is nothing to repair.
     pub given_up: Vec<GivenUp>,
-    /// The last segment of what is kept, if its file must be cut.
+    /// The last kept segment, if its file must be truncated.
     cut: Option<Cut>,
     begin: Begin,
-    /// What replaces an `end` file that is damaged or names a segment that is not kept.
+    /// The replacement for an `end` file that is damaged or names a discarded segment.
     marker: Option<EndMarker>,
 }
 
-/// Records that leave the log.
+/// Records that a repair discards.
 #[derive(Debug)]
 pub struct GivenUp {
     /// The segment.
     pub file: PathBuf,
-    /// Where its bytes are kept; none if the file is not there.
+    /// The file that preserves its bytes. `None` if the segment is missing or no bytes are discarded.
     pub aside: Option<PathBuf>,
-    /// First version given up.
+    /// First discarded version.
     pub from: Version,
-    /// Version after the last that is known to have been there. Unreadable bytes at the very end of the log may have
-    /// held more. Equal to `from` if the bytes were no records of the log.
+    /// Version after the last record that is known to have existed. Unreadable bytes at the very end of the log may
+    /// have held more. Equal to `from` if the bytes held no records of the log.
     pub to: Version,
-    /// Bytes of the file that are given up.
+    /// Discarded bytes of the file.
     pub bytes: u64,
-    /// Why.
+    /// The reason.
     pub why: Why,
 }
 
-/// First and last version of the records `from..next` as people are told them, both ends included; `-` where there are
-/// none.
+/// The first and last version of `from..next`, both inclusive, for display. Both are `-` if the range is empty.
 #[must_use]
 pub fn ends(from: Version, next: Version) -> (String, String) {
     match next.0.checked_sub(from.0) {
@@ -63,23 +62,23 @@ pub fn ends(from: Version, next: Version) -> (String, String) {
     }
 }
 
-/// Why records are given up.
+/// Why records are discarded.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Why {
-    /// They are damaged, or stand behind damage in the same segment.
+    /// They are damaged, or follow damage in the same segment.
     Damaged(Damage),
-    /// The segment's file is not there.
+    /// The segment's file is missing.
     Missing,
     /// The last segment is missing or blank. How many records followed from this version on is unknown.
     MissingLast(Version),
-    /// The segment's file is not there; whether retention deleted it cannot be told, since the note of that is damaged.
+    /// The segment's file is missing. The `retained` file is damaged, so it is unknown whether retention deleted it.
     Unknown,
-    /// They may be intact, but the records between them and the rest of the log are gone.
+    /// They may be intact, but a gap separates them from the kept records.
     CutOff,
-    /// They are older than a hole, and all that is as old is in a checkpoint.
+    /// They precede a gap, and a checkpoint covers them and the gap.
     BeforeHole,
-    /// A cut or a reset had taken them out of the log before.
+    /// A truncation or a reset had already removed them from the log.
     Superseded,
 }
 
@@ -99,7 +98,7 @@ impl fmt::Display for Why {
     }
 }
 
-/// A segment that keeps its first bytes.
+/// A segment that is truncated to `end` bytes.
 #[derive(Debug)]
 struct Cut {
     file: PathBuf,
@@ -107,7 +106,7 @@ struct Cut {
     end: u64,
 }
 
-/// What becomes of the note of where retention lets the log begin.
+/// The change to the `retained` file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Begin {
     Keep,
@@ -124,16 +123,16 @@ impl Repair {
     }
 }
 
-/// Surveys the log in `dir`, which nobody has open, and decides what to keep. Every record below `held_below` is in a
-/// checkpoint of the log's owner (zero if there is none, or nothing is known of it).
+/// Inspects the log in `dir`, which must not be open, and decides which records to keep. The owner's checkpoint covers
+/// every record below `held_below`. Pass zero if there is no checkpoint or it is unknown.
 ///
-/// Kept is one stretch of intact records without gaps: the last one that begins at or below `held_below`, so that what
-/// is lost is in the checkpoint; else the first one, which ends where the first damage begins. A torn tail, empty files
-/// and indexes need no repair: opening deals with them.
+/// One contiguous run of intact records is kept. It is the last run that begins at or below `held_below`, so that the
+/// checkpoint covers the records before it. If there is none, it is the first run, which ends at the first damage. A
+/// torn tail, empty files and indexes need no repair, because opening the log handles them.
 ///
 /// # Errors
-/// I/O errors, also those of a failing disk: copy what it still reads to another one first. A newer format, and record
-/// kinds that this build does not know: those are no damage.
+/// I/O errors. If the disk is failing, first copy its readable files to another disk. A newer format and unknown record
+/// kinds are errors too, because they are not damage.
 pub fn plan(disk: &Arc<dyn Disk>, dir: &Path, held_below: Version) -> Result<Repair> {
     let survey = Survey::new(disk, dir)?;
     let kept = survey.choose(held_below);
@@ -189,7 +188,7 @@ impl Repair {
         self.marker = Some(EndMarker { segment: Version::ZERO, sequence: 0, ..marker });
     }
 
-    /// What is to be noted of where the log begins. `first` is the part with which it does.
+    /// Plans the change to the `retained` file. `first` is the index of the first kept segment.
     fn note_begin(&mut self, survey: &Survey, first: Option<usize>) {
         if let Some(from) = survey.missing_at_start() {
             let to = survey.parts.first().map_or(from, |part| part.first);
@@ -224,10 +223,10 @@ impl Repair {
         self.given_up.push(GivenUp { file, aside: Some(aside), from, to, bytes: part.file_bytes, why });
     }
 
-    /// The last part of what is kept: what stands behind its intact records goes.
+    /// Discards everything after the intact records of the last kept segment.
     fn cut(&mut self, survey: &Survey, part: &Part) {
         if part.is_tail() {
-            return; // opening finds its end by itself
+            return; // Recovery finds its end.
         }
         let bytes = part.file_bytes.saturating_sub(part.end);
         let why = part.fault.as_ref().map_or(Why::Superseded, |fault| Why::Damaged(fault.clone()));

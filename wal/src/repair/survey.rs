@@ -1,4 +1,4 @@
-//! What is left of a log: each segment file, how far it is intact, and which of them follow one another.
+//! Inspects a damaged log: how much of each segment is intact, and which segments are contiguous.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,30 +15,30 @@ use crate::{Options, Version};
 /// One segment file.
 pub(super) struct Part {
     pub(super) path: PathBuf,
-    /// As its name says.
+    /// First version, from the file name.
     pub(super) first: Version,
     pub(super) header: Option<SegmentHeader>,
     pub(super) file_bytes: u64,
-    /// Byte after its last block that is intact and of the log, with all before it.
+    /// Offset after the intact prefix of the blocks that belong to the log.
     pub(super) end: u64,
-    /// Version after the last record up to there.
+    /// Version after the last record of that prefix.
     pub(super) next: Version,
-    /// Version after the last record that it is known to have held.
+    /// Version after the last record that the segment is known to have held.
     pub(super) to: Version,
     /// CRC of the last block's header.
     last_crc: u32,
-    /// What is wrong with it, if anything.
+    /// Its damage, if any.
     pub(super) fault: Option<Damage>,
-    /// A cut or a reset had taken it out of the log.
+    /// Whether a truncation or a reset had removed it from the log.
     pub(super) superseded: bool,
-    /// First version of a segment that must have been before this one and is not there.
+    /// First version of its predecessor, if that segment is missing.
     pub(super) missing_before: Option<Version>,
-    /// Whether the log ends in it, so that opening finds its end without being told.
+    /// Whether it is the last segment, whose end is not stored in a successor.
     last_of_log: bool,
 }
 
 impl Part {
-    /// Whether the log ends here and opening finds the end by itself.
+    /// Whether it is the last segment and undamaged, so that recovery finds its end.
     pub(super) fn is_tail(&self) -> bool {
         self.last_of_log && self.fault.is_none()
     }
@@ -54,7 +54,7 @@ impl Part {
     }
 }
 
-/// Intact records without a gap: parts `from..=last`, of the last one what is before its `end`.
+/// Contiguous intact records: the segments `from..=last`, the last one up to its `end`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stretch {
     pub(super) from: usize,
@@ -65,10 +65,10 @@ pub(super) struct Stretch {
 
 pub(super) struct Survey {
     pub(super) parts: Vec<Part>,
-    /// Where retention lets the log begin.
+    /// The version in the `retained` file.
     pub(super) retained: Option<Version>,
     pub(super) retained_fault: Option<Fault>,
-    /// Part with which the log starts at the earliest: a reset took out what is before.
+    /// Index of the first segment that can belong to the log. A reset superseded the earlier ones.
     start: usize,
     names: Vec<String>,
 }
@@ -81,7 +81,7 @@ impl Survey {
         let headers = files.iter().map(|first| header(&**disk, dir, *first)).collect::<Result<Vec<_>>>()?;
         let readable: Vec<_> = headers.iter().filter_map(|header| header.as_ref().ok().copied()).collect();
         let mut is_in = in_log(&readable).into_iter();
-        // Of a damaged header it cannot be told; it counts as of the log unless a reset came after it.
+        // A segment with a damaged header counts as part of the log, unless a reset follows it.
         let is_in: Vec<_> =
             headers.iter().map(|header| header.is_err() || is_in.next() == Some(true)).collect();
         let reset =
@@ -129,11 +129,11 @@ impl Survey {
         }
     }
 
-    /// Where the log began, as far as is known, if segments before the first file have vanished.
+    /// The first missing version, as far as it is known, if segments before the first file are missing.
     pub(super) fn missing_at_start(&self) -> Option<Version> {
         let Some(part) = self.parts.first() else { return self.retained };
         let prev = match &part.header {
-            _ if self.start > 0 => return None, // a reset took it all out
+            _ if self.start > 0 => return None, // A reset superseded them.
             Some(header) => header.prev?.first,
             None => part.first,
         };
@@ -144,7 +144,7 @@ impl Survey {
         .filter(|begins| *begins < part.first)
     }
 
-    /// The stretch to keep: the last one that begins at or below `held_below`, else the first one.
+    /// The run to keep: the last one that begins at or below `held_below`, otherwise the first one.
     pub(super) fn choose(&self, held_below: Version) -> Option<Stretch> {
         let stretches = self.stretches();
         let held = stretches.iter().rfind(|stretch| stretch.first <= held_below);
@@ -169,7 +169,7 @@ impl Survey {
         stretches
     }
 
-    /// A name beside `path` that nothing has yet.
+    /// An unused `.damaged` name for `path`.
     pub(super) fn aside_of(&self, path: &Path) -> PathBuf {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let numbered = (2..).map(|n| format!("{name}.damaged-{n}"));
@@ -191,7 +191,7 @@ fn header(disk: &dyn Disk, dir: &Path, first: Version) -> Result<std::result::Re
     }
 }
 
-/// Looks through one segment. `later` are those behind it: what is there of their headers, and their names.
+/// Scans one segment. `later` has the header, if readable, and the first version of each following segment.
 fn look(
     disk: &Arc<dyn Disk>,
     dir: &Path,
@@ -204,7 +204,7 @@ fn look(
     let read = |e| WalError::io("read segment", &path)(e);
     let file = disk.open(&path, Access::Read).map_err(WalError::io("open segment", &path))?;
     let file_bytes = file.len().map_err(read)?;
-    // Its records end where a later segment begins, or where one did that is gone.
+    // Its records end where a later segment begins, even if that segment is missing.
     let prevs = later.iter().filter_map(|(header, _)| Some(header.as_ref()?.prev?.first));
     let below = later.iter().map(|(_, first)| *first).chain(prevs).filter(|begins| *begins > first).min();
     let mut part = Part {
@@ -239,7 +239,7 @@ fn look(
     Ok(part)
 }
 
-/// Whether the end of the log's last segment is more than a torn tail.
+/// The damage at the end of the last segment. A torn tail is not damage.
 fn end_fault(segment: &Segment, scan: &Scan, part: &mut Part) -> Result<Option<Damage>> {
     let Some(fault) = scan.stopped else { return Ok(None) };
     match judge(segment, scan, fault, part.file_bytes) {

@@ -94,7 +94,7 @@ impl Handle {
         true
     }
 
-    /// Keeps the descriptor open for good. The caller holds a clone of it.
+    /// Keeps the descriptor open permanently. The caller holds a clone of it.
     pub(super) fn pin(&self) {
         let mut state = self.state.lock();
         state.pinned = true;

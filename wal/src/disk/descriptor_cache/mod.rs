@@ -112,7 +112,7 @@ impl Cache {
         while held() > descriptors && self.evict_one() {}
     }
 
-    /// Gives up cached descriptors for `call` when sockets or other files have used up the process's limit.
+    /// Runs `call`, and evicts descriptors and retries while the process is at its descriptor limit.
     fn retrying<T>(&self, call: impl Fn() -> io::Result<T>) -> io::Result<T> {
         for _ in 0..self.capacity {
             match call() {
@@ -126,7 +126,7 @@ impl Cache {
     /// Returns false if every descriptor is in use.
     fn evict_one(&self) -> bool {
         let open = self.registry.lock().open.len();
-        // The first round spares what was used since the hand last passed.
+        // The first round skips descriptors that were used since the clock hand last passed them.
         (0..2 * open).any(|step| self.next_candidate().is_some_and(|handle| handle.try_evict(step < open)))
     }
 
@@ -137,7 +137,7 @@ impl Cache {
         handle.upgrade()
     }
 
-    /// Runs `unlink`, which takes the name of the file of `handles` away, and pins them if it succeeds.
+    /// Runs `unlink`, which removes the name of the file that `handles` refer to, and pins them if it succeeds.
     fn pinning(handles: &[Arc<Handle>], unlink: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let _in_use = handles.iter().map(|handle| handle.reopen()).collect::<io::Result<Vec<_>>>()?;
         unlink()?;
