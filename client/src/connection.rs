@@ -14,6 +14,7 @@ use crate::node::{Node, Session};
 use crate::nodes::Nodes;
 use crate::options::ConnectOptions;
 use crate::retry::{SLOW_FAILURE, cost, is_server_gone, is_transient};
+use crate::settings::ConnectionSettings;
 use crate::sql::{Answer, QueryResult};
 
 /// A session with a server or a cluster. Clones share the login, the current database, the SQL mode and the TCP
@@ -22,11 +23,11 @@ use crate::sql::{Answer, QueryResult};
 /// An unread result buffers up to 8 MiB and delays no other call. Up to 64 concurrent calls share a TCP connection.
 ///
 /// It reconnects after a lost connection and logs in again when its session ends. A call that was certainly not executed
-/// is retried according to [`ConnectOptions::retry`]. A call that may have been executed is retried only if it is
+/// is retried according to [`ConnectionSettings::retry`]. A call that may have been executed is retried only if it is
 /// idempotent; otherwise the error says that the outcome is unknown.
 ///
 /// # Failover
-/// With several addresses in [`ConnectOptions::host`], calls go to the first node that answers. They move to another
+/// With several addresses in [`ConnectionSettings::host`], calls go to the first node that answers. They move to another
 /// when that node is unreachable, is stopping, is cut off from its cluster, or has been silent for about two seconds.
 /// Writers send to each vgroup's leader where they can reach it. With one address, no other node is contacted.
 #[derive(Clone)]
@@ -35,6 +36,8 @@ pub struct Connection {
 }
 
 struct Inner {
+    settings: ConnectionSettings,
+    /// Only for [`Connection::options`].
     options: ConnectOptions,
     nodes: Nodes,
     database: Mutex<String>,
@@ -43,7 +46,7 @@ struct Inner {
 
 impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connection").field("options", &self.inner.options).finish_non_exhaustive()
+        f.debug_struct("Connection").field("settings", &self.inner.settings).finish_non_exhaustive()
     }
 }
 
@@ -53,13 +56,25 @@ impl Connection {
     /// # Errors
     /// [`Code::Unreachable`] if no server answers or TLS fails, [`Code::AuthFailure`] for wrong credentials,
     /// [`Code::InvalidParameters`] for an invalid address, CA file or time zone.
+    pub async fn open(settings: ConnectionSettings) -> Result<Self> {
+        Self::establish(settings.clone(), ConnectOptions::from_settings(settings)).await
+    }
+
+    /// Like [`Self::open`], with the options of earlier releases.
+    ///
+    /// # Errors
+    /// See [`Self::open`].
     pub async fn connect(options: ConnectOptions) -> Result<Self> {
-        if !options.zone.is_empty() && Zone::parse(&options.zone).is_none() {
-            return Err(Error::with(Code::InvalidParameters, format!("zone={}", options.zone)));
+        Self::establish(options.clone().into(), options).await
+    }
+
+    async fn establish(settings: ConnectionSettings, options: ConnectOptions) -> Result<Self> {
+        if !settings.zone.is_empty() && Zone::parse(&settings.zone).is_none() {
+            return Err(Error::with(Code::InvalidParameters, format!("zone={}", settings.zone)));
         }
-        let nodes = Nodes::connect(&options).await?;
-        let database = Mutex::new(options.database.clone());
-        Ok(Self { inner: Arc::new(Inner { options, nodes, database, dialect: Mutex::default() }) })
+        let nodes = Nodes::connect(&settings).await?;
+        let database = Mutex::new(settings.database.clone());
+        Ok(Self { inner: Arc::new(Inner { settings, options, nodes, database, dialect: Mutex::default() }) })
     }
 
     /// Ends the session on every node, for all clones of this connection. Results that are still being sent fail.
@@ -92,7 +107,7 @@ impl Connection {
         let request = v1::ExecuteRequest {
             sql: sql.to_owned(),
             database: self.database(),
-            zone: self.inner.options.zone.clone(),
+            zone: self.inner.settings.zone.clone(),
             dialect: dialect.to_string(),
         };
         let repeat = if only_reads(sql) { Repeat::Always } else { Repeat::IfNotExecuted };
@@ -211,7 +226,13 @@ impl Connection {
         self.inner.nodes.server_version()
     }
 
-    /// Returns the options that the connection was opened with.
+    /// Returns the settings that the connection was opened with.
+    #[must_use]
+    pub fn settings(&self) -> &ConnectionSettings {
+        &self.inner.settings
+    }
+
+    /// Like [`Self::settings`], as the options of earlier releases.
     #[must_use]
     pub fn options(&self) -> &ConnectOptions {
         &self.inner.options
@@ -227,7 +248,7 @@ impl Connection {
         F: Fn(Session) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
     {
-        let retry = &self.inner.options.retry;
+        let retry = &self.inner.settings.retry;
         let mut failed = 0_u32;
         loop {
             let started = Instant::now();

@@ -9,8 +9,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::address::Address;
 use crate::channels::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
-use crate::options::{Address, ConnectOptions};
+use crate::options::ConnectOptions;
+use crate::settings::ConnectionSettings;
 use crate::tls;
 
 const DEFAULT_PORT: u16 = 6030;
@@ -22,19 +24,24 @@ const TLS_ALERT: u8 = 0x15;
 
 /// The endpoint of the single address in `options`, with its TLS settings.
 pub fn endpoint_for(options: &ConnectOptions) -> Result<Endpoint> {
-    let endpoint = endpoint(options)?;
-    let Address { is_tls: true, ca_file, .. } = options.address() else { return Ok(endpoint) };
+    configure(&options.clone().into())
+}
+
+/// The endpoint of the single address in `settings`, with its TLS settings.
+pub(crate) fn configure(settings: &ConnectionSettings) -> Result<Endpoint> {
+    let endpoint = endpoint(settings)?;
+    let Address { is_tls: true, ca_file, .. } = settings.address() else { return Ok(endpoint) };
     let name = host_and_port(&endpoint).0.split('%').next().unwrap_or_default().to_owned();
-    tls::configure(endpoint, &name, ca_file, options.connect_timeout)
+    tls::configure(endpoint, &name, ca_file, settings.connect_timeout)
 }
 
 /// Connects eagerly, so that a wrong address fails here. Channels reconnect by themselves later.
-pub(crate) async fn connect(endpoint: &Endpoint, options: &ConnectOptions) -> Result<Channel> {
+pub(crate) async fn connect(endpoint: &Endpoint, settings: &ConnectionSettings) -> Result<Channel> {
     match endpoint.connect().await {
         Ok(channel) => Ok(channel),
         Err(error) => {
             let (why, hint) = unreachable(endpoint, &error).await;
-            Err(Error::with(Code::Unreachable, format!("host={}: {why}", options.host))
+            Err(Error::with(Code::Unreachable, format!("host={}: {why}", settings.address()))
                 .hint(hint)
                 .caused_by(error))
         }
@@ -42,21 +49,21 @@ pub(crate) async fn connect(endpoint: &Endpoint, options: &ConnectOptions) -> Re
 }
 
 /// The error for a port that accepted the connection but did not answer the login.
-pub(crate) async fn no_answer(options: &ConnectOptions) -> Error {
+pub(crate) async fn no_answer(settings: &ConnectionSettings) -> Error {
     let probe = async {
-        let endpoint = endpoint(options).ok().filter(|_| !options.address().is_tls)?;
+        let endpoint = endpoint(settings).ok().filter(|_| !settings.address().is_tls)?;
         let mut socket = TcpStream::connect(host_and_port(&endpoint)).await.ok()?;
         socket.write_all(HTTP2_PREFACE).await.ok()?;
         socket.read_u8().await.ok()
     };
-    let (why, hint) = match tokio::time::timeout(options.connect_timeout, probe).await {
+    let (why, hint) = match tokio::time::timeout(settings.connect_timeout, probe).await {
         Ok(Some(TLS_ALERT)) => ("the server requires TLS", "pass --tls, or write https://HOST:PORT"),
         _ => (
             "the port is open, but no Tidemark server answers",
             "retry if the server is restarting, or use the gRPC address that `tidemark serve` prints",
         ),
     };
-    Error::with(Code::Unreachable, format!("host={}: {why}", options.host)).hint(hint)
+    Error::with(Code::Unreachable, format!("host={}: {why}", settings.address())).hint(hint)
 }
 
 fn host_and_port(endpoint: &Endpoint) -> (&str, u16) {
@@ -95,12 +102,12 @@ async fn unreachable(endpoint: &Endpoint, error: &tonic::transport::Error) -> (S
     (why.to_owned(), cure)
 }
 
-fn endpoint(options: &ConnectOptions) -> Result<Endpoint> {
+fn endpoint(settings: &ConnectionSettings) -> Result<Endpoint> {
     let wrong = || {
-        Error::with(Code::InvalidParameters, format!("host={}", options.host))
+        Error::with(Code::InvalidParameters, format!("host={}", settings.address()))
             .hint("write HOST:PORT, such as 127.0.0.1:6030 or [::1]:6030, or https://HOST:PORT for TLS; separate several with commas")
     };
-    let Address { is_tls, authority, .. } = options.address();
+    let Address { is_tls, authority, .. } = settings.address();
     if authority.contains("://") || authority.contains('?') {
         return Err(wrong());
     }
@@ -117,7 +124,7 @@ fn endpoint(options: &ConnectOptions) -> Result<Endpoint> {
         return Err(wrong());
     }
     Ok(endpoint
-        .connect_timeout(options.connect_timeout)
+        .connect_timeout(settings.connect_timeout)
         .tcp_nodelay(true)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -131,8 +138,7 @@ mod tests {
     use super::*;
 
     fn uri(host: &str) -> Option<String> {
-        let options = ConnectOptions { host: host.into(), ..ConnectOptions::default() };
-        endpoint(&options).ok().map(|e| e.uri().to_string())
+        endpoint(&ConnectionSettings::new(host)).ok().map(|e| e.uri().to_string())
     }
 
     #[test]

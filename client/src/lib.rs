@@ -8,11 +8,11 @@
 //! The SDK does not parse SQL, store data or assign vgroups; the server does.
 //!
 //! ```no_run
-//! use client::{ConnectOptions, Connection};
+//! use client::{Connection, ConnectionSettings};
 //!
 //! # #[tokio::main]
 //! # async fn main() -> client::Result<()> {
-//! let connection = Connection::connect(ConnectOptions::default()).await?;
+//! let connection = Connection::open(ConnectionSettings::default()).await?;
 //! connection.sql("CREATE DATABASE power VGROUPS 4").await?;
 //! connection.sql("CREATE TABLE power.d1 (ts TIMESTAMP, current FLOAT)").await?;
 //! connection.sql("INSERT INTO power.d1 VALUES (now, 10.3)").await?;
@@ -23,6 +23,7 @@
 //! # }
 //! ```
 
+mod address;
 mod backup;
 mod channels;
 mod connection;
@@ -39,6 +40,7 @@ pub mod pem;
 mod prepare;
 mod retry;
 mod row;
+mod settings;
 mod sql;
 mod tls;
 mod writer;
@@ -49,8 +51,9 @@ pub use connection::Connection;
 #[doc(hidden)]
 pub use consumer::sim;
 pub use consumer::{
-    AutoOffsetReset, Block, CommitCallback, ConfigError, Consumer, ConsumerConfig, ConsumerState, Membership,
-    Message, MessageKind, Messages, OfflineVgroup, Skipped, TimeOffset, VgroupAssignment,
+    AutoOffsetReset, Block, CommitCallback, ConfigError, Consumer, ConsumerConfig, ConsumerSettings,
+    ConsumerState, Membership, Message, MessageKind, Messages, OfflineVgroup, Skipped, TimeOffset,
+    VgroupAssignment,
 };
 pub use decode::Column;
 #[doc(hidden)]
@@ -60,5 +63,6 @@ pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;
 pub use retry::RetryPolicy;
 pub use row::{FromValue, Row, Rows, value_at};
+pub use settings::ConnectionSettings;
 pub use sql::{QueryResult, Summary};
 pub use writer::{Batch, ColumnBuilder, Table, Target, Writer, WriterOptions};

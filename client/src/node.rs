@@ -21,7 +21,7 @@ use tonic::{Request, Status};
 use crate::channels::{Channels, Lease};
 use crate::endpoint;
 use crate::failure::error_of;
-use crate::options::ConnectOptions;
+use crate::settings::ConnectionSettings;
 
 /// How long a call waits before its node is probed, and how long the result of a probe is reused.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(400);
@@ -33,7 +33,7 @@ const PROBE_STEPS: u32 = 6;
 /// Sessions are local to a node, so each has its own login.
 pub(crate) struct Node {
     /// With this node's address alone.
-    options: ConnectOptions,
+    settings: ConnectionSettings,
     channels: Channels,
     token: Mutex<Option<MetadataValue<Ascii>>>,
     /// Held while logging in, so that many calls that find the token stale log in once.
@@ -66,10 +66,10 @@ impl Health {
 
 impl Node {
     /// Checks the address, but does not connect.
-    pub(crate) fn new(options: ConnectOptions, server_version: Arc<Mutex<String>>) -> Result<Arc<Self>> {
+    pub(crate) fn new(settings: ConnectionSettings, server_version: Arc<Mutex<String>>) -> Result<Arc<Self>> {
         Ok(Arc::new(Self {
-            channels: Channels::new(endpoint::endpoint_for(&options)?),
-            options,
+            channels: Channels::new(endpoint::configure(&settings)?),
+            settings,
             token: Mutex::new(None),
             login: tokio::sync::Mutex::new(()),
             server_version,
@@ -79,18 +79,18 @@ impl Node {
         }))
     }
 
-    pub(crate) fn options(&self) -> &ConnectOptions {
-        &self.options
+    pub(crate) fn settings(&self) -> &ConnectionSettings {
+        &self.settings
     }
 
     /// Connects and logs in, with an error that explains what is wrong with the address.
     pub(crate) async fn connect(self: &Arc<Self>) -> Result<()> {
-        self.channels.add(endpoint::connect(self.channels.endpoint(), &self.options).await?);
+        self.channels.add(endpoint::connect(self.channels.endpoint(), &self.settings).await?);
         // Every error of ours has details: without them the login broke on its way, or something else answered it.
         match self.session().await {
             Ok(_) => Ok(()),
             Err(status) if status.details().is_empty() => {
-                Err(endpoint::no_answer(&self.options).await.caused_by(status))
+                Err(endpoint::no_answer(&self.settings).await.caused_by(status))
             }
             Err(status) => Err(error_of(&status)),
         }
@@ -106,12 +106,12 @@ impl Node {
         if let Some(token) = known() {
             return Ok(self.session_of(token));
         }
-        let options = &self.options;
-        let request = v1::LoginRequest {
-            user: if options.uses_token() { String::new() } else { options.user.clone() },
-            password: options.password.clone(),
-            replicates: options.replicates,
+        let settings = &self.settings;
+        let (user, password) = match &settings.token {
+            Some(token) => (String::new(), token.clone()),
+            None => (settings.user.clone(), settings.password.clone()),
         };
+        let request = v1::LoginRequest { user, password, replicates: settings.replicates };
         let lease = self.channels.lease();
         let login = SessionClient::new(lease.channel()).login(request).await?.into_inner();
         let token: MetadataValue<Ascii> = format!("Bearer {}", login.token)
@@ -176,7 +176,7 @@ impl Node {
             Health::Answers(_) => "the node is cut off from its cluster",
             Health::Refuses | Health::Silent => "the node does not respond",
         };
-        Error::with(Code::Unreachable, format!("host={}: {why}", self.options.host))
+        Error::with(Code::Unreachable, format!("host={}: {why}", self.settings.address()))
     }
 }
 
@@ -198,7 +198,7 @@ impl Session {
         if dialect == SqlDialect::Tdengine || self.node.has_standard_sql.load(Ordering::SeqCst) {
             return Ok(());
         }
-        Err(Error::not_supported(format!("standard SQL on the server at {}", self.node.options.host))
+        Err(Error::not_supported(format!("standard SQL on the server at {}", self.node.settings.address()))
             .hint("upgrade the server, or use the SQL mode tdengine"))
     }
 

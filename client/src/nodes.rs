@@ -17,8 +17,8 @@ use tonic::Status;
 
 use crate::failure::{Repeat, error_of};
 use crate::node::{Health, Node, PROBE_INTERVAL};
-use crate::options::ConnectOptions;
 use crate::retry::{is_server_gone, is_transient};
+use crate::settings::ConnectionSettings;
 
 /// Failed probes before a call is abandoned that cannot be repeated. Its caller gets an unknown outcome, so it waits longer.
 const PROBES_BEFORE_UNKNOWN_OUTCOME: u32 = 3;
@@ -38,10 +38,10 @@ pub(crate) struct Nodes {
 
 impl Nodes {
     /// Checks all addresses, and logs in at the first that answers.
-    pub(crate) async fn connect(options: &ConnectOptions) -> Result<Self> {
+    pub(crate) async fn connect(settings: &ConnectionSettings) -> Result<Self> {
         let server_version = Arc::default();
-        let node = |authority| Node::new(options.at(authority), Arc::clone(&server_version));
-        let mut authorities = options.address().authorities();
+        let node = |authority| Node::new(settings.at(authority), Arc::clone(&server_version));
+        let mut authorities = settings.address().authorities();
         let first = node(authorities.next().unwrap_or_default())?;
         let others = authorities.map(node).collect::<Result<_>>()?;
         let nodes = Self {
@@ -174,7 +174,7 @@ impl Nodes {
         let known = self.advertised.lock().get(&leader.endpoint).cloned();
         let node = match known {
             Some(node) => node,
-            None => Node::new(self.first.options().at(&leader.endpoint), Arc::clone(&self.server_version))?,
+            None => Node::new(self.first.settings().at(&leader.endpoint), Arc::clone(&self.server_version))?,
         };
         if !is_leader(node.health().await) {
             return Err(unreachable());

@@ -1,19 +1,22 @@
-//! Where and how to connect.
+//! The connection options of earlier releases.
 //!
 //! Programs build [`ConnectOptions`] as a struct literal, so it cannot gain fields. TLS settings are part of `host`, and
-//! an API token takes the place of the password.
+//! an API token takes the place of the password. New settings go into [`ConnectionSettings`].
 
 use std::fmt;
+use std::path::Path;
 use std::time::Duration;
 
+use crate::address::Address;
 use crate::retry::RetryPolicy;
+use crate::settings::ConnectionSettings;
 
 /// Marks the password as an API token. It is too long to be a user's name.
 const TOKEN_USER: &str = "(the user of the API token)";
-const TLS_SCHEME: &str = "https://";
-const CA_PARAMETER: &str = "?ca=";
 
-/// Server address, credentials and session settings.
+/// Server address, credentials and session settings, as earlier releases defined them.
+///
+/// Prefer [`ConnectionSettings`], which has fields for TLS and the API token. This type converts into it.
 #[derive(Clone)]
 pub struct ConnectOptions {
     /// `host:port`, or just the host with the default port 6030.
@@ -34,7 +37,7 @@ pub struct ConnectOptions {
     pub zone: String,
     /// Timeout of one connection attempt.
     pub connect_timeout: Duration,
-    /// How calls are retried while the server is unreachable. [`Connection::connect`] is not retried.
+    /// How calls are retried while the server is unreachable. Opening the connection is not retried.
     pub retry: RetryPolicy,
     /// Marks this connection's writes as replicated in the WAL. Consumers with `msg.consume.excluded` skip them.
     pub replicates: bool,
@@ -56,35 +59,61 @@ impl ConnectOptions {
     /// Uses TLS and trusts only the certificates in a PEM file. This edits `host`, so set that first.
     #[must_use]
     pub fn with_tls_ca(self, file: &str) -> Self {
-        Self { host: Address { is_tls: true, ca_file: Some(file), ..self.address() }.to_string(), ..self }
-    }
-
-    pub(crate) fn uses_token(&self) -> bool {
-        self.user == TOKEN_USER
+        let ca_file = Some(Path::new(file));
+        Self { host: Address { is_tls: true, ca_file, ..self.address() }.to_string(), ..self }
     }
 
     pub(crate) fn address(&self) -> Address<'_> {
         Address::parse(&self.host)
     }
 
-    /// These options for one node. The TLS settings stay the same.
-    pub(crate) fn at(&self, authority: &str) -> Self {
-        Self { host: Address { authority, ..self.address() }.to_string(), ..self.clone() }
+    /// Not a `From` implementation, because a second one could break type inference in existing programs.
+    pub(crate) fn from_settings(settings: ConnectionSettings) -> Self {
+        let options = Self {
+            host: settings.address().to_string(),
+            user: settings.user,
+            password: settings.password,
+            database: settings.database,
+            zone: settings.zone,
+            connect_timeout: settings.connect_timeout,
+            retry: settings.retry,
+            replicates: settings.replicates,
+        };
+        match settings.token {
+            Some(token) => options.with_token(token),
+            None => options,
+        }
+    }
+}
+
+impl From<ConnectOptions> for ConnectionSettings {
+    fn from(options: ConnectOptions) -> Self {
+        let ConnectOptions { host, user, password, database, zone, connect_timeout, retry, replicates } =
+            options;
+        let address = Address::parse(&host);
+        let (user, password, token) = match user == TOKEN_USER {
+            true => (String::new(), String::new(), Some(password)),
+            false => (user, password, None),
+        };
+        Self {
+            host: address.authority.to_owned(),
+            tls: address.is_tls,
+            tls_ca_file: address.ca_file.map(Path::to_owned),
+            user,
+            password,
+            token,
+            database,
+            zone,
+            connect_timeout,
+            retry,
+            replicates,
+        }
     }
 }
 
 impl Default for ConnectOptions {
     fn default() -> Self {
-        Self {
-            host: "127.0.0.1:6030".into(),
-            user: "root".into(),
-            password: "taosdata".into(),
-            database: String::new(),
-            zone: String::new(),
-            connect_timeout: Duration::from_secs(5),
-            retry: RetryPolicy::default(),
-            replicates: false,
-        }
+        Self::from_settings(ConnectionSettings::default())
     }
 }
 
@@ -100,56 +129,20 @@ impl fmt::Debug for ConnectOptions {
     }
 }
 
-/// The parts of [`ConnectOptions::host`].
-#[derive(Clone, Copy)]
-pub(crate) struct Address<'a> {
-    pub is_tls: bool,
-    /// The host and an optional port, or several separated by commas.
-    pub authority: &'a str,
-    pub ca_file: Option<&'a str>,
-}
-
-impl<'a> Address<'a> {
-    fn parse(host: &'a str) -> Self {
-        let Some(rest) = host.strip_prefix(TLS_SCHEME) else {
-            return Self { is_tls: false, authority: host, ca_file: None };
-        };
-        let (authority, ca_file) = rest.split_once(CA_PARAMETER).unzip();
-        Self { is_tls: true, authority: authority.unwrap_or(rest).trim_end_matches('/'), ca_file }
-    }
-
-    /// The host and optional port of each node. In a TLS list, each may repeat the scheme.
-    pub(crate) fn authorities(self) -> impl Iterator<Item = &'a str> {
-        self.authority.split(',').map(str::trim).map(move |one| match self.is_tls {
-            true => one.strip_prefix(TLS_SCHEME).unwrap_or(one).trim_end_matches('/'),
-            false => one,
-        })
-    }
-}
-
-impl fmt::Display for Address<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.is_tls { TLS_SCHEME } else { "" }, self.authority)?;
-        self.ca_file.map_or(Ok(()), |file| write!(f, "{CA_PARAMETER}{file}"))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn every_address_of_a_list_has_the_same_tls_settings() {
-        let hosts = |options: ConnectOptions| -> Vec<String> {
-            options.address().authorities().map(|one| options.at(one).host).collect()
-        };
-        let list = |host: &str| ConnectOptions { host: host.into(), ..ConnectOptions::default() };
-        assert_eq!(hosts(list("a:1, [::1]:2,c")), ["a:1", "[::1]:2", "c"]);
-        assert_eq!(hosts(list("https://a/,https://b,c")), ["https://a", "https://b", "https://c"]);
-        assert_eq!(
-            hosts(list("a,b").with_tls_ca("x,y.pem")),
-            ["https://a?ca=x,y.pem", "https://b?ca=x,y.pem"]
-        );
+    fn tls_and_the_token_convert_into_fields_and_back() {
+        let options = ConnectOptions { host: "a,b".into(), ..ConnectOptions::default() };
+        let options = options.with_tls_ca("x,y.pem").with_token("s3cret");
+        let settings = ConnectionSettings::from(options.clone());
+        assert_eq!((settings.host.as_str(), settings.tls), ("a,b", true));
+        assert_eq!(settings.tls_ca_file, Some("x,y.pem".into()));
+        assert_eq!((settings.token.as_deref(), settings.password.as_str()), (Some("s3cret"), ""));
+        let back = ConnectOptions::from_settings(settings);
+        assert_eq!((back.host, back.user, back.password), (options.host, options.user, options.password));
     }
 
     #[test]

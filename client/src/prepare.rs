@@ -18,11 +18,11 @@ use crate::writer::{Batch, Table, Writer};
 /// its last non-NULL value.
 ///
 /// ```no_run
-/// use client::{ConnectOptions, Connection, Value};
+/// use client::{Connection, ConnectionSettings, Value};
 ///
 /// # #[tokio::main]
 /// # async fn main() -> client::Result<()> {
-/// let connection = Connection::connect(ConnectOptions::default()).await?;
+/// let connection = Connection::open(ConnectionSettings::default()).await?;
 /// let sql = "INSERT INTO ? USING power.meters TAGS (?, 'north') VALUES (?, ?, ?)";
 /// let mut insert = connection.prepare(sql).await?;
 /// for n in 0..100 {
@@ -66,7 +66,7 @@ impl Connection {
     /// Syntax and name errors from the server. [`Code::NotSupported`] for a statement other than INSERT, a literal
     /// column value, or a `?` table name without USING.
     pub async fn prepare(&self, sql: &str) -> Result<PreparedInsert> {
-        let zone = self.options().zone.clone();
+        let zone = self.settings().zone.clone();
         let message = v1::PrepareRequest { sql: sql.to_owned(), database: self.database(), zone };
         let answer = self.call(Repeat::Always, |session| {
             let request = session.request(message.clone());

@@ -2,6 +2,7 @@
 
 use std::error::Error as _;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,13 +21,13 @@ use crate::pem;
 pub(crate) const PLAIN_SERVER_HINT: &str =
     "connect without TLS, or start the server with --tls-cert and --tls-key";
 const CA_HINT: &str =
-    "name a PEM file with the issuer's certificate: --tls-ca FILE, or with_tls_ca in the SDK";
+    "name a PEM file with the issuer's certificate: --tls-ca FILE, or tls_ca_file in the SDK";
 
 /// Requires a certificate for `name`, issued by a CA in `ca_file` or else by one that the system trusts.
 pub(crate) fn configure(
     endpoint: Endpoint,
     name: &str,
-    ca_file: Option<&str>,
+    ca_file: Option<&Path>,
     timeout: Duration,
 ) -> Result<Endpoint> {
     let config = ClientTlsConfig::new().domain_name(name).timeout(timeout);
@@ -35,7 +36,7 @@ pub(crate) fn configure(
         None => endpoint.tls_config(config.with_native_roots()),
         Some(file) => {
             let verifier = FileVerifier::load(file)
-                .map_err(|e| invalid(format!("cannot use the CA file: path={file} cause={e}")))?;
+                .map_err(|e| invalid(format!("cannot use the CA file: path={} cause={e}", file.display())))?;
             endpoint.tls_config_with_verifier(config, Arc::new(verifier))
         }
     };
@@ -81,8 +82,8 @@ struct FileVerifier {
 }
 
 impl FileVerifier {
-    fn load(file: &str) -> io::Result<Self> {
-        let trusted = pem::certificates(&pem::read(file.as_ref())?)?;
+    fn load(file: &Path) -> io::Result<Self> {
+        let trusted = pem::certificates(&pem::read(file)?)?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(trusted.iter().cloned());
         #[allow(deprecated, reason = "ring lacks post-quantum key exchange; tonic uses it as well")]

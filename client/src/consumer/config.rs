@@ -1,116 +1,25 @@
-//! What a consumer can be told, by key as TMQ users know it or by typed setters.
+//! The consumer configuration of earlier releases.
+//!
+//! Programs build [`ConsumerConfig`] as a struct literal, so it cannot gain fields. New settings go into
+//! [`ConsumerSettings`].
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
-use model::{Code, Error, Result};
-use proto::v1;
+use model::Result;
 
 use super::CommitCallback;
-use crate::options::{Address, ConnectOptions};
+use super::settings::{AutoOffsetReset, ConfigError, ConsumerSettings};
+use crate::options::ConnectOptions;
 
-/// Where a group starts reading a vgroup that has no committed offset.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum AutoOffsetReset {
-    /// At the oldest version in the WAL.
-    Earliest,
-    /// At the end of the WAL, as of the first poll that reaches the vgroup.
-    #[default]
-    Latest,
-    /// Do not start: `poll` returns [`Code::NoCommittedOffset`].
-    None,
-}
+/// Snapshot mode is this value in the top byte of `fetch_max_wait_ms`, which is outside the range of that setting.
+const SNAPSHOT_MARK: u32 = 0xA500_0000;
+/// The longest wait that fits below the mark: more than four hours.
+const MARKED_WAIT_MAX_MS: u32 = 0x00FF_FFFF;
 
-impl AutoOffsetReset {
-    /// Returns the value as written for `auto.offset.reset`.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Earliest => "earliest",
-            Self::Latest => "latest",
-            Self::None => "none",
-        }
-    }
-
-    /// Parses `earliest`, `latest` or `none`, ignoring case.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        [Self::Earliest, Self::Latest, Self::None].into_iter().find(|v| v.as_str().eq_ignore_ascii_case(text))
-    }
-
-    pub(crate) const fn to_wire(self) -> v1::ResetPolicy {
-        match self {
-            Self::Earliest => v1::ResetPolicy::Earliest,
-            Self::Latest => v1::ResetPolicy::Latest,
-            Self::None => v1::ResetPolicy::None,
-        }
-    }
-}
-
-/// An error from [`ConsumerConfig::set`]. The configuration is unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum ConfigError {
-    /// The value is not valid for the key.
-    #[error("invalid value of consumer parameter: {key}={value}; allowed: {range}")]
-    InvalidValue {
-        /// The key.
-        key: String,
-        /// The value given; `***` for secrets.
-        value: String,
-        /// A description of the valid values.
-        range: &'static str,
-    },
-    /// No such key.
-    #[error("unknown consumer parameter: {key}")]
-    UnknownKey {
-        /// The key.
-        key: String,
-    },
-    /// The key is known, but the feature is not implemented.
-    #[error("consumer parameter not supported yet: {key}={value}")]
-    NotSupported {
-        /// The key.
-        key: &'static str,
-        /// The value given; `***` for secrets.
-        value: String,
-    },
-}
-
-impl ConfigError {
-    /// Returns TDengine's result code: -1 for an invalid or unsupported value, -2 for an unknown key.
-    #[must_use]
-    pub const fn number(&self) -> i32 {
-        match self {
-            Self::InvalidValue { .. } | Self::NotSupported { .. } => -1,
-            Self::UnknownKey { .. } => -2,
-        }
-    }
-}
-
-impl From<ConfigError> for Error {
-    fn from(error: ConfigError) -> Self {
-        let code = match error {
-            ConfigError::NotSupported { .. } => Code::NotSupported,
-            ConfigError::InvalidValue { .. } | ConfigError::UnknownKey { .. } => Code::SubscribeOptionInvalid,
-        };
-        Self::with(code, error)
-    }
-}
-
-/// Consumer settings. Assign the fields directly, or use [`set`](Self::set) with the Kafka-style keys shown below.
+/// Consumer settings, as earlier releases defined them.
 ///
-/// ```
-/// use client::{AutoOffsetReset, ConsumerConfig};
-///
-/// let mut config = ConsumerConfig::new("billing");
-/// config.set("session.timeout.ms", "6000")?;
-/// config.auto_offset_reset = AutoOffsetReset::Earliest;
-/// assert_eq!(config.set("session.timeout.ms", "5999").unwrap_err().number(), -1);
-/// assert_eq!(config.set("no.such.key", "1").unwrap_err().number(), -2);
-/// # Ok::<(), client::ConfigError>(())
-/// ```
+/// Prefer [`ConsumerSettings`], which has fields for snapshot mode, TLS and the API token. This type converts into it.
 #[derive(Clone)]
 pub struct ConsumerConfig {
     /// `td.connect.*`: server address and credentials. Ignored by
@@ -158,56 +67,6 @@ pub struct ConsumerConfig {
     pub on_auto_commit: Option<CommitCallback>,
 }
 
-impl fmt::Debug for ConsumerConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ConsumerConfig")
-            .field("connect", &self.connect)
-            .field("group", &self.group)
-            .field("auto_offset_reset", &self.auto_offset_reset)
-            .field("enable_auto_commit", &self.enable_auto_commit)
-            .finish_non_exhaustive()
-    }
-}
-
-impl Default for ConsumerConfig {
-    fn default() -> Self {
-        Self {
-            connect: ConnectOptions::default(),
-            group: String::new(),
-            client_id: String::new(),
-            auto_offset_reset: AutoOffsetReset::Latest,
-            enable_auto_commit: true,
-            auto_commit_interval_ms: 5_000,
-            session_timeout_ms: 12_000,
-            heartbeat_interval_ms: 3_000,
-            max_poll_interval_ms: 300_000,
-            fetch_max_wait_ms: 1_000,
-            min_poll_rows: 4_096,
-            with_table_name: false,
-            enable_replay: false,
-            batch_meta: false,
-            exclude_replicated: false,
-            wal_marker: false,
-            reconnect: true,
-            messages_ahead: 16,
-            on_auto_commit: None,
-        }
-    }
-}
-
-const GROUP_BYTES_MAX: usize = 192;
-const CLIENT_ID_BYTES_MAX: usize = 255;
-const INT_MAX: i64 = i32::MAX as i64;
-
-/// Programs build [`ConsumerConfig`] as a struct literal, so it cannot gain fields. Snapshot mode is this value in the top
-/// byte of `fetch_max_wait_ms`, which is outside the range of that setting.
-const SNAPSHOT_MARK: u32 = 0xA500_0000;
-/// The wait that fits below the mark: more than four hours.
-const MARKED_WAIT_MAX_MS: u32 = 0x00FF_FFFF;
-
-/// What a value is refused with inside [`ConsumerConfig::set`]: what the key takes.
-type Range = &'static str;
-
 impl ConsumerConfig {
     /// Returns the default settings for `group`.
     #[must_use]
@@ -220,64 +79,15 @@ impl ConsumerConfig {
     /// # Errors
     /// [`ConfigError`] for an unknown key, an invalid value or an unsupported feature.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        let lower = key.to_ascii_lowercase();
-        let secret = matches!(lower.as_str(), "td.connect.pass" | "td.connect.token");
-        let shown = || if secret { "***".to_owned() } else { value.to_owned() };
-        let not_supported = |key| Err(ConfigError::NotSupported { key, value: shown() });
-        let done: Result<(), Range> = match lower.as_str() {
-            "td.connect.ip" => self.set_host(Some(value), None),
-            "td.connect.port" => self.set_host(None, Some(value)),
-            "td.connect.user" | "td.connect.pass" if self.connect.uses_token() => Ok(()),
-            "td.connect.user" => store(&mut self.connect.user, Ok(value.to_owned())),
-            "td.connect.pass" => store(&mut self.connect.password, Ok(value.to_owned())),
-            "td.connect.token" if value.is_empty() => Ok(()),
-            "td.connect.token" => {
-                self.connect = self.connect.clone().with_token(value);
-                Ok(())
-            }
-            "td.connect.db" => Ok(()),
-            "group.id" => {
-                let cut = cut_at(value, GROUP_BYTES_MAX).to_owned();
-                store(&mut self.group, if value.contains(':') { Err("a name without `:`") } else { Ok(cut) })
-            }
-            "client.id" => store(&mut self.client_id, Ok(cut_at(value, CLIENT_ID_BYTES_MAX).to_owned())),
-            "auto.offset.reset" => {
-                let policy = AutoOffsetReset::parse(value).ok_or("earliest, latest or none");
-                store(&mut self.auto_offset_reset, policy)
-            }
-            "enable.auto.commit" => store(&mut self.enable_auto_commit, boolean(value)),
-            "auto.commit.interval.ms" => {
-                store(&mut self.auto_commit_interval_ms, int(value, 0, INT_MAX, "0 to 2147483647"))
-            }
-            "session.timeout.ms" => {
-                store(&mut self.session_timeout_ms, int(value, 6_000, 1_800_000, "6000 to 1800000"))
-            }
-            "heartbeat.interval.ms" => {
-                let max = i64::from(self.session_timeout_ms) - 1;
-                let range = "1000 to less than session.timeout.ms";
-                store(&mut self.heartbeat_interval_ms, int(value, 1_000, max, range))
-            }
-            "max.poll.interval.ms" => {
-                store(&mut self.max_poll_interval_ms, int(value, 1_000, INT_MAX, "1000 to 2147483647"))
-            }
-            "fetch.max.wait.ms" => {
-                let wait_ms = int(value, 1, INT_MAX, "1 to 2147483647");
-                wait_ms.map(|wait_ms| self.set_fetch_wait(wait_ms, self.is_snapshot_enabled()))
-            }
-            "min.poll.rows" => store(&mut self.min_poll_rows, int(value, 1, INT_MAX, "1 to 2147483647")),
-            "msg.with.table.name" => store(&mut self.with_table_name, boolean(value)),
-            "enable.replay" => store(&mut self.enable_replay, boolean(value)),
-            "msg.enable.batchmeta" => store(&mut self.batch_meta, Ok(non_zero(value))),
-            "msg.consume.excluded" => store(&mut self.exclude_replicated, Ok(non_zero(value))),
-            "msg.consume.rawdata" if non_zero(value) => return not_supported("msg.consume.rawdata"),
-            "msg.consume.rawdata" => Ok(()),
-            "experimental.snapshot.enable" => {
-                boolean(value).map(|is_enabled| self.set_fetch_wait(self.fetch_wait_ms(), is_enabled))
-            }
-            "enable.wal.marker" => store(&mut self.wal_marker, boolean(value)),
-            _ => return Err(ConfigError::UnknownKey { key: key.to_owned() }),
-        };
-        done.map_err(|range| ConfigError::InvalidValue { key: key.to_owned(), value: shown(), range })
+        let mut settings = ConsumerSettings::from(self.clone());
+        settings.set(key, value)?;
+        let is_same_address = settings.connect.address() == self.connect.address();
+        let previous = std::mem::replace(self, Self::from_settings(settings));
+        if is_same_address {
+            // The conversion normalizes the spelling of the address.
+            self.connect.host = previous.connect.host;
+        }
+        Ok(())
     }
 
     /// The builder form of [`ConsumerConfig::set`].
@@ -295,7 +105,7 @@ impl ConsumerConfig {
     /// This edits `fetch_max_wait_ms`, so assign that field first, or set it by its key.
     #[must_use]
     pub fn with_snapshot(mut self) -> Self {
-        self.set_fetch_wait(self.fetch_wait_ms(), true);
+        self.fetch_max_wait_ms = SNAPSHOT_MARK | self.fetch_wait_ms().min(MARKED_WAIT_MAX_MS);
         self
     }
 
@@ -306,16 +116,11 @@ impl ConsumerConfig {
     }
 
     /// The value of `fetch.max.wait.ms`.
-    pub(crate) const fn fetch_wait_ms(&self) -> u32 {
+    const fn fetch_wait_ms(&self) -> u32 {
         match self.is_snapshot_enabled() {
             true => self.fetch_max_wait_ms & MARKED_WAIT_MAX_MS,
             false => self.fetch_max_wait_ms,
         }
-    }
-
-    fn set_fetch_wait(&mut self, wait_ms: u32, is_snapshot_enabled: bool) {
-        self.fetch_max_wait_ms =
-            if is_snapshot_enabled { SNAPSHOT_MARK | wait_ms.min(MARKED_WAIT_MAX_MS) } else { wait_ms };
     }
 
     /// Sets the callback for the result of each automatic commit.
@@ -331,144 +136,88 @@ impl ConsumerConfig {
         self.enable_auto_commit && !self.enable_replay
     }
 
-    /// `host` may be a list, whose entries may have their own ports. `port` replaces the port of every entry.
-    fn set_host(&mut self, host: Option<&str>, port: Option<&str>) -> Result<(), Range> {
-        fn split(authority: &str) -> (&str, Option<&str>) {
-            match authority.trim().rsplit_once(':') {
-                Some((host, port)) if port.bytes().all(|b| b.is_ascii_digit()) && !host.ends_with(':') => {
-                    (host, Some(port))
-                }
-                _ => (authority.trim(), None),
-            }
-        }
-        let address = self.connect.address();
-        let old_port = address.authorities().next().and_then(|first| split(first).1).unwrap_or("6030");
-        let mut entries = Vec::new();
-        for (host, own_port) in host.unwrap_or(address.authority).split(',').map(split) {
-            let port = port.or(own_port).unwrap_or(old_port);
-            int(port, 1, 65_535, "1 to 65535")?;
-            entries.push(format!("{host}:{port}"));
-        }
-        let authority = &entries.join(",");
-        self.connect.host = Address { authority, ..address }.to_string();
-        Ok(())
-    }
-
     /// Validates the settings without connecting.
     ///
     /// # Errors
-    /// See [`Connection::consumer`](crate::Connection::consumer).
+    /// See [`ConsumerSettings::check`].
     pub fn check(&self) -> Result<()> {
-        let invalid = |text: &str| Err(Error::text(Code::InvalidParameters, text));
-        if self.group.is_empty() {
-            return invalid("group is empty: set group.id");
-        }
-        if self.group.contains(':') || self.group.len() > GROUP_BYTES_MAX {
-            return invalid("group.id must be at most 192 bytes, without `:`");
-        }
-        if self.heartbeat_interval_ms >= self.session_timeout_ms {
-            return invalid("heartbeat.interval.ms must be less than session.timeout.ms");
-        }
-        Ok(())
+        ConsumerSettings::from(self.clone()).check()
     }
 
-    pub(crate) fn parameters(&self) -> v1::ConsumerParameters {
-        v1::ConsumerParameters {
-            session_timeout_ms: self.session_timeout_ms,
-            max_poll_interval_ms: self.max_poll_interval_ms,
-            enable_auto_commit: self.commits_automatically(),
-            auto_commit_interval_ms: self.auto_commit_interval_ms,
-            auto_offset_reset: self.auto_offset_reset.to_wire().into(),
-            with_table_name: self.with_table_name,
-            replay: self.enable_replay,
-        }
-    }
-
-    pub(crate) fn heartbeat_interval(&self) -> Duration {
-        Duration::from_millis(self.heartbeat_interval_ms.into())
-    }
-}
-
-fn store<T>(place: &mut T, value: Result<T, Range>) -> Result<(), Range> {
-    *place = value?;
-    Ok(())
-}
-
-fn boolean(value: &str) -> Result<bool, Range> {
-    match value.to_ascii_lowercase().as_str() {
-        "true" => Ok(true),
-        "false" => Ok(false),
-        _ => Err("true or false"),
+    /// Not a `From` implementation, because a second one could break type inference in existing programs.
+    pub(super) fn from_settings(settings: ConsumerSettings) -> Self {
+        let config = Self {
+            connect: ConnectOptions::from_settings(settings.connect),
+            group: settings.group,
+            client_id: settings.client_id,
+            auto_offset_reset: settings.auto_offset_reset,
+            enable_auto_commit: settings.enable_auto_commit,
+            auto_commit_interval_ms: settings.auto_commit_interval_ms,
+            session_timeout_ms: settings.session_timeout_ms,
+            heartbeat_interval_ms: settings.heartbeat_interval_ms,
+            max_poll_interval_ms: settings.max_poll_interval_ms,
+            fetch_max_wait_ms: settings.fetch_max_wait_ms,
+            min_poll_rows: settings.min_poll_rows,
+            with_table_name: settings.with_table_name,
+            enable_replay: settings.enable_replay,
+            batch_meta: settings.batch_meta,
+            exclude_replicated: settings.exclude_replicated,
+            wal_marker: settings.wal_marker,
+            reconnect: settings.reconnect,
+            messages_ahead: settings.messages_ahead,
+            on_auto_commit: settings.on_auto_commit,
+        };
+        if settings.snapshot { config.with_snapshot() } else { config }
     }
 }
 
-fn int(value: &str, min: i64, max: i64, range: Range) -> Result<u32, Range> {
-    let number: i64 = value.trim().parse().map_err(|_| range)?;
-    let fits = (min..=max).contains(&number).then_some(number);
-    fits.and_then(|number| u32::try_from(number).ok()).ok_or(range)
+impl From<ConsumerConfig> for ConsumerSettings {
+    fn from(config: ConsumerConfig) -> Self {
+        Self {
+            snapshot: config.is_snapshot_enabled(),
+            fetch_max_wait_ms: config.fetch_wait_ms(),
+            connect: config.connect.into(),
+            group: config.group,
+            client_id: config.client_id,
+            auto_offset_reset: config.auto_offset_reset,
+            enable_auto_commit: config.enable_auto_commit,
+            auto_commit_interval_ms: config.auto_commit_interval_ms,
+            session_timeout_ms: config.session_timeout_ms,
+            heartbeat_interval_ms: config.heartbeat_interval_ms,
+            max_poll_interval_ms: config.max_poll_interval_ms,
+            min_poll_rows: config.min_poll_rows,
+            with_table_name: config.with_table_name,
+            enable_replay: config.enable_replay,
+            batch_meta: config.batch_meta,
+            exclude_replicated: config.exclude_replicated,
+            wal_marker: config.wal_marker,
+            reconnect: config.reconnect,
+            messages_ahead: config.messages_ahead,
+            on_auto_commit: config.on_auto_commit,
+        }
+    }
 }
 
-/// What is no number counts as 0, as in C.
-fn non_zero(value: &str) -> bool {
-    value.trim().parse::<i64>().is_ok_and(|number| number != 0)
+impl Default for ConsumerConfig {
+    fn default() -> Self {
+        Self::from_settings(ConsumerSettings::default())
+    }
 }
 
-/// The first `bytes_max` bytes, or up to three fewer where a character would be cut.
-fn cut_at(text: &str, bytes_max: usize) -> &str {
-    let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
-    text.get(..end.unwrap_or(0)).unwrap_or_default()
+impl fmt::Debug for ConsumerConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConsumerConfig")
+            .field("connect", &self.connect)
+            .field("group", &self.group)
+            .field("auto_offset_reset", &self.auto_offset_reset)
+            .field("enable_auto_commit", &self.enable_auto_commit)
+            .finish_non_exhaustive()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn set(key: &str, value: &str) -> i32 {
-        ConsumerConfig::default().set(key, value).map_or_else(|e| e.number(), |()| 0)
-    }
-
-    #[test]
-    fn s15_35_s15_36_ranges_are_those_of_the_keys() {
-        let cases = [
-            ("session.timeout.ms", ["5999", "1800001"], ["6000", "1800000"]),
-            ("max.poll.interval.ms", ["999", "2147483648"], ["1000", "2147483647"]),
-            ("fetch.max.wait.ms", ["0", "x"], ["1", "2147483647"]),
-            ("min.poll.rows", ["0", ""], ["1", "2147483647"]),
-            ("heartbeat.interval.ms", ["999", "12000"], ["1000", "11999"]),
-            ("auto.commit.interval.ms", ["-1", "2147483648"], ["0", "2147483647"]),
-            ("td.connect.port", ["0", "65536"], ["1", "65535"]),
-            ("enable.auto.commit", ["1", "yes"], ["TRUE", "false"]),
-            ("auto.offset.reset", ["", "first"], ["Earliest", "NONE"]),
-            ("group.id", ["a:b", ":"], ["a", ""]),
-            ("msg.with.table.name", ["0", "on"], ["true", "False"]),
-            ("enable.replay", ["2", ""], ["true", "false"]),
-        ];
-        for (key, bad, good) in cases {
-            assert_eq!(bad.map(|v| set(key, v)), [-1, -1], "{key}");
-            assert_eq!(good.map(|v| set(key, v)), [0, 0], "{key}");
-            assert_eq!(set(&key.to_uppercase(), good[0]), 0, "{key} in upper case");
-        }
-        assert_eq!(set("group.name", "g"), -2);
-        assert_eq!(set("", ""), -2);
-    }
-
-    #[test]
-    fn flags_that_are_numbers_take_anything() {
-        for key in ["msg.enable.batchmeta", "msg.consume.excluded"] {
-            assert_eq!(["0", "1", "-3", "text"].map(|v| set(key, v)), [0; 4], "{key}");
-        }
-        let mut config = ConsumerConfig::default();
-        config.set("msg.enable.batchmeta", "2").unwrap();
-        config.set("msg.consume.excluded", "text").unwrap();
-        assert!(config.batch_meta && !config.exclude_replicated);
-    }
-
-    #[test]
-    fn what_is_not_built_says_so_and_may_be_switched_off() {
-        let refused = ConsumerConfig::default().set("msg.consume.rawdata", "1").unwrap_err();
-        assert!(matches!(refused, ConfigError::NotSupported { .. }), "{refused}");
-        assert_eq!((refused.number(), set("msg.consume.rawdata", "0")), (-1, 0));
-    }
 
     #[test]
     fn snapshot_mode_and_the_fetch_wait_are_independent() {
@@ -495,41 +244,27 @@ mod tests {
         for (key, value) in [("token", "s3cret"), ("user", "u"), ("pass", "p"), ("ip", "db"), ("port", "7")] {
             config.set(&format!("td.connect.{key}"), value).unwrap();
         }
-        assert!(config.connect.uses_token() && config.connect.password == "s3cret");
+        assert_eq!(ConsumerSettings::from(config.clone()).connect.token.as_deref(), Some("s3cret"));
+        assert_eq!(config.connect.password, "s3cret");
         assert_eq!(config.connect.host, "https://db:7?ca=ca.pem");
         assert!(!format!("{config:?}").contains("s3cret"));
     }
 
     #[test]
-    fn long_names_are_cut_and_a_refused_value_changes_nothing() {
-        let mut config = ConsumerConfig::default();
-        config.set("group.id", &"ä".repeat(100)).unwrap();
-        assert_eq!(config.group.len(), 192);
-        config.set("client.id", &"c".repeat(300)).unwrap();
-        assert_eq!(config.client_id.len(), 255);
-        config.set("group.id", "a:b").unwrap_err();
-        assert_eq!(config.group.len(), 192);
-        config.set("td.connect.ip", "db.example").unwrap();
-        config.set("td.connect.port", "7000").unwrap();
-        config.set("td.connect.ip", "other").unwrap();
-        assert_eq!(config.connect.host, "other:7000");
-        config.set("td.connect.ip", "a, b:7001").unwrap();
-        assert_eq!(config.connect.host, "a:7000,b:7001");
-        config.set("td.connect.port", "7002").unwrap();
-        assert_eq!(config.connect.host, "a:7002,b:7002");
+    fn snapshot_mode_converts_into_its_own_field() {
+        let config = ConsumerConfig { fetch_max_wait_ms: 200, ..ConsumerConfig::new("g") };
+        let settings = ConsumerSettings::from(config.with_snapshot());
+        assert_eq!(
+            (settings.snapshot, settings.fetch_max_wait_ms, settings.group.as_str()),
+            (true, 200, "g")
+        );
     }
 
     #[test]
-    fn a_group_is_needed() {
-        let error = ConsumerConfig::new("").check().unwrap_err();
-        assert!(error.message().contains("group is empty"));
-        ConsumerConfig::new("g").check().unwrap();
-    }
-
-    #[test]
-    fn replay_switches_automatic_commits_off() {
-        let config = ConsumerConfig::new("g").with("enable.replay", "true").unwrap();
-        assert!(config.enable_auto_commit && !config.commits_automatically());
-        assert!(!config.parameters().enable_auto_commit);
+    fn other_keys_keep_the_spelling_of_the_address() {
+        let mut config = ConsumerConfig::new("g");
+        config.connect.host = "https://db/".into();
+        config.set("td.connect.user", "ann").unwrap();
+        assert_eq!((config.connect.host.as_str(), config.connect.user.as_str()), ("https://db/", "ann"));
     }
 }

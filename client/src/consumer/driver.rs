@@ -14,9 +14,9 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::background::Background;
-use super::config::ConsumerConfig;
 use super::hand_over::{OfflineVgroup, Release};
 use super::offsets::Commit;
+use super::settings::ConsumerSettings;
 use super::state::{Outgoing, Request, State};
 use super::wire::{self, Decoder, News};
 use crate::retry::{RetryPolicy, cost_of_outage, is_transient};
@@ -31,7 +31,7 @@ pub(super) struct Shared {
     pub(super) service: Arc<dyn SubscriptionService>,
     pub(super) retry: RetryPolicy,
     pub(super) consumer: u64,
-    pub(super) config: ConsumerConfig,
+    pub(super) config: ConsumerSettings,
     pub(super) excluded_mark: Mutex<u32>,
     pub(super) started: Instant,
     pub(super) state: Mutex<State>,

@@ -14,6 +14,7 @@ mod mirror;
 mod offsets;
 mod pipelining;
 mod relay;
+mod settings;
 #[doc(hidden)]
 pub mod sim;
 mod snapshot;
@@ -40,12 +41,13 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-pub use config::{AutoOffsetReset, ConfigError, ConsumerConfig};
+pub use config::ConsumerConfig;
 pub use hand_over::OfflineVgroup;
 pub use history::TimeOffset;
 pub use membership::Membership;
 pub use message::{Block, Message, MessageKind, Skipped};
 pub use offsets::VgroupAssignment;
+pub use settings::{AutoOffsetReset, ConfigError, ConsumerSettings};
 
 use crate::connection::Connection;
 use crate::retry::RetryPolicy;
@@ -101,13 +103,13 @@ const LEAVE_BUDGET: Duration = Duration::from_secs(10);
 ///
 /// ```no_run
 /// use std::time::Duration;
-/// use client::{AutoOffsetReset, Consumer, ConsumerConfig};
+/// use client::{AutoOffsetReset, Consumer, ConsumerSettings};
 ///
 /// # #[tokio::main]
 /// # async fn main() -> client::Result<()> {
-/// let mut config = ConsumerConfig::new("billing");
-/// config.auto_offset_reset = AutoOffsetReset::Earliest;
-/// let consumer = Consumer::new(config).await?;
+/// let mut settings = ConsumerSettings::new("billing");
+/// settings.auto_offset_reset = AutoOffsetReset::Earliest;
+/// let consumer = Consumer::open(settings).await?;
 /// consumer.subscribe(["alarms"]).await?;
 /// while let Some(message) = consumer.poll(Duration::from_secs(5)).await? {
 ///     for (row, version) in message.rows().zip(message.row_versions()) {
@@ -120,6 +122,8 @@ const LEAVE_BUDGET: Duration = Duration::from_secs(10);
 /// ```
 pub struct Consumer {
     shared: Arc<Shared>,
+    /// Only for [`Self::config`].
+    config: Box<ConsumerConfig>,
     driver: Mutex<Option<JoinHandle<()>>>,
     /// Subscribing, unsubscribing and closing happen one at a time.
     membership: tokio::sync::Mutex<()>,
@@ -144,7 +148,7 @@ impl Drop for Consumer {
 }
 
 /// What the state is to know of a configuration.
-fn settings(config: &ConsumerConfig) -> Settings {
+fn state_settings(config: &ConsumerSettings) -> Settings {
     Settings {
         reset: config.auto_offset_reset,
         auto_commit_interval: config
@@ -152,7 +156,7 @@ fn settings(config: &ConsumerConfig) -> Settings {
             .then(|| Duration::from_millis(config.auto_commit_interval_ms.into())),
         replay: config.enable_replay,
         replay_speed: None,
-        snapshot: config.is_snapshot_enabled(),
+        snapshot: config.snapshot,
         messages_ahead: config.messages_ahead.max(1),
     }
 }
@@ -163,34 +167,68 @@ impl Connection {
     /// # Errors
     /// [`Code::InvalidParameters`] for a missing or invalid group, or a heartbeat interval not below the session
     /// timeout.
+    pub fn consumer_with(&self, settings: ConsumerSettings) -> Result<Consumer> {
+        Consumer::over(Arc::new(GrpcService(self.clone())), self.settings().retry.clone(), settings)
+    }
+
+    /// Like [`Self::consumer_with`], with the configuration of earlier releases.
+    ///
+    /// # Errors
+    /// See [`Self::consumer_with`].
     pub fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
-        Consumer::over(Arc::new(GrpcService(self.clone())), self.options().retry.clone(), config)
+        Ok(self.consumer_with(config.clone().into())?.keeping(config))
     }
 }
 
 impl Consumer {
+    /// Connects, logs in and creates a consumer. It joins its group at [`Self::subscribe`].
+    ///
+    /// # Errors
+    /// See [`Connection::open`] and [`Connection::consumer_with`].
+    pub async fn open(settings: ConsumerSettings) -> Result<Self> {
+        settings.check()?;
+        Connection::open(settings.connect.clone()).await?.consumer_with(settings)
+    }
+
+    /// Like [`Self::open`], with the configuration of earlier releases.
+    ///
+    /// # Errors
+    /// See [`Self::open`].
+    pub async fn new(config: ConsumerConfig) -> Result<Self> {
+        Ok(Self::open(config.clone().into()).await?.keeping(config))
+    }
+
     /// Creates a consumer that calls `service` directly, such as an engine in the same process. The service determines
     /// the user, so `td.connect.*` is ignored.
     ///
     /// # Errors
-    /// [`Code::InvalidParameters`] if the configuration has no group.
+    /// See [`ConsumerSettings::check`].
+    pub fn in_process(service: Arc<dyn SubscriptionService>, settings: ConsumerSettings) -> Result<Self> {
+        Self::over(service, settings.connect.retry.clone(), settings)
+    }
+
+    /// Like [`Self::in_process`], with the configuration of earlier releases.
+    ///
+    /// # Errors
+    /// See [`ConsumerSettings::check`].
     pub fn with_service(service: Arc<dyn SubscriptionService>, config: ConsumerConfig) -> Result<Self> {
-        Self::over(service, config.connect.retry.clone(), config)
+        Ok(Self::in_process(service, config.clone().into())?.keeping(config))
     }
 
     fn over(
         service: Arc<dyn SubscriptionService>,
         retry: RetryPolicy,
-        config: ConsumerConfig,
+        settings: ConsumerSettings,
     ) -> Result<Self> {
-        config.check()?;
+        settings.check()?;
+        let config = Box::new(ConsumerConfig::from_settings(settings.clone()));
         let shared = Shared {
             service,
             retry,
             consumer: rand::random_range(1..=u64::MAX),
             started: Instant::now(),
-            state: Mutex::new(State::new(settings(&config))),
-            config,
+            state: Mutex::new(State::new(state_settings(&settings))),
+            config: settings,
             excluded_mark: Mutex::new(0),
             changed: Notify::new(),
             outgoing: Notify::new(),
@@ -198,18 +236,16 @@ impl Consumer {
         };
         Ok(Self {
             shared: Arc::new(shared),
+            config,
             driver: Mutex::new(None),
             membership: tokio::sync::Mutex::new(()),
         })
     }
 
-    /// Connects, logs in and creates a consumer. It joins its group at [`Self::subscribe`].
-    ///
-    /// # Errors
-    /// See [`Connection::connect`] and [`Connection::consumer`].
-    pub async fn new(config: ConsumerConfig) -> Result<Self> {
-        config.check()?;
-        Connection::connect(config.connect.clone()).await?.consumer(config)
+    /// Makes [`Self::config`] return exactly what the caller passed.
+    fn keeping(mut self, config: ConsumerConfig) -> Self {
+        *self.config = config;
+        self
     }
 
     /// Returns the random consumer id, which SHOW CONSUMERS prints in hexadecimal.
@@ -634,10 +670,16 @@ impl Consumer {
         *self.shared.excluded_mark.lock() = mark;
     }
 
-    /// Returns the consumer's configuration.
+    /// Returns the consumer's settings.
+    #[must_use]
+    pub fn settings(&self) -> &ConsumerSettings {
+        &self.shared.config
+    }
+
+    /// Like [`Self::settings`], as the configuration of earlier releases.
     #[must_use]
     pub fn config(&self) -> &ConsumerConfig {
-        &self.shared.config
+        &self.config
     }
 }
 

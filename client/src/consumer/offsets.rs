@@ -3,9 +3,9 @@
 use model::{Code, Error, Result};
 use proto::v1;
 
-use super::config::AutoOffsetReset;
 use super::history::TimeOffset;
 use super::message::{Message, offset};
+use super::settings::AutoOffsetReset;
 use super::snapshot::{Position, snapshot_error};
 use super::state::{Key, LogRange, Part, Phase, Reading, State};
 

@@ -12,15 +12,16 @@ use proto::v1;
 use super::config::ConsumerConfig;
 use super::message::Message;
 use super::offsets::Commit;
-use super::settings;
+use super::settings::ConsumerSettings;
 use super::state::{Outgoing, State, Step};
+use super::state_settings;
 use super::wire::{self, Decoder, News};
 
 /// The consumer.
 #[derive(Debug)]
 pub struct SimConsumer {
     id: u64,
-    config: ConsumerConfig,
+    config: ConsumerSettings,
     state: State,
     decoder: Decoder,
     session: u64,
@@ -34,7 +35,8 @@ impl SimConsumer {
     /// Not subscribed.
     #[must_use]
     pub fn new(id: u64, config: ConsumerConfig) -> Self {
-        let state = State::new(settings(&config));
+        let config = ConsumerSettings::from(config);
+        let state = State::new(state_settings(&config));
         Self { id, config, state, decoder: Decoder::default(), session: 0 }
     }
 

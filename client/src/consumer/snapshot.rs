@@ -7,8 +7,8 @@
 use model::{Code, Error, Result};
 use proto::v1;
 
-use super::config::AutoOffsetReset;
 use super::message::Message;
+use super::settings::AutoOffsetReset;
 use super::state::{Key, Part, State};
 
 /// A position that can be committed or resumed.

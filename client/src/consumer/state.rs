@@ -11,11 +11,11 @@ use std::time::Duration;
 use model::{Code, Error, ErrorKind, Precision, Result};
 use proto::v1;
 
-use super::config::AutoOffsetReset;
 use super::hand_over::{Exceptions, OfflineVgroup};
 use super::membership::Membership;
 use super::message::{Block, Message, MessageKind, RecordRun, Skipped};
 use super::offsets::Commit;
+use super::settings::AutoOffsetReset;
 use super::snapshot::{Position, SnapshotProgress, SnapshotSpan};
 
 /// One vgroup of one topic.

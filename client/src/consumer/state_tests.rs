@@ -6,9 +6,9 @@ use std::time::Duration;
 use model::{Code, Error};
 use proto::v1;
 
-use super::config::AutoOffsetReset;
 use super::message::{Message, MessageKind, Skipped};
 use super::offsets::Commit;
+use super::settings::AutoOffsetReset;
 use super::state::{Event, Key, LogRange, Outgoing, Received, Request, Settings, State, Step};
 
 pub(super) const TOPIC: u64 = 7;

@@ -7,9 +7,9 @@ use proto::v1;
 use proto::v1::consume_request::Action;
 use proto::v1::consume_response::Event as Wire;
 
-use super::config::{AutoOffsetReset, ConsumerConfig};
 use super::message::{Block, Blocks, MessageKind, RecordRun, Skipped, offset};
 use super::offsets::Commit;
+use super::settings::{AutoOffsetReset, ConsumerSettings};
 use super::state::{Event, Key, LogRange, Received, Request, Settings};
 use crate::decode::Layout;
 
@@ -140,7 +140,7 @@ fn request(action: Action) -> v1::ConsumeRequest {
 /// The request for a whole set of topics, from `host`.
 pub(super) fn subscription(
     consumer: u64,
-    config: &ConsumerConfig,
+    config: &ConsumerSettings,
     topics: Vec<String>,
     host: String,
 ) -> v1::SubscribeRequest {
@@ -155,7 +155,7 @@ pub(super) fn subscription(
 }
 
 /// The request that stores offsets.
-pub(super) fn commits(consumer: u64, config: &ConsumerConfig, commits: &[Commit]) -> v1::CommitRequest {
+pub(super) fn commits(consumer: u64, config: &ConsumerSettings, commits: &[Commit]) -> v1::CommitRequest {
     v1::CommitRequest {
         consumer,
         group: config.group.clone(),
@@ -167,7 +167,7 @@ pub(super) fn commits(consumer: u64, config: &ConsumerConfig, commits: &[Commit]
 /// The stream's first request.
 pub(super) fn open(
     consumer: u64,
-    config: &ConsumerConfig,
+    config: &ConsumerSettings,
     settings: &Settings,
     excluded_mark: u32,
 ) -> v1::ConsumeRequest {
@@ -175,7 +175,7 @@ pub(super) fn open(
         consumer,
         group: config.group.clone(),
         min_poll_rows: config.min_poll_rows,
-        fetch_max_wait_ms: config.fetch_wait_ms(),
+        fetch_max_wait_ms: config.fetch_max_wait_ms,
         batch_meta: config.batch_meta,
         exclude_replicated: config.exclude_replicated,
         excluded_mark,

@@ -62,11 +62,11 @@ impl Default for WriterOptions {
 /// If `flush` fails, all, some or none of those batches may have been written. It is safe to write them again.
 ///
 /// ```no_run
-/// use client::{ConnectOptions, Connection, Value};
+/// use client::{Connection, ConnectionSettings, Value};
 ///
 /// # #[tokio::main]
 /// # async fn main() -> client::Result<()> {
-/// let connection = Connection::connect(ConnectOptions::default()).await?;
+/// let connection = Connection::open(ConnectionSettings::default()).await?;
 /// let writer = connection.writer("power", "meters").await?;
 /// let mut batch = writer.batch()?;
 /// for n in 0..100 {
@@ -128,7 +128,7 @@ impl Connection {
             connection: self.clone(),
             database: database.to_owned(),
             started: Instant::now(),
-            window: Mutex::new(Window::new(options.in_flight, self.options().retry.clone())),
+            window: Mutex::new(Window::new(options.in_flight, self.settings().retry.clone())),
             changed: Notify::new(),
             leaders_changed: Notify::new(),
         };
