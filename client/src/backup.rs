@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use model::backup::Listing;
@@ -35,33 +36,38 @@ impl Connection {
     /// [`Code::NoPrivilege`] unless the user is a super user, [`Code::NotSupported`] if the server is too old, or the
     /// error of a vgroup that is offline or damaged.
     #[doc(hidden)]
-    pub async fn begin_backup(&self) -> Result<BackupSession> {
-        let begin = |session: Session| async move {
-            let mut call = match session.backup().begin(session.request(BeginRequest {})).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented && status.details().is_empty() => {
-                    let error = Error::not_supported("online backup on this server");
-                    return Err(proto::status::to_status(&error.hint("upgrade the server")));
+    #[inline(never)]
+    pub fn begin_backup(&self) -> BoxFuture<'_, Result<BackupSession>> {
+        Box::pin(async move {
+            let begin = |session: Session| async move {
+                let mut call = match session.backup().begin(session.request(BeginRequest {})).await {
+                    Err(status)
+                        if status.code() == tonic::Code::Unimplemented && status.details().is_empty() =>
+                    {
+                        let error = Error::not_supported("online backup on this server");
+                        return Err(proto::status::to_status(&error.hint("upgrade the server")));
+                    }
+                    call => call?.into_inner(),
+                };
+                let mut json = Vec::new();
+                while let Some(piece) = call.message().await? {
+                    json.extend_from_slice(&piece.listing);
+                    if piece.backup != 0 {
+                        return Ok((piece.backup, json, call, session));
+                    }
                 }
-                call => call?.into_inner(),
+                Err(Status::unavailable("the listing of the backup was cut short"))
             };
-            let mut json = Vec::new();
-            while let Some(piece) = call.message().await? {
-                json.extend_from_slice(&piece.listing);
-                if piece.backup != 0 {
-                    return Ok((piece.backup, json, call, session));
-                }
-            }
-            Err(Status::unavailable("the listing of the backup was cut short"))
-        };
-        // Not retried: the server has already waited for leaders and for running DDL.
-        let begun = self.once(Repeat::Always, &begin).await;
-        let (id, json, call, session) = begun.map_err(|failure| failure.into_error(Repeat::Always))?;
-        Ok(BackupSession {
-            connection: self.clone(),
-            node: session.node(),
-            id,
-            listing: Listing::decode(&json)?,
-            _call: Mutex::new((call, session)),
+            // Not retried: the server has already waited for leaders and for running DDL.
+            let begun = self.once(Repeat::Always, &begin).await;
+            let (id, json, call, session) = begun.map_err(|failure| failure.into_error(Repeat::Always))?;
+            Ok(BackupSession {
+                connection: self.clone(),
+                node: session.node(),
+                id,
+                listing: Listing::decode(&json)?,
+                _call: Mutex::new((call, session)),
+            })
         })
     }
 }
@@ -79,34 +85,39 @@ impl BackupSession {
     /// # Errors
     /// [`Code::BackupExpired`] if the server has released the snapshots, [`Code::Damaged`] if the file fails its
     /// checksum, or a lost connection.
-    pub async fn read(
+    #[inline(never)]
+    pub fn read(
         &self,
         file: usize,
         offset: u64,
         len: u64,
-    ) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let request = ReadRequest { backup: self.id, file: file as u64, offset, len };
-        let read = |session: Session| async move {
-            let chunks = session.backup().read(session.request(request)).await?.into_inner();
-            Ok((chunks, session))
-        };
-        let opened = self.connection.once_at(&self.node, Repeat::Always, &read).await;
-        let (chunks, session) = opened.map_err(|failure| failure.into_error(Repeat::Always))?;
-        let state = (self.connection.clone(), chunks, session, len);
-        let chunks = stream::try_unfold(state, |(connection, mut chunks, session, left)| async move {
-            let message = connection.nodes().guard(&session.node(), Repeat::Always, chunks.message()).await;
-            let data = message.map_err(|status| error_of(&status))?.map(|chunk| chunk.data);
-            let wrong_length = || Error::with(Code::Unreachable, "the server sent a file of another length");
-            match data {
-                None if left == 0 => Ok(None),
-                None => Err(wrong_length()),
-                Some(data) => {
-                    let left = left.checked_sub(data.len() as u64).ok_or_else(wrong_length)?;
-                    Ok(Some((data, (connection, chunks, session, left))))
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Bytes>>>> {
+        Box::pin(async move {
+            let request = ReadRequest { backup: self.id, file: file as u64, offset, len };
+            let read = |session: Session| async move {
+                let chunks = session.backup().read(session.request(request)).await?.into_inner();
+                Ok((chunks, session))
+            };
+            let opened = self.connection.once_at(&self.node, Repeat::Always, &read).await;
+            let (chunks, session) = opened.map_err(|failure| failure.into_error(Repeat::Always))?;
+            let state = (self.connection.clone(), chunks, session, len);
+            let chunks = stream::try_unfold(state, |(connection, mut chunks, session, left)| async move {
+                let message =
+                    connection.nodes().guard(&session.node(), Repeat::Always, chunks.message()).await;
+                let data = message.map_err(|status| error_of(&status))?.map(|chunk| chunk.data);
+                let wrong_length =
+                    || Error::with(Code::Unreachable, "the server sent a file of another length");
+                match data {
+                    None if left == 0 => Ok(None),
+                    None => Err(wrong_length()),
+                    Some(data) => {
+                        let left = left.checked_sub(data.len() as u64).ok_or_else(wrong_length)?;
+                        Ok(Some((data, (connection, chunks, session, left))))
+                    }
                 }
-            }
-        });
-        Ok(chunks.boxed())
+            });
+            Ok(chunks.boxed())
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect, TimeUnit, Zone};
 use parking_lot::Mutex;
 use proto::v1;
@@ -68,13 +69,18 @@ impl Connection {
         Self::establish(options.clone().into(), options).await
     }
 
-    async fn establish(settings: ConnectionSettings, options: ConnectOptions) -> Result<Self> {
-        if !settings.zone.is_empty() && Zone::parse(&settings.zone).is_none() {
-            return Err(Error::with(Code::InvalidParameters, format!("zone={}", settings.zone)));
-        }
-        let nodes = Nodes::connect(&settings).await?;
-        let database = Mutex::new(settings.database.clone());
-        Ok(Self { inner: Arc::new(Inner { settings, options, nodes, database, dialect: Mutex::default() }) })
+    #[inline(never)]
+    fn establish(settings: ConnectionSettings, options: ConnectOptions) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            if !settings.zone.is_empty() && Zone::parse(&settings.zone).is_none() {
+                return Err(Error::with(Code::InvalidParameters, format!("zone={}", settings.zone)));
+            }
+            let nodes = Nodes::connect(&settings).await?;
+            let database = Mutex::new(settings.database.clone());
+            Ok(Self {
+                inner: Arc::new(Inner { settings, options, nodes, database, dialect: Mutex::default() }),
+            })
+        })
     }
 
     /// Ends the session on every node, for all clones of this connection. Results that are still being sent fail.
@@ -115,17 +121,24 @@ impl Connection {
         Ok(QueryResult::new(answer, self.clone(), (repeat == Repeat::Always).then_some(request)))
     }
 
-    pub(crate) async fn execute(&self, request: &v1::ExecuteRequest, repeat: Repeat) -> Result<Answer> {
-        let dialect = SqlDialect::parse(&request.dialect)?;
-        self.call(repeat, |session| {
-            let (request, connection) = (session.request(request.clone()), self.clone());
-            async move {
-                session.check_dialect(dialect).map_err(|error| proto::status::to_status(&error))?;
-                let stream = session.sql().execute(request).await?.into_inner();
-                Answer::open(stream, session, &connection).await
-            }
+    #[inline(never)]
+    pub(crate) fn execute<'a>(
+        &'a self,
+        request: &'a v1::ExecuteRequest,
+        repeat: Repeat,
+    ) -> BoxFuture<'a, Result<Answer>> {
+        Box::pin(async move {
+            let dialect = SqlDialect::parse(&request.dialect)?;
+            self.call(repeat, |session| {
+                let (request, connection) = (session.request(request.clone()), self.clone());
+                async move {
+                    session.check_dialect(dialect).map_err(|error| proto::status::to_status(&error))?;
+                    let stream = session.sql().execute(request).await?.into_inner();
+                    Answer::open(stream, session, &connection).await
+                }
+            })
+            .await
         })
-        .await
     }
 
     /// Writes InfluxDB line protocol to the current database and returns the number of rows written. `unit` is the
@@ -135,24 +148,31 @@ impl Connection {
     /// An invalid line is reported with its position, and nothing is written. After [`Code::Unreachable`] the lines may
     /// or may not have been written; retrying is safe if every line has a timestamp.
     pub async fn write_lines(&self, lines: &str, unit: TimeUnit) -> Result<u64> {
-        if lines.len() > proto::MESSAGE_BYTES_MAX {
-            let text = format!(
-                "too many lines for one call: bytes={} bytes_max={}",
-                lines.len(),
-                proto::MESSAGE_BYTES_MAX
-            );
-            return Err(Error::text(Code::SqlTooLong, text).hint("write them in several calls"));
-        }
-        let request = v1::WriteLinesRequest {
-            database: self.database(),
-            lines: lines.to_owned(),
-            unit: unit.letter().to_string(),
-        };
-        let written = self.call(Repeat::IfNotExecuted, |session| {
-            let request = session.request(request.clone());
-            async move { Ok(session.writer().write_lines(request).await?.into_inner().affected_rows) }
-        });
-        written.await
+        self.write_lines_boxed(lines, unit).await
+    }
+
+    #[inline(never)]
+    fn write_lines_boxed<'a>(&'a self, lines: &'a str, unit: TimeUnit) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            if lines.len() > proto::MESSAGE_BYTES_MAX {
+                let text = format!(
+                    "too many lines for one call: bytes={} bytes_max={}",
+                    lines.len(),
+                    proto::MESSAGE_BYTES_MAX
+                );
+                return Err(Error::text(Code::SqlTooLong, text).hint("write them in several calls"));
+            }
+            let request = v1::WriteLinesRequest {
+                database: self.database(),
+                lines: lines.to_owned(),
+                unit: unit.letter().to_string(),
+            };
+            let written = self.call(Repeat::IfNotExecuted, |session| {
+                let request = session.request(request.clone());
+                async move { Ok(session.writer().write_lines(request).await?.into_inner().affected_rows) }
+            });
+            written.await
+        })
     }
 
     /// Makes one round trip to the server.
@@ -160,11 +180,18 @@ impl Connection {
     /// # Errors
     /// [`Code::Unreachable`] if the server does not respond.
     pub async fn ping(&self) -> Result<()> {
-        self.call(Repeat::Always, |session| async move {
-            let request = session.request(v1::PingRequest::default());
-            session.session().ping(request).await.map(drop)
+        self.ping_boxed().await
+    }
+
+    #[inline(never)]
+    fn ping_boxed(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.call(Repeat::Always, |session| async move {
+                let request = session.request(v1::PingRequest::default());
+                session.session().ping(request).await.map(drop)
+            })
+            .await
         })
-        .await
     }
 
     /// Returns names for tab completion: all databases, and the tables and columns of the current one.
@@ -172,29 +199,42 @@ impl Connection {
     /// # Errors
     /// The request failed.
     pub async fn complete(&self) -> Result<Vec<String>> {
-        let database = self.database();
-        self.call(Repeat::Always, |session| {
-            let request = session.request(v1::CompleteRequest { database: database.clone() });
-            async move { Ok(session.sql().complete(request).await?.into_inner().names) }
+        self.complete_boxed().await
+    }
+
+    #[inline(never)]
+    fn complete_boxed(&self) -> BoxFuture<'_, Result<Vec<String>>> {
+        Box::pin(async move {
+            let database = self.database();
+            self.call(Repeat::Always, |session| {
+                let request = session.request(v1::CompleteRequest { database: database.clone() });
+                async move { Ok(session.sql().complete(request).await?.into_inner().names) }
+            })
+            .await
         })
-        .await
     }
 
     /// Which vgroup holds which tables of `database`. `None` from a release that cannot split vgroups.
     ///
     /// For `tidemark replicate`. Not part of the SDK's stable interface.
     #[doc(hidden)]
-    pub async fn layout(&self, database: &str) -> Result<Option<v1::DescribeLayoutResponse>> {
-        self.call(Repeat::Always, |session| {
-            let request = session.request(v1::DescribeLayoutRequest { database: database.to_owned() });
-            async move {
-                match session.sql().describe_layout(request).await {
-                    Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
-                    layout => Ok(Some(layout?.into_inner())),
+    #[inline(never)]
+    pub fn layout<'a>(
+        &'a self,
+        database: &'a str,
+    ) -> BoxFuture<'a, Result<Option<v1::DescribeLayoutResponse>>> {
+        Box::pin(async move {
+            self.call(Repeat::Always, |session| {
+                let request = session.request(v1::DescribeLayoutRequest { database: database.to_owned() });
+                async move {
+                    match session.sql().describe_layout(request).await {
+                        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                        layout => Ok(Some(layout?.into_inner())),
+                    }
                 }
-            }
+            })
+            .await
         })
-        .await
     }
 
     /// The current database, empty where there is none. `USE` changes it for every clone of this connection.

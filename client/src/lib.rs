@@ -23,6 +23,9 @@
 //! # }
 //! ```
 
+// An `async fn` is compiled again in each crate that awaits it. So public ones stay thin, and reach tonic and the retry
+// loops only through plain functions that return a boxed future.
+
 mod address;
 mod backup;
 mod channels;

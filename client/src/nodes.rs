@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
@@ -187,21 +188,26 @@ impl Nodes {
     }
 
     /// Ends all sessions. It is no error if a node is gone that the connection has already left.
-    pub(crate) async fn log_out(&self) -> Result<()> {
-        let current = self.current();
-        let mut nodes: Vec<_> = self.advertised.lock().values().cloned().collect();
-        nodes.extend(self.listed().cloned());
-        let mut logouts = Vec::new();
-        for node in &nodes {
-            logouts.push(self.guard(node, Repeat::Always, node.log_out()));
-        }
-        for (node, result) in nodes.iter().zip(futures::future::join_all(logouts).await) {
-            match result.map_err(|status| error_of(&status)) {
-                Err(error) if Arc::ptr_eq(node, &current) || !is_server_gone(&error) => return Err(error),
-                _ => {}
+    #[inline(never)]
+    pub(crate) fn log_out(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let current = self.current();
+            let mut nodes: Vec<_> = self.advertised.lock().values().cloned().collect();
+            nodes.extend(self.listed().cloned());
+            let mut logouts = Vec::new();
+            for node in &nodes {
+                logouts.push(self.guard(node, Repeat::Always, node.log_out()));
             }
-        }
-        Ok(())
+            for (node, result) in nodes.iter().zip(futures::future::join_all(logouts).await) {
+                match result.map_err(|status| error_of(&status)) {
+                    Err(error) if Arc::ptr_eq(node, &current) || !is_server_gone(&error) => {
+                        return Err(error);
+                    }
+                    _ => {}
+                }
+            }
+            Ok(())
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! INSERT with the values apart from its text: read once, then given rows as values or as whole columns.
 
 use arrow_array::ArrayRef;
+use futures::future::BoxFuture;
 use model::{Code, ColumnId, Error, Result, Value};
 use proto::v1;
 use proto::v1::parameter::Meaning;
@@ -66,26 +67,33 @@ impl Connection {
     /// Syntax and name errors from the server. [`Code::NotSupported`] for a statement other than INSERT, a literal
     /// column value, or a `?` table name without USING.
     pub async fn prepare(&self, sql: &str) -> Result<PreparedInsert> {
-        let zone = self.settings().zone.clone();
-        let message = v1::PrepareRequest { sql: sql.to_owned(), database: self.database(), zone };
-        let answer = self.call(Repeat::Always, |session| {
-            let request = session.request(message.clone());
-            async move { Ok(session.sql().prepare(request).await?.into_inner()) }
-        });
-        let v1::PrepareResponse { database, target, table, create_tags, parameters } = answer.await?;
-        let writer = self.writer(&database, &target).await?;
-        let mut meanings = Vec::with_capacity(parameters.len());
-        for parameter in parameters {
-            let unknown = || Error::with(Code::InvalidMessage, "unknown parameter kind");
-            meanings.push(parameter.meaning.ok_or_else(unknown)?);
-        }
-        let (batch, places) = batch_of(&writer, &meanings)?;
-        let create_tags: Vec<_> = create_tags.into_iter().map(proto::convert::value_from_wire).collect();
-        let tables = Tables {
-            name: (!table.is_empty()).then_some(table),
-            create_tags: (!create_tags.is_empty()).then_some(create_tags),
-        };
-        Ok(PreparedInsert { writer, batch, tables, places })
+        self.prepare_boxed(sql).await
+    }
+
+    #[inline(never)]
+    fn prepare_boxed<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Result<PreparedInsert>> {
+        Box::pin(async move {
+            let zone = self.settings().zone.clone();
+            let message = v1::PrepareRequest { sql: sql.to_owned(), database: self.database(), zone };
+            let answer = self.call(Repeat::Always, |session| {
+                let request = session.request(message.clone());
+                async move { Ok(session.sql().prepare(request).await?.into_inner()) }
+            });
+            let v1::PrepareResponse { database, target, table, create_tags, parameters } = answer.await?;
+            let writer = self.writer(&database, &target).await?;
+            let mut meanings = Vec::with_capacity(parameters.len());
+            for parameter in parameters {
+                let unknown = || Error::with(Code::InvalidMessage, "unknown parameter kind");
+                meanings.push(parameter.meaning.ok_or_else(unknown)?);
+            }
+            let (batch, places) = batch_of(&writer, &meanings)?;
+            let create_tags: Vec<_> = create_tags.into_iter().map(proto::convert::value_from_wire).collect();
+            let tables = Tables {
+                name: (!table.is_empty()).then_some(table),
+                create_tags: (!create_tags.is_empty()).then_some(create_tags),
+            };
+            Ok(PreparedInsert { writer, batch, tables, places })
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use arrow_array::RecordBatch;
 use arrow_schema::SchemaRef;
+use futures::future::BoxFuture;
 use model::{Code, Error, Result, SqlDialect};
 use proto::v1;
 use proto::v1::execute_response::Part;
@@ -100,11 +101,14 @@ impl QueryResult {
         }
     }
 
-    async fn receive(&mut self) -> Result<Option<RecordBatch>> {
-        let Some(node) = self.answer.session.as_ref().map(Session::node) else { return Ok(None) };
-        let next = self.answer.next(&self.connection);
-        let next = self.connection.nodes().guard(&node, Repeat::Always, next).await;
-        next.map_err(|status| error_of(&status))
+    #[inline(never)]
+    fn receive(&mut self) -> BoxFuture<'_, Result<Option<RecordBatch>>> {
+        Box::pin(async move {
+            let Some(node) = self.answer.session.as_ref().map(Session::node) else { return Ok(None) };
+            let next = self.answer.next(&self.connection);
+            let next = self.connection.nodes().guard(&node, Repeat::Always, next).await;
+            next.map_err(|status| error_of(&status))
+        })
     }
 
     /// Runs the statement again if that is safe and may help. Otherwise returns `error`.

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use model::{Code, Error, Result};
@@ -345,24 +346,27 @@ impl Shared {
     }
 
     /// Sends commits; an answer for each.
-    pub(super) async fn store(&self, commits: &[Commit]) -> Vec<Result<()>> {
-        if commits.is_empty() {
-            return Vec::new();
-        }
-        let message = wire::commits(self.consumer, &self.config, commits);
-        // Sequence numbers make repeating safe: an older commit changes nothing.
-        let answer = self.retrying(|| self.service.commit(message.clone()));
-        let answer = answer.await.and_then(|answer| match answer.results.len() == commits.len() {
-            true => Ok(answer.results),
-            false => Err(Error::with(Code::InvalidMessage, "the commit response is incomplete")),
-        });
-        match answer {
-            Ok(results) => results
-                .into_iter()
-                .map(|result| result.error.map_or(Ok(()), |e| Err(proto::status::from_detail(e))))
-                .collect(),
-            Err(error) => commits.iter().map(|_| Err(error.clone())).collect(),
-        }
+    #[inline(never)]
+    pub(super) fn store<'a>(&'a self, commits: &'a [Commit]) -> BoxFuture<'a, Vec<Result<()>>> {
+        Box::pin(async move {
+            if commits.is_empty() {
+                return Vec::new();
+            }
+            let message = wire::commits(self.consumer, &self.config, commits);
+            // Sequence numbers make repeating safe: an older commit changes nothing.
+            let answer = self.retrying(|| self.service.commit(message.clone()));
+            let answer = answer.await.and_then(|answer| match answer.results.len() == commits.len() {
+                true => Ok(answer.results),
+                false => Err(Error::with(Code::InvalidMessage, "the commit response is incomplete")),
+            });
+            match answer {
+                Ok(results) => results
+                    .into_iter()
+                    .map(|result| result.error.map_or(Ok(()), |e| Err(proto::status::from_detail(e))))
+                    .collect(),
+                Err(error) => commits.iter().map(|_| Err(error.clone())).collect(),
+            }
+        })
     }
 
     /// Takes in what became of commits.

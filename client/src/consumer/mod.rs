@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
@@ -283,35 +284,42 @@ impl Consumer {
         // TDengine's clients take an empty name for none.
         let topics: BTreeSet<String> =
             topics.into_iter().map(Into::into).filter(|t: &String| !t.is_empty()).collect();
-        if topics.is_empty() {
-            return self.unsubscribe().await;
-        }
-        if let Some(long) = topics.iter().find(|topic| topic.len() > TOPIC_BYTES_MAX) {
-            return Err(Error::with(Code::InvalidParameters, format!("topic name too long: {long}")));
-        }
-        let _one_at_a_time = self.membership.lock().await;
-        if self.shared.state.lock().is_shut() {
-            return Err(Error::of(Code::ConsumerClosed));
-        }
-        let deadline = Instant::now() + SUBSCRIBE_BUDGET;
-        self.commit_before_change(&topics).await;
-        self.request_topics(topics.iter().cloned().collect()).await?;
-        if self.state() != ConsumerState::Ready {
-            // The driver of an earlier subscription may be on its way out.
-            self.stop_driver();
-        }
-        self.shared.state.lock().accepted(topics, self.shared.now());
-        self.start_driver();
-        let assigned = self.shared.wait_until(deadline, |state| match state.closed() {
-            Some(error) => Some(Err(error)),
-            None => state.is_assigned().then_some(Ok(())),
-        });
-        let assigned = assigned.await.unwrap_or_else(|| Err(Error::of(Code::ConsumerNotReady)));
-        if assigned.as_ref().is_err_and(|error| error.code() == Code::NotSupported) {
-            // If this fails, the group removes the consumer after its session timeout.
-            let _ = self.request_topics(Vec::new()).await;
-        }
-        assigned
+        self.subscribe_boxed(topics).await
+    }
+
+    #[inline(never)]
+    fn subscribe_boxed(&self, topics: BTreeSet<String>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if topics.is_empty() {
+                return self.unsubscribe().await;
+            }
+            if let Some(long) = topics.iter().find(|topic| topic.len() > TOPIC_BYTES_MAX) {
+                return Err(Error::with(Code::InvalidParameters, format!("topic name too long: {long}")));
+            }
+            let _one_at_a_time = self.membership.lock().await;
+            if self.shared.state.lock().is_shut() {
+                return Err(Error::of(Code::ConsumerClosed));
+            }
+            let deadline = Instant::now() + SUBSCRIBE_BUDGET;
+            self.commit_before_change(&topics).await;
+            self.request_topics(topics.iter().cloned().collect()).await?;
+            if self.state() != ConsumerState::Ready {
+                // The driver of an earlier subscription may be on its way out.
+                self.stop_driver();
+            }
+            self.shared.state.lock().accepted(topics, self.shared.now());
+            self.start_driver();
+            let assigned = self.shared.wait_until(deadline, |state| match state.closed() {
+                Some(error) => Some(Err(error)),
+                None => state.is_assigned().then_some(Ok(())),
+            });
+            let assigned = assigned.await.unwrap_or_else(|| Err(Error::of(Code::ConsumerNotReady)));
+            if assigned.as_ref().is_err_and(|error| error.code() == Code::NotSupported) {
+                // If this fails, the group removes the consumer after its session timeout.
+                let _ = self.request_topics(Vec::new()).await;
+            }
+            assigned
+        })
     }
 
     /// Whoever changes the set has done with what was handed out, as whoever polls on has; of topics that are left out
@@ -349,16 +357,23 @@ impl Consumer {
     /// # Errors
     /// The commit or the request to leave failed. A failed commit does not prevent leaving.
     pub async fn unsubscribe(&self) -> Result<()> {
-        let _one_at_a_time = self.membership.lock().await;
-        let left = self.leave().await;
-        // The end of its streams is no lost connection while the state says that the consumer leaves: so the driver is
-        // over before the state says something else.
-        if let Some(driver) = self.stop_driver() {
-            let _ = driver.await;
-        }
-        self.shared.state.lock().unsubscribed();
-        self.shared.changed.notify_waiters();
-        left
+        self.unsubscribe_boxed().await
+    }
+
+    #[inline(never)]
+    fn unsubscribe_boxed(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let _one_at_a_time = self.membership.lock().await;
+            let left = self.leave().await;
+            // The end of its streams is no lost connection while the state says that the consumer leaves: so the driver is
+            // over before the state says something else.
+            if let Some(driver) = self.stop_driver() {
+                let _ = driver.await;
+            }
+            self.shared.state.lock().unsubscribed();
+            self.shared.changed.notify_waiters();
+            left
+        })
     }
 
     async fn leave(&self) -> Result<()> {
@@ -706,13 +721,23 @@ fn offsets_request(group: &str, keys: &[state::Key], since_ns: Option<i64>) -> v
 }
 
 impl Shared {
-    async fn fetch_offsets(&self, keys: &[state::Key], since_ns: Option<i64>) -> Result<Vec<v1::Offsets>> {
-        let request = offsets_request(&self.config.group, keys, since_ns);
-        let offsets = self.retrying(|| self.service.offsets(request.clone())).await?.offsets;
-        if offsets.len() != keys.len() {
-            return Err(Error::with(Code::InvalidMessage, "the response has the wrong number of offsets"));
-        }
-        Ok(offsets)
+    #[inline(never)]
+    fn fetch_offsets<'a>(
+        &'a self,
+        keys: &'a [state::Key],
+        since_ns: Option<i64>,
+    ) -> BoxFuture<'a, Result<Vec<v1::Offsets>>> {
+        Box::pin(async move {
+            let request = offsets_request(&self.config.group, keys, since_ns);
+            let offsets = self.retrying(|| self.service.offsets(request.clone())).await?.offsets;
+            if offsets.len() != keys.len() {
+                return Err(Error::with(
+                    Code::InvalidMessage,
+                    "the response has the wrong number of offsets",
+                ));
+            }
+            Ok(offsets)
+        })
     }
 
     /// Asks the shards about `keys` and takes their answers in.

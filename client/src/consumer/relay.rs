@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::Result;
 use proto::subscription::SubscriptionService;
 
@@ -46,16 +47,19 @@ impl Consumer {
     }
 
     /// Closes the consumer and leaves the group without a commit, because the client is gone.
-    pub async fn abandon(&self) -> Result<()> {
-        let _one_at_a_time = self.membership.lock().await;
-        self.shared.state.lock().leaving();
-        if let Some(driver) = self.stop_driver() {
-            let _ = driver.await;
-        }
-        self.shared.report().await;
-        self.shared.state.lock().shut();
-        self.shared.changed.notify_waiters();
-        self.request_topics(Vec::new()).await
+    #[inline(never)]
+    pub fn abandon(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let _one_at_a_time = self.membership.lock().await;
+            self.shared.state.lock().leaving();
+            if let Some(driver) = self.stop_driver() {
+                let _ = driver.await;
+            }
+            self.shared.report().await;
+            self.shared.state.lock().shut();
+            self.shared.changed.notify_waiters();
+            self.request_topics(Vec::new()).await
+        })
     }
 }
 

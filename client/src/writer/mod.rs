@@ -15,6 +15,7 @@ mod window;
 use std::fmt;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use proto::v1;
@@ -116,25 +117,38 @@ impl Connection {
     /// # Errors
     /// See [`Connection::writer`].
     pub async fn writer_with(&self, database: &str, table: &str, options: WriterOptions) -> Result<Writer> {
-        let message = v1::DescribeTargetRequest { database: database.to_owned(), table: table.to_owned() };
-        let answer = self.call(Repeat::Always, |session| {
-            let request = session.request(message.clone());
-            async move { Ok(session.writer().describe_target(request).await?.into_inner()) }
-        });
-        let mut answer = answer.await?;
-        let leaders = std::mem::take(&mut answer.leaders);
-        let target = Target::from_wire(database, table, answer)?;
-        let shared = Shared {
-            connection: self.clone(),
-            database: database.to_owned(),
-            started: Instant::now(),
-            window: Mutex::new(Window::new(options.in_flight, self.settings().retry.clone())),
-            changed: Notify::new(),
-            leaders_changed: Notify::new(),
-        };
-        leaders.into_iter().for_each(|leader| shared.learn(leader));
-        let (target, shared) = (Arc::new(target), Arc::new(shared));
-        Ok(Writer { target, known: KnownTables::default(), shared, driver: Mutex::new(None) })
+        self.writer_boxed(database, table, options).await
+    }
+
+    #[inline(never)]
+    fn writer_boxed<'a>(
+        &'a self,
+        database: &'a str,
+        table: &'a str,
+        options: WriterOptions,
+    ) -> BoxFuture<'a, Result<Writer>> {
+        Box::pin(async move {
+            let message =
+                v1::DescribeTargetRequest { database: database.to_owned(), table: table.to_owned() };
+            let answer = self.call(Repeat::Always, |session| {
+                let request = session.request(message.clone());
+                async move { Ok(session.writer().describe_target(request).await?.into_inner()) }
+            });
+            let mut answer = answer.await?;
+            let leaders = std::mem::take(&mut answer.leaders);
+            let target = Target::from_wire(database, table, answer)?;
+            let shared = Shared {
+                connection: self.clone(),
+                database: database.to_owned(),
+                started: Instant::now(),
+                window: Mutex::new(Window::new(options.in_flight, self.settings().retry.clone())),
+                changed: Notify::new(),
+                leaders_changed: Notify::new(),
+            };
+            leaders.into_iter().for_each(|leader| shared.learn(leader));
+            let (target, shared) = (Arc::new(target), Arc::new(shared));
+            Ok(Writer { target, known: KnownTables::default(), shared, driver: Mutex::new(None) })
+        })
     }
 }
 
