@@ -51,6 +51,7 @@ mod writer;
 #[doc(hidden)]
 pub use backup::BackupSession;
 pub use connection::Connection;
+#[cfg(any(test, debug_assertions))]
 #[doc(hidden)]
 pub use consumer::sim;
 pub use consumer::{

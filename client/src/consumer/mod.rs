@@ -15,6 +15,7 @@ mod offsets;
 mod pipelining;
 mod relay;
 mod settings;
+#[cfg(any(test, debug_assertions))]
 #[doc(hidden)]
 pub mod sim;
 mod snapshot;

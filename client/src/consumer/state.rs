@@ -853,6 +853,7 @@ impl State {
     }
 
     /// A heartbeat was not answered: the next one tells again that there were polls.
+    #[cfg(any(test, debug_assertions))]
     pub(crate) fn heartbeat_failed(&mut self, request: &v1::HeartbeatRequest) {
         self.polled |= request.polled;
     }
