@@ -1,5 +1,6 @@
 //! Calls to other nodes that carry the metadata version, give up on unreachable nodes, and find leaders.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,8 +9,9 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use mnode::Metadata;
-use model::{Code, DnodeId, Error, Result, Version, VgroupId};
+use model::{Backoff, Code, DnodeId, Error, Result, Version, VgroupId};
 use raft::Network;
+use rand::Rng as _;
 use routing::{CatalogCache, MNODE_GROUP};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,8 +22,7 @@ use super::wire::Service;
 
 /// How long a request waits for its group to have a leader.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(100);
+const RETRY_PAUSES: RangeInclusive<Duration> = Duration::from_millis(5)..=Duration::from_millis(100);
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a waiting call asks the failure detector about its peer.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -117,29 +118,17 @@ impl Peers {
         retry: Retry,
         mut attempt: impl FnMut(DnodeId) -> F,
     ) -> Result<T> {
-        let (mut deadline, mut hint, mut pause) = (None, None, RETRY_PAUSE_MIN);
-        let mut unknown_outcome = None;
-        for round in 0_usize.. {
-            let error = match self.candidate(group, hint.take(), round)? {
+        let mut search = LeaderSearch::new(group);
+        loop {
+            let error = match self.candidate(group, search.hint, search.round)? {
                 None => Error::not_leader(group, None),
                 Some(dnode) => match attempt(dnode).await {
                     Err(error) if is_retried(&error, retry) => error,
                     outcome => return outcome,
                 },
             };
-            hint = error.leader();
-            if error.code() == Code::OutcomeUnknown {
-                unknown_outcome = Some(error);
-            }
-            if Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + LEADER_TIMEOUT) {
-                break;
-            }
-            if round > 0 || hint.is_none() {
-                sleep(pause).await;
-                pause = (pause * 2).min(RETRY_PAUSE_MAX);
-            }
+            search.pause_after(error).await?;
         }
-        Err(unknown_outcome.unwrap_or_else(|| Error::not_leader(group, None)))
     }
 
     /// The hinted node, else the leader that the heartbeats name, else each replica in turn.
@@ -215,6 +204,42 @@ impl Peers {
             return Ok(());
         }
         Err(Error::with(Code::Unreachable, format_args!("dnode={to}")).hint(Code::DnodeOffline.help()))
+    }
+}
+
+/// The retry state of [`Peers::on_leader`]. It is not generic, so it is compiled once.
+struct LeaderSearch {
+    group: u32,
+    /// The number of failed attempts.
+    round: usize,
+    /// The leader that the last error named.
+    hint: Option<DnodeId>,
+    unknown_outcome: Option<Error>,
+    /// The deadline and the pauses, from the first failure on.
+    retries: Option<(Instant, Backoff)>,
+}
+
+impl LeaderSearch {
+    const fn new(group: u32) -> Self {
+        Self { group, round: 0, hint: None, unknown_outcome: None, retries: None }
+    }
+
+    /// Waits until the next attempt is due, or fails after the deadline. The first redirect is followed at once.
+    async fn pause_after(&mut self, error: Error) -> Result<()> {
+        self.hint = error.leader();
+        if error.code() == Code::OutcomeUnknown {
+            self.unknown_outcome = Some(error);
+        }
+        let start = || (Instant::now() + LEADER_TIMEOUT, Backoff::new(RETRY_PAUSES, rand::rng().random()));
+        let (deadline, backoff) = self.retries.get_or_insert_with(start);
+        if Instant::now() >= *deadline {
+            return Err(self.unknown_outcome.take().unwrap_or_else(|| Error::not_leader(self.group, None)));
+        }
+        if self.round > 0 || self.hint.is_none() {
+            sleep(backoff.next_pause()).await;
+        }
+        self.round += 1;
+        Ok(())
     }
 }
 

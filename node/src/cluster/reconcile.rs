@@ -8,7 +8,8 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
-use model::{Code, DnodeId, Error, Result, VgroupId};
+use model::{Backoff, Code, DnodeId, Error, Result, VgroupId};
+use rand::Rng as _;
 use routing::ClusterView as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -107,22 +108,25 @@ impl Reconciler {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut jobs, mut running, mut released) =
             (FuturesUnordered::new(), BTreeSet::new(), BTreeSet::new());
-        let mut failures: BTreeMap<VgroupId, (Duration, Instant)> = BTreeMap::new();
+        let mut failures: BTreeMap<VgroupId, (Backoff, Instant)> = BTreeMap::new();
         loop {
             tokio::select! {
                 biased;
                 () = self.stopped() => break,
                 Some((vgroup, action, outcome)) = jobs.next() => {
                     running.remove(&vgroup);
-                    let pause = failures.remove(&vgroup).map_or(INTERVAL, |(pause, _)| (pause * 2).min(RETRY_PAUSE_MAX));
+                    let earlier = failures.remove(&vgroup).map(|(backoff, _)| backoff);
                     match outcome {
                         Ok(()) if action == Action::ReleaseRows => drop(released.insert(vgroup)),
                         Ok(()) => drop(released.remove(&vgroup)),
                         Err::<_, Error>(error) => {
                             tracing::warn!(%vgroup, ?action, %error, "cannot update a replica, retrying");
                             // A missing leader is cheap to wait for.
-                            let pause = if error.code() == Code::NotLeader { INTERVAL } else { pause };
-                            failures.insert(vgroup, (pause, Instant::now() + pause));
+                            let mut backoff = earlier
+                                .filter(|_| error.code() != Code::NotLeader)
+                                .unwrap_or_else(|| Backoff::new(INTERVAL..=RETRY_PAUSE_MAX, rand::rng().random()));
+                            let due = Instant::now() + backoff.next_pause();
+                            failures.insert(vgroup, (backoff, due));
                         }
                     }
                     if !jobs.is_empty() {
