@@ -1,6 +1,7 @@
 //! Tells the user how a restored server differs from the original.
 
 use mnode::{Metadata, RestoreChanges};
+use model::quote_name;
 
 /// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,18 +28,18 @@ impl RestoreReport {
         for name in integrations {
             notes.push(format!(
                 "integration {name} is disabled; to send again, run: ENABLE INTEGRATION {}",
-                quoted(name)
+                quote_name(name)
             ));
         }
         for name in outbound_chains {
             notes.push(format!("rule chain {name} calls other systems, so all queues are disabled"));
         }
         for name in queues {
-            let statement = format!("ALTER QUEUE {} SET ('enabled' = true)", quoted(name));
+            let statement = format!("ALTER QUEUE {} SET ('enabled' = true)", quote_name(name));
             notes.push(format!("queue {name} is disabled; to process its messages, run: {statement}"));
         }
         for name in replicated_databases {
-            let statement = format!("ALTER DATABASE {} REPLICA 3", quoted(name));
+            let statement = format!("ALTER DATABASE {} REPLICA 3", quote_name(name));
             notes.push(format!(
                 "database {name} has one replica; in a cluster of three nodes, run: {statement}"
             ));
@@ -55,9 +56,4 @@ impl RestoreReport {
         }
         Self { databases: metadata.catalog().databases().count(), vgroups, notes }
     }
-}
-
-/// An identifier that keeps its case, and may be a keyword.
-fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
