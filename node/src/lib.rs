@@ -18,5 +18,8 @@ mod tests {
     #[test]
     fn no_module_imports_a_higher_layer() {
         assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+        for module in ["cluster", "local"] {
+            assert_eq!(layers::module_violations(env!("CARGO_MANIFEST_DIR"), module).unwrap(), [""; 0]);
+        }
     }
 }

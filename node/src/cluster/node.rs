@@ -141,11 +141,12 @@ impl ClusterNode {
             tasks.spawn(async move { opener.follow(&following, until).await });
             let (vnodes, until) = (Arc::clone(&host.vnodes), stopped(stop.clone()));
             tasks.spawn(async move {
-            tokio::select! {
-                error = registrar.run(&joins, &vnodes, &set_current) => drop(set_dropped.send_replace(Some(error))),
-                () = until => {}
-            }
-        });
+                let dropped = registrar.run(&joins, &vnodes, &set_current);
+                tokio::select! {
+                    error = dropped => drop(set_dropped.send_replace(Some(error))),
+                    () = until => {}
+                }
+            });
             let reconciler = Reconciler::new(host.clone(), stop);
             tasks.spawn(async move {
                 if current.wait_for(|current| *current).await.is_ok() {
@@ -311,8 +312,10 @@ fn identify<'a>(
             check_never_joined(data_dir)?;
             Identity { cluster: random_id(), dnode: DnodeId::FIRST, peers: [].into() }
         } else if has_data {
+            let hint = "join with an empty --data-dir; to grow this database, start it without --join and let the \
+                        others join it";
             return Err(Error::with(Code::ClusterMismatch, "its data directory holds a database of its own")
-            .hint("join with an empty --data-dir; to grow this database, start it without --join and let the others join it"));
+                .hint(hint));
         } else {
             let registration = Registration { dnode: None, endpoint: endpoint.to_owned() };
             let attempt = || async {

@@ -1,4 +1,12 @@
 //! The mnode and vnodes stored on this node, and the [`routing`] clients that call them directly.
+//!
+//! Each module imports only those listed after it:
+//!
+//! 1. `node`: opens and closes a node without a cluster.
+//! 2. `leaders`, `mnode_client`, `report`, `snapshots`, `snapshot`: the routing traits for the whole node.
+//! 3. `control`, `convert`: apply the mnode's changes to the vnodes.
+//! 4. `vnodes`, `vnode_client`, `write_meter`: the open vnodes and their clients.
+//! 5. [`data_dir`], `identity`, [`permissions`], `scratch`: the files and directories.
 
 mod control;
 mod convert;
