@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::cursor::Block;
-use crate::format::record::{HEADER_BYTES, RecordHeader, What, body_crc};
+use crate::format::record::{BlockType, HEADER_BYTES, RecordHeader, body_crc};
 use crate::format::{ALIGN, block_bytes};
 use crate::record::NewRecord;
 use crate::{SchemaKey, Version};
@@ -17,7 +17,7 @@ const COPY_BYTES_MAX: usize = 4096;
 
 /// The position of a batch in its segment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place {
+pub(crate) struct BatchPosition {
     pub(crate) seed: u32,
     pub(crate) offset: u64,
     /// Header CRC of the previous block.
@@ -45,7 +45,7 @@ impl Batch {
     /// already has a schema.
     pub(crate) fn encode(
         &mut self,
-        mut place: Place,
+        mut position: BatchPosition,
         records: &[NewRecord],
         stored: impl Fn(SchemaKey) -> bool,
     ) {
@@ -53,12 +53,12 @@ impl Batch {
         for record in records {
             for schema in &record.schemas {
                 if !stored(schema.key) && self.schemas.insert(schema.key) {
-                    self.push(&mut place, What::Schema(schema.key), record.time_ns, &schema.bytes);
+                    self.push(&mut position, BlockType::Schema(schema.key), record.time_ns, &schema.bytes);
                 }
             }
-            let what = What::Record { term: record.term, kind: record.kind, flags: record.flags };
-            self.push(&mut place, what, record.time_ns, &record.body);
-            place.version = place.version.next();
+            let block_type = BlockType::Record { term: record.term, kind: record.kind, flags: record.flags };
+            self.push(&mut position, block_type, record.time_ns, &record.body);
+            position.version = position.version.next();
         }
     }
 
@@ -69,17 +69,17 @@ impl Batch {
         self.schemas.clear();
     }
 
-    fn push(&mut self, place: &mut Place, what: What, time_ns: i64, body: &Bytes) {
+    fn push(&mut self, position: &mut BatchPosition, block_type: BlockType, time_ns: i64, body: &Bytes) {
         let header = RecordHeader {
             body_len: u32::try_from(body.len()).unwrap_or(u32::MAX), // lengths were checked against BODY_BYTES_MAX
             body_crc: body_crc(body),
-            chain: place.chain,
-            version: place.version,
+            chain: position.chain,
+            version: position.version,
             time_ns,
-            durable_next: place.durable_next,
-            what,
+            durable_next: position.durable_next,
+            block_type,
         };
-        let encoded = header.encode(place.seed);
+        let encoded = header.encode(position.seed);
         self.copy(&encoded.bytes);
         if body.len() <= COPY_BYTES_MAX {
             self.copy(body);
@@ -87,9 +87,9 @@ impl Batch {
             self.pieces.push(Piece::InPlace(body.clone()));
         }
         self.copy(&[0; ALIGN][..body.len().next_multiple_of(ALIGN) - body.len()]);
-        self.blocks.push(Block { offset: place.offset, header, crc: encoded.crc });
-        place.chain = encoded.crc;
-        place.offset += header.block_bytes();
+        self.blocks.push(Block { offset: position.offset, header, crc: encoded.crc });
+        position.chain = encoded.crc;
+        position.offset += header.block_bytes();
     }
 
     fn copy(&mut self, bytes: &[u8]) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::disk::{DiskFile, ReadBuffer, ReadRange};
 use crate::error::Fault;
-use crate::format::record::{self, BadRecord, DecodedHeader, RecordHeader, What, body_crc};
+use crate::format::record::{self, BadRecord, BlockType, DecodedHeader, RecordHeader, body_crc};
 use crate::{SchemaKey, Version};
 
 /// A start offset, and what is known about the block at that offset.
@@ -39,8 +39,8 @@ impl Block {
     }
 
     pub(crate) fn schema_key(&self) -> Option<SchemaKey> {
-        match self.header.what {
-            What::Schema(key) => Some(key),
+        match self.header.block_type {
+            BlockType::Schema(key) => Some(key),
             _ => None,
         }
     }
@@ -48,12 +48,12 @@ impl Block {
 
 /// Why a cursor cannot continue.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum CursorError {
     Io(io::Error),
     Bad(Fault),
 }
 
-impl From<io::Error> for Stop {
+impl From<io::Error> for CursorError {
     fn from(e: io::Error) -> Self {
         Self::Io(e)
     }
@@ -131,40 +131,40 @@ impl Cursor {
 
     /// The block at the cursor, or `None` at `limit`. No block may extend past `limit`.
     #[inline(always)]
-    pub(crate) fn block(&mut self, limit: u64) -> Result<Option<Block>, Stop> {
+    pub(crate) fn block(&mut self, limit: u64) -> Result<Option<Block>, CursorError> {
         let offset = self.at.offset;
         if offset >= limit {
             return Ok(None);
         }
         if limit - offset < record::HEADER_BYTES as u64 {
-            return Err(Stop::Bad(Fault::Truncated));
+            return Err(CursorError::Invalid(Fault::Truncated));
         }
         let DecodedHeader { header, crc } = self.decode(offset, limit)?;
         if self.at.chain.is_some_and(|chain| chain != header.chain) {
-            return Err(Stop::Bad(Fault::Chain));
+            return Err(CursorError::Invalid(Fault::Chain));
         }
         if self.at.version.is_some_and(|version| version != header.version) {
-            return Err(Stop::Bad(Fault::Version));
+            return Err(CursorError::Invalid(Fault::Version));
         }
         if header.block_bytes() > limit - offset {
-            return Err(Stop::Bad(Fault::Truncated));
+            return Err(CursorError::Invalid(Fault::Truncated));
         }
         Ok(Some(Block { offset, header, crc }))
     }
 
     /// The verified body of a block, aligned to 64 bytes.
-    pub(crate) fn body(&mut self, block: &Block, limit: u64) -> Result<Bytes, Stop> {
+    pub(crate) fn body(&mut self, block: &Block, limit: u64) -> Result<Bytes, CursorError> {
         self.verify_body(block, limit)?;
         Ok(self.verified_body(block))
     }
 
     /// Reads the body of a block and checks its CRC.
     #[inline(always)]
-    pub(crate) fn verify_body(&mut self, block: &Block, limit: u64) -> Result<(), Stop> {
+    pub(crate) fn verify_body(&mut self, block: &Block, limit: u64) -> Result<(), CursorError> {
         self.fetch(block.offset, record::HEADER_BYTES + block.header.body_len as usize, limit)?;
         let body = self.body_range(block);
         if body_crc(&self.chunk[body]) != block.header.body_crc {
-            return Err(Stop::Bad(Fault::BodyCrc));
+            return Err(CursorError::Invalid(Fault::BodyCrc));
         }
         Ok(())
     }
@@ -183,10 +183,10 @@ impl Cursor {
 
     /// Moves past a block.
     #[inline]
-    pub(crate) fn pass(&mut self, block: &Block) {
-        let version = match block.header.what {
-            What::Schema(_) => block.header.version,
-            What::Record { .. } | What::Unknown(_) => block.header.version.next(),
+    pub(crate) fn skip(&mut self, block: &Block) {
+        let version = match block.header.block_type {
+            BlockType::Schema(_) => block.header.version,
+            BlockType::Record { .. } | BlockType::Unknown(_) => block.header.version.next(),
         };
         self.at = Start { offset: block.end(), version: Some(version), chain: Some(block.crc), bytes: 0 };
         self.block_bytes = block.header.block_bytes();
@@ -198,12 +198,14 @@ impl Cursor {
     }
 
     #[inline(always)]
-    fn decode(&mut self, offset: u64, limit: u64) -> Result<DecodedHeader, Stop> {
+    fn decode(&mut self, offset: u64, limit: u64) -> Result<DecodedHeader, CursorError> {
         self.fetch(offset, record::HEADER_BYTES, limit)?;
         let from = self.in_chunk(offset);
-        let Some(bytes) = self.chunk[from..].first_chunk() else { return Err(Stop::Bad(Fault::Truncated)) };
+        let Some(bytes) = self.chunk[from..].first_chunk() else {
+            return Err(CursorError::Invalid(Fault::Truncated));
+        };
         RecordHeader::decode(bytes, self.seed).map_err(|bad| {
-            Stop::Bad(match bad {
+            CursorError::Invalid(match bad {
                 BadRecord::Magic => Fault::Magic,
                 BadRecord::Crc => Fault::HeaderCrc,
             })

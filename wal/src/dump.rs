@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::cursor::{Cursor, Stop};
+use crate::cursor::{Cursor, CursorError};
 use crate::disk::{Access, Disk};
 use crate::error::{Result, WalError};
-use crate::find::{Found, Opened, find};
-use crate::format::record::{RecordHeader, What};
+use crate::find::{OpenSegment, SegmentFile, find};
+use crate::format::record::{BlockType, RecordHeader};
 use crate::open::check_link;
 use crate::record::Record;
-use crate::scan::judge;
+use crate::scan::check_torn_tail;
 use crate::{Kind, Version};
 
 /// Selects the records of a dump. The default selects all.
@@ -33,8 +33,8 @@ pub struct DumpFilter {
 }
 
 impl DumpFilter {
-    fn takes(&self, header: &RecordHeader) -> bool {
-        let What::Record { kind, .. } = header.what else { return false };
+    fn matches(&self, header: &RecordHeader) -> bool {
+        let BlockType::Record { kind, .. } = header.block_type else { return false };
         self.from.is_none_or(|from| header.version >= from)
             && self.to_inclusive.is_none_or(|to| header.version <= to)
             && (self.kinds.is_empty() || self.kinds.contains(&kind))
@@ -43,7 +43,7 @@ impl DumpFilter {
     }
 
     /// Whether the segment's version range overlaps the filter's.
-    fn may_take(&self, segment: &Found) -> bool {
+    fn may_match(&self, segment: &SegmentFile) -> bool {
         let early = self.from.zip(segment.below).is_some_and(|(from, below)| below <= from);
         let late = self.to_inclusive.is_some_and(|to| segment.first > to);
         !early && !late
@@ -61,7 +61,7 @@ pub fn dump(disk: &Arc<dyn Disk>, path: &Path, filter: DumpFilter) -> Result<Dum
         Dump { disk: Arc::clone(disk), filter, missing: Vec::new(), left: VecDeque::new(), current: None };
     for log in find(&**disk, path)? {
         dump.missing.extend(log.begin_fault.into_iter().chain(log.end_fault));
-        dump.left.extend(log.segments.into_iter().filter(|segment| dump.filter.may_take(segment)));
+        dump.left.extend(log.segments.into_iter().filter(|segment| dump.filter.may_match(segment)));
     }
     Ok(dump)
 }
@@ -72,8 +72,8 @@ pub struct Dump {
     filter: DumpFilter,
     /// Errors for segments that are missing at the start or end of a log.
     missing: Vec<WalError>,
-    left: VecDeque<Found>,
-    current: Option<Walk>,
+    left: VecDeque<SegmentFile>,
+    current: Option<SegmentDump>,
 }
 
 /// A record and its segment file.
@@ -85,16 +85,16 @@ pub struct Dumped {
     pub record: Record,
 }
 
-struct Walk {
-    found: Found,
-    opened: Opened,
+struct SegmentDump {
+    found: SegmentFile,
+    opened: OpenSegment,
     cursor: Cursor,
     version: Version,
 }
 
-impl Walk {
+impl SegmentDump {
     /// Returns `None` if the segment is blank, superseded or deleted.
-    fn open(disk: &Arc<dyn Disk>, found: Found) -> Result<Option<Self>> {
+    fn open(disk: &Arc<dyn Disk>, found: SegmentFile) -> Result<Option<Self>> {
         let path = found.path();
         let file = match disk.open(&path, Access::Read) {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -104,7 +104,7 @@ impl Walk {
         if found.blank || found.superseded {
             return Ok(None);
         }
-        let opened = Opened::new(disk, &found, file_bytes)?;
+        let opened = OpenSegment::new(disk, &found, file_bytes)?;
         let cursor = opened.segment.cursor(opened.segment.start())?;
         Ok(Some(Self { version: found.first, found, opened, cursor }))
     }
@@ -116,7 +116,7 @@ impl Walk {
             let offset = self.cursor.offset();
             let read = self.cursor.block(limit).and_then(|block| match block {
                 // Skip the bodies of records that do not match.
-                Some(block) if filter.takes(&block.header) => {
+                Some(block) if filter.matches(&block.header) => {
                     Ok(Some((block, self.cursor.body(&block, limit)?)))
                 }
                 Some(block) => Ok(Some((block, Bytes::new()))),
@@ -125,20 +125,20 @@ impl Walk {
             let (block, body) = match read {
                 Ok(Some(read)) if read.0.header.version < self.opened.below => read,
                 Ok(_) => return self.check_end(disk).map(|()| None),
-                Err(Stop::Bad(_)) if self.found.is_last => {
+                Err(CursorError::Invalid(_)) if self.found.is_last => {
                     // A torn tail ends the dump. Any other fault is reported with its position.
-                    return self.judge_end().map(|()| None);
+                    return self.check_tail().map(|()| None);
                 }
-                Err(stop) => return Err(segment.stopped(stop, offset, self.version)),
+                Err(error) => return Err(segment.read_error(error, offset, self.version)),
             };
-            self.cursor.pass(&block);
+            self.cursor.skip(&block);
             let (version, time_ns) = (block.header.version, block.header.time_ns);
-            match block.header.what {
-                What::Unknown(kind) => return Err(segment.unknown_kind(&block, kind)),
-                What::Schema(_) => {}
-                What::Record { term, kind, flags } => {
+            match block.header.block_type {
+                BlockType::Unknown(kind) => return Err(segment.unknown_kind(&block, kind)),
+                BlockType::Schema(_) => {}
+                BlockType::Record { term, kind, flags } => {
                     self.version = version.next();
-                    if filter.takes(&block.header) {
+                    if filter.matches(&block.header) {
                         let segment = Arc::clone(segment);
                         return Ok(Some(Record {
                             version,
@@ -165,11 +165,11 @@ impl Walk {
         }
     }
 
-    fn judge_end(&self) -> Result<()> {
+    fn check_tail(&self) -> Result<()> {
         let (segment, limit) = (&self.opened.segment, self.opened.limit);
         let scanned = self.opened.scan()?;
         match scanned.stopped {
-            Some(fault) => judge(segment, &scanned, fault, limit).map(|_| ()),
+            Some(fault) => check_torn_tail(segment, &scanned, fault, limit).map(|_| ()),
             None => Ok(()),
         }
     }
@@ -185,7 +185,7 @@ impl Iterator for Dump {
             }
             let Some(walk) = &mut self.current else {
                 let found = self.left.pop_front()?;
-                match Walk::open(&self.disk, found) {
+                match SegmentDump::open(&self.disk, found) {
                     Ok(walk) => self.current = walk,
                     Err(e) => return Some(Err(e)),
                 }

@@ -65,7 +65,7 @@ impl Wal {
         }
         let padding = later.shared.padding.read().clone();
         let copied = from..self.next_version();
-        self.note_padding(padding.into_iter().filter(|range| copied.contains(&range.start)))
+        self.record_padding(padding.into_iter().filter(|range| copied.contains(&range.start)))
     }
 
     /// Writes a durable log with the retained records below `next` into the empty directory `into`. Closed segments are

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::disk::{Access, Disk};
 use crate::error::{Result, WalError};
-use crate::find::{Found, Opened, find};
+use crate::find::{OpenSegment, SegmentFile, find};
 use crate::format::segment::file_name;
 use crate::open::open_header;
 use crate::verify::{SegmentState, verify_segment};
@@ -36,7 +36,7 @@ pub struct ClosedSegment {
     pub len: u64,
     /// Its salt, length and last checksum. The checksums are chained, so these identify its bytes.
     pub identity: String,
-    found: Found,
+    found: SegmentFile,
 }
 
 impl ExportedLog {
@@ -56,9 +56,10 @@ impl ExportedLog {
         verify(disk, newest)?;
         let path = newest.path();
         let len = disk.open(&path, Access::Read).and_then(|file| file.len());
-        let tail = Opened::new(disk, newest, len.map_err(WalError::io("open segment", &path))?)?.scan()?;
+        let tail =
+            OpenSegment::new(disk, newest, len.map_err(WalError::io("open segment", &path))?)?.scan()?;
         let header = open_header(&**disk, dir, oldest.first)?;
-        let describe = |found: &Found| {
+        let describe = |found: &SegmentFile| {
             let salt = open_header(&**disk, dir, found.first)?.salt;
             let end = found.next.and_then(|next| next.prev).ok_or_else(missing)?;
             Ok(ClosedSegment {
@@ -88,7 +89,7 @@ impl ClosedSegment {
     }
 }
 
-fn verify(disk: &Arc<dyn Disk>, found: &Found) -> Result<()> {
+fn verify(disk: &Arc<dyn Disk>, found: &SegmentFile) -> Result<()> {
     match verify_segment(disk, found).map(|report| report.state) {
         Some(SegmentState::Bad(error)) => Err(error),
         Some(_) => Ok(()),

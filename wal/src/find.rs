@@ -7,7 +7,7 @@ use crate::disk::Disk;
 use crate::error::{Result, WalError};
 use crate::format::marker::{self, EndMarker};
 use crate::format::segment::{SegmentHeader, file_name, parse_file_name};
-use crate::open::{blanks_at_end, in_log, list, open_header, segment_files};
+use crate::open::{count_trailing_blanks, in_log, list, open_header, segment_files};
 use crate::retained;
 use crate::scan::{Scan, scan_below};
 use crate::segment::Segment;
@@ -31,12 +31,12 @@ pub(crate) struct Log {
     pub(crate) begin_fault: Option<WalError>,
     /// Set if the last segment is missing, or the `end` file is damaged.
     pub(crate) end_fault: Option<WalError>,
-    pub(crate) segments: Vec<Found>,
+    pub(crate) segments: Vec<SegmentFile>,
 }
 
 /// A segment file and its position in its log.
 #[derive(Debug, Clone)]
-pub(crate) struct Found {
+pub(crate) struct SegmentFile {
     pub(crate) dir: PathBuf,
     pub(crate) first: Version,
     /// Whether it is a trailing file without content.
@@ -52,7 +52,7 @@ pub(crate) struct Found {
     pub(crate) below: Option<Version>,
 }
 
-impl Found {
+impl SegmentFile {
     pub(crate) fn path(&self) -> PathBuf {
         self.dir.join(file_name(self.first))
     }
@@ -84,7 +84,7 @@ fn find_in(disk: &dyn Disk, dir: &Path, depth: usize, logs: &mut Vec<Log>) -> Re
     let files = segment_files(&listed);
     let has_file = |name: &str| listed.iter().any(|entry| !entry.is_dir && entry.name == name);
     if !files.is_empty() || has_file(crate::format::retained::FILE_NAME) || has_file(marker::FILE_NAME) {
-        logs.push(look(disk, dir, &files, marker)?);
+        logs.push(inspect_log(disk, dir, &files, marker)?);
     }
     if depth > 0 {
         for entry in listed.iter().filter(|entry| entry.is_dir) {
@@ -94,8 +94,8 @@ fn find_in(disk: &dyn Disk, dir: &Path, depth: usize, logs: &mut Vec<Log>) -> Re
     Ok(())
 }
 
-fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker>) -> Result<Log> {
-    let (files, blank) = files.split_at(files.len() - blanks_at_end(disk, dir, files)?);
+fn inspect_log(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker>) -> Result<Log> {
+    let (files, blank) = files.split_at(files.len() - count_trailing_blanks(disk, dir, files)?);
     // A damaged header is reported later, when its segment is read.
     let headers: Vec<_> = files.iter().map(|first| open_header(disk, dir, *first).ok()).collect();
     let readable: Vec<_> = headers.iter().flatten().copied().collect();
@@ -107,7 +107,7 @@ fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker
         let begins = later().flat_map(|(first, header)| {
             [Some(*first), header.and_then(|header| header.prev).map(|prev| prev.first)]
         });
-        Found {
+        SegmentFile {
             dir: dir.to_path_buf(),
             first: *first,
             blank: false,
@@ -117,7 +117,7 @@ fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker
             below: begins.flatten().filter(|begins| begins > first).min(),
         }
     });
-    let nothing = |first: &Version| Found {
+    let blank_file = |first: &Version| SegmentFile {
         dir: dir.to_path_buf(),
         first: *first,
         blank: true,
@@ -126,7 +126,7 @@ fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker
         next: None,
         below: None,
     };
-    let segments = segments.chain(blank.iter().map(nothing)).collect();
+    let segments = segments.chain(blank.iter().map(blank_file)).collect();
     let begin = in_order().find(|(_, is_in)| **is_in).map(|((_, header), _)| header);
     let begin_fault = match begin {
         Some(None) => None, // reported with that segment
@@ -140,7 +140,7 @@ fn look(disk: &dyn Disk, dir: &Path, files: &[Version], marker: Result<EndMarker
     Ok(Log { dir: dir.to_path_buf(), begin_fault, end_fault, segments })
 }
 
-pub(crate) struct Opened {
+pub(crate) struct OpenSegment {
     pub(crate) segment: Arc<Segment>,
     /// The end of its blocks, or the file size if no successor stores the end.
     pub(crate) limit: u64,
@@ -148,8 +148,8 @@ pub(crate) struct Opened {
     pub(crate) below: Version,
 }
 
-impl Opened {
-    pub(crate) fn new(disk: &Arc<dyn Disk>, found: &Found, file_bytes: u64) -> Result<Self> {
+impl OpenSegment {
+    pub(crate) fn new(disk: &Arc<dyn Disk>, found: &SegmentFile, file_bytes: u64) -> Result<Self> {
         let header = open_header(&**disk, &found.dir, found.first)?;
         let prev = found.next.and_then(|next| next.prev).filter(|prev| prev.first == found.first);
         let limit = prev.map_or(file_bytes, |prev| prev.end.min(file_bytes));

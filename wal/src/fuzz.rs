@@ -42,7 +42,7 @@ fn read(wal: &Wal, body: impl Fn(Version) -> Option<Bytes>) -> crate::Result<()>
 
 fn expect_damage(result: crate::Result<()>) {
     if let Err(error) = result {
-        assert!(error.is_damage(), "no file is missing and no disk fails: {error}");
+        assert!(error.is_damage(), "expected damage: {error}");
     }
 }
 
@@ -121,10 +121,10 @@ pub fn index(data: &[u8]) {
     let mut content = data.to_vec();
     let intact = disk.files().into_iter().find(|(file, _)| *file == path).map(|(_, content)| content);
     if let Some(intact) = intact.as_deref().and_then(IndexFile::decode) {
-        put_right(&mut content, &intact);
+        fix_index_header(&mut content, &intact);
     }
     disk.damage(&path, |bytes| *bytes = content);
-    let look = || -> crate::Result<()> {
+    let check = || -> crate::Result<()> {
         let wal = open(&disk)?;
         for version in (0..20).map(Version) {
             let found = wal.handle().get(version)?;
@@ -137,11 +137,11 @@ pub fn index(data: &[u8]) {
         read(&wal, body)?;
         wal.handle().version_at_time(1).map(drop)
     };
-    expect_damage(look());
+    expect_damage(check());
 }
 
 /// Makes an index's header match its segment, and recomputes its checksum.
-fn put_right(content: &mut Vec<u8>, intact: &IndexFile) {
+fn fix_index_header(content: &mut Vec<u8>, intact: &IndexFile) {
     let Some(header) = content.get_mut(..index::HEADER_BYTES) else { return };
     header[..8].copy_from_slice(&index::MAGIC);
     header[16..24].copy_from_slice(&intact.salt.to_le_bytes());

@@ -28,7 +28,7 @@ impl Index {
     }
 
     /// Removes all entries at or after `end`.
-    pub(crate) fn cut(&mut self, end: u64) {
+    pub(crate) fn truncate(&mut self, end: u64) {
         self.entries.retain(|entry| entry.offset < end);
         self.schemas.retain(|_, offset| *offset < end);
         self.due = end;

@@ -78,7 +78,7 @@ mod shared;
 #[path = "../sim/src/lib.rs"]
 mod sim;
 mod sync;
-mod turn;
+mod sync_queue;
 mod verify;
 mod watermark;
 mod writer;

@@ -18,7 +18,7 @@ use crate::reservation::Reservation;
 use crate::retention::{self, Candidate, Retention};
 use crate::salt::Salts;
 use crate::shared::Shared;
-use crate::turn::Turns;
+use crate::sync_queue::SyncQueue;
 use crate::writer::{Writer, sync_or_poison};
 use crate::{LastRecord, Options, Rolling, Version};
 
@@ -33,12 +33,12 @@ pub struct Wal {
     pub(crate) shared: Arc<Shared>,
     pub(crate) writer: Mutex<Writer>,
     /// Its permit is held during an fsync and while the end of the log moves backwards. Lock order: before `writer`.
-    pub(crate) turns: Turns,
+    pub(crate) sync_queue: SyncQueue,
 }
 
 /// How long a non-blocking call waits for the writer lock. An append takes less; a longer holder is waiting for the
 /// disk.
-const PATIENCE: Duration = Duration::from_micros(500);
+const TRY_LOCK_TIMEOUT: Duration = Duration::from_micros(500);
 
 /// The result of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +90,7 @@ impl Wal {
             retained: Version::default(),
             retained_reserved: false,
             superseded: Vec::new(),
-            anchored: false,
+            is_start_fixed: false,
             sequence: found.sequence,
             reservation: Reservation::new(found.marker, unclean_end),
             salts,
@@ -98,8 +98,8 @@ impl Wal {
             rolling: options.rolling(),
         };
         let shared = Shared::new(disk, dir.to_path_buf(), options, found.segments, found.next, padding);
-        let wal = Self { shared: Arc::new(shared), writer: Mutex::new(writer), turns: Turns::new() };
-        if let Some(durable_next) = found.doubtful_from {
+        let wal = Self { shared: Arc::new(shared), writer: Mutex::new(writer), sync_queue: SyncQueue::new() };
+        if let Some(durable_next) = found.unsynced_from {
             wal.shared.publish_durable(durable_next);
             wal.shared.set_poisoned(true);
             match wal.heal(now_ns) {
@@ -137,9 +137,9 @@ impl Wal {
         records: &[NewRecord],
         now_ns: i64,
     ) -> Result<Option<AppendOutcome>> {
-        let Some(mut writer) = self.writer.try_lock_for(PATIENCE) else { return Ok(None) };
+        let Some(mut writer) = self.writer.try_lock_for(TRY_LOCK_TIMEOUT) else { return Ok(None) };
         if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns)
-            || !writer.is_marked(&self.shared, records.len() as u64)
+            || !writer.is_end_marker_current(&self.shared, records.len() as u64)
         {
             return Ok(None);
         }
@@ -166,7 +166,7 @@ impl Wal {
         if writer.must_roll(&self.shared, batch::bytes_max(records), now_ns) {
             writer.start_segment(&self.shared, now_ns)?;
         }
-        writer.mark(&self.shared, records.len() as u64, now_ns)?;
+        writer.update_end_marker(&self.shared, records.len() as u64, now_ns)?;
         let next = writer.write(&self.shared, records)?;
         let bytes = records.iter().map(|record| record.body.len() as u64).sum();
         self.shared.appended_records.increment(records.len() as u64);
@@ -177,7 +177,7 @@ impl Wal {
     fn check(&self, writer: &Writer, first: Version, records: &[NewRecord]) -> Result<()> {
         let expected = self.shared.next();
         let ends = first.checked_add(records.len() as u64).is_some_and(|next| next.0 < u64::MAX);
-        let blank = writer.tail.is_none() && !writer.anchored;
+        let blank = writer.tail.is_none() && !writer.is_start_fixed;
         if !ends || (!blank && first != expected) {
             return Err(WalError::Gap { expected, got: first });
         }
@@ -206,8 +206,8 @@ impl Wal {
     /// A failed fsync makes the log read-only, see [`heal`](Self::heal).
     pub fn sync(&self) -> Result<Version> {
         let wanted = self.shared.next();
-        let served = || self.shared.durable_next() >= wanted || self.shared.is_poisoned();
-        let Some(turn) = self.turns.take_unless(wanted, served) else {
+        let is_done = || self.shared.durable_next() >= wanted || self.shared.is_poisoned();
+        let Some(permit) = self.sync_queue.acquire_unless(wanted, is_done) else {
             self.shared.check_writable()?;
             return Ok(self.shared.durable_next());
         };
@@ -221,7 +221,7 @@ impl Wal {
         // A roll may have raised the durable version further. Nothing lowers it while the permit is held.
         self.shared.raise_durable(next);
         let durable = self.shared.durable_next();
-        turn.serve(durable);
+        permit.complete(durable);
         Ok(durable)
     }
 
@@ -240,7 +240,7 @@ impl Wal {
         if writer.must_roll(&self.shared, bytes, now_ns) {
             writer.start_segment(&self.shared, now_ns)?;
         }
-        writer.mark(&self.shared, self.shared.options.version_headroom(), now_ns)?;
+        writer.update_end_marker(&self.shared, self.shared.options.version_headroom(), now_ns)?;
         writer.reserve(&self.shared, bytes)
     }
 
@@ -250,12 +250,12 @@ impl Wal {
     /// # Errors
     /// [`WalError::Poisoned`] after a failed sync.
     pub fn try_reserve(&self, bytes: u64, now_ns: i64) -> Result<bool> {
-        let Some(writer) = self.writer.try_lock_for(PATIENCE) else { return Ok(false) };
+        let Some(writer) = self.writer.try_lock_for(TRY_LOCK_TIMEOUT) else { return Ok(false) };
         self.shared.check_writable()?;
         Ok(writer.tail.is_none()
             || (!writer.must_roll(&self.shared, bytes, now_ns)
                 && writer.has_reserved(bytes)
-                && writer.is_marked(&self.shared, self.shared.options.version_headroom())))
+                && writer.is_end_marker_current(&self.shared, self.shared.options.version_headroom())))
     }
 
     /// Changes when segments are closed, from the next append on.
@@ -288,10 +288,10 @@ impl Wal {
             self.sync()?;
         }
         let mut writer = self.writer.lock();
-        writer.rest(&self.shared);
+        writer.release_if_idle(&self.shared);
         let segments = self.shared.segments();
         let closed = segments.split_last().map_or(&[][..], |(_, closed)| closed);
-        closed.iter().for_each(|segment| segment.forget_index());
+        closed.iter().for_each(|segment| segment.unload_unused_index());
         Ok(())
     }
 
@@ -313,7 +313,7 @@ impl Wal {
     pub fn retain(&self, now_ns: i64, below: Version, retention: Retention) -> Result<RetainOutcome> {
         let mut writer = self.writer.lock();
         writer.delete_expired(&self.shared)?;
-        let (count, bytes) = self.past_retention(now_ns, below, retention);
+        let (count, bytes) = self.count_expired(now_ns, below, retention);
         // Unpublish before deleting, so that a reader either finds the file or learns that the version is gone.
         self.shared.publish_segments(|all| writer.expired.extend(all.drain(..count)));
         writer.delete_expired(&self.shared)?;
@@ -321,7 +321,7 @@ impl Wal {
     }
 
     /// The number of expired segments, and their size in bytes.
-    fn past_retention(&self, now_ns: i64, below: Version, retention: Retention) -> (usize, u64) {
+    fn count_expired(&self, now_ns: i64, below: Version, retention: Retention) -> (usize, u64) {
         let segments = self.shared.segments();
         let total = segments.iter().map(|segment| segment.end()).sum();
         let pairs = segments.iter().zip(segments.iter().skip(1));
@@ -338,19 +338,18 @@ impl Wal {
     #[must_use]
     pub fn needs_upkeep(&self, now_ns: i64, below: Version, retention: Retention) -> bool {
         let Some(writer) = self.writer.try_lock() else { return true };
-        if !writer.is_at_rest(&self.shared, now_ns) {
+        if !writer.is_idle(&self.shared, now_ns) {
             return true;
         }
         let segments = self.shared.segments();
         let closed = segments.split_last().map_or(&[][..], |(_, closed)| closed);
-        closed.iter().any(|segment| segment.has_index())
-            || self.past_retention(now_ns, below, retention).0 > 0
+        closed.iter().any(|segment| segment.has_index()) || self.count_expired(now_ns, below, retention).0 > 0
     }
 
     /// Whether retention would delete more segments with the limit `reachable` than with `below`. Does not block.
     #[must_use]
     pub fn holds_back(&self, now_ns: i64, below: Version, reachable: Version, retention: Retention) -> bool {
-        self.past_retention(now_ns, reachable, retention).0 > self.past_retention(now_ns, below, retention).0
+        self.count_expired(now_ns, reachable, retention).0 > self.count_expired(now_ns, below, retention).0
     }
 
     /// A reader that starts at `from`.

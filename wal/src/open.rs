@@ -12,9 +12,9 @@ use crate::format::record::{self, RecordHeader};
 use crate::format::segment::{PrevSegment, SegmentHeader, file_name, parse_file_name};
 use crate::options::Planted;
 use crate::retained;
-use crate::scan::{Scan, is_blank, judge, scan};
+use crate::scan::{Scan, check_torn_tail, is_blank, scan};
 use crate::segment::{Segment, read_header};
-use crate::shared::DOUBT_MARK;
+use crate::shared::SYNC_FAILED_MARKER;
 use crate::writer::Tail;
 use crate::{LastRecord, Options, Version};
 
@@ -83,7 +83,7 @@ pub(crate) struct Opened {
     /// Sequence number of the next segment.
     pub(crate) sequence: u64,
     /// Set if a sync failed and the log was not healed. Records from this version on may be only in the page cache.
-    pub(crate) doubtful_from: Option<Version>,
+    pub(crate) unsynced_from: Option<Version>,
     pub(crate) marker: EndMarker,
     pub(crate) report: OpenReport,
 }
@@ -93,19 +93,19 @@ pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path, options: &Options) -> Resul
     let listed = list(&**disk, dir)?;
     let mut files = segment_files(&listed);
     let mut ignored = Vec::new();
-    let blank_next = pass_blank(&**disk, dir, &mut files, &mut ignored)?;
+    let blank_next = skip_blank_segments(&**disk, dir, &mut files, &mut ignored)?;
     let mut headers = read_headers(&**disk, dir, &files)?;
     let sequence = headers.iter().map(|header| header.sequence).max().unwrap_or(0).saturating_add(1);
     let marker = EndMarker::read(&**disk, dir)?;
     marker.check(dir, &headers)?;
-    pass_superseded(dir, &mut headers, &mut ignored);
+    skip_superseded(dir, &mut headers, &mut ignored);
     retained::check(&**disk, dir, headers.first())?;
     for pair in headers.windows(2) {
         if let [header, next] = pair {
             check_link(&**disk, dir, header, options.seed(header), next)?;
         }
     }
-    pass_leftovers(dir, &listed, &headers, &mut ignored);
+    skip_leftovers(dir, &listed, &headers, &mut ignored);
 
     let mut segments = Vec::with_capacity(headers.len());
     for (at, header) in headers.iter().enumerate() {
@@ -118,17 +118,17 @@ pub(crate) fn open(disk: &Arc<dyn Disk>, dir: &Path, options: &Options) -> Resul
         segments.push(Arc::new(segment));
     }
     let mut report = OpenReport { ignored, ..OpenReport::default() };
-    let doubtful = listed.iter().any(|entry| entry.name == DOUBT_MARK);
+    let sync_failed = listed.iter().any(|entry| entry.name == SYNC_FAILED_MARKER);
     let opened = match segments.last() {
         Some(segment) => {
             let (tail, found) = recover(disk, segment, options, &mut report)?;
-            let doubtful_from = doubtful.then_some(found.durable_next);
+            let unsynced_from = sync_failed.then_some(found.durable_next);
             let (last, next) = (found.last, found.next);
-            Opened { tail: Some(tail), last, next, segments, sequence, doubtful_from, marker, report }
+            Opened { tail: Some(tail), last, next, segments, sequence, unsynced_from, marker, report }
         }
         None => {
             let next = blank_next.unwrap_or_default();
-            Opened { tail: None, last: None, next, segments, sequence, doubtful_from: None, marker, report }
+            Opened { tail: None, last: None, next, segments, sequence, unsynced_from: None, marker, report }
         }
     };
     // Remove files only after all checks have passed.
@@ -156,13 +156,13 @@ pub(crate) fn segment_files(listed: &[DirEntry]) -> Vec<Version> {
 }
 
 /// Skips blank files at the end, and returns the first one's version. A log without other segments continues there.
-fn pass_blank(
+fn skip_blank_segments(
     disk: &dyn Disk,
     dir: &Path,
     files: &mut Vec<Version>,
     ignored: &mut Vec<IgnoredFile>,
 ) -> Result<Option<Version>> {
-    let blank = files.split_off(files.len() - blanks_at_end(disk, dir, files)?);
+    let blank = files.split_off(files.len() - count_trailing_blanks(disk, dir, files)?);
     for first in &blank {
         ignored.push(IgnoredFile { file: dir.join(file_name(*first)), why: Ignored::BlankSegment });
     }
@@ -170,7 +170,7 @@ fn pass_blank(
 }
 
 /// The number of trailing files that are empty or all zeros.
-pub(crate) fn blanks_at_end(disk: &dyn Disk, dir: &Path, files: &[Version]) -> Result<usize> {
+pub(crate) fn count_trailing_blanks(disk: &dyn Disk, dir: &Path, files: &[Version]) -> Result<usize> {
     let mut blank = 0;
     for first in files.iter().rev() {
         let path = dir.join(file_name(*first));
@@ -210,7 +210,7 @@ pub(crate) fn in_log(headers: &[SegmentHeader]) -> Vec<bool> {
 }
 
 /// A truncation or a reset starts a segment and then removes those that it supersedes. A crash may leave some of them.
-fn pass_superseded(dir: &Path, headers: &mut Vec<SegmentHeader>, ignored: &mut Vec<IgnoredFile>) {
+fn skip_superseded(dir: &Path, headers: &mut Vec<SegmentHeader>, ignored: &mut Vec<IgnoredFile>) {
     let mut in_log = in_log(headers).into_iter();
     for header in headers.extract_if(.., |_| in_log.next() == Some(false)) {
         ignored.push(IgnoredFile { file: dir.join(file_name(header.first)), why: Ignored::Superseded });
@@ -258,7 +258,7 @@ fn last_block_fault(disk: &dyn Disk, path: &Path, seed: u32, prev: PrevSegment) 
 }
 
 /// Skips unfinished segments, empty indexes and indexes without a segment.
-fn pass_leftovers(
+fn skip_leftovers(
     dir: &Path,
     listed: &[DirEntry],
     headers: &[SegmentHeader],
@@ -300,18 +300,18 @@ fn recover(
     segment.share_file(&file);
     let file_len = file.len().map_err(WalError::io("read segment", path))?;
     let mut found = scan(segment, options.index_bytes, file_len)?;
-    let beyond = match found.stopped {
-        Some(fault) => Some((judge(segment, &found, fault, file_len)?, fault)),
+    let trailing = match found.stopped {
+        Some(fault) => Some((check_torn_tail(segment, &found, fault, file_len)?, fault)),
         None => None,
     };
-    if let Some((beyond, fault)) = beyond.filter(|(beyond, _)| !beyond.is_filler) {
+    if let Some((trailing, fault)) = trailing.filter(|(trailing, _)| !trailing.is_filler) {
         let (offset, version) = (found.end.offset, found.next);
         let torn = TornTail {
             file: path.to_path_buf(),
             offset,
             version,
             bytes: file_len - offset,
-            blocks: beyond.blocks,
+            blocks: trailing.blocks,
         };
         tracing::warn!(file = %path.display(), offset, %version, bytes = torn.bytes, %fault, "discarded an incomplete write at the end of the log");
         report.torn = Some(torn);

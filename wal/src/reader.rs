@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::cursor::{Cursor, Start};
 use crate::disk::{DiskFile, ReadBuffer};
 use crate::error::{Result, WalError};
-use crate::format::record::What;
+use crate::format::record::BlockType;
 use crate::record::Record;
 use crate::segment::Segment;
 use crate::shared::Shared;
@@ -184,11 +184,11 @@ impl Reader {
     #[inline]
     pub fn next(&mut self) -> Result<Option<Record>> {
         self.advance(|position, block, limit| {
-            let What::Record { term, kind, flags } = block.header.what else { return Ok(None) };
+            let BlockType::Record { term, kind, flags } = block.header.block_type else { return Ok(None) };
             position
                 .cursor
                 .verify_body(block, limit)
-                .map_err(|stop| position.segment.stopped(stop, block.offset, block.header.version))?;
+                .map_err(|error| position.segment.read_error(error, block.offset, block.header.version))?;
             let body = position.cursor.verified_body(block);
             let segment = Arc::clone(&position.segment);
             let (version, time_ns) = (block.header.version, block.header.time_ns);
@@ -202,7 +202,7 @@ impl Reader {
     /// As [`next`](Self::next).
     pub fn next_identity(&mut self) -> Result<Option<LastRecord>> {
         self.advance(|_, block, _| {
-            let What::Record { term, .. } = block.header.what else { return Ok(None) };
+            let BlockType::Record { term, .. } = block.header.block_type else { return Ok(None) };
             Ok(Some(LastRecord { version: block.header.version, term, time_ns: block.header.time_ns }))
         })
     }
@@ -231,18 +231,18 @@ impl Reader {
             let limit = position.segment.end();
             let offset = position.cursor.offset();
             let block = position.cursor.block(limit);
-            let block = block.map_err(|stop| position.segment.stopped(stop, offset, self.at))?;
+            let block = block.map_err(|error| position.segment.read_error(error, offset, self.at))?;
             let Some(block) = block else { continue }; // truncated meanwhile: retry
-            match block.header.what {
-                What::Unknown(kind) => return Err(position.segment.unknown_kind(&block, kind)),
-                What::Record { .. } if block.header.version == self.at => {
+            match block.header.block_type {
+                BlockType::Unknown(kind) => return Err(position.segment.unknown_kind(&block, kind)),
+                BlockType::Record { .. } if block.header.version == self.at => {
                     let taken = take(&mut position, &block, limit)?;
-                    position.cursor.pass(&block);
+                    position.cursor.skip(&block);
                     self.position = Some(position);
                     self.at = self.at.next();
                     return Ok(taken);
                 }
-                What::Record { .. } | What::Schema(_) => position.cursor.pass(&block),
+                BlockType::Record { .. } | BlockType::Schema(_) => position.cursor.skip(&block),
             }
             self.position = Some(position);
         }
@@ -256,7 +256,7 @@ impl Reader {
             let segment = self.shared.segment_of(self.at)?;
             let opened = segment.start_near(self.at).and_then(|start| Ok((segment.file()?, start)));
             match opened {
-                Ok((file, start)) => return Ok(self.place(segment, file, start, old.take())),
+                Ok((file, start)) => return Ok(self.new_position(segment, file, start, old.take())),
                 // deleted or replaced since it was looked up
                 Err(WalError::Io { source, .. })
                     if source.kind() == std::io::ErrorKind::NotFound && tries < LOOKUPS_MAX => {}
@@ -266,7 +266,7 @@ impl Reader {
         }
     }
 
-    fn place(
+    fn new_position(
         &mut self,
         segment: Arc<Segment>,
         file: Arc<dyn DiskFile>,

@@ -79,7 +79,7 @@ impl Reservation {
 
 impl Writer {
     /// Whether the `end` file names the last segment and reserves versions for `records` more.
-    pub(crate) fn is_marked(&self, shared: &Shared, records: u64) -> bool {
+    pub(crate) fn is_end_marker_current(&self, shared: &Shared, records: u64) -> bool {
         let reservation = &self.reservation;
         reservation.is_stored
             && reservation.covers(shared, records)
@@ -90,8 +90,8 @@ impl Writer {
     }
 
     /// Updates the `end` file, if necessary, before `records` are appended to the last segment.
-    pub(crate) fn mark(&mut self, shared: &Shared, records: u64, now_ns: i64) -> Result<()> {
-        let Some(tail) = self.tail.as_ref().filter(|_| !self.is_marked(shared, records)) else {
+    pub(crate) fn update_end_marker(&mut self, shared: &Shared, records: u64, now_ns: i64) -> Result<()> {
+        let Some(tail) = self.tail.as_ref().filter(|_| !self.is_end_marker_current(shared, records)) else {
             return Ok(());
         };
         let reservation = &mut self.reservation;
@@ -167,7 +167,7 @@ impl Wal {
     }
 
     /// Records that these ascending ranges, which were copied from another log, are padding.
-    pub(crate) fn note_padding(&self, ranges: impl Iterator<Item = Range<Version>>) -> Result<()> {
+    pub(crate) fn record_padding(&self, ranges: impl Iterator<Item = Range<Version>>) -> Result<()> {
         let reservation = &mut self.writer.lock().reservation;
         let mut marker = reservation.marker.clone();
         ranges.for_each(|range| add_padding(&mut marker.padding, range));

@@ -45,12 +45,12 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path, first: Option<&SegmentHeader>) 
             return Err(Damage { file, offset: 0, version, what: Fault::Retained }.into());
         }
     };
-    let vanished = match (first, kept) {
+    let missing = match (first, kept) {
         (None, kept) => kept,
         (Some(first), Some(kept)) if kept >= first.first => None,
         (Some(first), _) => first.prev.map(|prev| prev.first),
     };
-    match vanished {
+    match missing {
         None => Ok(()),
         Some(version) => {
             let file = dir.join(file_name(version));

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn table() {
+    fn segments_expire_by_period_and_size() {
         for (now_s, period_s, size_kb, expected) in [
             (1000, -1, 0, 0),  // for ever
             (1000, -1, -1, 0), // for ever, no limit
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_before_the_last_that_goes_goes_too() {
+    fn segments_before_an_expired_one_are_deleted_too() {
         // The clock was set back between the closing of the two segments.
         let closed = [500, 100].map(|s| Candidate { bytes: KB, closed_ns: s * S });
         assert_eq!(count_expired(&closed, 3 * KB, 200 * S, Retention { period_s: 50, size_kb: 0 }), 2);

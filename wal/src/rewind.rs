@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use parking_lot::MutexGuard;
 
-use crate::batch::{Batch, Place};
+use crate::batch::{Batch, BatchPosition};
 use crate::error::{Result, WalError};
-use crate::format::record::What;
+use crate::format::record::BlockType;
 use crate::format::segment::SegmentHeader;
 use crate::log::Wal;
 use crate::record::{NewRecord, SchemaBlock};
 use crate::segment::Segment;
 use crate::shared::Shared;
-use crate::turn::Turn;
+use crate::sync_queue::SyncPermit;
 use crate::writer::{End, Tail, Writer, open_for_writing};
 use crate::{LastRecord, Version};
 
@@ -26,7 +26,7 @@ impl Wal {
     /// [`next_version`](Self::next_version) shows whether the versions were removed. If so, readers and appends no
     /// longer see them, and the next append makes the removal durable. A crash before that may bring them back.
     pub fn cut_from(&self, from: Version, now_ns: i64) -> Result<()> {
-        let (_turn, mut writer) = self.lock_all();
+        let (_permit, mut writer) = self.lock_all();
         self.shared.check_writable()?;
         if from >= self.shared.next() {
             return Ok(());
@@ -45,7 +45,7 @@ impl Wal {
     /// I/O errors. Readers and appends still see the reset, and the next append retries the failed step. A crash before
     /// that may bring back the whole old log.
     pub fn reset(&self, next: Version, before: Option<LastRecord>, now_ns: i64) -> Result<()> {
-        let (_turn, mut writer) = self.lock_all();
+        let (_permit, mut writer) = self.lock_all();
         self.shared.check_writable()?;
         let old = self.shared.segments();
         self.shared.publish_next(next);
@@ -54,7 +54,7 @@ impl Wal {
         writer.supersede(&old);
         writer.tail = None;
         writer.last = before;
-        writer.anchored = true;
+        writer.is_start_fixed = true;
         writer.start_segment(&self.shared, now_ns)
     }
 
@@ -64,7 +64,7 @@ impl Wal {
     /// # Errors
     /// I/O errors; the log then stays read-only.
     pub fn heal(&self, now_ns: i64) -> Result<()> {
-        let (_turn, mut writer) = self.lock_all();
+        let (_permit, mut writer) = self.lock_all();
         if !self.shared.is_poisoned() {
             return Ok(());
         }
@@ -76,17 +76,17 @@ impl Wal {
         let mut header = writer.successor(&self.shared, now_ns, prev);
         header.first = durable;
         header.before = before;
-        writer.store_anew(&self.shared, header, &records, end)?;
-        self.shared.remove_doubt_mark()?;
+        writer.rewrite_records(&self.shared, header, &records, end)?;
+        self.shared.remove_sync_failed_marker()?;
         self.shared.set_poisoned(false);
         tracing::info!(dir = %self.shared.dir.display(), from = %durable, records = records.len(), "rewrote unsynced records, log is writable again");
         Ok(())
     }
 
-    fn lock_all(&self) -> (Option<Turn<'_>>, MutexGuard<'_, Writer>) {
+    fn lock_all(&self) -> (Option<SyncPermit<'_>>, MutexGuard<'_, Writer>) {
         // No sync covers this version, so the call always gets the permit.
-        let turn = self.turns.take_unless(Version(u64::MAX), || false);
-        (turn, self.writer.lock())
+        let permit = self.sync_queue.acquire_unless(Version(u64::MAX), || false);
+        (permit, self.writer.lock())
     }
 
     /// Reads the records from `from` on. The first carries all schemas of its segment, because the log does not know
@@ -125,7 +125,7 @@ impl Writer {
         shared.publish_durable(from.min(shared.durable_next()));
         shared.publish_segments(|all| all.truncate(kept.len()));
         self.supersede(dropped);
-        segment.cut_index(end.offset);
+        segment.truncate_index(end.offset);
         segment.publish_end(end.offset);
         self.last = before;
         let tail = Tail::new(Arc::clone(segment), end, end.offset, from);
@@ -140,7 +140,7 @@ impl Writer {
     }
 
     /// Starts a segment with `records`, which replace the tail's content after `old_end`.
-    fn store_anew(
+    fn rewrite_records(
         &mut self,
         shared: &Shared,
         header: SegmentHeader,
@@ -150,15 +150,16 @@ impl Writer {
         let (seed, first) = (shared.options.seed(&header), header.first);
         let end = End::of_empty(seed);
         let mut batch = Batch::default();
-        let place = Place { seed, offset: end.offset, chain: end.chain, version: first, durable_next: first };
-        batch.encode(place, records, |_| false);
+        let position =
+            BatchPosition { seed, offset: end.offset, chain: end.chain, version: first, durable_next: first };
+        batch.encode(position, records, |_| false);
         let file = self.create(shared, &header, &batch.slices())?;
         if let Some(old) = &mut self.tail {
-            old.segment.cut_index(old_end.offset);
+            old.segment.truncate_index(old_end.offset);
             old.segment.publish_end(old_end.offset);
             old.end = old_end;
         }
-        self.adopt(shared, header, file, end);
+        self.install_tail(shared, header, file, end);
         self.batch = batch;
         self.publish(shared);
         self.batch.release();
@@ -179,14 +180,14 @@ pub(crate) fn end_before(segment: &Segment, version: Version) -> Result<(End, Op
     let limit = segment.end();
     loop {
         let offset = cursor.offset();
-        let block = cursor.block(limit).map_err(|stop| segment.stopped(stop, offset, version))?;
+        let block = cursor.block(limit).map_err(|error| segment.read_error(error, offset, version))?;
         let Some(block) = block.filter(|block| block.header.version < version) else {
             return Ok((end, last));
         };
-        if let What::Record { term, .. } = block.header.what {
+        if let BlockType::Record { term, .. } = block.header.block_type {
             last = Some(LastRecord { version: block.header.version, term, time_ns: block.header.time_ns });
         }
         end = End { offset: block.end(), last_offset: block.offset, chain: block.crc };
-        cursor.pass(&block);
+        cursor.skip(&block);
     }
 }

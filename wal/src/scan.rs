@@ -1,9 +1,9 @@
 //! Scans a segment for recovery and `verify`, and distinguishes a torn tail from damage.
 
-use crate::cursor::{Start, Stop};
+use crate::cursor::{CursorError, Start};
 use crate::disk::DiskFile;
 use crate::error::{Damage, Fault, Result, WalError};
-use crate::format::record::What;
+use crate::format::record::BlockType;
 use crate::format::{ALIGN, FILLER_BYTES_MAX};
 use crate::index::Index;
 use crate::segment::Segment;
@@ -52,21 +52,23 @@ pub(crate) fn scan_below(segment: &Segment, index_bytes: u64, limit: u64, below:
         let block = match checked {
             Ok(Some(block)) => block,
             Ok(None) => return Ok(scan),
-            Err(Stop::Bad(fault)) => {
+            Err(CursorError::Invalid(fault)) => {
                 scan.stopped = Some(fault);
                 return Ok(scan);
             }
-            Err(stop @ Stop::Io(_)) => return Err(segment.stopped(stop, scan.end.offset, scan.next)),
+            Err(error @ CursorError::Io(_)) => {
+                return Err(segment.read_error(error, scan.end.offset, scan.next));
+            }
         };
         let version = block.header.version;
         // A schema block has the version of the record after it. If that record was torn, the block ends its segment.
         if version >= below && block.schema_key().is_none() {
             return Ok(scan);
         }
-        match block.header.what {
-            What::Unknown(kind) => return Err(segment.unknown_kind(&block, kind)),
-            What::Schema(_) => {}
-            What::Record { term, .. } => {
+        match block.header.block_type {
+            BlockType::Unknown(kind) => return Err(segment.unknown_kind(&block, kind)),
+            BlockType::Schema(_) => {}
+            BlockType::Record { term, .. } => {
                 scan.last = Some(LastRecord { version, term, time_ns: block.header.time_ns });
                 scan.next = version.next();
                 scan.records += 1;
@@ -75,13 +77,13 @@ pub(crate) fn scan_below(segment: &Segment, index_bytes: u64, limit: u64, below:
         scan.durable_next = scan.durable_next.max(block.header.durable_next);
         scan.index.add(&block, index_bytes);
         scan.end = End { offset: block.end(), last_offset: block.offset, chain: block.crc };
-        cursor.pass(&block);
+        cursor.skip(&block);
     }
 }
 
 /// The content of the last segment after the offset where its scan stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Beyond {
+pub(crate) struct TrailingBytes {
     /// Number of intact blocks.
     pub(crate) blocks: u64,
     /// Whether it is only the zero filler of an append, in which case nothing is torn.
@@ -98,31 +100,41 @@ pub(crate) struct Beyond {
 /// since the last sync. Lost sectors read as zeros, because data is never overwritten. So the tail is torn if no intact
 /// block follows. It is also torn if all following blocks were written before the bad block was durable, and a zeroed
 /// sector is visible. Anything else is damage.
-pub(crate) fn judge(segment: &Segment, scan: &Scan, fault: Fault, file_len: u64) -> Result<Beyond> {
+pub(crate) fn check_torn_tail(
+    segment: &Segment,
+    scan: &Scan,
+    fault: Fault,
+    file_len: u64,
+) -> Result<TrailingBytes> {
     let at = scan.end.offset;
-    let beyond = intact_behind(segment, scan, fault, file_len)?;
+    let trailing = find_trailing_blocks(segment, scan, fault, file_len)?;
     let io = |e| WalError::io("read segment", segment.path())(e);
-    let explained = match beyond.first {
+    let explained = match trailing.first {
         None => true,
-        Some(_) if beyond.durable_next > scan.next => false,
-        Some(first) => shows_lost_write(&*segment.file()?, at, first).map_err(io)?,
+        Some(_) if trailing.durable_next > scan.next => false,
+        Some(first) => has_zeroed_sector(&*segment.file()?, at, first).map_err(io)?,
     };
     if explained {
         let short = file_len.saturating_sub(at) <= FILLER_BYTES_MAX as u64;
         let is_filler =
-            beyond.blocks == 0 && short && is_zero(&*segment.file()?, at, file_len).map_err(io)?;
-        return Ok(Beyond { is_filler, ..beyond });
+            trailing.blocks == 0 && short && is_zero(&*segment.file()?, at, file_len).map_err(io)?;
+        return Ok(TrailingBytes { is_filler, ..trailing });
     }
     Err(Damage { file: segment.path().to_path_buf(), offset: at, version: scan.next, what: fault }.into())
 }
 
 /// Searches for intact blocks after the offset where a scan stopped.
-pub(crate) fn intact_behind(segment: &Segment, scan: &Scan, fault: Fault, file_len: u64) -> Result<Beyond> {
+pub(crate) fn find_trailing_blocks(
+    segment: &Segment,
+    scan: &Scan,
+    fault: Fault,
+    file_len: u64,
+) -> Result<TrailingBytes> {
     let at = scan.end.offset;
     let mut cursor = segment.cursor(Start { offset: at, version: None, chain: None, bytes: 0 })?;
     let misplaced = matches!(fault, Fault::Chain | Fault::Version);
     let mut offset = if misplaced { at } else { at + ALIGN as u64 };
-    let mut beyond = Beyond {
+    let mut trailing = TrailingBytes {
         blocks: 0,
         is_filler: false,
         first: None,
@@ -137,24 +149,24 @@ pub(crate) fn intact_behind(segment: &Segment, scan: &Scan, fault: Fault, file_l
         });
         match intact {
             Ok(Some(block)) => {
-                beyond.first.get_or_insert(offset);
-                beyond.blocks += 1;
-                beyond.durable_next = beyond.durable_next.max(block.header.durable_next);
-                if !matches!(block.header.what, What::Schema(_)) {
-                    beyond.next = beyond.next.max(block.header.version.next());
+                trailing.first.get_or_insert(offset);
+                trailing.blocks += 1;
+                trailing.durable_next = trailing.durable_next.max(block.header.durable_next);
+                if !matches!(block.header.block_type, BlockType::Schema(_)) {
+                    trailing.next = trailing.next.max(block.header.version.next());
                 }
                 offset = block.end();
             }
             Ok(None) => break,
-            Err(Stop::Bad(_)) => offset += ALIGN as u64,
-            Err(stop @ Stop::Io(_)) => return Err(segment.stopped(stop, offset, scan.next)),
+            Err(CursorError::Invalid(_)) => offset += ALIGN as u64,
+            Err(error @ CursorError::Io(_)) => return Err(segment.read_error(error, offset, scan.next)),
         }
     }
-    Ok(beyond)
+    Ok(trailing)
 }
 
 /// Whether the header at `from` is all zeros, or the part of any sector within `from..to` is.
-fn shows_lost_write(file: &dyn DiskFile, from: u64, to: u64) -> std::io::Result<bool> {
+fn has_zeroed_sector(file: &dyn DiskFile, from: u64, to: u64) -> std::io::Result<bool> {
     let mut buf = [0; SECTOR];
     let mut is_zero = |from: u64, to: u64| {
         let part = &mut buf[..usize::try_from(to - from).unwrap_or(0)];

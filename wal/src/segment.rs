@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use crate::cursor::{Block, Cursor, Start, Stop};
+use crate::cursor::{Block, Cursor, CursorError, Start};
 use crate::disk::{Access, Disk, DiskFile, read_file, write_all_at};
 use crate::error::{Damage, Fault, Result, WalError};
 use crate::format::index::{self, IndexFile};
@@ -31,7 +31,7 @@ pub(crate) struct Segment {
     index_bytes: u64,
     read_bytes: usize,
     /// False for the inspection tools, which write nothing, not even a missing index.
-    keeps_index: bool,
+    stores_index: bool,
     /// Offset after the last block that readers may see. Appends raise it, and a truncation lowers it.
     end: AtomicU64,
     /// Loaded on demand, so that an idle segment uses no memory for it.
@@ -58,7 +58,7 @@ impl Segment {
             seed: options.seed(&header),
             index_bytes: options.index_bytes,
             read_bytes: options.read_bytes,
-            keeps_index: true,
+            stores_index: true,
             end: AtomicU64::new(end),
             index: RwLock::new(None),
             index_used: AtomicBool::new(false),
@@ -68,7 +68,7 @@ impl Segment {
 
     /// Prevents the segment from writing its index file.
     pub(crate) fn read_only(mut self) -> Self {
-        self.keeps_index = false;
+        self.stores_index = false;
         self
     }
 
@@ -161,9 +161,9 @@ impl Segment {
         );
         let found = cursor.block(limit).and_then(|block| match block {
             Some(block) if block.schema_key() == Some(key) => cursor.body(&block, limit),
-            _ => Err(Stop::Bad(Fault::Magic)),
+            _ => Err(CursorError::Invalid(Fault::Magic)),
         });
-        found.map(Some).map_err(|stop| self.stopped(stop, offset, self.first()))
+        found.map(Some).map_err(|error| self.read_error(error, offset, self.first()))
     }
 
     pub(crate) fn schema_keys(&self) -> Result<Vec<SchemaKey>> {
@@ -171,10 +171,10 @@ impl Segment {
     }
 
     /// Runs `read` on the index, loading or rebuilding it first if necessary.
-    pub(crate) fn with_index<T>(&self, look: impl FnOnce(&Index) -> T) -> Result<T> {
+    pub(crate) fn with_index<T>(&self, read: impl FnOnce(&Index) -> T) -> Result<T> {
         self.index_used.store(true, Ordering::Relaxed);
         if let Some(index) = &*self.index.read() {
-            return Ok(look(index));
+            return Ok(read(index));
         }
         loop {
             let end = self.end();
@@ -189,20 +189,20 @@ impl Segment {
             let mut known = self.index.write();
             // Appends update only an installed index. If the end moved while this one was loading, it is stale.
             if known.is_some() || self.end() == end {
-                return Ok(look(known.get_or_insert(loaded)));
+                return Ok(read(known.get_or_insert(loaded)));
             }
         }
     }
 
     /// Unloads the index of an idle segment, unless it is small. The next use loads it again.
-    pub(crate) fn rest_index(&self) {
+    pub(crate) fn unload_large_index(&self) {
         if self.index.read().as_ref().is_some_and(|index| index.bytes() > INDEX_KEPT_BYTES) {
             self.close_index();
         }
     }
 
     /// Unloads the index of a closed segment if it was not used since the last call.
-    pub(crate) fn forget_index(&self) {
+    pub(crate) fn unload_unused_index(&self) {
         if !self.index_used.swap(false, Ordering::Relaxed) && self.index.read().is_some() {
             *self.index.write() = None;
         }
@@ -217,9 +217,9 @@ impl Segment {
     }
 
     /// Removes the index entries at and after `end`.
-    pub(crate) fn cut_index(&self, end: u64) {
+    pub(crate) fn truncate_index(&self, end: u64) {
         if let Some(index) = &mut *self.index.write() {
-            index.cut(end);
+            index.truncate(end);
         }
     }
 
@@ -239,7 +239,7 @@ impl Segment {
         let path = self.index_path();
         let content = read_file(&*self.disk, &path).map_err(WalError::io("read index", &path))?;
         let Some(file) = content.as_deref().and_then(IndexFile::decode) else { return Ok(None) };
-        let fits = file.salt == self.header.salt && file.end == end && file.lies_within(self.first());
+        let fits = file.salt == self.header.salt && file.end == end && file.is_within_segment(self.first());
         Ok(fits.then(|| Index::from_file(file)))
     }
 
@@ -249,17 +249,17 @@ impl Segment {
         let mut version = self.first();
         loop {
             let offset = cursor.offset();
-            let block = cursor.block(end).map_err(|stop| self.stopped(stop, offset, version))?;
+            let block = cursor.block(end).map_err(|error| self.read_error(error, offset, version))?;
             let Some(block) = block else { return Ok(index) };
             index.add(&block, self.index_bytes);
-            cursor.pass(&block);
+            cursor.skip(&block);
             version = block.header.version.next();
         }
     }
 
     /// Writes without syncing. An index that a crash damaged fails its checksum and is rebuilt.
     fn store_index(&self, index: &Index, end: u64) {
-        if !self.keeps_index {
+        if !self.stores_index {
             return;
         }
         let path = self.index_path();
@@ -274,10 +274,10 @@ impl Segment {
     }
 
     /// The error for a cursor that failed at `offset`, where `version` was expected.
-    pub(crate) fn stopped(&self, stop: Stop, offset: u64, version: Version) -> WalError {
-        match stop {
-            Stop::Io(source) => WalError::io("read segment", &self.path)(source),
-            Stop::Bad(what) => self.damage(offset, version, what),
+    pub(crate) fn read_error(&self, error: CursorError, offset: u64, version: Version) -> WalError {
+        match error {
+            CursorError::Io(source) => WalError::io("read segment", &self.path)(source),
+            CursorError::Invalid(what) => self.damage(offset, version, what),
         }
     }
 

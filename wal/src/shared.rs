@@ -16,7 +16,7 @@ use crate::watermark::Watermark;
 use crate::{Options, Version};
 
 /// Name of the file that records a failed sync: data in the page cache may not be on disk.
-pub(crate) const DOUBT_MARK: &str = "sync-failed";
+pub(crate) const SYNC_FAILED_MARKER: &str = "sync-failed";
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -134,14 +134,14 @@ impl Shared {
     /// Records a failed sync for the next process, in case this one stops before the log is healed. The file is empty
     /// and not synced: it matters only while the page cache survives, and a failing disk should get as little work as
     /// possible. Creating it may fail too.
-    pub(crate) fn leave_doubt_mark(&self) {
-        if let Err(error) = self.disk.create(&self.dir.join(DOUBT_MARK)) {
+    pub(crate) fn create_sync_failed_marker(&self) {
+        if let Err(error) = self.disk.create(&self.dir.join(SYNC_FAILED_MARKER)) {
             tracing::error!(dir = %self.dir.display(), %error, "cannot create the sync-failed marker");
         }
     }
 
-    pub(crate) fn remove_doubt_mark(&self) -> Result<()> {
-        self.delete_file(&self.dir.join(DOUBT_MARK))
+    pub(crate) fn remove_sync_failed_marker(&self) -> Result<()> {
+        self.delete_file(&self.dir.join(SYNC_FAILED_MARKER))
     }
 
     /// Whether `segment` has a successor. It is then never appended to again, even after a truncation.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use crate::Version;
 use crate::disk::{Access, Disk};
 use crate::error::{Damage, Fault, Result, WalError};
-use crate::find::{Found, Opened, find};
+use crate::find::{OpenSegment, SegmentFile, find};
 use crate::open::check_link;
-use crate::scan::judge;
+use crate::scan::check_torn_tail;
 
 /// The result of verifying one segment.
 #[derive(Debug)]
@@ -94,7 +94,7 @@ fn missing(fault: WalError) -> SegmentReport {
 }
 
 /// Returns `None` if retention has deleted the segment meanwhile.
-pub(crate) fn verify_segment(disk: &Arc<dyn Disk>, found: &Found) -> Option<SegmentReport> {
+pub(crate) fn verify_segment(disk: &Arc<dyn Disk>, found: &SegmentFile) -> Option<SegmentReport> {
     let mut report = SegmentReport {
         file: found.path(),
         first: found.first,
@@ -112,7 +112,7 @@ pub(crate) fn verify_segment(disk: &Arc<dyn Disk>, found: &Found) -> Option<Segm
     Some(report)
 }
 
-fn check(disk: &Arc<dyn Disk>, found: &Found, report: &mut SegmentReport) -> Result<SegmentState> {
+fn check(disk: &Arc<dyn Disk>, found: &SegmentFile, report: &mut SegmentReport) -> Result<SegmentState> {
     let path = found.path();
     let file = disk.open(&path, Access::Read).map_err(WalError::io("open segment", &path))?;
     report.file_bytes = file.len().map_err(WalError::io("read segment", &path))?;
@@ -122,7 +122,7 @@ fn check(disk: &Arc<dyn Disk>, found: &Found, report: &mut SegmentReport) -> Res
     if found.blank {
         return Ok(SegmentState::Blank);
     }
-    let opened = Opened::new(disk, found, report.file_bytes)?;
+    let opened = OpenSegment::new(disk, found, report.file_bytes)?;
     let scanned = opened.scan()?;
     report.next = scanned.next;
     report.records = scanned.records;
@@ -138,9 +138,9 @@ fn check(disk: &Arc<dyn Disk>, found: &Found, report: &mut SegmentReport) -> Res
             Ok(SegmentState::Intact)
         }
         (Some(fault), None) if found.is_last => {
-            let beyond = judge(&opened.segment, &scanned, fault, opened.limit)?;
+            let trailing = check_torn_tail(&opened.segment, &scanned, fault, opened.limit)?;
             let torn = SegmentState::TornTail { bytes: opened.limit - scanned.end.offset };
-            Ok(if beyond.is_filler { SegmentState::Intact } else { torn })
+            Ok(if trailing.is_filler { SegmentState::Intact } else { torn })
         }
         (None, None) if found.is_last => Ok(SegmentState::Intact),
         (_, None) if found.below == Some(scanned.next) => Ok(SegmentState::Intact),

@@ -69,7 +69,7 @@ impl Watermark {
 
     /// Waits until the position is above `version`. Cancel safe.
     pub fn passed(&self, version: Version) -> Passed<'_> {
-        Passed { mark: self, above: version.0, ticket: None }
+        Passed { watermark: self, above: version.0, ticket: None }
     }
 }
 
@@ -82,14 +82,14 @@ impl fmt::Debug for Watermark {
 /// See [`Watermark::passed`].
 #[must_use = "futures do nothing unless polled"]
 pub struct Passed<'a> {
-    mark: &'a Watermark,
+    watermark: &'a Watermark,
     above: u64,
     ticket: Option<u64>,
 }
 
 impl Passed<'_> {
     fn is_passed(&self) -> bool {
-        self.mark.get().0 > self.above
+        self.watermark.get().0 > self.above
     }
 }
 
@@ -100,13 +100,13 @@ impl Future for Passed<'_> {
         if self.is_passed() {
             return Poll::Ready(());
         }
-        let mut waiting = self.mark.waiting.lock();
+        let mut waiting = self.watermark.waiting.lock();
         let ticket = *self.ticket.get_or_insert_with(|| {
             waiting.tickets += 1;
             waiting.tickets
         });
         waiting.wakers.insert(ticket, (self.above, context.waker().clone()));
-        self.mark.parked.store(waiting.wakers.len(), Ordering::Relaxed);
+        self.watermark.parked.store(waiting.wakers.len(), Ordering::Relaxed);
         drop(waiting);
         fence(Ordering::SeqCst); // see `set`
         if self.is_passed() { Poll::Ready(()) } else { Poll::Pending }
@@ -116,9 +116,9 @@ impl Future for Passed<'_> {
 impl Drop for Passed<'_> {
     fn drop(&mut self) {
         let Some(ticket) = self.ticket else { return };
-        let mut waiting = self.mark.waiting.lock();
+        let mut waiting = self.watermark.waiting.lock();
         waiting.wakers.remove(&ticket);
-        self.mark.parked.store(waiting.wakers.len(), Ordering::Relaxed);
+        self.watermark.parked.store(waiting.wakers.len(), Ordering::Relaxed);
     }
 }
 

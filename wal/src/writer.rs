@@ -3,11 +3,11 @@
 use std::io::IoSlice;
 use std::sync::Arc;
 
-use crate::batch::{Batch, Place};
+use crate::batch::{Batch, BatchPosition};
 use crate::disk::{Access, DiskFile, temp_path, write_all_at};
 use crate::error::{Result, WalError};
 use crate::format::FILLER_BYTES_MAX;
-use crate::format::record::What;
+use crate::format::record::BlockType;
 use crate::format::segment::{HEADER_BYTES, PrevSegment, SegmentHeader, file_name};
 use crate::index::Index;
 use crate::record::NewRecord;
@@ -40,7 +40,7 @@ pub(crate) struct Writer {
     /// supersedes them exists.
     pub(crate) superseded: Vec<Arc<Segment>>,
     /// Whether a reset has fixed the next version, even if there is no segment.
-    pub(crate) anchored: bool,
+    pub(crate) is_start_fixed: bool,
     /// Sequence number of the next segment.
     pub(crate) sequence: u64,
     pub(crate) reservation: Reservation,
@@ -147,10 +147,10 @@ impl Tail {
 
     /// Closes the file and unloads a large index. Call it only when the tail is durable: an fsync on a new handle may
     /// not report earlier write errors.
-    fn rest(&mut self) {
+    fn unload(&mut self) {
         self.release();
         self.file = None;
-        self.segment.rest_index();
+        self.segment.unload_large_index();
     }
 
     /// The zeros to write after a batch of `bytes`, up to an aligned offset. Later appends overwrite them. The page
@@ -209,7 +209,7 @@ impl Writer {
         let prev = self.tail.as_ref().and_then(|tail| tail.prev(tail.end, shared.next()));
         let header = self.successor(shared, now_ns, prev);
         let file = self.create(shared, &header, &[])?;
-        self.adopt(shared, header, file, End::of_empty(shared.options.seed(&header)));
+        self.install_tail(shared, header, file, End::of_empty(shared.options.seed(&header)));
         self.reserve_retained(shared);
         Ok(())
     }
@@ -265,7 +265,7 @@ impl Writer {
     }
 
     /// Makes a newly created segment the tail. It replaces an empty tail.
-    pub(crate) fn adopt(
+    pub(crate) fn install_tail(
         &mut self,
         shared: &Shared,
         header: SegmentHeader,
@@ -340,24 +340,24 @@ impl Writer {
     }
 
     /// Releases the file handle and the write buffers, unless the tail was used since the last call.
-    pub(crate) fn rest(&mut self, shared: &Shared) {
+    pub(crate) fn release_if_idle(&mut self, shared: &Shared) {
         let durable = shared.durable_next() >= shared.next() && !shared.is_poisoned();
         if let Some(tail) = &mut self.tail
             && !std::mem::take(&mut tail.used)
             && durable
         {
-            tail.rest();
+            tail.unload();
             self.batch = Batch::default();
         }
     }
 
     /// Whether there is nothing to delete, close or release.
-    pub(crate) fn is_at_rest(&self, shared: &Shared, now_ns: i64) -> bool {
-        let tail_rests = self.tail.as_ref().is_none_or(|tail| {
+    pub(crate) fn is_idle(&self, shared: &Shared, now_ns: i64) -> bool {
+        let is_tail_idle = self.tail.as_ref().is_none_or(|tail| {
             let must_close = self.is_due(now_ns) && !tail.is_empty(shared.next());
             !tail.used && tail.file.is_none() && !must_close
         });
-        tail_rests && self.expired.is_empty() && self.superseded.is_empty()
+        is_tail_idle && self.expired.is_empty() && self.superseded.is_empty()
     }
 
     /// Whether `bytes` after the tail's end are already preallocated.
@@ -375,7 +375,7 @@ impl Writer {
     pub(crate) fn write(&mut self, shared: &Shared, records: &[NewRecord]) -> Result<Version> {
         let Some(tail) = &mut self.tail else { return Ok(shared.next()) };
         let file = tail.file(shared)?;
-        let place = Place {
+        let position = BatchPosition {
             seed: tail.segment.seed,
             offset: tail.end.offset,
             chain: tail.end.chain,
@@ -383,7 +383,7 @@ impl Writer {
             durable_next: shared.durable_next(),
         };
         let known = tail.segment.with_index(|index| {
-            self.batch.encode(place, records, |key| index.schema_offset(key).is_some());
+            self.batch.encode(position, records, |key| index.schema_offset(key).is_some());
         });
         known?;
         let filler = tail.filler(shared, self.batch.bytes());
@@ -410,7 +410,7 @@ impl Writer {
             tail.end = End { offset: block.end(), last_offset: block.offset, chain: block.crc };
             tail.segment.index_blocks(&self.batch.blocks);
             tail.segment.publish_end(tail.end.offset);
-            if let What::Record { term, .. } = block.header.what {
+            if let BlockType::Record { term, .. } = block.header.block_type {
                 let (version, time_ns) = (block.header.version, block.header.time_ns);
                 self.last = Some(LastRecord { version, term, time_ns });
                 next = version.next();
@@ -433,7 +433,7 @@ pub(crate) fn sync_or_poison(shared: &Shared, file: &dyn DiskFile, segment: &Seg
     synced.map_err(|e| {
         metrics::counter!("tidemark_wal_fsync_failures_total").increment(1);
         shared.set_poisoned(true);
-        shared.leave_doubt_mark();
+        shared.create_sync_failed_marker();
         tracing::error!(file = %segment.path().display(), error = %e, "fsync failed, log is read-only");
         WalError::io("sync", segment.path())(e)
     })

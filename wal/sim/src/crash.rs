@@ -4,9 +4,9 @@ use super::state::{Inode, State, Write};
 const SECTOR: usize = 512;
 
 /// The random choices of one crash (SplitMix64).
-struct Chance(u64);
+struct Random(u64);
 
-impl Chance {
+impl Random {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -26,13 +26,13 @@ impl Chance {
 
 impl State {
     pub(super) fn crash(&mut self, seed: u64) {
-        let mut chance = Chance(seed);
+        let mut random = Random(seed);
         self.epoch += 1;
         self.faults.clear();
         self.locked.clear();
-        let keep_all = chance.one_in(4);
+        let keep_all = random.one_in(4);
         for change in std::mem::take(&mut self.dir_changes) {
-            if keep_all || chance.one_in(2) {
+            if keep_all || random.one_in(2) {
                 change.apply(&mut self.durable_names);
             }
         }
@@ -40,47 +40,47 @@ impl State {
         let named: std::collections::BTreeSet<_> = self.names.values().copied().collect();
         let freed: Vec<_> = self.inodes.extract_if(.., |id, _| !named.contains(id)).collect();
         for inode in self.inodes.values_mut() {
-            crash_file(inode, &freed, &mut chance);
+            crash_file(inode, &freed, &mut random);
         }
     }
 }
 
-fn crash_file(inode: &mut Inode, freed: &[(u64, Inode)], chance: &mut Chance) {
+fn crash_file(inode: &mut Inode, freed: &[(u64, Inode)], random: &mut Random) {
     let pending = std::mem::take(&mut inode.pending);
-    match chance.below(4) {
+    match random.below(4) {
         0 => {}
         1 => pending.iter().for_each(|write| write.apply(&mut inode.durable)),
-        2 => keep_until_torn(inode, pending, freed, chance),
-        _ => keep_any_sectors(inode, &pending, chance),
+        2 => keep_until_torn(inode, pending, freed, random),
+        _ => keep_any_sectors(inode, &pending, random),
     }
     inode.data = inode.durable.clone();
 }
 
 /// Keeps writes in order, up to one that is torn at any byte. Sometimes the file already has its new size, and shows
 /// stale data of a deleted file after the tear.
-fn keep_until_torn(inode: &mut Inode, mut pending: Vec<Write>, freed: &[(u64, Inode)], chance: &mut Chance) {
+fn keep_until_torn(inode: &mut Inode, mut pending: Vec<Write>, freed: &[(u64, Inode)], random: &mut Random) {
     let size = pending.iter().map(|write| write.offset + write.bytes.len()).max().unwrap_or(0);
-    pending.truncate(chance.below(pending.len() + 1));
+    pending.truncate(random.below(pending.len() + 1));
     if let Some(last) = pending.last_mut()
-        && chance.one_in(2)
+        && random.one_in(2)
     {
-        let keep = chance.below(last.bytes.len() + 1);
+        let keep = random.below(last.bytes.len() + 1);
         last.bytes.truncate(keep);
     }
     pending.iter().for_each(|write| write.apply(&mut inode.durable));
-    if let Some((_, stale)) = freed.get(chance.below(2 * freed.len())) {
+    if let Some((_, stale)) = freed.get(random.below(2 * freed.len())) {
         let from = inode.durable.len();
         inode.durable.extend(stale.durable.get(from..size.min(stale.durable.len())).unwrap_or_default());
     }
 }
 
 /// Keeps each write completely, partly or not at all, independently of the others.
-fn keep_any_sectors(inode: &mut Inode, pending: &[Write], chance: &mut Chance) {
+fn keep_any_sectors(inode: &mut Inode, pending: &[Write], random: &mut Random) {
     for write in pending {
-        match chance.below(3) {
+        match random.below(3) {
             0 => {}
             1 => write.apply(&mut inode.durable),
-            _ => sectors(write).filter(|_| chance.one_in(2)).for_each(|part| part.apply(&mut inode.durable)),
+            _ => sectors(write).filter(|_| random.one_in(2)).for_each(|part| part.apply(&mut inode.durable)),
         }
     }
 }

@@ -1,7 +1,7 @@
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "the one place where the log meets real files"
+    reason = "only this module accesses real files"
 )]
 
 use std::fs::{self, File, OpenOptions};

@@ -92,14 +92,14 @@ impl IndexFile {
 
     /// Whether all entries are in order and within the segment, which starts at `first`. An offset beyond the end would
     /// make a reader loop forever.
-    pub(crate) fn lies_within(&self, first: Version) -> bool {
-        let is_place = |offset: u64| {
+    pub(crate) fn is_within_segment(&self, first: Version) -> bool {
+        let is_valid_offset = |offset: u64| {
             offset >= segment::HEADER_BYTES as u64 && offset < self.end && offset.is_multiple_of(ALIGN as u64)
         };
         let rises = |a: &IndexEntry, b: &IndexEntry| a.version <= b.version && a.offset < b.offset;
-        self.entries.iter().all(|entry| entry.version >= first && is_place(entry.offset))
+        self.entries.iter().all(|entry| entry.version >= first && is_valid_offset(entry.offset))
             && self.entries.is_sorted_by(rises)
-            && self.schemas.iter().all(|(_, offset)| is_place(*offset))
+            && self.schemas.iter().all(|(_, offset)| is_valid_offset(*offset))
     }
 }
 
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_never_an_index() {
+    fn damaged_index_is_rejected() {
         let bytes = sample().encode();
         for len in 0..bytes.len() {
             assert_eq!(IndexFile::decode(&bytes[..len]), None, "truncated to {len}");

@@ -105,7 +105,7 @@ impl Kind {
 
 /// The type of a block, with the header fields that depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum BlockType {
     /// A record.
     Record { term: u64, kind: Kind, flags: u8 },
     /// A schema block. It uses no version: its header has the version of the record that needs it.
@@ -126,7 +126,7 @@ pub(crate) struct RecordHeader {
     /// Every version below this one was durable when the block was written. Recovery uses it to decide whether a gap
     /// before this block is a lost unsynced write or damage.
     pub(crate) durable_next: Version,
-    pub(crate) what: What,
+    pub(crate) block_type: BlockType,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,18 +145,18 @@ impl RecordHeader {
         out.put_u64(AT_VERSION, self.version.0);
         out.put_i64(AT_TIME, self.time_ns);
         out.put_u64(AT_DURABLE, self.durable_next.0);
-        match self.what {
-            What::Record { term, kind, flags } => {
+        match self.block_type {
+            BlockType::Record { term, kind, flags } => {
                 out.put_u64(AT_TERM, term);
                 out.put_u8(AT_KIND, kind.number());
                 out.put_u8(AT_FLAGS, flags);
             }
-            What::Schema(key) => {
+            BlockType::Schema(key) => {
                 out.put_u64(AT_TERM, key.owner);
                 out.put_u32(AT_SCHEMA_VERSION, key.version);
                 out.put_u8(AT_KIND, SCHEMA);
             }
-            What::Unknown(number) => out.put_u8(AT_KIND, number),
+            BlockType::Unknown(number) => out.put_u8(AT_KIND, number),
         }
         let sum = crc(seed, &out.0[..AT_CRC]);
         out.put_u32(AT_CRC, sum);
@@ -175,12 +175,12 @@ impl RecordHeader {
         if crc(seed, bytes) != CRC_RESIDUE || body_len as usize > BODY_BYTES_MAX {
             return Err(BadRecord::Crc);
         }
-        let what = match (f.u8(AT_KIND), Kind::from_number(f.u8(AT_KIND))) {
-            (_, Some(kind)) => What::Record { term: f.u64(AT_TERM), kind, flags: f.u8(AT_FLAGS) },
+        let block_type = match (f.u8(AT_KIND), Kind::from_number(f.u8(AT_KIND))) {
+            (_, Some(kind)) => BlockType::Record { term: f.u64(AT_TERM), kind, flags: f.u8(AT_FLAGS) },
             (SCHEMA, None) => {
-                What::Schema(SchemaKey { owner: f.u64(AT_TERM), version: f.u32(AT_SCHEMA_VERSION) })
+                BlockType::Schema(SchemaKey { owner: f.u64(AT_TERM), version: f.u32(AT_SCHEMA_VERSION) })
             }
-            (number, None) => What::Unknown(number),
+            (number, None) => BlockType::Unknown(number),
         };
         let header = Self {
             body_len,
@@ -189,7 +189,7 @@ impl RecordHeader {
             version: Version(f.u64(AT_VERSION)),
             time_ns: f.i64(AT_TIME),
             durable_next: Version(f.u64(AT_DURABLE)),
-            what,
+            block_type,
         };
         Ok(DecodedHeader { header, crc: sum })
     }
@@ -222,7 +222,7 @@ pub(crate) fn body_crc(body: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    fn sample(what: What) -> RecordHeader {
+    fn sample(block_type: BlockType) -> RecordHeader {
         RecordHeader {
             body_len: 100,
             body_crc: 0x1234_5678,
@@ -230,24 +230,24 @@ mod tests {
             version: Version(42),
             time_ns: -5,
             durable_next: Version(40),
-            what,
+            block_type,
         }
     }
 
     #[test]
     fn round_trip() {
-        let records = Kind::ALL.map(|kind| What::Record { term: 3, kind, flags: 0x81 });
-        let others = [What::Schema(SchemaKey { owner: 9, version: 2 }), What::Unknown(200)];
-        for what in records.into_iter().chain(others) {
-            let encoded = sample(what).encode(77);
+        let records = Kind::ALL.map(|kind| BlockType::Record { term: 3, kind, flags: 0x81 });
+        let others = [BlockType::Schema(SchemaKey { owner: 9, version: 2 }), BlockType::Unknown(200)];
+        for block_type in records.into_iter().chain(others) {
+            let encoded = sample(block_type).encode(77);
             let decoded = RecordHeader::decode(&encoded.bytes, 77).unwrap();
-            assert_eq!((decoded.header, decoded.crc), (sample(what), encoded.crc));
+            assert_eq!((decoded.header, decoded.crc), (sample(block_type), encoded.crc));
         }
     }
 
     #[test]
-    fn every_flipped_bit_and_a_foreign_seed_are_seen() {
-        let bytes = sample(What::Record { term: 1, kind: Kind::Data, flags: 0 }).encode(77).bytes;
+    fn every_flipped_bit_and_a_wrong_seed_are_detected() {
+        let bytes = sample(BlockType::Record { term: 1, kind: Kind::Data, flags: 0 }).encode(77).bytes;
         assert_eq!(RecordHeader::decode(&bytes, 78).unwrap_err(), BadRecord::Crc);
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes;

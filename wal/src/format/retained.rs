@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trip_and_every_flipped_bit_is_seen() {
+    fn round_trip_and_every_flipped_bit_is_detected() {
         let bytes = encode(Version(500));
         assert_eq!(decode(&bytes), Ok(Version(500)));
         for bit in 0..bytes.len() * 8 {
@@ -54,10 +54,10 @@ mod tests {
     }
 
     #[test]
-    fn newer_format_is_named() {
+    fn newer_format_is_reported() {
         let mut bytes = encode(Version(1));
         bytes[AT_FORMAT] = 7;
-        assert_eq!(decode(&bytes), Err(BadHeader::Damaged), "all else is as format 1 has it");
+        assert_eq!(decode(&bytes), Err(BadHeader::Damaged), "the checksum matches format 1");
         bytes[AT_CRC] ^= 1;
         assert_eq!(decode(&bytes), Err(BadHeader::Newer(7)));
     }

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_seen() {
+    fn every_flipped_bit_is_detected() {
         let bytes = sample().encode();
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes;
@@ -190,10 +190,10 @@ mod tests {
     }
 
     #[test]
-    fn newer_format_is_named() {
+    fn newer_format_is_reported() {
         let mut bytes = sample().encode();
         bytes[AT_FORMAT] = 9;
-        assert_eq!(SegmentHeader::decode(&bytes), Err(BadHeader::Damaged), "all else is as format 1 has it");
+        assert_eq!(SegmentHeader::decode(&bytes), Err(BadHeader::Damaged), "the checksum matches format 1");
         bytes[AT_CRC] ^= 1;
         assert_eq!(SegmentHeader::decode(&bytes), Err(BadHeader::Newer(9)));
     }
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn names() {
+    fn file_names_round_trip() {
         assert_eq!(file_name(Version(42)), "00000000000000000042.log");
         assert_eq!(parse_file_name("00000000000000000042.log"), Some(Version(42)));
         for other in

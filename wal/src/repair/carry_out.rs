@@ -4,7 +4,7 @@
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 
-use super::{Begin, Cut, GivenUp, Repair, ends};
+use super::{Cut, GivenUp, Repair, RetainedUpdate, ends};
 use crate::disk::{Access, Disk, DiskFile, temp_path, write_all_at};
 use crate::error::{Result, WalError};
 use crate::format::index;
@@ -20,18 +20,18 @@ impl Repair {
     /// # Errors
     /// I/O errors. The log is then no more damaged than before, and another repair can continue.
     pub fn carry_out(&self, disk: &dyn Disk) -> Result<()> {
-        match self.begin {
-            Begin::Keep | Begin::Remove => {}
-            Begin::Store(first) => retained::store(disk, &self.dir, first)?,
+        match self.retained {
+            RetainedUpdate::Keep | RetainedUpdate::Remove => {}
+            RetainedUpdate::Store(first) => retained::store(disk, &self.dir, first)?,
         }
         // Truncate first: once the later segments are gone, nothing records this segment's logical end.
         if let Some(cut) = &self.cut {
             self.cut_file(disk, cut)?;
         }
-        for part in self.given_up.iter().filter(|part| self.leaves(part)) {
-            self.put_aside(disk, part)?;
+        for part in self.given_up.iter().filter(|part| self.is_removed_whole(part)) {
+            self.move_aside(disk, part)?;
         }
-        if self.begin == Begin::Remove {
+        if self.retained == RetainedUpdate::Remove {
             let path = retained::path(&self.dir);
             disk.remove(&path).map_err(WalError::io("remove", &path))?;
         }
@@ -51,11 +51,11 @@ impl Repair {
     }
 
     /// Whether the whole file is removed from the log.
-    fn leaves(&self, part: &GivenUp) -> bool {
+    fn is_removed_whole(&self, part: &GivenUp) -> bool {
         part.aside.is_some() && self.cut.as_ref().is_none_or(|cut| cut.file != part.file)
     }
 
-    fn put_aside(&self, disk: &dyn Disk, part: &GivenUp) -> Result<()> {
+    fn move_aside(&self, disk: &dyn Disk, part: &GivenUp) -> Result<()> {
         let Some(aside) = &part.aside else { return Ok(()) };
         disk.rename(&part.file, aside).map_err(WalError::io("move file aside", &part.file))?;
         if let Some(index) = index_of(&part.file)

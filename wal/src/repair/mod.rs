@@ -15,7 +15,7 @@ use crate::disk::Disk;
 use crate::error::{Damage, Result, WalError};
 use crate::format::marker::EndMarker;
 use crate::format::segment::file_name;
-use survey::{Part, Survey};
+use survey::{Survey, SurveyedSegment};
 
 /// The plan for repairing one log. Nothing changes until [`carry_out`](Self::carry_out).
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub struct Repair {
     pub given_up: Vec<GivenUp>,
     /// The last kept segment, if its file must be truncated.
     cut: Option<Cut>,
-    begin: Begin,
+    retained: RetainedUpdate,
     /// The replacement for an `end` file that is damaged or names a discarded segment.
     marker: Option<EndMarker>,
 }
@@ -108,7 +108,7 @@ struct Cut {
 
 /// The change to the `retained` file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Begin {
+enum RetainedUpdate {
     Keep,
     Store(Version),
     /// No segment is left.
@@ -119,7 +119,7 @@ impl Repair {
     /// Whether there is anything to do.
     #[must_use]
     pub fn is_needed(&self) -> bool {
-        !self.given_up.is_empty() || self.begin != Begin::Keep || self.marker.is_some()
+        !self.given_up.is_empty() || self.retained != RetainedUpdate::Keep || self.marker.is_some()
     }
 }
 
@@ -138,28 +138,28 @@ pub fn plan(disk: &Arc<dyn Disk>, dir: &Path, held_below: Version) -> Result<Rep
     let kept = survey.choose(held_below);
     let mut repair = Repair {
         dir: dir.to_path_buf(),
-        first: kept.map_or_else(Version::default, |stretch| stretch.first),
-        next: kept.map_or_else(Version::default, |stretch| stretch.next),
+        first: kept.map_or_else(Version::default, |run| run.first),
+        next: kept.map_or_else(Version::default, |run| run.next),
         given_up: Vec::new(),
         cut: None,
-        begin: Begin::Keep,
+        retained: RetainedUpdate::Keep,
         marker: None,
     };
-    repair.note_begin(&survey, kept.map(|stretch| stretch.from));
+    repair.plan_retained_update(&survey, kept.map(|run| run.from));
     for (at, part) in survey.parts.iter().enumerate() {
         if let Some(missing) = part.missing_before {
-            repair.give_up_missing(missing, part.first, Why::Missing);
+            repair.discard_missing(missing, part.first, Why::Missing);
         }
         match kept {
             Some(kept) if at >= kept.from && at < kept.last => {}
-            Some(kept) if at == kept.last => repair.cut(&survey, part),
-            Some(kept) if at < kept.from => repair.give_up(&survey, part, Why::BeforeHole),
-            _ => repair.give_up(&survey, part, Why::CutOff),
+            Some(kept) if at == kept.last => repair.plan_cut(&survey, part),
+            Some(kept) if at < kept.from => repair.discard(&survey, part, Why::BeforeHole),
+            _ => repair.discard(&survey, part, Why::CutOff),
         }
     }
     let last = kept.and_then(|kept| survey.parts.get(kept.last));
     match EndMarker::read(&**disk, dir) {
-        Ok(marker) => repair.note_end(&survey, last, marker),
+        Ok(marker) => repair.plan_end_marker(&survey, last, marker),
         Err(WalError::Damaged(_)) => repair.marker = Some(EndMarker::default()),
         Err(error) => return Err(error),
     }
@@ -168,7 +168,7 @@ pub fn plan(disk: &Arc<dyn Disk>, dir: &Path, held_below: Version) -> Result<Rep
 
 impl Repair {
     /// Makes the `end` file accept a log that ends with `last`. Its reservation stays, so lost versions are not reused.
-    fn note_end(&mut self, survey: &Survey, last: Option<&Part>, marker: EndMarker) {
+    fn plan_end_marker(&mut self, survey: &Survey, last: Option<&SurveyedSegment>, marker: EndMarker) {
         if marker.is_reached_by(last.and_then(|part| part.header.as_ref())) {
             return;
         }
@@ -189,42 +189,42 @@ impl Repair {
     }
 
     /// Plans the change to the `retained` file. `first` is the index of the first kept segment.
-    fn note_begin(&mut self, survey: &Survey, first: Option<usize>) {
+    fn plan_retained_update(&mut self, survey: &Survey, first: Option<usize>) {
         if let Some(from) = survey.missing_at_start() {
             let to = survey.parts.first().map_or(from, |part| part.first);
             let why = if survey.retained_fault.is_some() { Why::Unknown } else { Why::Missing };
-            self.give_up_missing(from, to, why);
+            self.discard_missing(from, to, why);
         }
         let Some(part) = first.and_then(|at| survey.parts.get(at)) else {
             if survey.retained.is_some() || survey.retained_fault.is_some() {
-                self.begin = Begin::Remove;
+                self.retained = RetainedUpdate::Remove;
             }
             return;
         };
         let continues = part.header.is_some_and(|header| header.prev.is_some());
         if continues && survey.retained.is_none_or(|retained| retained < part.first) {
-            self.begin = Begin::Store(part.first);
+            self.retained = RetainedUpdate::Store(part.first);
         }
     }
 
-    fn give_up_missing(&mut self, from: Version, to: Version, why: Why) {
+    fn discard_missing(&mut self, from: Version, to: Version, why: Why) {
         let file = self.dir.join(file_name(from));
         self.given_up.push(GivenUp { file, aside: None, from, to, bytes: 0, why });
     }
 
-    fn give_up(&mut self, survey: &Survey, part: &Part, why: Why) {
+    fn discard(&mut self, survey: &Survey, part: &SurveyedSegment, why: Why) {
         let why = if part.superseded { Why::Superseded } else { why };
         let why = match &part.fault {
             Some(fault) => Why::Damaged(fault.clone()),
             None => why,
         };
-        let aside = survey.aside_of(&part.path);
+        let aside = survey.damaged_path(&part.path);
         let (file, from, to) = (part.path.clone(), part.first, part.to);
         self.given_up.push(GivenUp { file, aside: Some(aside), from, to, bytes: part.file_bytes, why });
     }
 
     /// Discards everything after the intact records of the last kept segment.
-    fn cut(&mut self, survey: &Survey, part: &Part) {
+    fn plan_cut(&mut self, survey: &Survey, part: &SurveyedSegment) {
         if part.is_tail() {
             return; // Recovery finds its end.
         }
@@ -234,7 +234,7 @@ impl Repair {
             return;
         }
         let (file, from, to) = (part.path.clone(), part.next, part.to);
-        let aside = if bytes > 0 { Some(survey.aside_of(&part.path)) } else { None };
+        let aside = if bytes > 0 { Some(survey.damaged_path(&part.path)) } else { None };
         if let Some(aside) = aside.clone() {
             self.cut = Some(Cut { file: file.clone(), aside, end: part.end });
         }

@@ -7,13 +7,13 @@ use crate::disk::{Access, DirEntry, Disk, read_file};
 use crate::error::{Damage, Fault, Result, WalError};
 use crate::format::segment::{SegmentHeader, file_name};
 use crate::format::{BadHeader, FORMAT_VERSION, retained};
-use crate::open::{blanks_at_end, in_log, list, open_header, segment_files};
-use crate::scan::{Scan, intact_behind, judge, scan_below};
+use crate::open::{count_trailing_blanks, in_log, list, open_header, segment_files};
+use crate::scan::{Scan, check_torn_tail, find_trailing_blocks, scan_below};
 use crate::segment::Segment;
 use crate::{Options, Version};
 
 /// One segment file.
-pub(super) struct Part {
+pub(super) struct SurveyedSegment {
     pub(super) path: PathBuf,
     /// First version, from the file name.
     pub(super) first: Version,
@@ -37,14 +37,14 @@ pub(super) struct Part {
     last_of_log: bool,
 }
 
-impl Part {
+impl SurveyedSegment {
     /// Whether it is the last segment and undamaged, so that recovery finds its end.
     pub(super) fn is_tail(&self) -> bool {
         self.last_of_log && self.fault.is_none()
     }
 
     /// Whether `next` continues this segment.
-    fn leads_to(&self, next: &Self) -> bool {
+    fn is_continued_by(&self, next: &Self) -> bool {
         let prev = next.header.as_ref().and_then(|header| header.prev);
         self.header.is_some()
             && self.fault.is_none()
@@ -56,7 +56,7 @@ impl Part {
 
 /// Contiguous intact records: the segments `from..=last`, the last one up to its `end`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Stretch {
+pub(super) struct Run {
     pub(super) from: usize,
     pub(super) last: usize,
     pub(super) first: Version,
@@ -64,7 +64,7 @@ pub(super) struct Stretch {
 }
 
 pub(super) struct Survey {
-    pub(super) parts: Vec<Part>,
+    pub(super) parts: Vec<SurveyedSegment>,
     /// The version in the `retained` file.
     pub(super) retained: Option<Version>,
     pub(super) retained_fault: Option<Fault>,
@@ -77,7 +77,7 @@ impl Survey {
     pub(super) fn new(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Self> {
         let listed = list(&**disk, dir)?;
         let mut files = segment_files(&listed);
-        files.truncate(files.len() - blanks_at_end(&**disk, dir, &files)?);
+        files.truncate(files.len() - count_trailing_blanks(&**disk, dir, &files)?);
         let headers = files.iter().map(|first| header(&**disk, dir, *first)).collect::<Result<Vec<_>>>()?;
         let readable: Vec<_> = headers.iter().filter_map(|header| header.as_ref().ok().copied()).collect();
         let mut is_in = in_log(&readable).into_iter();
@@ -100,10 +100,10 @@ impl Survey {
             }
             let later = headers.iter().zip(&files).zip(&is_in).skip(at + 1).filter(|(_, is_in)| **is_in);
             let later: Vec<_> = later.map(|((header, first), _)| (header.as_ref().ok(), *first)).collect();
-            let part = look(disk, dir, *first, &headers[at], &later, at < start_file)?;
+            let part = inspect_segment(disk, dir, *first, &headers[at], &later, at < start_file)?;
             survey.parts.push(part);
         }
-        survey.note_missing();
+        survey.find_missing_segments();
         Ok(survey)
     }
 
@@ -121,7 +121,7 @@ impl Survey {
         Ok(())
     }
 
-    fn note_missing(&mut self) {
+    fn find_missing_segments(&mut self) {
         for at in 1..self.parts.len() {
             let before = self.parts[at - 1].first;
             let prev = self.parts[at].header.as_ref().and_then(|header| header.prev);
@@ -145,32 +145,32 @@ impl Survey {
     }
 
     /// The run to keep: the last one that begins at or below `held_below`, otherwise the first one.
-    pub(super) fn choose(&self, held_below: Version) -> Option<Stretch> {
-        let stretches = self.stretches();
-        let held = stretches.iter().rfind(|stretch| stretch.first <= held_below);
-        held.or(stretches.first()).copied()
+    pub(super) fn choose(&self, held_below: Version) -> Option<Run> {
+        let runs = self.runs();
+        let held = runs.iter().rfind(|run| run.first <= held_below);
+        held.or(runs.first()).copied()
     }
 
-    fn stretches(&self) -> Vec<Stretch> {
-        let mut stretches: Vec<Stretch> = Vec::new();
+    fn runs(&self) -> Vec<Run> {
+        let mut runs: Vec<Run> = Vec::new();
         for (at, part) in self.parts.iter().enumerate().skip(self.start) {
             if part.header.is_none() {
                 continue;
             }
             let before = at.checked_sub(1).and_then(|before| self.parts.get(before));
-            match stretches.last_mut().filter(|open| open.last + 1 == at) {
-                Some(open) if before.is_some_and(|before| before.leads_to(part)) => {
+            match runs.last_mut().filter(|open| open.last + 1 == at) {
+                Some(open) if before.is_some_and(|before| before.is_continued_by(part)) => {
                     open.last = at;
                     open.next = part.next;
                 }
-                _ => stretches.push(Stretch { from: at, last: at, first: part.first, next: part.next }),
+                _ => runs.push(Run { from: at, last: at, first: part.first, next: part.next }),
             }
         }
-        stretches
+        runs
     }
 
     /// An unused `.damaged` name for `path`.
-    pub(super) fn aside_of(&self, path: &Path) -> PathBuf {
+    pub(super) fn damaged_path(&self, path: &Path) -> PathBuf {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let numbered = (2..).map(|n| format!("{name}.damaged-{n}"));
         let mut free = std::iter::once(format!("{name}.damaged")).chain(numbered);
@@ -192,14 +192,14 @@ fn header(disk: &dyn Disk, dir: &Path, first: Version) -> Result<std::result::Re
 }
 
 /// Scans one segment. `later` has the header, if readable, and the first version of each following segment.
-fn look(
+fn inspect_segment(
     disk: &Arc<dyn Disk>,
     dir: &Path,
     first: Version,
     header: &std::result::Result<SegmentHeader, Damage>,
     later: &[(Option<&SegmentHeader>, Version)],
     superseded: bool,
-) -> Result<Part> {
+) -> Result<SurveyedSegment> {
     let path = dir.join(file_name(first));
     let read = |e| WalError::io("read segment", &path)(e);
     let file = disk.open(&path, Access::Read).map_err(WalError::io("open segment", &path))?;
@@ -207,7 +207,7 @@ fn look(
     // Its records end where a later segment begins, even if that segment is missing.
     let prevs = later.iter().filter_map(|(header, _)| Some(header.as_ref()?.prev?.first));
     let below = later.iter().map(|(_, first)| *first).chain(prevs).filter(|begins| *begins > first).min();
-    let mut part = Part {
+    let mut part = SurveyedSegment {
         path: path.clone(),
         first,
         header: header.as_ref().ok().copied(),
@@ -240,19 +240,19 @@ fn look(
 }
 
 /// The damage at the end of the last segment. A torn tail is not damage.
-fn end_fault(segment: &Segment, scan: &Scan, part: &mut Part) -> Result<Option<Damage>> {
+fn end_fault(segment: &Segment, scan: &Scan, part: &mut SurveyedSegment) -> Result<Option<Damage>> {
     let Some(fault) = scan.stopped else { return Ok(None) };
-    match judge(segment, scan, fault, part.file_bytes) {
+    match check_torn_tail(segment, scan, fault, part.file_bytes) {
         Ok(_) => Ok(None),
         Err(WalError::Damaged(damage)) => {
-            part.to = intact_behind(segment, scan, fault, part.file_bytes)?.next.max(scan.next);
+            part.to = find_trailing_blocks(segment, scan, fault, part.file_bytes)?.next.max(scan.next);
             Ok(Some(damage))
         }
         Err(e) => Err(e),
     }
 }
 
-impl Part {
+impl SurveyedSegment {
     fn damage(&self, what: Fault) -> Damage {
         Damage { file: self.path.clone(), offset: self.end, version: self.next, what }
     }

@@ -31,12 +31,12 @@ mod sync {
     }
 }
 
-#[path = "../../src/turn.rs"]
-mod turn;
+#[path = "../../src/sync_queue.rs"]
+mod sync_queue;
 #[path = "../../src/watermark.rs"]
 mod watermark;
 
-use turn::Turns;
+use sync_queue::SyncQueue;
 use watermark::Watermark;
 
 /// Runs a model of so many threads through every order of their steps; of more than two, through those orders in which
@@ -119,15 +119,15 @@ fn who_gives_up_waiting_takes_no_wake_up_with_him() {
 /// Each thread appends one record and syncs, as `Wal::sync` does; a turn serves what was appended when it began.
 fn explore_turns(threads: usize) {
     check(threads, move || {
-        let log = loom::sync::Arc::new((Turns::new(), sync::AtomicU64::new(0), sync::AtomicU64::new(0)));
-        let append_and_sync = |log: &(Turns, sync::AtomicU64, sync::AtomicU64)| {
-            let (turns, next, durable) = log;
+        let log = loom::sync::Arc::new((SyncQueue::new(), sync::AtomicU64::new(0), sync::AtomicU64::new(0)));
+        let append_and_sync = |log: &(SyncQueue, sync::AtomicU64, sync::AtomicU64)| {
+            let (sync_queue, next, durable) = log;
             let load = |mark: &sync::AtomicU64| mark.load(sync::Ordering::Acquire);
             let wanted = next.fetch_add(1, sync::Ordering::AcqRel) + 1;
-            if let Some(turn) = turns.take_unless(Version(wanted), || load(durable) >= wanted) {
+            if let Some(permit) = sync_queue.acquire_unless(Version(wanted), || load(durable) >= wanted) {
                 let until = load(next);
                 durable.store(until, sync::Ordering::Release);
-                turn.serve(Version(until));
+                permit.complete(Version(until));
             }
             assert!(load(durable) >= wanted);
         };
@@ -152,14 +152,16 @@ fn no_order_of_taking_turns_leaves_one_asleep_or_lets_one_go_too_early() {
 #[test]
 fn a_turn_that_served_nobody_goes_from_hand_to_hand() {
     check(3, || {
-        let turns = loom::sync::Arc::new(Turns::new());
+        let sync_queue = loom::sync::Arc::new(SyncQueue::new());
         let others: Vec<_> = (0..2)
             .map(|_| {
-                let turns = loom::sync::Arc::clone(&turns);
-                loom::thread::spawn(move || assert!(turns.take_unless(Version(1), || false).is_some()))
+                let sync_queue = loom::sync::Arc::clone(&sync_queue);
+                loom::thread::spawn(move || {
+                    assert!(sync_queue.acquire_unless(Version(1), || false).is_some())
+                })
             })
             .collect();
-        assert!(turns.take_unless(Version(1), || false).is_some());
+        assert!(sync_queue.acquire_unless(Version(1), || false).is_some());
         others.into_iter().for_each(|other| other.join().unwrap());
     });
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::Version;
 use super::sync::{AtomicUsize, Mutex, Ordering, Thread, current_thread, park};
 
-pub(crate) struct Turns(Mutex<Queue>);
+pub(crate) struct SyncQueue(Mutex<Queue>);
 
 struct Queue {
     is_taken: bool,
@@ -19,49 +19,53 @@ struct Waiter {
     /// The waiter needs every version below this one to be durable.
     wanted: Version,
     thread: Thread,
-    told: AtomicUsize,
+    state: AtomicUsize,
 }
 
-const WAIT: usize = 0;
-const SERVED: usize = 1;
-const LEAD: usize = 2;
+const WAITING: usize = 0;
+const SYNCED: usize = 1;
+const LEADER: usize = 2;
 
 impl Waiter {
-    fn tell(&self, what: usize) {
-        self.told.store(what, Ordering::Release);
+    fn wake(&self, state: usize) {
+        self.state.store(state, Ordering::Release);
         self.thread.unpark();
     }
 }
 
 /// The right to sync. Dropping it passes it to the next waiter.
-pub(crate) struct Turn<'a> {
-    turns: &'a Turns,
-    served: Option<Version>,
+pub(crate) struct SyncPermit<'a> {
+    sync_queue: &'a SyncQueue,
+    durable_next: Option<Version>,
 }
 
-impl Turns {
+impl SyncQueue {
     pub(crate) fn new() -> Self {
         Self(Mutex::new(Queue { is_taken: false, waiting: VecDeque::new() }))
     }
 
     /// Waits for the permit. Returns `None` if another sync has [covered](SyncPermit::complete) `wanted` meanwhile, or
     /// if `is_done` returns true.
-    pub(crate) fn take_unless(&self, wanted: Version, is_done: impl Fn() -> bool) -> Option<Turn<'_>> {
+    pub(crate) fn acquire_unless(
+        &self,
+        wanted: Version,
+        is_done: impl Fn() -> bool,
+    ) -> Option<SyncPermit<'_>> {
         if is_done() {
             return None;
         }
         if let Some(waiter) = self.join(wanted) {
             loop {
-                match waiter.told.load(Ordering::Acquire) {
-                    SERVED => return None,
-                    LEAD => break,
+                match waiter.state.load(Ordering::Acquire) {
+                    SYNCED => return None,
+                    LEADER => break,
                     _ => park(),
                 }
             }
         }
         // Create the permit before the check, so that dropping it passes it on.
-        let turn = Turn { turns: self, served: None };
-        (!is_done()).then_some(turn)
+        let permit = SyncPermit { sync_queue: self, durable_next: None };
+        (!is_done()).then_some(permit)
     }
 
     /// Takes the permit and returns `None` if it is free. Otherwise adds a waiter to the queue.
@@ -71,32 +75,33 @@ impl Turns {
             queue.is_taken = true;
             return None;
         }
-        let waiter = Arc::new(Waiter { wanted, thread: current_thread(), told: AtomicUsize::new(WAIT) });
+        let waiter = Arc::new(Waiter { wanted, thread: current_thread(), state: AtomicUsize::new(WAITING) });
         queue.waiting.push_back(Arc::clone(&waiter));
         Some(waiter)
     }
 }
 
-impl Turn<'_> {
+impl SyncPermit<'_> {
     /// Releases the permit after a successful sync: every version below `next` is durable.
-    pub(crate) fn serve(mut self, next: Version) {
-        self.served = Some(next);
+    pub(crate) fn complete(mut self, next: Version) {
+        self.durable_next = Some(next);
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for SyncPermit<'_> {
     fn drop(&mut self) {
-        let (served, leader) = {
-            let mut queue = self.turns.0.lock();
-            let is_served = |waiter: &Arc<Waiter>| self.served.is_some_and(|next| waiter.wanted <= next);
-            let (served, rest): (VecDeque<_>, VecDeque<_>) = queue.waiting.drain(..).partition(is_served);
+        let (covered, leader) = {
+            let mut queue = self.sync_queue.0.lock();
+            let is_covered =
+                |waiter: &Arc<Waiter>| self.durable_next.is_some_and(|next| waiter.wanted <= next);
+            let (covered, rest): (VecDeque<_>, VecDeque<_>) = queue.waiting.drain(..).partition(is_covered);
             queue.waiting = rest;
             let leader = queue.waiting.pop_front();
             queue.is_taken = leader.is_some();
-            (served, leader)
+            (covered, leader)
         };
         // Wake the leader first, because the disk is idle until it runs.
-        leader.iter().for_each(|waiter| waiter.tell(LEAD));
-        served.iter().for_each(|waiter| waiter.tell(SERVED));
+        leader.iter().for_each(|waiter| waiter.wake(LEADER));
+        covered.iter().for_each(|waiter| waiter.wake(SYNCED));
     }
 }
