@@ -10,8 +10,17 @@
 //! `first_version <= durable_next <= next_version`. The versions in `first_version..next_version` can be read, and those
 //! below `durable_next` survive any crash.
 //!
-//! # Reading top down
-//! [`Wal`] (`log`, `writer`, `rewind`, `reservation`, `open`) > `segment` > `cursor` > `format` > [`disk`].
+//! # Layers
+//! A module imports only the modules that are named after it.
+//!
+//! 1. `fuzz`, `exported`, `dump`, `verify`, [`repair`], `find`: tools that work on a log's files without opening it.
+//! 2. `export`, `padding`, `rewind`, `log`: the methods of [`Wal`].
+//! 3. `open`, `scan`: recovery.
+//! 4. `reader`, `writer`, `reservation`, `batch`, `shared`: the two sides of an open log, and what they share.
+//! 5. `retention`, `retained`, `marker`: which segments the log must have.
+//! 6. `record`, `segment`, `index`, `cursor`: one segment.
+//! 7. `options`, `error`, [`disk`], `format`: settings, files and bytes.
+//! 8. `sync_queue`, `watermark`, `sync`, `salt`: self-contained primitives.
 //!
 //! `docs/internals/wal-format.md` describes the file format, and
 //! `docs/decisions/0001-record-header-and-crc-chain.md` the reasons for it.
@@ -61,6 +70,7 @@ mod log;
 mod marker;
 mod open;
 mod options;
+mod padding;
 mod reader;
 mod record;
 pub mod repair;
@@ -92,7 +102,7 @@ pub use error::{Damage, Fault, Result, WalError};
 pub use export::CopyReader;
 pub use exported::{ClosedSegment, ExportedLog};
 pub use find::log_dirs;
-pub use format::record::Kind;
+pub use format::record::{Kind, SchemaKey};
 pub use format::segment::LastRecord;
 pub use format::{BODY_BYTES_MAX, FORMAT_VERSION};
 pub use log::{AppendOutcome, RetainOutcome, Size, Wal};
@@ -102,7 +112,7 @@ pub use open::{Ignored, IgnoredFile, OpenReport, TornTail};
 pub use options::Planted;
 pub use options::{Options, Rolling};
 pub use reader::{Reader, WalReader};
-pub use record::{NewRecord, Record, SchemaBlock, SchemaKey};
+pub use record::{NewRecord, Record, SchemaBlock};
 pub use retention::Retention;
 pub use verify::{SegmentReport, SegmentState, verify};
 pub use watermark::{Passed, Watermark};

@@ -4,16 +4,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::segment::Segment;
-use crate::{Kind, Result, Version};
-
-/// Identifies a schema by its owner and version. The owner, such as a table or a super table, is opaque to the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SchemaKey {
-    /// Id of the owner.
-    pub owner: u64,
-    /// Version of the owner's schema.
-    pub version: u32,
-}
+use crate::{Kind, Result, SchemaKey, Version};
 
 /// A schema as the log stores it: opaque bytes under a key. The bytes of one key never change.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -371,6 +371,19 @@ impl Writer {
         tail.reserve(shared, tail.end.offset.saturating_add(bytes))
     }
 
+    /// Whether `records` more can be appended without an update of the `end` file.
+    pub(crate) fn is_end_marker_current(&self, shared: &Shared, records: u64) -> bool {
+        self.tail
+            .as_ref()
+            .is_some_and(|tail| self.reservation.is_current(shared, &tail.segment.header, records))
+    }
+
+    /// Updates the `end` file, if necessary, before `records` are appended to the last segment.
+    pub(crate) fn update_end_marker(&mut self, shared: &Shared, records: u64, now_ns: i64) -> Result<()> {
+        let Some(tail) = &self.tail else { return Ok(()) };
+        self.reservation.update(shared, &tail.segment.header, records, now_ns)
+    }
+
     /// Appends a validated batch to the open tail, and publishes it.
     pub(crate) fn write(&mut self, shared: &Shared, records: &[NewRecord]) -> Result<Version> {
         let Some(tail) = &mut self.tail else { return Ok(shared.next()) };

@@ -2,8 +2,9 @@
 
 use bytes::{Buf, BufMut};
 
+use super::record::SchemaKey;
 use super::{ALIGN, FORMAT_VERSION, crc, segment};
-use crate::{SchemaKey, Version};
+use crate::Version;
 
 pub(crate) const MAGIC: [u8; 8] = *b"TIDEIDX\n";
 pub(crate) const HEADER_BYTES: usize = 64;

@@ -1,7 +1,7 @@
 //! Record header: 64 bytes before every body. Schema blocks use the same header.
 
 use super::{ALIGN, BODY_BYTES_MAX, Fields, block_bytes, crc};
-use crate::{SchemaKey, Version};
+use crate::Version;
 
 pub(crate) const HEADER_BYTES: usize = 64;
 const _: () = assert!(HEADER_BYTES == ALIGN);
@@ -101,6 +101,15 @@ impl Kind {
             Self::Noop => "noop",
         }
     }
+}
+
+/// Identifies a schema by its owner and version. The owner, such as a table or a super table, is opaque to the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SchemaKey {
+    /// Id of the owner.
+    pub owner: u64,
+    /// Version of the owner's schema.
+    pub version: u32,
 }
 
 /// The type of a block, with the header fields that depend on it.

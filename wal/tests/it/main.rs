@@ -15,6 +15,7 @@ mod golden;
 mod handover;
 mod history;
 mod idle;
+mod layers;
 #[cfg(target_os = "linux")]
 mod mapped;
 mod model;

@@ -1,0 +1,108 @@
+//! The owner's control of the version [reservation](crate::reservation): padding after an unclean stop, suspending it,
+//! and releasing it at a clean stop.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::error::Result;
+use crate::format::marker::EndMarker;
+use crate::log::Wal;
+use crate::reservation::VERSIONS_MAX;
+use crate::{Kind, NewRecord, Version};
+
+/// Padded ranges that the `end` file remembers. Older ones read as plain no-op records.
+const PADDED_RANGES_MAX: usize = 256;
+
+impl Wal {
+    /// Stops reserving versions and cancels pending padding. Use it for a replicated log: its records are durable
+    /// before consumers see them, and only its leader may extend it.
+    pub fn suspend_reservation(&self) {
+        let reservation = &mut self.writer.lock().reservation;
+        reservation.is_suspended = true;
+        reservation.recovered_limit = Version::ZERO;
+    }
+
+    /// Reserves versions again from the next append on.
+    pub fn resume_reservation(&self) {
+        self.writer.lock().reservation.is_suspended = false;
+    }
+
+    /// The versions that [`pad`](Self::pad) has yet to fill. Empty after a clean stop.
+    #[must_use]
+    pub fn unpadded(&self) -> Range<Version> {
+        self.shared.next()..self.writer.lock().reservation.recovered_limit
+    }
+
+    /// Fills the versions that were reserved before this opening, and are not in the log, with no-op records of `term`.
+    /// The owner of a log with [`reserved_versions`](crate::Options::reserved_versions) calls this before it appends.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append). The next call, or the next opening, continues the work.
+    pub fn pad(&self, term: u64, now_ns: i64) -> Result<()> {
+        let unpadded = self.unpadded();
+        if unpadded.is_empty() {
+            return Ok(());
+        }
+        let mut writer = self.writer.lock();
+        let mut marker = writer.reservation.marker.clone();
+        add_padding(&mut marker.padding, unpadded.clone());
+        writer.reservation.store(&self.shared, marker)?;
+        let time_ns = writer.last.map_or(now_ns, |last| last.time_ns);
+        let noop =
+            NewRecord { term, time_ns, kind: Kind::Noop, flags: 0, body: Bytes::new(), schemas: vec![] };
+        while self.shared.next() < unpadded.end {
+            let count = (unpadded.end.0 - self.shared.next().0).min(VERSIONS_MAX);
+            let records: Vec<_> = (0..count).map(|_| noop.clone()).collect();
+            self.append_locked(&mut writer, self.shared.next(), &records, now_ns)?;
+        }
+        writer.sync(&self.shared)
+    }
+
+    /// [Pads](Self::pad) the log up to `next`, regardless of the reservation. Use it for a restored log whose original
+    /// continued after the backup.
+    ///
+    /// # Errors
+    /// As [`pad`](Self::pad).
+    pub fn pad_to(&self, next: Version, term: u64, now_ns: i64) -> Result<()> {
+        {
+            let reservation = &mut self.writer.lock().reservation;
+            (reservation.recovered_limit, reservation.marker.limit) = (next, next);
+        }
+        self.pad(term, now_ns)
+    }
+
+    /// Records that these ascending ranges, which were copied from another log, are padding.
+    pub(crate) fn record_padding(&self, ranges: impl Iterator<Item = Range<Version>>) -> Result<()> {
+        let reservation = &mut self.writer.lock().reservation;
+        let mut marker = reservation.marker.clone();
+        ranges.for_each(|range| add_padding(&mut marker.padding, range));
+        reservation.store(&self.shared, marker)
+    }
+
+    /// Releases the unused part of the reservation at a clean stop, so that the next opening pads nothing.
+    ///
+    /// # Errors
+    /// As [`sync`](Self::sync). The next opening then pads, which is harmless.
+    pub fn release_versions(&self) -> Result<()> {
+        let mut writer = self.writer.lock();
+        writer.sync(&self.shared)?;
+        let reservation = &mut writer.reservation;
+        let limit = self.shared.next().max(reservation.recovered_limit);
+        if limit >= reservation.marker.limit {
+            return Ok(());
+        }
+        let marker = EndMarker { limit, ..reservation.marker.clone() };
+        reservation.store(&self.shared, marker)
+    }
+}
+
+/// Adds `new` and merges it with overlapping ranges, which come from padding that a crash interrupted or a repair
+/// truncated.
+fn add_padding(padding: &mut Vec<Range<Version>>, mut new: Range<Version>) {
+    while let Some(old) = padding.pop_if(|old| old.end > new.start) {
+        new.start = new.start.min(old.start);
+    }
+    padding.push(new);
+    padding.drain(..padding.len().saturating_sub(PADDED_RANGES_MAX));
+}
