@@ -1,9 +1,9 @@
 //! The words that every part of Tidemark shares: ids, data types and schemas, timestamps and their precision, values,
 //! database options, and the one table of error codes.
 //!
-//! Nothing here reads a clock, a disk or a socket, and nothing here knows SQL text beyond quoting and the literals of
-//! time and duration, which the command line, the importer and the SQL parser must treat alike. The one exception is the
-//! system's time zone database, which is read when a zone is first named.
+//! Nothing here reads a clock, a disk or a socket, and nothing here parses SQL. It has only the pieces of SQL text
+//! that the server and the command line must treat alike, such as quoting and the literals of time and duration. The one
+//! exception is the system's time zone database, which is read when a zone is first named.
 
 mod backoff;
 pub mod backup;
@@ -26,6 +26,7 @@ mod precision;
 mod quoting;
 pub mod rules;
 mod schema;
+pub mod secret_text;
 pub mod secrets;
 mod sql_dialect;
 pub mod stream;
