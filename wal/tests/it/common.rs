@@ -1,4 +1,4 @@
-//! What several modules need.
+//! Helpers that several test modules share.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ pub(crate) fn dir() -> &'static Path {
     Path::new("/data/vnode1/wal")
 }
 
-/// Small segments and a dense index, so that little data meets every border.
+/// Small segments and a dense index, so that little data crosses every boundary.
 pub(crate) fn small() -> Options {
     Options { segment_bytes_max: 2048, index_bytes: 256, read_bytes: 1024, ..Options::default() }
 }
@@ -44,7 +44,7 @@ pub(crate) fn schema_bytes(key: SchemaKey) -> Bytes {
     format!("schema {} v{}", key.owner, key.version).into()
 }
 
-/// A body that tells its version.
+/// A body that identifies its version.
 pub(crate) fn body(version: u64) -> Bytes {
     format!("record {version} {}", "x".repeat((version % 7) as usize * 20)).into()
 }

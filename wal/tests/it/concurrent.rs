@@ -1,4 +1,4 @@
-//! Readers beside a writer that appends, syncs, rolls and deletes, on a real file system.
+//! Readers that run while a writer appends, syncs, rolls and deletes, on a real file system.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,7 +8,8 @@ use crate::common::*;
 
 const RECORDS: u64 = 20_000;
 
-/// Follows the log to its end; a reader that retention overtakes goes on at the first version. Answers how many it read.
+/// Follows the log to its end and returns the number of records read. If retention overtakes the reader, it continues
+/// at the first version.
 fn follow(handle: &WalReader) -> u64 {
     let mut reader = handle.reader(Version(0));
     let mut read = 0;
@@ -71,7 +72,7 @@ fn readers_see_each_record_once_in_order() {
 }
 
 #[test]
-fn one_sync_serves_many_waiting_writers() {
+fn concurrent_syncs_make_every_append_durable() {
     use wal_sim::{Op, SimDisk};
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, Options::default()).unwrap();

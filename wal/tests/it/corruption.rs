@@ -1,5 +1,5 @@
-//! Every bit flipped and every length: the outcome is intact data, a torn tail that is reported, or a refusal that names
-//! file, offset and version. Never a wrong record, a panic, or a loss that nobody hears of.
+//! Flips every bit and truncates at every length. The outcome must be intact data, a reported torn tail, or an error
+//! that names file, offset and version. It must never be a wrong record, a panic or a silent loss.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use crate::common::*;
 
 const RECORDS: u64 = 14;
 
-/// Two closed segments and an open one, some of it with schemas; written and synced as a server does.
+/// Two closed segments and an open one, with schemas, written and synced as a server does.
 fn log() -> Vec<(PathBuf, Vec<u8>)> {
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, wal::Options { segment_bytes_max: 1000, ..small() }).unwrap();
@@ -32,13 +32,13 @@ fn on_disk(files: &[(PathBuf, Vec<u8>)]) -> SimDisk {
     disk
 }
 
-/// Opens and reads all; checks what every outcome must keep.
+/// Opens and reads the log, and checks the invariants of every outcome.
 fn outcome(disk: &SimDisk, case: &str) -> &'static str {
     let before = disk.files();
     let (wal, report) = match open_with(disk, small()) {
         Ok(opened) => opened,
         Err(refused) => {
-            names_its_place(&refused, case);
+            assert_names_position(&refused, case);
             assert_eq!(disk.files(), before, "{case}: a refusal changes nothing");
             return "refused at open";
         }
@@ -49,23 +49,27 @@ fn outcome(disk: &SimDisk, case: &str) -> &'static str {
                 assert_eq!((record.version.0, &record.body), (version, &body(version)), "{case}");
             }
             assert_eq!(wal.next_version().0, records.len() as u64, "{case}");
-            if let Err(refused) = check_sought(&wal, case) {
-                names_its_place(&refused, case); // a schema block, which only its users read
+            if let Err(refused) = check_random_reads(&wal, case) {
+                assert_names_position(&refused, case); // a schema block, which is read only on demand
                 return "refused at read";
             }
-            let told = report.torn.is_some() || !report.ignored.is_empty();
-            assert!(records.len() as u64 == RECORDS || told, "{case}: silent loss, {} left", records.len());
+            let is_reported = report.torn.is_some() || !report.ignored.is_empty();
+            assert!(
+                records.len() as u64 == RECORDS || is_reported,
+                "{case}: silent loss, {} left",
+                records.len()
+            );
             still_works(&wal, disk, &report, case);
-            if records.len() as u64 == RECORDS { "intact" } else { "cut and told" }
+            if records.len() as u64 == RECORDS { "intact" } else { "torn tail" }
         }
         Err(refused) => {
-            names_its_place(&refused, case);
+            assert_names_position(&refused, case);
             "refused at read"
         }
     }
 }
 
-fn names_its_place(refused: &WalError, case: &str) {
+fn assert_names_position(refused: &WalError, case: &str) {
     let text = refused.to_string();
     assert!(refused.is_damage(), "{case}: {text}");
     assert!(text.contains("file=/data/"), "{case}: {text}");
@@ -74,7 +78,7 @@ fn names_its_place(refused: &WalError, case: &str) {
     }
 }
 
-fn check_sought(wal: &Wal, case: &str) -> wal::Result<()> {
+fn check_random_reads(wal: &Wal, case: &str) -> wal::Result<()> {
     for version in [0, 3, 7, wal.next_version().0.saturating_sub(1)] {
         if let Some(record) = wal.handle().get(Version(version))? {
             assert_eq!(record.body, body(version), "{case}");
@@ -105,20 +109,20 @@ fn every_bit_of_every_file() {
             *outcomes.entry(outcome(&disk, &case)).or_insert(0) += 1;
         }
     }
-    // Most bits are body or header of a record and must be noticed; padding and indexes may be intact.
+    // Most bits are in a record's header or body and must be detected. Flips in padding and indexes may be harmless.
     assert!(outcomes["refused at open"] > 1000 && outcomes["refused at read"] > 1000, "{outcomes:?}");
-    assert!(outcomes["intact"] > 1000 && outcomes["cut and told"] > 100, "{outcomes:?}");
+    assert!(outcomes["intact"] > 1000 && outcomes["torn tail"] > 100, "{outcomes:?}");
 }
 
 #[test]
-fn noise_behind_a_header_and_in_an_index() {
+fn overwritten_ranges_are_detected_or_harmless() {
     use rand::{Rng, SeedableRng};
     let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(1);
     let files = log();
     for round in 0..3000 {
         let disk = on_disk(&files);
         let (path, content) = &files[rng.random_range(0..files.len())];
-        // a stretch of noise, or of the same file's bytes from elsewhere
+        // Random bytes, or bytes from elsewhere in the same file.
         let from = rng.random_range(0..content.len());
         let to = rng.random_range(from..=content.len());
         let other = rng.random_range(0..=content.len() - (to - from));
@@ -141,8 +145,8 @@ fn every_length_of_every_file() {
             let disk = on_disk(&files);
             disk.damage(path, |bytes| bytes.truncate(len));
             let case = format!("{} length {len}", path.display());
-            // The last segment cut at a record border looks as if the rest had never been written: that is the one loss
-            // that the log cannot see by itself.
+            // A last segment that is truncated at a record boundary looks as if the rest had never been written. This
+            // is the only loss that the log cannot detect.
             let seen = *path != last_segment || !ends_a_record(&files, path, len);
             if seen {
                 outcome(&disk, &case);

@@ -1,4 +1,4 @@
-//! The disks themselves, and the small file that is replaced whole.
+//! The simulated and the real disk, and atomic file replacement.
 
 use std::io::{ErrorKind, IoSlice};
 use std::path::Path;
@@ -13,7 +13,7 @@ fn write(disk: &SimDisk, path: &str, content: &[u8]) {
 }
 
 #[test]
-fn a_crash_takes_what_was_not_synced_and_nothing_else() {
+fn crash_loses_only_unsynced_data() {
     let content = [7; 2000];
     let (mut kept, mut lost, mut torn, mut nameless) = (0, 0, 0, 0);
     for seed in 0..500 {
@@ -41,7 +41,7 @@ fn a_crash_takes_what_was_not_synced_and_nothing_else() {
 }
 
 #[test]
-fn after_a_failed_sync_the_data_looks_fine_and_is_lost() {
+fn failed_sync_leaves_data_readable_but_not_durable() {
     let disk = SimDisk::new();
     write(&disk, "/a/file", b"hello");
     disk.sync_dir(Path::new("/a")).unwrap();
@@ -55,7 +55,7 @@ fn after_a_failed_sync_the_data_looks_fine_and_is_lost() {
 }
 
 #[test]
-fn a_replaced_file_is_old_or_new_after_any_crash_and_new_once_it_was_answered() {
+fn file_replacement_is_atomic_and_durable() {
     let path = Path::new("/a/vote");
     for seed in 0..300 {
         for fail in
@@ -76,7 +76,7 @@ fn a_replaced_file_is_old_or_new_after_any_crash_and_new_once_it_was_answered() 
 }
 
 #[test]
-fn the_real_disk() {
+fn std_disk_operations() {
     let temp = tempfile::tempdir().unwrap();
     let dir = temp.path().join("a/b");
     StdDisk.create_dir_all(&dir).unwrap();

@@ -1,4 +1,4 @@
-//! When what is written counts as durable, and what happens when the disk refuses.
+//! When records become durable, and what happens after I/O errors.
 
 use wal::{Version, WalError};
 use wal_sim::{Op, SimDisk, SimFault};
@@ -9,7 +9,7 @@ const ENOSPC: SimFault = SimFault::Errno(28);
 const EIO: SimFault = SimFault::Errno(5);
 
 #[test]
-fn one_sync_serves_all_that_was_written() {
+fn one_sync_covers_all_earlier_appends() {
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
     append(&wal, 0, 1);
@@ -81,7 +81,7 @@ fn short_writes_are_completed() {
 }
 
 #[test]
-fn reserve_tells_of_a_full_disk_before_the_write() {
+fn reserve_reports_a_full_disk_before_the_write() {
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
     append(&wal, 0, 1);
@@ -96,7 +96,7 @@ fn reserve_tells_of_a_full_disk_before_the_write() {
 }
 
 #[test]
-fn after_a_failed_sync_nothing_is_claimed_until_healed() {
+fn failed_sync_makes_the_log_read_only_until_healed() {
     for seed in 0..100 {
         let disk = SimDisk::new();
         let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
@@ -117,13 +117,13 @@ fn after_a_failed_sync_nothing_is_claimed_until_healed() {
         ] {
             assert!(matches!(refused.unwrap_err(), WalError::Poisoned { .. }));
         }
-        assert_holds(&wal, 0, 9); // readable all the while
+        assert_holds(&wal, 0, 9); // still readable
         let healed = seed % 2 == 0;
         if healed {
             wal.heal(0).unwrap();
             assert_eq!((wal.durable_next(), wal.is_poisoned()), (Version(9), false));
         } else {
-            // The process ends instead. The next one finds the mark and does the same.
+            // The process stops instead. The next one finds the marker and heals the log.
             drop(wal);
             let (wal, _) = open(&disk);
             assert_eq!(wal.durable_next(), Version(9));

@@ -1,4 +1,4 @@
-//! The zeros behind a large append: a matter of speed that nothing else may notice.
+//! The zero filler after a large append. It is an optimization and must have no other effect.
 
 use wal::{OpenReport, Options, SegmentState, Version, Wal, verify};
 use wal_sim::SimDisk;
@@ -36,7 +36,7 @@ fn file_len(disk: &SimDisk) -> u64 {
 }
 
 #[test]
-fn appends_go_over_the_zeros_and_opening_finds_nothing_torn() {
+fn filler_is_overwritten_and_is_not_a_torn_tail() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append_large(&wal, 0, 7);
@@ -56,7 +56,7 @@ fn appends_go_over_the_zeros_and_opening_finds_nothing_torn() {
 }
 
 #[test]
-fn small_appends_leave_zeros_once_a_step() {
+fn small_appends_write_filler_once_per_step() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 0, 5);
@@ -67,7 +67,7 @@ fn small_appends_leave_zeros_once_a_step() {
 }
 
 #[test]
-fn none_while_each_append_is_synced() {
+fn no_filler_while_each_append_is_synced() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     for version in 0..5 {
@@ -78,7 +78,7 @@ fn none_while_each_append_is_synced() {
 }
 
 #[test]
-fn a_batch_that_fits_is_not_refused_for_want_of_space_for_zeros() {
+fn batch_succeeds_without_space_for_filler() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append_large(&wal, 0, 1);
@@ -92,7 +92,7 @@ fn a_batch_that_fits_is_not_refused_for_want_of_space_for_zeros() {
 }
 
 #[test]
-fn more_zeros_than_an_append_leaves_are_a_torn_tail() {
+fn zeros_longer_than_filler_are_a_torn_tail() {
     for (zeros, torn) in [(64 << 10, false), ((64 << 10) + 64, true)] {
         let disk = SimDisk::new();
         let (wal, _) = open(&disk);
@@ -108,7 +108,7 @@ fn more_zeros_than_an_append_leaves_are_a_torn_tail() {
 }
 
 #[test]
-fn a_torn_block_in_front_of_zeros_is_cut() {
+fn torn_block_before_filler_is_discarded() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append_large(&wal, 0, 3);

@@ -25,7 +25,7 @@ fn mutate(rng: &mut ChaCha8Rng, mut data: Vec<u8>, others: &[Vec<u8>]) -> Vec<u8
             2 => data.splice(at..at, [0; 64]).for_each(drop),
             3 => data.drain(at..len.min(at + 64)).for_each(drop),
             4 => {
-                // a number that is a border somewhere
+                // A boundary value.
                 let number = *[0, 1, 64, 127, 1 << 30, u64::MAX, u64::MAX >> 1].choose(rng).unwrap();
                 let bytes = number.to_le_bytes();
                 let to = len.min(at + *[1, 4, 8].choose(rng).unwrap());

@@ -1,5 +1,5 @@
-//! The bytes of format 1. If this test fails, the format has changed: that needs another format number, and the readers
-//! of this one stay.
+//! The bytes of format 1. A failure here means that the format has changed. That needs a new format number, and the
+//! reader for this format must stay.
 
 use wal::{Kind, NewRecord, Version};
 use wal_sim::SimDisk;
@@ -32,7 +32,7 @@ fn a_segment_and_its_index() {
 
 fn assert_golden(disk: &SimDisk, expected: &str) {
     let files = disk.files();
-    // Space that is taken ahead is no part of the format.
+    // Preallocated space is not part of the format.
     let files = files.iter().filter(|(path, _)| path.extension().is_none_or(|extension| extension != "tmp"));
     // The golden logs have no `end` file, as in release 0.1. Its bytes are pinned beside its encoder.
     let files = files.filter(|(path, _)| !path.ends_with("end"));
@@ -43,7 +43,7 @@ fn assert_golden(disk: &SimDisk, expected: &str) {
 
 /// A log of all kinds, with schema blocks of two owners, shortened by retention.
 #[test]
-fn every_kind_and_where_retention_left_it() {
+fn every_kind_and_the_retained_file() {
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, wal::Options { salt_seed: 2, ..wal::Options::default() }).unwrap();
     append(&wal, 100, 102);

@@ -1,5 +1,5 @@
-//! Who waits for the log is woken. The hand-over runs through every order of its steps under loom, compiled from the
-//! file that the log itself uses; then readers wait for a real log.
+//! Wake-ups of waiting readers and syncs. Loom checks the interleavings of the log's own source files, and further
+//! tests use a real log.
 
 use std::future::Future;
 use std::pin::pin;
@@ -39,15 +39,15 @@ mod watermark;
 use sync_queue::SyncQueue;
 use watermark::Watermark;
 
-/// Runs a model of so many threads through every order of their steps; of more than two, through those orders in which
-/// threads are interrupted no more than twice, since all of them would take hours.
+/// Checks every interleaving of a model. With more than two threads it allows only two preemptions, because the full
+/// search would take hours.
 fn check(threads: usize, model: impl Fn() + Sync + Send + 'static) {
     let mut builder = loom::model::Builder::new();
     builder.preemption_bound = (threads > 2).then_some(2);
     builder.check(model);
 }
 
-/// Moves the mark through `to` in another thread, while each of `above` is waited for. A lost wake-up is a deadlock,
+/// Sets the watermark to each of `to`, while other threads wait for each of `above`. A lost wake-up is a deadlock,
 /// which loom reports.
 fn explore(to: &'static [u64], above: &'static [u64]) {
     check(1 + above.len(), move || {
@@ -76,13 +76,13 @@ fn rule_08_no_order_of_parking_and_publishing_loses_a_wake_up() {
 }
 
 #[test]
-fn what_was_written_before_the_mark_moved_is_seen_by_whom_it_woke() {
+fn woken_waiter_sees_earlier_writes() {
     check(2, || {
         let shared = loom::sync::Arc::new((Watermark::new(Version(0)), loom::cell::UnsafeCell::new(0)));
         let writer = loom::sync::Arc::clone(&shared);
         #[allow(unsafe_code)]
         let writer = loom::thread::spawn(move || {
-            // SAFETY: loom checks that nobody reads meanwhile; that is the test.
+            // SAFETY: loom checks that no read is concurrent, which is the point of the test.
             writer.1.with_mut(|body| unsafe { *body = 7 });
             writer.0.set(Version(1));
         });
@@ -96,7 +96,7 @@ fn what_was_written_before_the_mark_moved_is_seen_by_whom_it_woke() {
 }
 
 #[test]
-fn who_gives_up_waiting_takes_no_wake_up_with_him() {
+fn cancelled_waiter_does_not_consume_a_wake_up() {
     check(3, || {
         let mark = loom::sync::Arc::new(Watermark::new(Version(0)));
         let given_up = {
@@ -116,8 +116,8 @@ fn who_gives_up_waiting_takes_no_wake_up_with_him() {
     });
 }
 
-/// Each thread appends one record and syncs, as `Wal::sync` does; a turn serves what was appended when it began.
-fn explore_turns(threads: usize) {
+/// Each thread appends one record and syncs, as `Wal::sync` does. A sync covers the records appended before it began.
+fn explore_sync_queue(threads: usize) {
     check(threads, move || {
         let log = loom::sync::Arc::new((SyncQueue::new(), sync::AtomicU64::new(0), sync::AtomicU64::new(0)));
         let append_and_sync = |log: &(SyncQueue, sync::AtomicU64, sync::AtomicU64)| {
@@ -143,14 +143,14 @@ fn explore_turns(threads: usize) {
 }
 
 #[test]
-fn no_order_of_taking_turns_leaves_one_asleep_or_lets_one_go_too_early() {
-    explore_turns(2);
-    explore_turns(3);
+fn sync_queue_wakes_every_waiter_and_none_too_early() {
+    explore_sync_queue(2);
+    explore_sync_queue(3);
 }
 
-/// A turn that ends without serving anybody, as a failed sync does: everyone gets a turn of their own.
+/// After a failed sync the permit is dropped without covering any waiter, so each gets the permit in turn.
 #[test]
-fn a_turn_that_served_nobody_goes_from_hand_to_hand() {
+fn permit_passes_to_each_waiter_after_failed_syncs() {
     check(3, || {
         let sync_queue = loom::sync::Arc::new(SyncQueue::new());
         let others: Vec<_> = (0..2)
@@ -166,7 +166,7 @@ fn a_turn_that_served_nobody_goes_from_hand_to_hand() {
     });
 }
 
-/// Wakes a thread, and counts.
+/// Wakes a thread and counts the wake-ups.
 struct Unpark(Thread, AtomicUsize);
 
 impl Wake for Unpark {
@@ -176,7 +176,7 @@ impl Wake for Unpark {
     }
 }
 
-/// Runs a future to its end; how often it was woken.
+/// Runs a future to completion and returns how often it was woken.
 fn block_on(future: impl Future<Output = ()>) -> usize {
     let unpark = Arc::new(Unpark(thread::current(), AtomicUsize::new(0)));
     let waker = Waker::from(Arc::clone(&unpark));
@@ -190,7 +190,7 @@ fn block_on(future: impl Future<Output = ()>) -> usize {
 }
 
 #[test]
-fn readers_park_at_the_end_and_go_on_with_each_append() {
+fn readers_wait_at_the_end_and_resume_after_each_append() {
     const RECORDS: u64 = 5_000;
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, Options::default()).unwrap();
@@ -211,7 +211,7 @@ fn readers_park_at_the_end_and_go_on_with_each_append() {
 }
 
 #[test]
-fn a_cut_leaves_readers_waiting_for_what_comes_instead() {
+fn reader_waits_for_new_records_after_a_truncation() {
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, Options::default()).unwrap();
     append(&wal, 0, 10);

@@ -1,8 +1,9 @@
-//! Random histories on a disk that lies, beside a model. A failure names its seed and the command that repeats it.
+//! Random histories on a simulated disk, checked against a model. A failure prints its seed and the command to replay
+//! it.
 //!
-//! What must hold: readers see exactly the model; after any crash the log opens, and holds the model up to some version
-//! not below what was durable; an operation that failed changed nothing for readers, and after a crash has happened
-//! whole, in part from its start, or not at all; once faults are gone the log takes appends again.
+//! Invariants: readers see exactly the model. After any crash the log opens and holds a prefix of the model that
+//! includes all durable records. A failed operation changes nothing for readers, and after a crash all of it, a prefix
+//! or none of it has happened. Once the faults stop, the log accepts appends again.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -22,13 +23,13 @@ struct History {
     disk: SimDisk,
     options: Options,
     wal: Wal,
-    /// What the log holds.
+    /// The expected content of the log.
     main: Content,
-    /// What it may hold instead after a crash: an operation failed half way.
+    /// Other contents that it may have after a crash, because an operation failed halfway.
     others: Vec<Content>,
-    /// First version that readers see; the model keeps more while files may be left.
+    /// First version that readers see. The model keeps older records while their files may still exist.
     first: u64,
-    /// Where a segment began.
+    /// The first version of a recent segment.
     began: Option<u64>,
     now_ns: i64,
     readers: Vec<Reader>,
@@ -36,7 +37,7 @@ struct History {
     log: Vec<String>,
 }
 
-/// A bug that should be found.
+/// An injected bug that the check must detect.
 #[derive(Debug, Clone, Copy)]
 enum Plant {
     Nothing,
@@ -45,7 +46,7 @@ enum Plant {
     Bug(Planted),
 }
 
-/// Readers that live through a history.
+/// Number of long-lived readers.
 const READERS: usize = 3;
 
 const FAULTY: [Op; 9] =
@@ -90,7 +91,7 @@ impl History {
             records_made: 0,
             log: vec![],
         };
-        // The first append names the base; until it has succeeded the log has no place of its own.
+        // The first append chooses the base version. Until it succeeds, the log has no position.
         let rec = history.make_record();
         history.append(vec![rec])?;
         Ok(history)
@@ -118,7 +119,7 @@ impl History {
         let nth = self.rng.random_range(0..3);
         self.log.push(format!("fault {op:?} {nth}"));
         if op == Op::Write {
-            // a part is written first
+            // A partial write precedes the error.
             let taken = self.rng.random_range(0..400);
             self.disk.fail_nth(op, nth, SimFault::Short(taken));
             self.disk.fail_nth(op, nth + 1, SimFault::Errno(28));
@@ -196,7 +197,7 @@ impl History {
         }
     }
 
-    /// An operation went through that leaves no doubt about what is before it.
+    /// Discards the alternative contents, after an operation whose success rules them out.
     fn settle(&mut self) {
         self.others.clear();
     }
@@ -225,7 +226,7 @@ impl History {
 
     fn cut(&mut self) -> Check {
         let from = match self.rng.random_range(0..3) {
-            // where a segment began: the next one gets its name
+            // At the start of a segment, so that the new segment reuses its name.
             0 => self.began.filter(|began| (self.first..=self.main.next()).contains(began)),
             _ => None,
         };
@@ -284,7 +285,7 @@ impl History {
         if let Err(e) = &result
             && self.wal.next_version().0 != next
         {
-            // It failed on the way there: the old log, perhaps shorter.
+            // The reset failed early, and left the old log, perhaps shorter.
             let next = self.wal.next_version().0;
             self.main.truncate(next);
             self.others.push(Content { durable: next.min(old.durable), ..old });
@@ -314,7 +315,7 @@ impl History {
         }
     }
 
-    /// Readers that live through everything but the end of the process.
+    /// Advances one of the readers, which survive everything but a restart.
     fn read_some(&mut self) -> Check {
         let which = self.rng.random_range(0..READERS);
         for _ in 0..self.rng.random_range(1..20) {
@@ -373,7 +374,7 @@ impl History {
         self.open_again(floor)
     }
 
-    /// Opening that the disk fails half way leaves what the next opening needs.
+    /// An opening that fails halfway must leave a log that the next opening can recover.
     fn open_with_fault(&mut self) -> Check {
         self.plan_fault();
         let failed = open_with(&self.disk, self.options.clone()).err();
@@ -389,7 +390,8 @@ impl History {
         self.open_again(floor)
     }
 
-    /// Opens after the end of a process or machine, and takes over what is found if something explains it.
+    /// Reopens the log after a restart or a crash. Its content must match one of the expected contents, which becomes
+    /// the model.
     fn open_again(&mut self, floor: u64) -> Check {
         let opened = open_with(&self.disk, Options { salt_seed: self.rng.random(), ..self.options.clone() });
         let (wal, report) = opened.map_err(|e| format!("does not open: {e}"))?;
@@ -397,7 +399,7 @@ impl History {
         let verified = wal::verify(&sim(&self.disk), dir()).map_err(|e| e.to_string())?;
         let repair = wal::repair::plan(&sim(&self.disk), dir(), Version(0)).map_err(|e| e.to_string())?;
         let is_damaged = repair.is_needed() || verified.iter().any(|report| report.state.is_bad());
-        // The tools know of no planted bug, and must not be what finds it.
+        // The tools ignore injected bugs, so their findings must not count as detecting one.
         ensure(!is_damaged || self.options.planted.is_some(), || {
             format!("opens, but {verified:?} {repair:?}")
         })?;
@@ -444,7 +446,7 @@ impl History {
         Ok(())
     }
 
-    /// Faults are gone: the log heals, takes appends, and keeps them.
+    /// Without faults, the log must heal, accept appends and keep them.
     fn finish(&mut self) -> Check {
         self.heal()?;
         let batch = vec![self.make_record(), self.make_record()];
@@ -476,7 +478,7 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
-/// The lowest failing seed that is found, and what it says.
+/// The lowest failing seed, and its message.
 fn first_failure(seeds: std::ops::Range<u64>, plant: Plant) -> Option<(u64, String)> {
     let next = AtomicU64::new(seeds.start);
     let failed = AtomicU64::new(u64::MAX);
@@ -497,7 +499,7 @@ fn first_failure(seeds: std::ops::Range<u64>, plant: Plant) -> Option<(u64, Stri
     (seed < u64::MAX).then(|| (seed, run(seed, plant).err().unwrap()))
 }
 
-/// `WAL_SEEDS=n` runs another number of them, `WAL_SEED=n` one.
+/// `WAL_SEEDS=n` runs `n` seeds, and `WAL_SEED=n` only that seed.
 #[test]
 fn random_histories() {
     let seeds = match number("WAL_SEED") {
@@ -526,7 +528,7 @@ fn planted_bugs_are_found() {
         Plant::Bug(Planted::EndIgnored),
     ] {
         let found = first_failure(0..20_000, plant);
-        let (seed, text) = found.unwrap_or_else(|| panic!("nobody noticed {plant:?}"));
+        let (seed, text) = found.unwrap_or_else(|| panic!("undetected: {plant:?}"));
         println!("{plant:?}: seed {seed}: {}", text.lines().last().unwrap_or_default());
     }
 }

@@ -1,4 +1,4 @@
-//! What logs cost that nobody uses: no handle, whatever the number of their segments.
+//! An idle log holds no file handle, however many segments it has.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::common::*;
 
 const SEGMENTS: u64 = 100;
 
-/// A disk that knows how many of its handles are open, now and at most.
+/// The current and the peak number of open handles.
 #[derive(Debug, Default)]
 struct Handles {
     open: AtomicUsize,
@@ -41,7 +41,7 @@ impl Counting {
         self.1.open.load(Ordering::Relaxed)
     }
 
-    /// The most since the last call.
+    /// The peak since the last call.
     fn most_handles(&self) -> usize {
         self.1.most.swap(self.open_handles(), Ordering::Relaxed)
     }
@@ -133,7 +133,7 @@ fn open_logs_hold_no_handle_and_opening_needs_few_at_once() {
 }
 
 #[test]
-fn a_handle_for_the_writer_and_one_for_each_segment_that_a_reader_stands_in() {
+fn only_the_tail_and_segments_with_readers_hold_handles() {
     let disk = Counting::new();
     disk.make("/a");
     let log = disk.log("/a");
@@ -144,7 +144,7 @@ fn a_handle_for_the_writer_and_one_for_each_segment_that_a_reader_stands_in() {
     append(&log, SEGMENTS * 5, SEGMENTS * 5 + 1);
     assert_eq!(disk.open_handles(), 4);
 
-    // From end to end: one segment at a time.
+    // A full scan opens one segment at a time.
     let mut reader = log.reader(Version(0));
     disk.most_handles();
     while reader.next().unwrap().is_some() {}
@@ -154,7 +154,7 @@ fn a_handle_for_the_writer_and_one_for_each_segment_that_a_reader_stands_in() {
 }
 
 #[test]
-fn a_log_that_rests_is_durable_and_goes_on() {
+fn idle_log_is_synced_and_accepts_appends() {
     let disk = Counting::new();
     let log = disk.log("/a");
     append(&log, 0, 40);
@@ -179,9 +179,9 @@ fn a_log_that_rests_is_durable_and_goes_on() {
     assert_holds(&disk.log("/a"), 0, 80);
 }
 
-/// The index is dropped when a log rests: schemas must be found again, and not be stored a second time.
+/// An idle log unloads its index. Schemas must still be found, and not be stored twice.
 #[test]
-fn schemas_outlive_a_rest() {
+fn schemas_survive_unloading_the_index() {
     let disk = Counting::new();
     let log = disk.log("/a");
     let with_schemas = |version: u64| with_schema(record(body(version)), version % 300, 1);

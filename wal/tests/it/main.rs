@@ -1,4 +1,4 @@
-//! Tests of the log as its owner uses it. One binary, a module for each promise.
+//! Tests of the log's public interface, with one module for each guarantee.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::cast_possible_truncation, reason = "numbers of tests are small")]
 

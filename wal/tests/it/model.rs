@@ -1,4 +1,4 @@
-//! The plain vector that the log is compared with.
+//! The model: a plain vector of records that the log is compared with.
 
 use bytes::Bytes;
 use wal::{Kind, LastRecord, NewRecord, Record, SchemaKey};
@@ -28,7 +28,7 @@ impl Rec {
         }
     }
 
-    /// Says what differs, if anything.
+    /// Describes the difference from `found`, if any.
     pub(crate) fn compare(&self, found: &Record) -> Result<(), String> {
         let same = (self.term, self.time_ns, self.kind) == (found.term, found.time_ns, found.kind);
         if !same || self.body != found.body {
@@ -52,7 +52,7 @@ impl Rec {
 pub(crate) struct Content {
     pub(crate) base: u64,
     pub(crate) recs: Vec<Rec>,
-    /// What a crash must not take: versions below this.
+    /// Versions below this one must survive a crash.
     pub(crate) durable: u64,
     /// The record before `base`, if known.
     pub(crate) before: Option<LastRecord>,
@@ -81,8 +81,8 @@ impl Content {
         self.durable = self.durable.min(next);
     }
 
-    /// Whether `found`, starting at `first`, is this content up to some version that is not below `floor`, and `last` the
-    /// record before that version, which may be all that tells two empty logs apart.
+    /// Checks that `found`, starting at `first`, is this content up to some version not below `floor`. `last` must be
+    /// the record before that version, which may be the only difference between two empty logs.
     pub(crate) fn explains(
         &self,
         first: u64,

@@ -1,4 +1,4 @@
-//! What the log costs in bytes.
+//! The space overhead of the format.
 
 use wal::record_bytes;
 use wal::{Options, Version};
@@ -20,9 +20,9 @@ fn headers_and_padding_of_a_large_batch_are_at_most_three_thousandths() {
     }
 }
 
-/// What the row itself takes is the data record's affair; two lines of 64 bytes are left for it.
+/// The size of a row's encoding is not the log's concern. This leaves 128 bytes for it.
 #[test]
-fn a_small_record_takes_three_lines() {
+fn record_size_is_a_64_byte_header_plus_the_body() {
     assert_eq!(record_bytes(128), 192);
     assert_eq!(record_bytes(0), 64);
 }

@@ -1,4 +1,4 @@
-//! What opening makes of what a crash leaves.
+//! Recovery after a crash.
 
 use wal::{Fault, Ignored, Version, WalError};
 use wal_sim::{Op, SimDisk};
@@ -30,7 +30,7 @@ fn a_tail_torn_at_any_byte_is_cut() {
         if let Some(torn) = report.torn {
             assert_eq!((torn.version, torn.offset + torn.bytes), (Version(whole), len as u64));
         }
-        // What follows goes elsewhere, and nothing of the torn record comes back.
+        // Later appends go to a new segment, and the torn record never comes back.
         append(&wal, whole, whole + 2);
         drop(wal);
         let (wal, report) = open(&disk);
@@ -41,17 +41,17 @@ fn a_tail_torn_at_any_byte_is_cut() {
 }
 
 #[test]
-fn a_record_behind_a_cut_is_never_taken_for_the_next() {
+fn truncated_records_are_never_recovered() {
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
     append(&wal, 0, 10);
     wal.cut_from(Version(5), 0).unwrap();
-    // Records 5..10 still lie intact in the first file, and 5 is the next version.
+    // Records 5..10 are still intact in the first file, and 5 is the next version.
     assert!(content(&disk, &segment(0)).windows(8).any(|w| w == b"record 9"));
     drop(wal);
     let (wal, _) = open(&disk);
     assert_holds(&wal, 0, 5);
-    // Neither are they if somebody lays them behind the new segment's header: the checksums start from its salt.
+    // They are also rejected if they are copied after the new segment's header, because checksums start from its salt.
     drop(wal);
     let stale = content(&disk, &segment(0))[128..].to_vec();
     disk.damage(&segment(5), |bytes| bytes.extend(stale));
@@ -61,8 +61,8 @@ fn a_record_behind_a_cut_is_never_taken_for_the_next() {
 }
 
 #[test]
-fn a_record_of_another_history_of_the_same_segment_does_not_follow() {
-    // Two histories that part after record 0: same segment, same versions, same sizes.
+fn record_of_a_diverged_history_breaks_the_chain() {
+    // Two histories that diverge after record 0, with the same segment, versions and sizes.
     let history = |word: &str| {
         let disk = SimDisk::new();
         let (wal, _) = open(&disk);
@@ -81,7 +81,7 @@ fn a_record_of_another_history_of_the_same_segment_does_not_follow() {
 }
 
 #[test]
-fn c071_empty_last_files_are_a_normal_sight() {
+fn empty_trailing_files_are_ignored() {
     for (name, bytes, why) in [
         ("00000000000000000030.log", 0, Some(Ignored::BlankSegment)),
         ("00000000000000000030.log", 4096, Some(Ignored::BlankSegment)),
@@ -111,7 +111,7 @@ fn c071_empty_last_files_are_a_normal_sight() {
 }
 
 #[test]
-fn a_blank_file_alone_keeps_the_place_of_the_log() {
+fn single_blank_segment_preserves_the_next_version() {
     let disk = SimDisk::new();
     disk.put(&segment(500), b"");
     let (wal, report) = open(&disk);
@@ -119,7 +119,7 @@ fn a_blank_file_alone_keeps_the_place_of_the_log() {
 }
 
 #[test]
-fn c073_damage_in_a_closed_segment_refuses_or_is_told_at_first_read() {
+fn damage_in_a_closed_segment_fails_open_or_the_first_read() {
     let log = || {
         let disk = SimDisk::new();
         let (wal, _) = open(&disk);
@@ -133,7 +133,7 @@ fn c073_damage_in_a_closed_segment_refuses_or_is_told_at_first_read() {
         reports[0].bytes as usize
     };
 
-    // cut at a record border, and in the middle of a record
+    // Truncated at a record boundary, and inside a record.
     for back in [128, 1] {
         let (disk, second) = log();
         let end = ends(&disk, &second);
@@ -143,7 +143,7 @@ fn c073_damage_in_a_closed_segment_refuses_or_is_told_at_first_read() {
         assert_eq!((&damage.file, damage.what), (&second, Fault::Truncated), "{refused}");
         assert!(wal::verify(&sim(&disk), dir()).unwrap()[1].state.is_bad());
     }
-    // gone
+    // Deleted.
     let (disk, second) = log();
     wal::Disk::remove(&disk, &second).unwrap();
     let refused = open_with(&disk, small()).unwrap_err();
@@ -151,17 +151,20 @@ fn c073_damage_in_a_closed_segment_refuses_or_is_told_at_first_read() {
         matches!(&refused, WalError::Damaged(d) if d.what == Fault::Missing && d.file == second),
         "{refused}"
     );
-    // a byte in a body: found where it is read
+    // A corrupt body is detected when it is read.
     let (disk, second) = log();
     disk.damage(&second, |bytes| bytes[128 + 64 + 3] ^= 1);
     let (wal, _) = open(&disk);
-    let told = read_all(&wal).unwrap_err();
-    assert!(matches!(&told, WalError::Damaged(d) if d.file == second && d.what == Fault::BodyCrc), "{told}");
+    let is_reported = read_all(&wal).unwrap_err();
+    assert!(
+        matches!(&is_reported, WalError::Damaged(d) if d.file == second && d.what == Fault::BodyCrc),
+        "{is_reported}"
+    );
     assert!(wal::verify(&sim(&disk), dir()).unwrap()[1].state.is_bad());
 }
 
 #[test]
-fn damage_before_intact_records_of_the_last_segment_refuses() {
+fn damage_before_intact_records_of_the_last_segment_fails_open() {
     let (_, bytes) = one_segment(5);
     let second = one_segment(1).1.len();
     for at in [second, second + 20, second + 64] {
@@ -177,7 +180,7 @@ fn damage_before_intact_records_of_the_last_segment_refuses() {
 }
 
 #[test]
-fn a_write_that_was_lost_before_others_is_cut_unless_it_was_durable() {
+fn lost_write_is_a_torn_tail_unless_it_was_durable() {
     let hole = one_segment(1).1.len()..one_segment(2).1.len();
     for synced in [false, true] {
         let disk = SimDisk::new();

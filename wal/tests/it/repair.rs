@@ -1,5 +1,5 @@
-//! Repair: whatever was damaged, the log opens afterwards, holds only records that were intact, in order and without
-//! gaps, and what is not there any more was told and lies beside it.
+//! After the repair of any damage, the log opens and holds only intact records, in order and without gaps. Everything
+//! that was discarded is reported and preserved in `.damaged` files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,8 @@ const NEXT: u64 = 18;
 
 type Files = Vec<(PathBuf, Vec<u8>)>;
 
-/// Records 4..18 in three closed segments and an open one, what was before deleted by retention; with schemas, synced.
+/// Records 4..18 with schemas, synced, in three closed segments and an open one. Retention has deleted the earlier
+/// ones.
 fn log() -> Files {
     let disk = SimDisk::new();
     let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
@@ -42,11 +43,11 @@ fn on_disk(files: &Files) -> SimDisk {
     disk
 }
 
-/// Whether the log opens and reads as it was, and whether looking from outside says the same.
+/// Whether the log is intact. Checks that opening, `verify` and `dump` agree.
 fn is_intact(disk: &SimDisk, case: &str) -> bool {
     let before = disk.files();
     let reports = wal::verify(&sim(disk), dir()).unwrap();
-    let told = reports.iter().any(|report| report.state.is_bad());
+    let is_reported = reports.iter().any(|report| report.state.is_bad());
     let mut dumped = Vec::new();
     for found in wal::dump(&sim(disk), dir(), DumpFilter::default()).unwrap().flatten() {
         assert_eq!(found.record.body, body(found.record.version.0), "{case}");
@@ -58,13 +59,13 @@ fn is_intact(disk: &SimDisk, case: &str) -> bool {
     let read = opened.and_then(|(wal, _)| read_all(&wal));
     if let Ok(records) = &read {
         let versions: Vec<_> = records.iter().map(|record| record.version.0).collect();
-        assert!(told || versions == dumped, "{case}: {versions:?} {dumped:?}");
+        assert!(is_reported || versions == dumped, "{case}: {versions:?} {dumped:?}");
     }
-    assert!(read.is_ok() || told, "{case}: verify does not see {read:?}");
-    !told
+    assert!(read.is_ok() || is_reported, "{case}: verify does not see {read:?}");
+    !is_reported
 }
 
-/// Plans and carries out; checks everything that holds of any repair. Answers the plan.
+/// Plans and executes a repair, checks the invariants of every repair, and returns the plan.
 fn repaired(disk: &SimDisk, held_below: u64, case: &str) -> Repair {
     let before = disk.files();
     let intact = is_intact(disk, case);
@@ -72,7 +73,7 @@ fn repaired(disk: &SimDisk, held_below: u64, case: &str) -> Repair {
     assert_eq!(disk.files(), before, "{case}: planning changes nothing");
     assert_eq!(repair.is_needed(), !intact, "{case}: {repair:?}");
     repair.carry_out(disk).unwrap();
-    // Nothing is lost: each file that is not as it was lies aside as it was.
+    // No data is lost: the original of each changed file is preserved.
     let now: BTreeMap<_, _> = disk.files().into_iter().collect();
     for (path, content) in before.iter().filter(|(path, _)| path.extension().unwrap_or_default() == "log") {
         if now.get(path) != Some(content) {
@@ -90,12 +91,12 @@ fn repaired(disk: &SimDisk, held_below: u64, case: &str) -> Repair {
     assert_eq!(wal.next_version().0, wal.first_version().0 + records.len() as u64, "{case}");
     if !intact {
         assert_eq!((report.first, report.next), (repair.first, repair.next), "{case}: {repair:?}");
-        // What was there before is there now, or told.
-        let told = |v: u64| repair.given_up.iter().any(|part| (part.from.0..part.to.0).contains(&v));
+        // Each original record is either kept or reported.
+        let is_reported = |v: u64| repair.given_up.iter().any(|part| (part.from.0..part.to.0).contains(&v));
         let last = repair.given_up.iter().map(|part| part.to).chain([repair.next]).max().unwrap();
         for version in FIRST..last.0 {
             let held = (repair.first.0..repair.next.0).contains(&version);
-            assert!(held != told(version), "{case}: version {version} of {repair:?}");
+            assert!(held != is_reported(version), "{case}: version {version} of {repair:?}");
         }
     }
     let next = wal.next_version().0;
@@ -107,7 +108,7 @@ fn repaired(disk: &SimDisk, held_below: u64, case: &str) -> Repair {
     repair
 }
 
-/// With nothing in a checkpoint, with half of the log, with all of it.
+/// Checkpoints that cover none, half and all of the log.
 const HELD: [u64; 3] = [0, 10, NEXT];
 
 #[test]
@@ -124,7 +125,7 @@ fn every_byte_of_every_file() {
             *kept.entry((repair.first.0, repair.next.0)).or_insert(0) += 1;
         }
     }
-    // Each record was the first that is lost at some time, and each border the place where the log begins anew.
+    // Each record was the first lost one in some case, and each segment boundary was the new start in some case.
     let ends: Vec<_> = (FIRST..NEXT).filter(|next| kept.contains_key(&(FIRST, *next))).collect();
     assert_eq!(ends, (FIRST..NEXT).collect::<Vec<_>>(), "{kept:?}");
     for begin in [8, 12, 16] {
@@ -158,7 +159,7 @@ fn every_file_missing() {
 }
 
 #[test]
-fn two_damages_at_once() {
+fn two_faults_at_once() {
     use rand::{Rng, SeedableRng};
     let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(2);
     let files = log();
@@ -189,7 +190,7 @@ fn two_damages_at_once() {
 }
 
 #[test]
-fn c073_a_hole_in_the_middle_is_told_before_anything_is_done() {
+fn plan_reports_a_gap_without_changing_files() {
     let files = log();
     let second = segment(8);
     let record_border = |len: usize| len - 64 - body(11).len().next_multiple_of(64);
@@ -199,7 +200,7 @@ fn c073_a_hole_in_the_middle_is_told_before_anything_is_done() {
         ("byte flipped in a body", 0, 4, 11),
         ("missing", 0, 4, 8),
         ("missing", 12, 12, 18),
-        ("missing", 11, 4, 8), // version 11 is needed and gone: the log ends before the hole
+        ("missing", 11, 4, 8), // Version 11 is needed and missing, so the log ends before the gap.
     ] {
         let disk = on_disk(&files);
         match what {
@@ -218,7 +219,7 @@ fn c073_a_hole_in_the_middle_is_told_before_anything_is_done() {
 }
 
 #[test]
-fn what_is_given_up_is_stated_exactly() {
+fn discarded_records_are_reported_exactly() {
     let files = log();
     let disk = on_disk(&files);
     let third = segment(12);
@@ -231,7 +232,7 @@ fn what_is_given_up_is_stated_exactly() {
     };
     disk.damage(&third, |bytes| bytes[usize::try_from(end).unwrap() + 5] ^= 1);
     let repair = plan(&sim(&disk), dir(), Version::default()).unwrap();
-    let told: Vec<_> = repair
+    let is_reported: Vec<_> = repair
         .given_up
         .iter()
         .map(|part| (part.file.clone(), part.aside.clone().unwrap(), part.from.0, part.to.0, part.bytes))
@@ -239,7 +240,7 @@ fn what_is_given_up_is_stated_exactly() {
     let aside = |path: &Path| PathBuf::from(format!("{}.damaged", path.display()));
     let last = segment(16);
     assert_eq!(
-        told,
+        is_reported,
         [
             (third.clone(), aside(&third), 14, 16, len - end),
             (last.clone(), aside(&last), 16, 18, content(&disk, &last).len() as u64)
@@ -268,7 +269,7 @@ fn records_that_a_cut_removed_do_not_come_back() {
     wal.append(Version(6), &[record("another six")], 0).unwrap();
     wal.sync().unwrap();
     drop(wal);
-    // Records 5..10 of the first history lie intact behind the first segment's end, which its successor tells.
+    // Records 5..10 of the first history are intact after the first segment's logical end, which its successor stores.
     for (what, lost) in [("header", 5), ("file", 5)] {
         let disk = on_disk(&disk.files());
         match what {
@@ -287,7 +288,7 @@ fn records_that_a_cut_removed_do_not_come_back() {
 }
 
 #[test]
-fn a_crash_or_an_error_at_any_step_leaves_it_to_do_again() {
+fn interrupted_repair_can_be_repeated() {
     let files = log();
     let ops = [Op::Create, Op::Write, Op::Sync, Op::SyncDir, Op::Rename, Op::Remove, Op::Read, Op::Open];
     let mut failed = 0;
@@ -315,7 +316,7 @@ fn a_crash_or_an_error_at_any_step_leaves_it_to_do_again() {
 }
 
 #[test]
-fn what_is_no_damage_is_refused() {
+fn errors_other_than_damage_are_not_repaired() {
     let disk = on_disk(&log());
     disk.damage(&segment(8), |bytes| (bytes[8], bytes[100]) = (9, 1));
     let refused = plan(&sim(&disk), dir(), Version::default()).unwrap_err();

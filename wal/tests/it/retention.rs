@@ -1,4 +1,4 @@
-//! Deletion of old segments; the rule itself has its table beside the code.
+//! Deletion of old segments. The expiry rule has unit tests in `src/retention.rs`.
 
 use wal::{Retention, Version};
 use wal_sim::SimDisk;
@@ -20,14 +20,14 @@ fn log() -> (SimDisk, wal::Wal) {
 const AT_ONCE: Retention = Retention { period_s: 0, size_kb: 0 };
 
 #[test]
-fn what_goes() {
+fn expired_segments_below_the_limit_are_deleted() {
     for (now_s, below, period_s, size_kb, first) in [
         (1000, 45, -1, 0, 0),
         (1000, 45, 0, 0, 40),
         (350, 45, 100, 0, 20),
         (1000, 45, 100, 0, 40),
         (50, 45, 100, 0, 0),
-        (1000, 29, 0, 0, 20), // only what is wholly below the checkpoint
+        (1000, 29, 0, 0, 20), // only segments entirely below the checkpoint
         (1000, 30, 0, 0, 30),
         (1000, 0, 0, 0, 0),
         (0, 45, -1, 1, 40),
@@ -104,7 +104,7 @@ impl Timed {
         self.wal.roll(self.now_s * S).unwrap();
     }
 
-    /// Retention of everything that is flushed; how many closed segments are left.
+    /// Applies retention to all flushed records, and returns the number of closed segments left.
     fn retain(&mut self, period_s: i64, size_kb: i64) -> usize {
         let below = self.wal.next_version();
         self.retain_below(below, period_s, size_kb)
@@ -145,9 +145,9 @@ fn a_clock_that_is_set_back_deletes_nothing_early_and_keeps_nothing_for_ever() {
     log.flush(); // closed at 400, as it seems
     assert_eq!(log.retain(100, 0), 2);
     log.now_s = 501;
-    // The second one's time is over, and everything before it goes too: nothing waits for the clock to catch up.
+    // The second segment has expired, so the first is deleted too, without waiting for the clock to catch up.
     assert_eq!(log.retain(100, 0), 0);
-    // Set forward, by a year: what is closed then is kept its period from then on.
+    // The clock jumps a year ahead. Segments closed after that are kept for the full period.
     log.now_s += 31_536_000;
     log.flush();
     assert_eq!(log.retain(100, 0), 1);
@@ -162,7 +162,7 @@ fn a_keep_version_holds_segments_that_trim_deletes() {
         log.flush();
     }
     log.now_s += 10_000;
-    // The owner lowers the border to the keep version: segments with versions from there on survive.
+    // The owner lowers the limit to the keep version, so segments with versions from there on survive.
     for (keep, left) in [(0, 4), (9, 4), (10, 3), (19, 3), (25, 2), (40, 0)] {
         let mut log = Timed::new();
         for _ in 0..4 {
@@ -177,7 +177,7 @@ fn a_keep_version_holds_segments_that_trim_deletes() {
 }
 
 #[test]
-fn c089_disk_use_obeys_the_settings_while_a_reader_lags_and_is_told_of_the_gap() {
+fn lagging_reader_does_not_block_retention_and_learns_of_the_gap() {
     let mut log = Timed::new();
     log.flush();
     let mut lagging = log.wal.reader(Version(0));
@@ -192,7 +192,7 @@ fn c089_disk_use_obeys_the_settings_while_a_reader_lags_and_is_told_of_the_gap()
         let on_disk: usize = log.disk.files().iter().map(|(_, content)| content.len()).sum();
         assert!(on_disk < 24 << 10, "{on_disk}");
     }
-    // It finishes the segment that it stands in, and then hears where the log goes on.
+    // The reader finishes its segment, and then gets an error with the new first version.
     let mut read = 1;
     let gap = loop {
         match lagging.next() {
@@ -206,7 +206,7 @@ fn c089_disk_use_obeys_the_settings_while_a_reader_lags_and_is_told_of_the_gap()
 }
 
 #[test]
-fn an_idle_log_asks_for_no_upkeep_until_its_time_is_over() {
+fn idle_log_needs_no_upkeep_until_a_segment_expires() {
     let mut log = Timed::new();
     let needs = |log: &Timed, below, period_s| {
         log.wal.needs_upkeep(log.now_s * S, Version(below), Retention { period_s, size_kb: 0 })
@@ -224,7 +224,7 @@ fn an_idle_log_asks_for_no_upkeep_until_its_time_is_over() {
     log.retain(60, 0);
     assert!(!needs(&log, 10, 60));
     append(&log.wal, 10, 11);
-    // Seen to be idle, made durable, let go of.
+    // The log is found idle, synced, and its handle released.
     for _ in 0..3 {
         assert!(needs(&log, 10, 60));
         log.wal.rest().unwrap();
@@ -265,7 +265,7 @@ fn retention_makes_room_on_a_full_disk() {
 }
 
 #[test]
-fn a_first_segment_that_vanished_is_noticed() {
+fn missing_first_segment_is_detected() {
     for deleted in [0, 2] {
         let mut log = Timed::new();
         for _ in 0..4 {

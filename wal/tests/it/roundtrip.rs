@@ -1,4 +1,4 @@
-//! What is appended is read back, whichever way one reads.
+//! Appended records are read back unchanged by every way of reading.
 
 use wal::{Kind, LastRecord, NewRecord, SchemaKey, StdDisk, Version, Wal, WalError};
 use wal_sim::SimDisk;
@@ -20,7 +20,7 @@ fn the_first_append_chooses_the_version() {
 }
 
 #[test]
-fn all_fields_come_back() {
+fn all_fields_round_trip() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     let records: Vec<_> = Kind::ALL
@@ -66,7 +66,7 @@ fn bodies_of_any_size() {
 }
 
 #[test]
-fn any_version_can_be_sought_across_segments() {
+fn seek_finds_every_version_across_segments() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 10, 200);
@@ -87,7 +87,7 @@ fn any_version_can_be_sought_across_segments() {
 }
 
 #[test]
-fn a_reader_at_the_end_goes_on_when_more_comes() {
+fn reader_at_the_end_resumes_after_an_append() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     let mut reader = wal.reader(Version(0));
@@ -102,7 +102,7 @@ fn a_reader_at_the_end_goes_on_when_more_comes() {
 }
 
 #[test]
-fn times_never_fall_and_can_be_looked_up() {
+fn times_never_decrease_and_can_be_looked_up() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     let at = |time_ns| NewRecord { time_ns, ..record("x") };
@@ -146,14 +146,14 @@ fn a_schema_is_written_once_per_segment_and_found_from_each_record() {
     drop(wal);
     let (wal, _) = open(&disk);
     check(&wal);
-    // A log that was opened knows what its last segment has.
+    // After reopening, the log knows which schemas its last segment has.
     let before = wal.size().bytes;
     wal.append(Version(5), &[with_schema(record("f"), 7, 2)], 0).unwrap();
     assert_eq!(wal.size().bytes - before, plain);
 }
 
 #[test]
-fn cut_forgets_what_was_there() {
+fn cut_removes_later_records() {
     for cut in 0..60 {
         let disk = SimDisk::new();
         let (wal, _) = open(&disk);
@@ -184,7 +184,7 @@ fn cut_forgets_what_was_there() {
 }
 
 #[test]
-fn reset_starts_elsewhere() {
+fn reset_continues_at_any_version() {
     for next in [0, 10, 59, 60, 61, 1000] {
         let disk = SimDisk::new();
         let (wal, _) = open(&disk);
@@ -204,7 +204,7 @@ fn reset_starts_elsewhere() {
 }
 
 #[test]
-fn identity_knows_also_the_record_before_the_first() {
+fn identity_includes_the_record_before_the_first() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 0, 60);

@@ -1,4 +1,4 @@
-//! Looking from outside changes nothing and finds everything.
+//! `verify` and `dump` find all damage and change nothing.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use wal::DumpFilter;
 use crate::common::*;
 
 #[test]
-fn an_intact_log_beside_its_writer() {
+fn open_log_verifies_as_intact() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 0, 60);
@@ -33,7 +33,7 @@ fn an_intact_log_beside_its_writer() {
 }
 
 #[test]
-fn a_dumped_record_knows_its_schemas() {
+fn dumped_record_resolves_its_schemas() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     wal.append(Version(0), &[with_schema(record("a"), 1, 1)], 0).unwrap();
@@ -43,7 +43,7 @@ fn a_dumped_record_knows_its_schemas() {
 }
 
 #[test]
-fn what_a_crash_leaves_is_no_damage_but_told() {
+fn crash_leftovers_are_reported_but_are_not_damage() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 0, 20);
@@ -67,7 +67,7 @@ fn what_a_crash_leaves_is_no_damage_but_told() {
 }
 
 #[test]
-fn dump_goes_on_behind_damage() {
+fn dump_continues_after_damage() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 0, 60);
@@ -82,7 +82,7 @@ fn dump_goes_on_behind_damage() {
 }
 
 #[test]
-fn a_dump_takes_versions_kinds_and_times() {
+fn dump_filters_by_version_kind_and_time() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     for version in 0..60 {
@@ -112,7 +112,7 @@ fn a_dump_takes_versions_kinds_and_times() {
 }
 
 #[test]
-fn a_dump_tells_of_missing_segments() {
+fn dump_reports_missing_segments() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 0, 60);
