@@ -50,19 +50,30 @@ fn bodies_of_any_size() {
     let temp = tempfile::tempdir().unwrap();
     let (wal, _) = Wal::open(std::sync::Arc::new(StdDisk), temp.path(), small(), 0).unwrap();
     let sizes = [0, 1, 63, 64, 65, 4095, 4096, 4097, 100_000, 1 << 20];
-    for (version, size) in (0..).zip(sizes) {
-        let made: Vec<u8> = (0..size).map(|i| (i * 7 + version as usize) as u8).collect();
-        wal.append(Version(version), &[record(made)], 0).unwrap();
+    // Each size is appended alone and then in one batch. The pattern differs between records and has a prime period.
+    let pattern =
+        |(version, size): (usize, &usize)| (0..*size).map(|at| ((at + 7 * version) % 251) as u8).collect();
+    let bodies: Vec<Vec<u8>> = sizes.iter().chain(&sizes).enumerate().map(pattern).collect();
+    let records: Vec<_> = bodies.iter().cloned().map(record).collect();
+    let (singles, batch) = records.split_at(sizes.len());
+    for batch in singles.chunks(1).chain([batch]) {
+        wal.append(wal.next_version(), batch, 0).unwrap();
     }
-    let batch: Vec<_> = sizes.iter().map(|size| record(vec![7; *size])).collect();
-    wal.append(wal.next_version(), &batch, 0).unwrap();
     wal.sync().unwrap();
-    for (at, record) in read_all(&wal).unwrap().iter().enumerate() {
-        assert_eq!(record.body.len(), sizes[at % sizes.len()]);
-    }
+    let assert_bodies = |wal: &Wal| {
+        let found = read_all(wal).unwrap();
+        assert_eq!(found.len(), bodies.len());
+        for (version, (record, body)) in (0..).zip(found.iter().zip(&bodies)) {
+            assert_eq!(record.version, Version(version));
+            assert!(record.body == *body, "version {version} with {} bytes differs", body.len());
+        }
+    };
+    assert_bodies(&wal);
+
     drop(wal);
     let (wal, report) = Wal::open(std::sync::Arc::new(StdDisk), temp.path(), small(), 0).unwrap();
-    assert_eq!((report.torn, wal.next_version()), (None, Version(2 * sizes.len() as u64)));
+    assert_eq!((report.torn, wal.next_version()), (None, Version(bodies.len() as u64)));
+    assert_bodies(&wal);
 }
 
 #[test]
