@@ -50,7 +50,7 @@ impl Block {
 #[derive(Debug)]
 pub(crate) enum CursorError {
     Io(io::Error),
-    Bad(Fault),
+    Invalid(Fault),
 }
 
 impl From<io::Error> for CursorError {

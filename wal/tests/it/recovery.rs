@@ -155,10 +155,10 @@ fn damage_in_a_closed_segment_fails_open_or_the_first_read() {
     let (disk, second) = log();
     disk.damage(&second, |bytes| bytes[128 + 64 + 3] ^= 1);
     let (wal, _) = open(&disk);
-    let is_reported = read_all(&wal).unwrap_err();
+    let error = read_all(&wal).unwrap_err();
     assert!(
-        matches!(&is_reported, WalError::Damaged(d) if d.file == second && d.what == Fault::BodyCrc),
-        "{is_reported}"
+        matches!(&error, WalError::Damaged(d) if d.file == second && d.what == Fault::BodyCrc),
+        "{error}"
     );
     assert!(wal::verify(&sim(&disk), dir()).unwrap()[1].state.is_bad());
 }

@@ -232,7 +232,7 @@ fn discarded_records_are_reported_exactly() {
     };
     disk.damage(&third, |bytes| bytes[usize::try_from(end).unwrap() + 5] ^= 1);
     let repair = plan(&sim(&disk), dir(), Version::default()).unwrap();
-    let is_reported: Vec<_> = repair
+    let discarded: Vec<_> = repair
         .given_up
         .iter()
         .map(|part| (part.file.clone(), part.aside.clone().unwrap(), part.from.0, part.to.0, part.bytes))
@@ -240,7 +240,7 @@ fn discarded_records_are_reported_exactly() {
     let aside = |path: &Path| PathBuf::from(format!("{}.damaged", path.display()));
     let last = segment(16);
     assert_eq!(
-        is_reported,
+        discarded,
         [
             (third.clone(), aside(&third), 14, 16, len - end),
             (last.clone(), aside(&last), 16, 18, content(&disk, &last).len() as u64)
