@@ -13,6 +13,9 @@ use crate::{LastRecord, Version};
 /// A disk writes a sector of this size atomically.
 const SECTOR: usize = 512;
 
+/// The largest read of a check for zeros.
+const ZERO_CHECK_BYTES: usize = 64 << 10;
+
 /// The result of scanning a segment up to its end or its first invalid block.
 pub(crate) struct Scan {
     pub(crate) end: End,
@@ -192,7 +195,7 @@ pub(crate) fn is_blank(file: &dyn DiskFile) -> std::io::Result<bool> {
 }
 
 fn is_zero(file: &dyn DiskFile, mut at: u64, to: u64) -> std::io::Result<bool> {
-    let mut buf = vec![0; 64 << 10];
+    let mut buf = vec![0; usize::try_from(to.saturating_sub(at)).unwrap_or(usize::MAX).min(ZERO_CHECK_BYTES)];
     while at < to {
         let part = usize::try_from(to - at).unwrap_or(usize::MAX).min(buf.len());
         file.read_at(&mut buf[..part], at)?;

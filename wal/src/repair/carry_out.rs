@@ -79,7 +79,7 @@ impl Repair {
     fn copy(&self, disk: &dyn Disk, source: &dyn DiskFile, len: u64, to: &Path) -> Result<()> {
         let temp = temp_path(to);
         let copied = disk.create(&temp).and_then(|file| {
-            let mut buf = vec![0; COPY_BYTES];
+            let mut buf = vec![0; usize::try_from(len).unwrap_or(COPY_BYTES).min(COPY_BYTES)];
             let mut at = 0;
             while at < len {
                 let part = usize::try_from(len - at).unwrap_or(COPY_BYTES).min(COPY_BYTES);
