@@ -1,14 +1,21 @@
-//! Tidemark, the binary's parts: the command line, the server that it starts, the demo and the benchmarks.
+//! The wiring of the `tidemark` binary: arguments, configuration, listeners and shutdown.
 //!
-//! It is *not* for: what a database is or does. That lies in the crates below, which this wires together.
+//! It holds no database logic, and every command but `serve` is implemented in a crate under `tools/`. Each layer imports
+//! only those below it:
+//!
+//! 1. `cli`: the list of commands, and their runtime and exit status.
+//! 2. `server`: what `tidemark serve` starts.
+//! 3. `log_filter`: the `log` setting.
 
-// Statements run other statements, so proving that their futures are `Send` goes deeper than the default limit.
-#![recursion_limit = "256"]
-
-pub mod bench;
-mod child;
 pub mod cli;
-pub mod demo;
 mod log_filter;
-pub mod server;
-mod text_reader;
+mod server;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+        assert_eq!(layers::module_violations(env!("CARGO_MANIFEST_DIR"), "server").unwrap(), [""; 0]);
+    }
+}

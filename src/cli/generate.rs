@@ -7,9 +7,7 @@ use clap::{Args, Command};
 use clap_complete::Shell;
 use clap_mangen::Man;
 use model::Result;
-
-use super::common::output_failed;
-use crate::child::io_error;
+use tool_common::{io_error, output_failed};
 
 /// `tidemark completions`.
 #[derive(Debug, Args)]

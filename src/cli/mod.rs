@@ -1,49 +1,24 @@
 //! The command line: what each command takes, and how it ends.
 //!
-//! Results go to stdout, everything else to stderr. Exit status 0 is success, 1 a failed job, 2 wrong use.
+//! Results go to stdout, everything else to stderr. Exit status 0 is success, 1 a failed job, 2 a usage error.
 
-mod backup;
-mod chain;
-pub(crate) mod common;
-pub(crate) mod connect;
-mod export;
-mod export_schema;
 mod generate;
-mod import;
-mod integration;
-mod output;
-mod print;
-mod replicas;
-mod replicate;
-mod serve_args;
-mod sql;
-mod subscribe;
-mod text_file;
-mod verify;
-mod wal;
+mod logging;
 
 use std::process::ExitCode;
 
 use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
 use model::Error;
+use tool_admin::{BackupArgs, ChainArgs, IntegrationArgs};
+use tool_bench::BenchArgs;
+use tool_common::{CommandFuture, connect, is_broken_pipe, print_error};
+use tool_demo::DemoArgs;
+use tool_offline::{RestoreArgs, VerifyArgs, WalArgs};
+use tool_shell::{SqlArgs, SubscribeArgs};
+use tool_transfer::{ExportArgs, ImportArgs, ReplicateArgs};
 
-use crate::server::{descriptors, serve};
-
-pub use self::backup::{BackupArgs, RestoreArgs};
-pub use chain::ChainArgs;
-pub use connect::{ConnectArgs, TlsArgs};
-pub use export::ExportArgs;
-pub use import::ImportArgs;
-pub use integration::IntegrationArgs;
-pub use output::Format;
-pub use replicate::ReplicateArgs;
-pub use serve_args::{
-    BenchArgs, BenchCommand, CreateMode, DemoArgs, ServeArgs, TopicKindArg, WriteMode, WriteOrder,
-};
-pub use sql::SqlArgs;
-pub use subscribe::SubscribeArgs;
-pub use verify::VerifyArgs;
-pub use wal::WalArgs;
+use self::logging::log_to_stderr;
+use crate::server::{ServeArgs, descriptors, serve};
 
 /// A time-series database whose write-ahead log is also its message queue.
 #[derive(Debug, Parser)]
@@ -134,21 +109,21 @@ pub fn main() -> ExitCode {
     let cli = match Cli::try_parse().and_then(Cli::checked) {
         Ok(cli) => cli,
         Err(error) => {
-            // Wrong use is 2, help is 0; if that cannot be printed there is nobody to tell.
+            // A usage error exits with 2, and help with 0. A failure to print cannot be reported.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };
     match cli.command {
-        // Says by itself what it logs.
+        // Its log filter is a setting.
         Command::Serve(_) => {}
-        // Kills servers on purpose: that their clients notice is no news.
-        Command::Demo(_) => common::log_to_stderr(if cli.verbose { "info" } else { "error" }),
-        // These tell it by themselves.
+        // It kills servers on purpose, so warnings from their clients are expected.
+        Command::Demo(_) => log_to_stderr(if cli.verbose { "info" } else { "error" }),
+        // These report lost connections and offline vgroups themselves.
         Command::Subscribe(_) | Command::Sql(_) if !cli.verbose => {
-            common::log_to_stderr("warn,client::offline=off,client::connection=off");
+            log_to_stderr("warn,client::offline=off,client::connection=off");
         }
-        _ => common::log_to_stderr(if cli.verbose { "info" } else { "warn" }),
+        _ => log_to_stderr(if cli.verbose { "info" } else { "warn" }),
     }
     if matches!(cli.command, Command::Backup(_)) {
         lower_priority();
@@ -156,9 +131,9 @@ pub fn main() -> ExitCode {
     descriptors::raise_limit();
     match run(cli.command) {
         Ok(code) => code,
-        Err(error) if common::is_broken_pipe(&error) => ExitCode::SUCCESS,
+        Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            common::print_error(&error, cli.verbose);
+            print_error(&error, cli.verbose);
             ExitCode::FAILURE
         }
     }
@@ -175,21 +150,21 @@ fn run(command: Command) -> model::Result<ExitCode> {
     match command {
         Command::Serve(args) => {
             let config = serve::prepare(&args)?;
-            block_on(serve::run(args, config)).map(|()| ExitCode::SUCCESS)
+            block_on(Box::pin(async { serve::run(args, config).await.map(|()| ExitCode::SUCCESS) }))
         }
-        Command::Sql(args) => block_on(sql::run(args)),
-        Command::Subscribe(args) => block_on(subscribe::run(args)),
-        Command::Replicate(args) => block_on(replicate::run(args)).map(|()| ExitCode::SUCCESS),
-        Command::Import(args) => block_on(import::run(args)).map(|()| ExitCode::SUCCESS),
-        Command::Export(args) => block_on(export::run(args)).map(|()| ExitCode::SUCCESS),
-        Command::Backup(args) => block_on(backup::run(args)),
-        Command::Restore(args) => block_on(backup::restore(args)),
-        Command::Integration(args) => block_on(integration::run(args)),
-        Command::Chain(args) => block_on(chain::run(args)),
-        Command::Demo(args) => block_on(crate::demo::run(args)).map(|()| ExitCode::SUCCESS),
-        Command::Bench(args) => block_on(crate::bench::run(args)).map(|()| ExitCode::SUCCESS),
-        Command::Wal(args) => wal::run(&args),
-        Command::Verify(args) => verify::run(&args),
+        Command::Sql(args) => block_on(tool_shell::sql(args)),
+        Command::Subscribe(args) => block_on(tool_shell::subscribe(args)),
+        Command::Replicate(args) => block_on(tool_transfer::replicate(args)),
+        Command::Import(args) => block_on(tool_transfer::import(args)),
+        Command::Export(args) => block_on(tool_transfer::export(args)),
+        Command::Backup(args) => block_on(tool_admin::backup(args)),
+        Command::Restore(args) => block_on(tool_offline::restore(args)),
+        Command::Integration(args) => block_on(tool_admin::integration(args)),
+        Command::Chain(args) => block_on(tool_admin::chain(args)),
+        Command::Demo(args) => block_on(tool_demo::demo(args)),
+        Command::Bench(args) => block_on(tool_bench::bench(args)),
+        Command::Wal(args) => tool_offline::wal(&args),
+        Command::Verify(args) => tool_offline::verify(&args),
         Command::Completions(args) => {
             generate::print_completions(&args, Cli::command()).map(|()| ExitCode::SUCCESS)
         }
@@ -198,7 +173,7 @@ fn run(command: Command) -> model::Result<ExitCode> {
 }
 
 /// Runs a command on a new runtime, and then ends its sessions.
-fn block_on<T>(command: impl Future<Output = model::Result<T>>) -> model::Result<T> {
+fn block_on(command: CommandFuture) -> model::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .max_blocking_threads(descriptors::blocking_threads())
         .enable_all()

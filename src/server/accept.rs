@@ -2,16 +2,38 @@
 
 use std::borrow::Borrow;
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures::Stream;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use model::{Code, Error, Result};
 use tokio::net::{TcpListener, TcpStream};
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// A bound port.
+pub(super) struct Listener {
+    pub address: SocketAddr,
+    pub socket: TcpListener,
+}
+
+impl Listener {
+    pub async fn bind(setting: &str, address: SocketAddr) -> Result<Self> {
+        let socket = TcpListener::bind(address).await.map_err(|e| {
+            Error::text(Code::Io, format!("cannot listen: {setting}={address} cause={e}"))
+                .hint(format!("stop the process that uses this address, or choose another with --{setting}"))
+                .caused_by(e)
+        })?;
+        Ok(Self { address: socket.local_addr().map_err(Error::internal)?, socket })
+    }
+}
+
 /// The connections of `listener`. It yields no errors, which tonic would retry without a pause.
-pub(super) fn incoming(listener: impl Borrow<TcpListener>) -> impl Stream<Item = TcpStream> {
+pub(super) fn incoming<'a>(
+    listener: impl Borrow<TcpListener> + Send + Sync + 'a,
+) -> BoxStream<'a, TcpStream> {
     futures::stream::unfold(listener, |listener| async {
         let (socket, _) = with_backoff(|| listener.borrow().accept(), tokio::time::sleep).await;
         // Without this, small answers wait for acknowledgements.
@@ -20,6 +42,7 @@ pub(super) fn incoming(listener: impl Borrow<TcpListener>) -> impl Stream<Item =
         }
         Some((socket, listener))
     })
+    .boxed()
 }
 
 async fn with_backoff<T, A, S>(mut accept: impl FnMut() -> A, mut sleep: impl FnMut(Duration) -> S) -> T

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use client::ConnectOptions;
-use engine::cluster::{ClusterOptions, ClusterSecret, Dialer};
 use model::{Code, Error, Result};
+use node::cluster::{ClusterOptions, ClusterSecret, Dialer};
 
 use super::config::{Config, read_file};
 

@@ -6,9 +6,9 @@
 use std::io::{self, BufRead as _, Write as _};
 use std::time::Duration;
 
-use engine::SystemClock;
 use mnode::Mnode;
 use model::{Error, Result};
+use routing::SystemClock;
 use tokio::sync::mpsc;
 
 /// Lines that may wait.

@@ -4,33 +4,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::Engine;
-use engine::cluster::{ClusterSecret, Discovery, PeerGuard, PeerService};
 use futures::FutureExt as _;
 use model::{Code, Error, Result};
-use tokio::net::TcpListener;
+use node::cluster::{ClusterSecret, Discovery, PeerGuard, PeerService};
+use services::Services;
 
-use super::config::Config;
+use super::accept::Listener;
+use super::config::{Config, is_loopback};
 use super::mqtt::MqttListeners;
 use super::tls::Tls;
-use super::{accept, descriptors, rpc};
-
-/// A bound port.
-pub(super) struct Listener {
-    pub address: SocketAddr,
-    pub socket: TcpListener,
-}
-
-impl Listener {
-    pub async fn bind(setting: &str, address: SocketAddr) -> Result<Self> {
-        let socket = TcpListener::bind(address).await.map_err(|e| {
-            Error::text(Code::Io, format!("cannot listen: {setting}={address} cause={e}"))
-                .hint(format!("stop the process that uses this address, or choose another with --{setting}"))
-                .caused_by(e)
-        })?;
-        Ok(Self { address: socket.local_addr().map_err(Error::internal)?, socket })
-    }
-}
+use super::{accept, descriptors};
 
 /// The ports, before the engine exists.
 pub(super) struct Listeners {
@@ -67,21 +50,23 @@ impl Listeners {
     /// Listens briefly for a cluster that expects one of its nodes here, and returns the address of the peer that called.
     pub async fn discover(&self, secret: ClusterSecret) -> Result<Option<String>> {
         let tls = self.tls.as_ref().map(|tls| tls.grpc.clone());
-        rpc::discover(Discovery::new(secret), tls, accept::incoming(&self.grpc.socket)).await
+        grpc::discover(Discovery::new(secret), tls, accept::incoming(&self.grpc.socket)).await
     }
 
     /// The future serves until the engine has shut down or a listener fails.
     pub fn serve(
         self,
-        engine: Arc<Engine>,
+        services: Arc<Services>,
         peers: Option<(PeerService, PeerGuard)>,
     ) -> impl Future<Output = Result<()>> {
-        let mqtt = self.mqtt.start(&engine).map(Ok);
+        let mqtt = self.mqtt.start(&services).map(Ok);
         let (grpc_tls, http_tls) = self.tls.map(|tls| (tls.grpc, tls.http)).unzip();
-        let grpc = rpc::serve(Arc::clone(&engine), peers, grpc_tls, accept::incoming(self.grpc.socket));
+        let flight = gateway::flight_routes(Arc::clone(&services.engine));
+        let grpc =
+            grpc::serve(Arc::clone(&services), flight, peers, grpc_tls, accept::incoming(self.grpc.socket));
         let http = async move {
             if let Some(listener) = self.http {
-                gateway::serve(engine, self.settings, http_tls, accept::incoming(listener.socket)).await;
+                gateway::serve(services, self.settings, http_tls, accept::incoming(listener.socket)).await;
             }
             Ok(())
         };
@@ -141,8 +126,4 @@ fn http_settings(config: &Config) -> gateway::Settings {
         is_loopback: config.http.value.is_some_and(is_loopback),
         public_metrics: config.public_metrics.value,
     }
-}
-
-pub(super) fn is_loopback(address: SocketAddr) -> bool {
-    address.ip().to_canonical().is_loopback()
 }

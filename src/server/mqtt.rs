@@ -3,15 +3,15 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use engine::Engine;
 use futures::future::join_all;
 use gateway::{MqttServer, MqttSettings};
 use model::Result;
+use services::Services;
 use tokio_rustls::TlsAcceptor;
 
+use super::accept::Listener;
 use super::config::MqttConfig;
 use super::descriptors;
-use super::listeners::Listener;
 use super::tls::Tls;
 
 /// The MQTT ports, before the engine exists.
@@ -42,19 +42,22 @@ impl MqttListeners {
 
     /// Registers the listeners with the relay. The future serves until the engine has shut down, and then waits for the
     /// last commits of group members and for the relay.
-    pub fn start(self, engine: &Arc<Engine>) -> impl Future<Output = ()> + use<> {
-        self.addresses().into_iter().flatten().for_each(|address| engine.mqtt_relay().add_listener(address));
+    pub fn start(self, services: &Arc<Services>) -> impl Future<Output = ()> + use<> {
+        self.addresses()
+            .into_iter()
+            .flatten()
+            .for_each(|address| services.mqtt.relay().add_listener(address));
         let Self { plain, tls, settings } = self;
         let tls = tls.map(|(listener, acceptor)| (listener, Some(acceptor)));
         let listeners = Vec::from_iter(plain.map(|listener| (listener, None)).into_iter().chain(tls));
-        let engine = Arc::clone(engine);
+        let services = Arc::clone(services);
         let server = (!listeners.is_empty())
-            .then(|| MqttServer::new(Arc::clone(&engine), within_file_limit(settings)));
+            .then(|| MqttServer::new(Arc::clone(&services), within_file_limit(settings)));
         async move {
             let Some(server) = server else { return };
             let serve = |(listener, tls): (Listener, _)| server.clone().serve(listener.socket, tls);
             join_all(listeners.into_iter().map(serve)).await;
-            tokio::join!(engine.mqtt_groups().members_left(), engine.mqtt_relay().flush());
+            tokio::join!(services.mqtt.groups().members_left(), services.mqtt.relay().flush());
         }
     }
 }

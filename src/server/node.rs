@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use engine::Components;
-use engine::cluster::ClusterNode;
-use engine::local::LocalNode;
 use mnode::Mnode;
 use model::Result;
+use node::cluster::ClusterNode;
+use node::local::LocalNode;
+use routing::Components;
 
 #[derive(Debug)]
 pub(super) enum Node {

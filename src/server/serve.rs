@@ -5,17 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Limits;
-use engine::SystemClock;
 use model::{Code, Error, Result};
 use query::engine::EngineSettings;
+use routing::SystemClock;
 use tokio::signal::unix::{SignalKind, signal};
+use tool_common::stdout_abandoned;
 use tracing_subscriber::EnvFilter;
 
-use super::Server;
+use super::args::ServeArgs;
 use super::config::{Config, Layer, Origin, Roles};
 use super::held_clock::HeldClock;
-use crate::cli::ServeArgs;
-use crate::cli::common::stdout_abandoned;
+use super::running::Server;
 
 /// Loads the settings, and applies those that must precede the process's second thread.
 pub(crate) fn prepare(args: &ServeArgs) -> Result<Config> {
@@ -28,7 +28,7 @@ pub(crate) fn prepare(args: &ServeArgs) -> Result<Config> {
 ///
 /// # Errors
 /// Why it could not start, or not stop cleanly.
-pub async fn run(args: ServeArgs, config: Config) -> Result<()> {
+pub(crate) async fn run(args: ServeArgs, config: Config) -> Result<()> {
     let filter = crate::log_filter::parse(&config.log.value)?;
     let mut stdout = io::stdout();
     if args.print_config {
@@ -59,7 +59,7 @@ pub async fn run(args: ServeArgs, config: Config) -> Result<()> {
     };
     let clock = Arc::new(if args.held_clock { SystemClock::held() } else { SystemClock::default() });
     let mut held = if args.held_clock { Some(HeldClock::listen()?) } else { None };
-    engine::local::permissions::restrict_new_files();
+    node::local::permissions::restrict_new_files();
     let mut server = tokio::select! {
         server = Server::start(&config, secret.clone(), &limits, clock) => server?,
         // Joining can take half a minute, and may be interrupted at any point.

@@ -5,9 +5,9 @@ use std::str::FromStr;
 
 use model::{Code, Error, Place, Result};
 use serde::Deserialize;
+use tool_common::text_reader::TextReader;
 
 use super::Role;
-use crate::text_reader::TextReader;
 
 /// Longest configuration file.
 const FILE_BYTES_MAX: usize = 1 << 20;

@@ -369,6 +369,10 @@ fn print<T>(
     writeln!(f, "{name} = {}  # {}", to_toml(&setting.value), setting.origin)
 }
 
+pub(super) fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,7 +7,7 @@ use gateway::MqttSettings;
 use model::{Code, Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::{Config, Roles, non_empty, optional_address};
+use super::{Config, Roles, is_loopback, non_empty, optional_address};
 
 /// The keys of the table that [`MqttSettings`] does not have.
 #[derive(Debug, Serialize, Deserialize)]
@@ -72,7 +72,7 @@ impl MqttConfig {
                 "set the address on a dnode, and add --mqtt off --mqtt-tls off here",
             );
         }
-        let exposed = self.addresses().find(|address| !crate::server::listeners::is_loopback(*address));
+        let exposed = self.addresses().find(|address| !is_loopback(*address));
         match exposed.filter(|_| self.settings.anonymous && !config.insecure.value) {
             Some(address) => invalid(
                 &format!("executor.mqtt.anonymous is set, and {address} is not a loopback address"),

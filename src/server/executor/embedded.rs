@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use client::{Consumer, ConsumerConfig};
-use engine::{Engine, IntegrationLimits, Session};
+use engine::{IntegrationLimits, Session};
 use executor::{Executor, Host, Settings};
 use model::Result;
 use model::executor::{Event, Orders, Report};
 use model::rules::{Reply, Request};
+use services::Services;
 
 /// The dnode id makes the default service id unique in the cluster, and stable for a data directory.
-pub(in crate::server) fn start(engine: &Arc<Engine>, settings: &Settings) -> Result<Executor> {
+pub(in crate::server) fn start(services: &Arc<Services>, settings: &Settings) -> Result<Executor> {
+    let engine = &services.engine;
     let settings = super::with_service_id(settings, &format!("dnode{}", engine.cluster().id().0));
     Executor::start(
-        Arc::new(EngineHost { engine: Arc::clone(engine), session: engine.executor_session() }),
+        Arc::new(EngineHost { services: Arc::clone(services), session: engine.executor_session() }),
         settings,
     )
 }
@@ -34,26 +36,29 @@ pub(in crate::server) fn limits(settings: &Settings) -> IntegrationLimits {
 
 #[derive(Debug)]
 struct EngineHost {
-    engine: Arc<Engine>,
+    services: Arc<Services>,
     session: Session,
 }
 
 #[async_trait]
 impl Host for EngineHost {
     async fn sync(&self, report: Report) -> Result<Orders> {
-        let process = self.engine.executor_process();
-        self.engine.executor_sync(&self.session, Report { process, ..report }).await
+        let process = self.services.integrations.executor_process();
+        self.services.integrations.executor_sync(&self.session, Report { process, ..report }).await
     }
 
     async fn record(&self, events: Vec<Event>) -> Result<()> {
-        self.engine.record_events(&self.session, events).await
+        self.services.integrations.record_events(&self.session, events).await
     }
 
     async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
-        self.engine.rule_calls(&self.session, requests).await
+        self.services.rules.rule_calls(&self.session, requests).await
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
-        Consumer::with_service(Arc::new(self.engine.subscriptions(self.session.clone(), None)), config)
+        Consumer::with_service(
+            Arc::new(self.services.engine.subscriptions(self.session.clone(), None)),
+            config,
+        )
     }
 }

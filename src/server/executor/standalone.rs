@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use client::{ConnectOptions, Connection, Consumer, ConsumerConfig};
-use engine::cluster::ClusterSecret;
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
+use grpc::{decode_body, encode_body};
 use model::executor::{EXECUTOR_USER, Event, Orders, Report};
 use model::rules::{Reply, Request};
 use model::{Code, Error, Result};
+use node::cluster::ClusterSecret;
 use rand::Rng as _;
 use tokio::sync::Notify;
+use tool_common::Signals;
 
-use crate::cli::common::Signals;
 use crate::server::cluster::peer_ca;
 use crate::server::config::Config;
 use crate::server::listeners::MetricsListener;
-use crate::server::rpc::executor::{decode, encode};
 
 const CONNECT_PAUSE: Duration = Duration::from_secs(1);
 /// After a failed logout, the session ends at the server's idle timeout.
@@ -110,17 +110,17 @@ struct RemoteHost {
 #[async_trait]
 impl Host for RemoteHost {
     async fn sync(&self, report: Report) -> Result<Orders> {
-        let orders = decode(&self.connection.executor_sync(encode(&report)?).await?)?;
+        let orders = decode_body(&self.connection.executor_sync(encode_body(&report)?).await?)?;
         self.synced.notify_one();
         Ok(orders)
     }
 
     async fn record(&self, events: Vec<Event>) -> Result<()> {
-        self.connection.record_events(encode(&events)?).await
+        self.connection.record_events(encode_body(&events)?).await
     }
 
     async fn call(&self, requests: Vec<Request>) -> Result<Vec<Result<Reply>>> {
-        decode(&self.connection.call_rules(encode(&requests)?).await?)
+        decode_body(&self.connection.call_rules(encode_body(&requests)?).await?)
     }
 
     fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {

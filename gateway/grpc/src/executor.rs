@@ -1,0 +1,73 @@
+//! The `Executor` service, which executors in other processes call.
+
+use std::sync::Arc;
+
+use engine::Engine;
+use model::executor::{Process, Report};
+use model::{Code, Error, Result};
+use proto::executor::{Body, executor_server};
+use proto::status::to_status;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use services::Services;
+use tonic::{Request, Status};
+
+use crate::call::{Reply, reply, session};
+use crate::failover::refuse_if_stopping;
+
+#[derive(Debug)]
+pub(super) struct ExecutorService(pub Arc<Services>);
+
+#[tonic::async_trait]
+impl executor_server::Executor for ExecutorService {
+    async fn sync(&self, request: Request<Body>) -> Reply<Body> {
+        let session = session(&self.0.engine, &request)?;
+        let address = request.remote_addr().map(|peer| peer.ip().to_string()).unwrap_or_default();
+        let synced = async {
+            let report = Report {
+                process: Process { address, roles: "executor".into() },
+                ..decode_body(request.get_ref())?
+            };
+            encode_body(&self.0.integrations.executor_sync(&session, report).await?)
+        };
+        reply(synced.await)
+    }
+
+    async fn record(&self, request: Request<Body>) -> Reply<Body> {
+        refuse_if_stopping(&self.0.engine)?;
+        let session = session(&self.0.engine, &request)?;
+        let recorded =
+            async { self.0.integrations.record_events(&session, decode_body(request.get_ref())?).await };
+        reply(recorded.await.map(|()| Body::default()))
+    }
+
+    async fn call_rules(&self, request: Request<Body>) -> Reply<Body> {
+        refuse_if_stopping(&self.0.engine)?;
+        let session = session(&self.0.engine, &request)?;
+        let called =
+            async { encode_body(&self.0.rules.rule_calls(&session, decode_body(request.get_ref())?).await?) };
+        reply(called.await)
+    }
+}
+
+/// Refuses other users before their message is read, because decoding it takes several times its size.
+pub(super) fn admit(engine: &Engine, request: Request<()>) -> Result<Request<()>, Status> {
+    if session(engine, &request)?.is_executor() {
+        return Ok(request);
+    }
+    let error = Error::with(Code::NoPrivilege, "only executors may call this service");
+    Err(to_status(&error.hint("start the executor with the cluster secret")))
+}
+
+/// Encodes a message between an executor and a server.
+pub fn encode_body(message: &impl Serialize) -> Result<Body> {
+    Ok(Body { postcard: postcard::to_stdvec(message).map_err(Error::internal)?.into() })
+}
+
+/// Decodes a message between an executor and a server.
+pub fn decode_body<T: DeserializeOwned>(body: &Body) -> Result<T> {
+    postcard::from_bytes(&body.postcard).map_err(|cause| {
+        Error::with(Code::BadRequest, format!("cannot decode an executor message: cause={cause}"))
+            .hint("run the same release on the executor and the server")
+    })
+}

@@ -1,0 +1,30 @@
+//! The gRPC adapter: turns messages into engine calls, and errors into statuses.
+//!
+//! It does not bind ports, and leaves authorization to the engine. Each layer imports only those below it:
+//!
+//! 1. `server`: the limits, the interceptors, and the list of services.
+//! 2. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`: one service each.
+//! 3. `failover`, `in_flight`, `pause`, `call`: what the services share.
+
+mod backup;
+mod call;
+mod executor;
+mod failover;
+mod in_flight;
+mod pause;
+mod server;
+mod session;
+mod sql;
+mod subscription;
+mod writer;
+
+pub use self::executor::{decode_body, encode_body};
+pub use self::server::{discover, serve};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

@@ -1,0 +1,200 @@
+//! Starts the parts of a server, and stops them in order.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::executor::Executor;
+use engine::{Engine, Limits};
+use futures::future::OptionFuture;
+use model::{Code, Error, Result};
+use node::cluster::{ClusterNode, ClusterSecret};
+use node::local::LocalNode;
+use node::local::data_dir::DataDir;
+use routing::SystemClock;
+use services::{ServiceSettings, Services, StreamSupervisor};
+use tokio::task::JoinHandle;
+use wal::disk::DescriptorCache;
+
+use super::config::{Config, Roles, is_loopback};
+use super::listeners::Listeners;
+use super::node::Node;
+use super::{allocator, cluster, descriptors, executor};
+
+/// How long shutdown waits for calls in progress.
+const DRAIN: Duration = Duration::from_secs(2);
+/// The same on a node of a cluster.
+const CLUSTER_DRAIN: Duration = Duration::from_millis(6_500);
+
+/// A running server.
+#[derive(Debug)]
+pub(super) struct Server {
+    node: Node,
+    services: Arc<Services>,
+    grpc: SocketAddr,
+    http: Option<SocketAddr>,
+    mqtt: Option<SocketAddr>,
+    mqtt_tls: Option<SocketAddr>,
+    serving: JoinHandle<Result<()>>,
+    cleanup: JoinHandle<()>,
+    streams: StreamSupervisor,
+    executor: Option<Executor>,
+}
+
+impl Server {
+    /// Opens the data directory and starts listening. With a `secret`, the server is a node of a cluster.
+    ///
+    /// # Errors
+    /// If either fails, or [`Code::InsecureListen`] for a non-loopback address while root has the default password
+    /// and `insecure` is not set.
+    pub async fn start(
+        config: &Config,
+        secret: Option<ClusterSecret>,
+        limits: &Limits,
+        clock: Arc<SystemClock>,
+    ) -> Result<Self> {
+        // Bound first, so that a busy port leaves no data directory behind.
+        let listeners = Listeners::bind(config).await?;
+        let (grpc, http) = (listeners.grpc.address, listeners.http.as_ref().map(|listener| listener.address));
+        let [mqtt, mqtt_tls] = listeners.mqtt.addresses();
+        let executor_password = secret.as_ref().map(ClusterSecret::executor_password);
+        let mut cluster = secret.map(|secret| cluster::options(config, secret, grpc)).transpose()?;
+        if let Some(options) = &mut cluster
+            && !options.has_node_to_join()
+            && DataDir::is_empty(&config.data_dir.value)
+            && let Some(peer) = listeners.discover(options.secret.clone()).await?
+        {
+            tracing::warn!(
+                peer,
+                "the data directory is empty, but a cluster expects a node here; rejoining it"
+            );
+            options.join.push(peer);
+        }
+        let addresses = [Some(config.grpc.value), config.http.value].into_iter().flatten();
+        let mut addresses = addresses.chain(config.executor.mqtt.addresses());
+        let exposed = addresses.find(|address| !config.insecure.value && !is_loopback(*address));
+        if let Some(address) = exposed
+            && cluster.as_ref().is_none_or(|options| options.join.is_empty())
+            && DataDir::is_new(&config.data_dir.value)
+        {
+            // A new directory would have the default password, so it is not even created.
+            return Err(Error::with(Code::InsecureListen, address));
+        }
+        let data_dir = DataDir::open(&config.data_dir.value)?;
+        let disk =
+            Arc::new(DescriptorCache::new(config.wal_read_mode.value.disk(), descriptors::cache_capacity()));
+        let storage_bytes = limits.storage_bytes();
+        let node = match cluster {
+            Some(options) => Node::Cluster(Box::new(
+                ClusterNode::open(data_dir, disk, clock, storage_bytes, options).await?,
+            )),
+            None => Node::Single(LocalNode::open(data_dir, disk, clock, storage_bytes).await?),
+        };
+        if let Some(address) = exposed
+            && node.mnode()?.root_has_default_password().await?
+        {
+            node.close().await?;
+            return Err(Error::with(Code::InsecureListen, address));
+        }
+        // Recovery has freed its buffers. The threads that start next would take over that memory and keep it.
+        allocator::release_freed();
+        let settings = ServiceSettings {
+            chain_compiler: ::executor::compiler(&config.executor.settings),
+            mqtt: config.executor.mqtt.settings.store(),
+        };
+        let services = Services::new(node.components(grpc), limits, settings)?;
+        if let Some(password) = executor_password {
+            services.engine.accept_executors(&password);
+        }
+        let peers = node.cluster().map(ClusterNode::peer_service);
+        let serving = tokio::spawn(listeners.serve(Arc::clone(&services), peers));
+        if let Some(cluster) = node.cluster() {
+            cluster.settle().await;
+        }
+        let cleaner = Arc::clone(&services);
+        let cleanup = tokio::spawn(async move { cleaner.clean_up().await });
+        let streams = StreamSupervisor::start(&services.engine);
+        let mut server =
+            Self { node, services, grpc, http, mqtt, mqtt_tls, serving, cleanup, streams, executor: None };
+        if config.roles.value == Roles::All {
+            match executor::start(&server.services, &config.executor.settings) {
+                Ok(executor) => server.executor = Some(executor),
+                Err(error) => return server.stop().await.and(Err(error)),
+            }
+        }
+        Ok(server)
+    }
+
+    /// The engine behind the listeners.
+    #[must_use]
+    pub fn engine(&self) -> &Engine {
+        &self.services.engine
+    }
+
+    /// This node's replica of the mnode.
+    ///
+    /// # Errors
+    /// While it installs a snapshot.
+    pub fn mnode(&self) -> Result<mnode::Mnode> {
+        self.node.mnode()
+    }
+
+    /// The address of the gRPC listener.
+    #[must_use]
+    pub fn grpc(&self) -> SocketAddr {
+        self.grpc
+    }
+
+    /// The address of the HTTP listener, unless it is off.
+    #[must_use]
+    pub fn http(&self) -> Option<SocketAddr> {
+        self.http
+    }
+
+    /// The address of the plain MQTT listener, unless it is off.
+    #[must_use]
+    pub fn mqtt(&self) -> Option<SocketAddr> {
+        self.mqtt
+    }
+
+    /// The address of the MQTT listener with TLS, unless it is off.
+    #[must_use]
+    pub fn mqtt_tls(&self) -> Option<SocketAddr> {
+        self.mqtt_tls
+    }
+
+    /// Stops the executor and the streams, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for those in progress, then
+    /// flushes and closes the data.
+    ///
+    /// # Errors
+    /// The first failure. Everything else is still closed.
+    pub async fn stop(mut self) -> Result<()> {
+        // First, because it still commits offsets and records events.
+        if let Some(executor) = self.executor.take() {
+            executor.stop().await;
+        }
+        self.streams.stop().await;
+        self.cleanup.abort();
+        if let Some(cluster) = self.node.cluster() {
+            cluster.hand_over().await;
+        }
+        self.services.engine.begin_shutdown();
+        let drain = if self.node.cluster().is_some() { CLUSTER_DRAIN } else { DRAIN };
+        if !self.serving.is_finished() && tokio::time::timeout(drain, &mut self.serving).await.is_err() {
+            // Streams that clients hold open do not end by themselves.
+            self.serving.abort();
+        }
+        self.node.close().await
+    }
+
+    /// Returns if a listener fails, or the cluster has dropped this node.
+    ///
+    /// # Errors
+    /// The reason.
+    pub async fn failed(&mut self) -> Result<()> {
+        tokio::select! {
+            served = &mut self.serving => served.map_err(Error::internal)?,
+            Some(error) = OptionFuture::from(self.node.cluster().map(ClusterNode::dropped)) => Err(error),
+        }
+    }
+}

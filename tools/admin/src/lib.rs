@@ -1,0 +1,41 @@
+//! `tidemark backup`, `integration` and `chain`: the commands that manage a running server through the SDK.
+//!
+//! The modules are independent of each other:
+//!
+//! 1. `chain`, `integration`, `backup`: one command each.
+
+pub mod backup;
+mod chain;
+mod integration;
+
+use tool_common::CommandFuture;
+
+pub use self::backup::BackupArgs;
+pub use self::chain::ChainArgs;
+pub use self::integration::IntegrationArgs;
+
+/// Runs `tidemark backup`.
+#[inline(never)]
+pub fn backup(args: BackupArgs) -> CommandFuture {
+    Box::pin(self::backup::run(args))
+}
+
+/// Runs `tidemark integration`.
+#[inline(never)]
+pub fn integration(args: IntegrationArgs) -> CommandFuture {
+    Box::pin(integration::run(args))
+}
+
+/// Runs `tidemark chain`.
+#[inline(never)]
+pub fn chain(args: ChainArgs) -> CommandFuture {
+    Box::pin(chain::run(args))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

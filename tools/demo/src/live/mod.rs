@@ -1,0 +1,99 @@
+//! `tidemark demo --keep`: a server that stays up with simulated devices, so that every page of the console has data.
+//!
+//! Visitors may change or drop anything. The demo creates its objects once and never restores them; a device or consumer
+//! that fails says so and tries again.
+
+mod consumers;
+mod devices;
+mod retry;
+mod schema;
+mod servers;
+mod signals;
+
+use std::path::Path;
+
+use client::{ConnectOptions, Connection};
+use model::Result;
+use tool_common::Signals;
+
+use self::devices::{Devices, Fleet};
+use self::servers::Servers;
+use super::screen::Screen;
+use super::webhook::{Response, Webhook};
+use crate::args::DemoArgs;
+
+/// Runs until a signal arrives or every server has exited.
+pub(super) async fn run(args: &DemoArgs, dir: &Path, signals: &mut Signals) -> Result<()> {
+    let screen = Screen::new();
+    screen.print(format_args!("Tidemark live demo: starting in {}", dir.display()));
+    let mut servers = Servers::start(args, dir)?;
+    let addresses = Addresses { grpc: servers.grpc(), http: servers.http() };
+    let outcome = tokio::select! {
+        biased;
+        () = signals.next() => Ok(()),
+        error = servers.exited() => Err(error),
+        outcome = Box::pin(simulate(&addresses, servers_count(args), &screen)) => outcome,
+    };
+    screen.print("\nStopping");
+    tokio::select! {
+        () = servers.stop() => {}
+        // A second signal kills what has not stopped.
+        () = signals.next() => {}
+    }
+    outcome
+}
+
+struct Addresses {
+    /// Of all nodes, separated by commas.
+    grpc: String,
+    http: String,
+}
+
+const fn servers_count(args: &DemoArgs) -> u32 {
+    if args.cluster { 3 } else { 1 }
+}
+
+/// Returns only if the setup fails.
+async fn simulate(addresses: &Addresses, replicas: u32, screen: &Screen) -> Result<()> {
+    let options = ConnectOptions { host: addresses.grpc.clone(), ..ConnectOptions::default() };
+    let connection = Connection::connect(options).await?;
+    let webhook = Webhook::start("voltage", check_reading).await?;
+    schema::create_tables(&connection, replicas).await?;
+    let devices = Devices::with_history(&connection).await?;
+    schema::create_pipelines(&connection, &webhook.url).await?;
+    print_welcome(screen, addresses, connection.options());
+    tokio::join!(
+        devices.run(Fleet::Meters, screen),
+        devices.run(Fleet::Boilers, screen),
+        consumers::run(&connection, screen),
+        schema::limit_alarm_events(&connection),
+    );
+    Ok(())
+}
+
+/// The webhook refuses surges, which makes them dead letters.
+fn check_reading(body: String) -> Response {
+    let envelope: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
+    match envelope.pointer("/row/voltage").and_then(serde_json::Value::as_i64) {
+        Some(voltage) if voltage >= signals::SURGE_VOLTS => {
+            Response { status: "422 Unprocessable Content", body: "voltage is out of range" }
+        }
+        _ => Response::OK,
+    }
+}
+
+fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectOptions) {
+    screen.print(
+        "
+   Data          100 meters in demo.meters and 4 boilers in plant.boilers, with an hour of history
+   Consumers     billing keeps up, analytics falls behind, and report is idle between its runs
+   Integration   voltage_webhook forwards the topic high_voltage; surges become dead letters
+   Rule chain    Boiler alarms raises and clears alarms; boiler1 is always too hot
+   Stream        per_minute writes averages to demo.meters_1m
+",
+    );
+    screen.print(format_args!("Console:  http://{}/", addresses.http));
+    screen.print(format_args!("Login:    {} / {}", login.user, login.password));
+    screen.print(format_args!("SQL:      tidemark sql -h {}", addresses.grpc));
+    screen.print("\nPress Ctrl-C to stop.");
+}

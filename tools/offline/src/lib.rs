@@ -1,0 +1,31 @@
+//! `tidemark wal`, `verify` and `restore`: the commands that work on a data directory instead of a server.
+//!
+//! They use the storage crates, but not the engine. Each layer imports only those below it:
+//!
+//! 1. `restore`, `verify`, `wal`: one command each.
+//! 2. `replicas`: what the mnode's files say about the other replicas of a log.
+
+mod replicas;
+mod restore;
+mod verify;
+mod wal;
+
+use tool_common::CommandFuture;
+
+pub use self::restore::RestoreArgs;
+pub use self::verify::{VerifyArgs, run as verify};
+pub use self::wal::{WalArgs, run as wal};
+
+/// Runs `tidemark restore`.
+#[inline(never)]
+pub fn restore(args: RestoreArgs) -> CommandFuture {
+    Box::pin(restore::run(args))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

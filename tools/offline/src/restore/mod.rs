@@ -1,0 +1,76 @@
+//! `tidemark restore`: creates a data directory from a backup.
+
+mod args;
+
+use std::process::ExitCode;
+
+use backup::{Backup, Extraction, Repository, Staging};
+use model::{Code, Error, Result};
+use node::restore::{finish_restore, plan_restore};
+use tool_admin::backup::{Progress, counted, time_text};
+use tool_common::print::print_line;
+use tool_common::{Signals, note};
+
+pub use args::RestoreArgs;
+
+/// Runs `tidemark restore`.
+pub(crate) async fn run(args: RestoreArgs) -> Result<ExitCode> {
+    let mut signals = Signals::new()?;
+    // Dropping the work deletes the staging directory.
+    tokio::select! {
+        biased;
+        restored = Box::pin(restore(&args)) => restored.map(|()| ExitCode::SUCCESS),
+        () = signals.next() => {
+            note("interrupted: nothing was restored");
+            Ok(ExitCode::FAILURE)
+        }
+    }
+}
+
+async fn restore(args: &RestoreArgs) -> Result<()> {
+    let repository = args.destination.repository()?;
+    let backups = load(&repository, args).await?;
+    let listings: Vec<_> = backups.iter().map(|backup| backup.listing().clone()).collect();
+    let plan = plan_restore(&listings, args.until)?;
+    let files = plan.files.iter().map(|planned| {
+        let backup =
+            backups.get(planned.backup).ok_or_else(|| Error::internal("the plan names an unknown backup"))?;
+        Ok(Extraction { backup, file: planned.file, path: &planned.path })
+    });
+    let files = files.collect::<Result<Vec<_>>>()?;
+
+    let staging = Staging::new(&args.data_dir)?;
+    repository.extract(&files, &staging, &Progress::new("restoring")).await?;
+    let report = finish_restore(staging.path(), &plan).await?;
+    staging.publish()?;
+
+    print_line(&format!(
+        "restored {} with {} as of {} into {}",
+        counted(report.databases, "database"),
+        counted(report.vgroups, "vgroup"),
+        time_text(plan.time_ns),
+        args.data_dir.display(),
+    ))?;
+    report.notes.iter().try_for_each(|line| print_line(line))
+}
+
+/// The backups that the restore may use, oldest first. Only `--until` needs more than one.
+async fn load(repository: &Repository, args: &RestoreArgs) -> Result<Vec<Backup>> {
+    let ids = match &args.backup {
+        Some(name) => repository.ids_up_to(name).await?,
+        None => repository.ids().await?,
+    };
+    let skipped = if args.until.is_some() { 0 } else { ids.len().saturating_sub(1) };
+    let mut backups: Vec<Backup> = Vec::new();
+    for id in ids.into_iter().skip(skipped) {
+        let backup = repository.load(id).await?;
+        if backups.last().is_some_and(|last| last.listing().server != backup.listing().server) {
+            let detail = format!("it mixes the backups of two servers: path={repository} backup={id}");
+            return Err(
+                Error::with(Code::BackupDestination, detail).hint("restore one with --backup and no --until")
+            );
+        }
+        backups.push(backup);
+    }
+    Ok(backups)
+}

@@ -1,0 +1,162 @@
+//! Turns the lines of a CSV file into rows of SQL literals.
+//!
+//! No text of the file can change the statement: a field becomes a number, NULL, TRUE, FALSE, or a string in which every
+//! quote, backslash and line break is escaped.
+
+use model::{Code, Error, Result};
+use tool_common::text_reader::Position;
+
+/// Well above the largest valid row. It bounds memory when a quote is never closed.
+const ROW_BYTES_MAX: usize = 1 << 20;
+
+/// One row of the file.
+pub(super) struct Row {
+    /// The line on which it begins.
+    pub(super) line: u32,
+    /// `(value,..)`, without a line break.
+    pub(super) sql: String,
+}
+
+#[derive(Clone, Copy)]
+enum State {
+    Unquoted,
+    Quoted(char),
+    /// After a backslash in single quotes.
+    Escaped,
+    /// After a quote that ends the field, unless it is doubled.
+    AfterQuote(char),
+    /// Between a quoted field and its comma.
+    Closed,
+}
+
+/// Takes a file one character at a time.
+pub(super) struct RowParser<'a> {
+    path: &'a str,
+    position: Position,
+    row_line: u32,
+    state: State,
+    /// The row's values so far.
+    values: String,
+    /// The current field, if it has no quotes.
+    unquoted: String,
+}
+
+impl<'a> RowParser<'a> {
+    pub(super) fn new(path: &'a str) -> Self {
+        Self {
+            path,
+            position: Position::default(),
+            row_line: 1,
+            state: State::Unquoted,
+            values: String::new(),
+            unquoted: String::new(),
+        }
+    }
+
+    /// Returns the row that `c` ends.
+    pub(super) fn push(&mut self, c: char) -> Result<Option<Row>> {
+        if self.values.len() + self.unquoted.len() > ROW_BYTES_MAX {
+            return Err(
+                self.malformed("the row is longer than 1 MiB", "check for a quote that is not closed")
+            );
+        }
+        self.position.advance(c);
+        match (self.state, c) {
+            (State::Quoted(quote), _) if c == quote => self.state = State::AfterQuote(quote),
+            (State::Quoted('\''), '\\') => self.state = State::Escaped,
+            (State::Quoted(_), _) => push_escaped(&mut self.values, c),
+            (State::Escaped, _) => {
+                if c.is_ascii_graphic() {
+                    self.values.extend(['\\', c]);
+                } else {
+                    push_escaped(&mut self.values, c);
+                }
+                self.state = State::Quoted('\'');
+            }
+            (State::AfterQuote(quote), _) if c == quote => {
+                push_escaped(&mut self.values, c);
+                self.state = State::Quoted(quote);
+            }
+            (_, ',') => {
+                self.end_field();
+                self.values.push(',');
+            }
+            (_, '\n' | '\r') => return Ok(self.end_row()),
+            (State::AfterQuote(_) | State::Closed, ' ' | '\t') => self.state = State::Closed,
+            (State::AfterQuote(_) | State::Closed, _) => {
+                let hint = "separate values with commas, and double a quote inside a string";
+                return Err(self.malformed("text after a closing quote", hint));
+            }
+            (State::Unquoted, ' ' | '\t') if self.unquoted.is_empty() => {}
+            (State::Unquoted, '\'' | '"') if self.unquoted.is_empty() => {
+                self.values.push('\'');
+                self.state = State::Quoted(c);
+            }
+            (State::Unquoted, _) => self.unquoted.push(c),
+        }
+        Ok(None)
+    }
+
+    /// Returns the last row, if no line break follows it.
+    pub(super) fn finish(&mut self) -> Result<Option<Row>> {
+        match self.state {
+            State::Quoted(_) | State::Escaped => {
+                Err(self.malformed("a quote is not closed", "double a quote inside a string"))
+            }
+            _ => Ok(self.end_row()),
+        }
+    }
+
+    /// Names the line of the next character.
+    pub(super) fn at_current_line(&self, error: Error) -> Error {
+        error.about(format_args!("file={} line={}", self.path, self.position.place.line))
+    }
+
+    fn malformed(&self, problem: &str, hint: &str) -> Error {
+        Error::text(Code::InsertSyntax, format!("{problem}: file={} line={}", self.path, self.row_line))
+            .hint(hint)
+    }
+
+    fn end_field(&mut self) {
+        let text = self.unquoted.trim_end_matches([' ', '\t']);
+        if !matches!(self.state, State::Unquoted) {
+            self.values.push('\'');
+        } else if text.is_empty() {
+            self.values.push_str("NULL");
+        } else if is_bare_literal(text) {
+            self.values.push_str(text);
+        } else {
+            self.values.push('\'');
+            text.chars().for_each(|c| push_escaped(&mut self.values, c));
+            self.values.push('\'');
+        }
+        self.unquoted.clear();
+        self.state = State::Unquoted;
+    }
+
+    /// `None` for an empty line.
+    fn end_row(&mut self) -> Option<Row> {
+        let line = std::mem::replace(&mut self.row_line, self.position.place.line);
+        if self.values.is_empty() && self.unquoted.is_empty() {
+            return None;
+        }
+        self.end_field();
+        let sql = format!("({})", self.values);
+        self.values.clear();
+        Some(Row { line, sql })
+    }
+}
+
+fn is_bare_literal(text: &str) -> bool {
+    text.parse::<f64>().is_ok_and(f64::is_finite)
+        || ["null", "true", "false"].iter().any(|word| text.eq_ignore_ascii_case(word))
+}
+
+fn push_escaped(sql: &mut String, c: char) {
+    match c {
+        '\n' => sql.push_str("\\n"),
+        '\r' => sql.push_str("\\r"),
+        '\'' | '\\' => sql.extend(['\\', c]),
+        _ => sql.push(c),
+    }
+}

@@ -1,0 +1,83 @@
+//! The flags of `tidemark export`.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, ValueEnum};
+use model::{Code, Error, Result, SqlDialect};
+use tool_common::connect::ConnectArgs;
+use tool_common::{SqlName, parse_dialect};
+
+const AFTER_HELP: &str = "\
+Writes rows as a query sees them: updates merged, deletes applied, and with the child table's name and tags.
+A database becomes a directory with one file for each super table and normal table. `tidemark import` reads
+a file or a directory back with the same types, keys and tags. See docs/export.md.
+
+Examples:
+tidemark export power.meters --to meters.parquet
+tidemark export power --to power-export --format csv
+tidemark export --query 'SELECT _wstart, avg(current) FROM power.meters INTERVAL(1h)' --to hourly.csv";
+
+/// `tidemark export`.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP, group(ArgGroup::new("what").required(true)))]
+pub struct ExportArgs {
+    /// Database, or one of its tables or views
+    #[arg(value_name = "DB[.TABLE]", value_parser = SqlName::parse, group = "what")]
+    pub(super) source: Option<SqlName>,
+    /// Export the result of this query
+    #[arg(short, long, value_name = "SQL", group = "what")]
+    pub(super) query: Option<String>,
+    /// File, or directory for a database; `-` is stdout
+    #[arg(long, value_name = "PATH")]
+    pub(super) to: PathBuf,
+    /// File format [default: by the extension]
+    #[arg(long, value_enum)]
+    pub(super) format: Option<FileFormat>,
+    /// Replace existing files
+    #[arg(long)]
+    pub(super) overwrite: bool,
+    /// Current database of the query
+    #[arg(short, long, value_name = "DB", conflicts_with = "source")]
+    pub(super) database: Option<String>,
+    /// SQL mode of the query: tdengine or standard
+    #[arg(long, value_name = "MODE", value_parser = parse_dialect, default_value_t)]
+    pub(super) dialect: SqlDialect,
+    /// In CSV, do not put an apostrophe before text that a spreadsheet would run as a formula
+    #[arg(long)]
+    pub(super) raw_text: bool,
+    /// Server and user
+    #[command(flatten)]
+    pub(super) connect: ConnectArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum FileFormat {
+    Parquet,
+    Csv,
+}
+
+impl FileFormat {
+    pub const fn extension(self) -> &'static str {
+        match self {
+            Self::Parquet => "parquet",
+            Self::Csv => "csv",
+        }
+    }
+}
+
+impl ExportArgs {
+    /// `--format`, or else the format that `--to` implies.
+    pub(super) fn file_format(&self) -> Result<FileFormat> {
+        let extension = self.to.extension().unwrap_or_default();
+        let mut formats = [FileFormat::Parquet, FileFormat::Csv].into_iter();
+        let by_extension = formats.find(|format| extension.eq_ignore_ascii_case(format.extension()));
+        let of_stdout = (self.to.as_os_str() == "-").then_some(FileFormat::Csv);
+        self.format.or(by_extension).or(of_stdout).ok_or_else(|| {
+            Error::with(
+                Code::InvalidParameters,
+                format!("--to {} does not tell the format", self.to.display()),
+            )
+            .hint("end the name with .parquet or .csv, or give --format")
+        })
+    }
+}

@@ -1,0 +1,104 @@
+//! `tidemark export`: writes a table, a database or a query's result to Parquet or CSV files.
+
+mod args;
+mod destination;
+mod encoder;
+mod source;
+
+use std::path::Path;
+
+use client::Connection;
+use indicatif::{ProgressBar, ProgressStyle};
+use model::{Code, Error, Result};
+use tool_common::{Signals, note};
+
+use super::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, sidecar_path};
+pub use args::ExportArgs;
+use args::FileFormat;
+use destination::{Destination, file_name, prepare_directory};
+use encoder::Encoder;
+use source::Selection;
+
+/// Runs the command.
+pub(super) async fn run(args: ExportArgs) -> Result<()> {
+    let mut signals = Signals::new()?;
+    tokio::select! {
+        done = Box::pin(export(&args)) => done,
+        // Dropping the export removes its temporary file.
+        () = signals.next() => Err(Error::text(Code::Io, "the export was interrupted").hint("run it again")),
+    }
+}
+
+async fn export(args: &ExportArgs) -> Result<()> {
+    let connection = args.connect.connect(args.database.as_deref().unwrap_or_default(), "UTC").await?;
+    let selection = match (&args.query, &args.source) {
+        (Some(sql), _) => Selection::of_query(sql, args.dialect)?,
+        (None, Some(source)) => match &source.table {
+            Some(table) => {
+                let keep_days = source::keep_days(&connection, &source.database).await?;
+                Selection::of_table(&connection, &source.database, table, keep_days).await?
+            }
+            None => return export_database(&connection, &source.database, args).await,
+        },
+        (None, None) => return Err(Error::internal("nothing to export")),
+    };
+    let rows = write_file(&connection, &selection, &args.to, args.file_format()?, args).await?;
+    note(&format!("rows={rows} files=1"));
+    Ok(())
+}
+
+async fn export_database(connection: &Connection, database: &str, args: &ExportArgs) -> Result<()> {
+    let format = args.file_format().unwrap_or(FileFormat::Parquet);
+    let keep_days = source::keep_days(connection, database).await?;
+    let tables = source::tables(connection, database).await?;
+    prepare_directory(&args.to, args.overwrite)?;
+    let (mut index, mut rows) = (ExportIndex::default(), 0);
+    for (number, table) in tables.into_iter().enumerate() {
+        let file = file_name(&table, number, format.extension());
+        let selection = Selection::of_table(connection, database, &table, keep_days).await?;
+        rows += write_file(connection, &selection, &args.to.join(&file), format, args).await?;
+        index.tables.push(IndexEntry { table, file });
+    }
+    Destination::create(&args.to.join(INDEX_FILE), args.overwrite)?.write_json(&index)?;
+    note(&format!("rows={rows} files={}", index.tables.len()));
+    Ok(())
+}
+
+/// Returns the number of rows.
+async fn write_file(
+    connection: &Connection,
+    selection: &Selection,
+    path: &Path,
+    format: FileFormat,
+    args: &ExportArgs,
+) -> Result<u64> {
+    let mut destination = Destination::create(path, args.overwrite)?;
+    let has_sidecar = format == FileFormat::Csv && destination.is_file();
+    let sidecar =
+        has_sidecar.then(|| Destination::create(&sidecar_path(path), args.overwrite)).transpose()?;
+    let mut result = connection.sql_with_dialect(selection.dialect, &selection.sql).await?;
+    let schema = selection.schema(result.columns(), args.raw_text && format == FileFormat::Csv)?;
+    let (progress, mut rows) = (progress_bar(path), 0);
+    let failed = destination.error_mapper();
+    let mut encoder = Encoder::new(format, &mut destination, &schema, result.columns()).map_err(&failed)?;
+    while let Some(batch) = result.next_batch().await? {
+        encoder.write(&batch).map_err(&failed)?;
+        rows += batch.num_rows() as u64;
+        progress.set_position(rows);
+    }
+    encoder.finish().map_err(&failed)?;
+    progress.finish_and_clear();
+    if let Some(sidecar) = sidecar {
+        sidecar.write_json(&schema)?;
+    }
+    destination.commit()?;
+    result.summary().iter().flat_map(|summary| summary.note.lines()).for_each(note);
+    Ok(rows)
+}
+
+/// Drawn only on a terminal.
+fn progress_bar(path: &Path) -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {msg}: {human_pos} rows");
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_spinner());
+    ProgressBar::new_spinner().with_style(style).with_message(path.display().to_string())
+}

@@ -1,0 +1,98 @@
+//! Recognizes the file format by content, never by the file name.
+
+use encoding_rs::Encoding;
+use model::{Code, Error, Result};
+
+use super::{csv_layout, encoding};
+use crate::import::args::ImportArgs;
+use crate::import::read::lines::Lines;
+use crate::import::read::parquet::ParquetReader;
+use crate::import::read::source::Source;
+use crate::import::read::{Format, Input, json};
+
+/// Detects format, encoding and column names.
+pub fn open(source: Source, args: &ImportArgs, notes: &mut Vec<String>) -> Result<Input> {
+    let head = source.head()?;
+    let declared = encoding::of_head(&head, args.encoding);
+    let encoding = declared.unwrap_or(encoding_rs::UTF_8);
+    if is_parquet(&head) {
+        let (names, types) = ParquetReader::open(&source)?.columns().into_iter().unzip();
+        return Ok(Input::new(source, Format::Parquet(types), encoding, names));
+    }
+    let start = first_characters(&encoding.decode(&head).0);
+    if let Some((what, hint)) = unsupported(&head, &start) {
+        return Err(Error::text(Code::CsvCell, format!("file={} is {what}", source.name())).hint(hint));
+    }
+    let is_json = args.delimiter.is_none() && matches!(start.as_str(), "{\"" | "{}");
+    // This comes before the encoding check, which reads the whole file, so that too many columns are refused at once.
+    let input = describe(source, is_json, encoding, args)?;
+    if declared.is_some() {
+        return Ok(input);
+    }
+    // If the table is the whole file, invalid text shows as a bad line when its columns are read. That saves a pass.
+    let is_start_valid = std::str::from_utf8(&head).err().is_none_or(|error| error.error_len().is_none());
+    if is_start_valid && !input.source.is_open_pipe() && input.csv().is_some_and(|csv| csv.first.line == 1) {
+        return Ok(Input { is_encoding_assumed: true, ..input });
+    }
+    match encoding::guess_legacy(&input.source, notes)? {
+        Some(legacy) => describe(input.source, is_json, legacy, args),
+        None => Ok(input),
+    }
+}
+
+/// Detects the layout and the column names of a text file.
+pub fn describe(
+    source: Source,
+    is_json: bool,
+    encoding: &'static Encoding,
+    args: &ImportArgs,
+) -> Result<Input> {
+    if is_json {
+        let names = json::keys(Lines::open(&source, encoding))?;
+        return Ok(Input::new(source, Format::JsonLines, encoding, names));
+    }
+    let layout = csv_layout::detect(&source, encoding, args)?;
+    let names = csv_layout::names(&layout, args.raw_text);
+    Ok(Input::new(source, Format::Csv(layout), encoding, names))
+}
+
+/// A CSV header can start with PAR1 too.
+pub fn is_parquet(head: &[u8]) -> bool {
+    matches!(head, [b'P', b'A', b'R', b'1', next, ..] if next.is_ascii_control() && *next != b'\t')
+}
+
+/// The first two characters outside comments and white space.
+fn first_characters(text: &str) -> String {
+    let lines = text.split(['\n', '\r']).filter(|line| !json::is_comment(line.as_bytes()));
+    lines.flat_map(str::chars).filter(|c| !c.is_whitespace()).take(2).collect()
+}
+
+/// The name of a format that is not read, and how to convert it.
+fn unsupported(head: &[u8], start: &str) -> Option<(&'static str, &'static str)> {
+    const UNPACK: &str = "unpack it, or pipe its content into `tidemark import -`";
+    Some(match head {
+        [b'P', b'K', 3, 4, ..] => {
+            ("a zip archive or an Excel workbook (xlsx)", "unpack it, or save the sheet as CSV")
+        }
+        [0xd0, 0xcf, 0x11, 0xe0, ..] => ("an Excel workbook (xls)", "save the sheet as CSV"),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => ("compressed with zstd", UNPACK),
+        [0xfd, b'7', b'z', b'X', b'Z', ..] => ("compressed with xz", UNPACK),
+        [b'B', b'Z', b'h', _, b'1', b'A', b'Y', ..] => ("compressed with bzip2", UNPACK),
+        [0x1f, 0x8b, ..] => ("compressed with gzip twice", UNPACK),
+        _ if head.get(256..262) == Some(b"\0ustar") => ("a tar archive", UNPACK),
+        _ if start == "[{" => ("a JSON array, not JSON Lines", "convert it with `jq -c '.[]'`"),
+        _ if is_line_protocol(head) => (
+            "InfluxDB line protocol",
+            "write it with the SDK's Connection::write_lines (see docs/line-protocol.md)",
+        ),
+        _ => return None,
+    })
+}
+
+/// `measurement,tag=a field=1 1700000000`
+fn is_line_protocol(head: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(head);
+    let line = text.lines().find(|line| !line.starts_with('#')).unwrap_or_default();
+    let parts: Vec<_> = line.split(' ').collect();
+    matches!(parts[..], [_, fields, time] if fields.contains('=') && time.len() >= 10 && time.parse::<i64>().is_ok())
+}

@@ -1,0 +1,38 @@
+//! The files in the directory that `tidemark export` wrote for a database.
+
+use std::path::{Component, Path};
+
+use model::{Code, Error, Result};
+
+use super::args::{ImportArgs, Into};
+use super::message::excerpt;
+use crate::export_schema::{ExportIndex, INDEX_FILE, IndexEntry, read_json};
+
+/// Millions of tables.
+const INDEX_BYTES_MAX: usize = 512 << 20;
+
+/// The arguments for each file. All files are checked to exist before any is imported.
+pub(super) fn imports(args: &ImportArgs) -> Result<Vec<ImportArgs>> {
+    if !args.ts.is_empty() || !args.tags.is_empty() {
+        return Err(Error::with(Code::InvalidParameters, "--ts and --tags do not apply to a directory")
+            .hint("remove them, or import one file"));
+    }
+    let path = args.file.join(INDEX_FILE);
+    let damaged = |cause: &str| {
+        Error::text(
+            Code::Io,
+            format!("cannot read the export: path={} cause={}", path.display(), excerpt(cause)),
+        )
+        .hint("a directory must be a finished `tidemark export` of a database; import other files one by one")
+    };
+    let index: ExportIndex = read_json(&path, INDEX_BYTES_MAX).map_err(|cause| damaged(&cause))?;
+    let import = |IndexEntry { table, file }| {
+        let parts: Vec<_> = Path::new(&file).components().collect();
+        if !matches!(parts[..], [Component::Normal(_)]) || !args.file.join(&file).is_file() {
+            return Err(damaged(&format!("no file {file}")));
+        }
+        let into = Into { database: args.into.database.clone(), table };
+        Ok(ImportArgs { file: args.file.join(&file), into, ..args.clone() })
+    };
+    index.tables.into_iter().map(import).collect()
+}

@@ -1,0 +1,46 @@
+//! `tidemark import`, `export` and `replicate`: the commands that move rows in bulk. They reach the server only through
+//! the SDK.
+//!
+//! Each layer imports only those below it:
+//!
+//! 1. `replicate`, `import`, `export`: one command each.
+//! 2. `export_schema`: the schema that an export stores beside its rows for a later import.
+
+mod export;
+mod export_schema;
+mod import;
+mod replicate;
+
+use std::process::ExitCode;
+
+use tool_common::CommandFuture;
+
+pub use export::ExportArgs;
+pub use import::ImportArgs;
+pub use replicate::ReplicateArgs;
+
+/// Runs `tidemark import`.
+#[inline(never)]
+pub fn import(args: ImportArgs) -> CommandFuture {
+    Box::pin(async { import::run(args).await.map(|()| ExitCode::SUCCESS) })
+}
+
+/// Runs `tidemark export`.
+#[inline(never)]
+pub fn export(args: ExportArgs) -> CommandFuture {
+    Box::pin(async { export::run(args).await.map(|()| ExitCode::SUCCESS) })
+}
+
+/// Runs `tidemark replicate`.
+#[inline(never)]
+pub fn replicate(args: ReplicateArgs) -> CommandFuture {
+    Box::pin(async { replicate::run(args).await.map(|()| ExitCode::SUCCESS) })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_module_imports_a_higher_layer() {
+        assert_eq!(layers::violations(env!("CARGO_MANIFEST_DIR")).unwrap(), [""; 0]);
+    }
+}

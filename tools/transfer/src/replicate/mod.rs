@@ -1,0 +1,305 @@
+//! `tidemark replicate`: a database built again on another server from a topic of it, and kept equal.
+//!
+//! `event` reads what the topic tells of tables, `statement` writes it as SQL, `copy` applies it, `origin` knows tables that
+//! the topic no longer tells of, `barrier` lines the vgroups up at changes of super tables, `layout` knows which
+//! vgroup has which tables, and `run` goes through the topic. A new group first copies the stored data: `cut` checks that
+//! the vgroups' snapshots agree, `snapshot` applies them, and `width` fits their values to their schema.
+
+mod barrier;
+mod copy;
+mod cut;
+mod event;
+mod layout;
+mod origin;
+mod run;
+mod snapshot;
+mod statement;
+mod width;
+
+use clap::{Args, ValueEnum};
+use client::{AutoOffsetReset, ConnectOptions, Connection, ConsumerConfig};
+use model::{Code, Error, Result};
+use tool_common::connect::{self, TlsArgs, with_token};
+use tool_common::{note, quoted, text_literal};
+
+use copy::Copy;
+use origin::Origin;
+use run::{Replication, Source};
+
+/// Where a group without a committed offset starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Start {
+    /// From all stored data, to build the target from scratch
+    Earliest,
+    /// From new writes only, for a target that already has the data
+    Latest,
+}
+
+/// `tidemark replicate`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Requires a database topic with metadata events: CREATE TOPIC t WITH META AS DATABASE d.\n\
+                  Creates the target database with the source's options if it is missing. Replicates rows, deletes,\n\
+                  super tables, tables, tags and schema changes, but not COMMENT or TTL. A new group first copies\n\
+                  the stored data, so the source's WAL need not reach back to the start.\n\n\
+                  Progress is stored as the group's committed offsets on the source. Run one process per group.\n\
+                  After a crash, run the command again: it resumes once the old session times out (6 s).\n\
+                  Applying a record twice is harmless.\n\n\
+                  Replicated writes are marked in the target's WAL and are not replicated further, so two servers can\n\
+                  replicate to each other. If both change the same row or table, each keeps the change it applied last,\n\
+                  and they may diverge. See docs/replication.md.\n\n\
+                  Example:\n\
+                  tidemark replicate --from a:6030 --to b:6030 --topic t --until-end"
+)]
+pub struct ReplicateArgs {
+    /// Source server, or several separated by commas
+    #[arg(long, value_name = "HOST:PORT")]
+    pub from: String,
+    /// Target server, or several separated by commas
+    #[arg(long, value_name = "HOST:PORT")]
+    pub to: String,
+    /// Topic on the source, created WITH META AS DATABASE
+    #[arg(long, value_name = "TOPIC")]
+    pub topic: String,
+    /// Consumer group whose offsets track progress
+    #[arg(long, value_name = "GROUP", default_value = "replicate")]
+    pub group: String,
+    /// Target database [default: the source database's name]
+    #[arg(long, value_name = "DB")]
+    pub into: Option<String>,
+    /// Where the group starts if it has no offsets yet
+    #[arg(long, value_enum, default_value_t = Start::Earliest)]
+    pub start: Start,
+    /// Exit after applying everything that was in the WAL at startup
+    #[arg(long)]
+    pub until_end: bool,
+    /// Continue if records are missing from the source's WAL; the target may then differ from the source
+    #[arg(long)]
+    pub accept_loss: bool,
+    /// User name for both servers
+    #[arg(short = 'u', long, env = "TIDEMARK_USER", value_name = "USER", default_value = "root")]
+    #[arg(hide_env_values = true)]
+    pub user: String,
+    /// Password for both servers [default: root's initial password]
+    #[arg(short = 'p', long, env = "TIDEMARK_PASSWORD", value_name = "PASS", default_value = "taosdata")]
+    #[arg(hide_env_values = true, hide_default_value = true)]
+    pub password: String,
+    /// User name for the target [default: --user]
+    #[arg(long, value_name = "USER")]
+    pub to_user: Option<String>,
+    /// Password for the target [default: --password]
+    #[arg(long, value_name = "PASS", hide_env_values = true)]
+    pub to_password: Option<String>,
+    /// API token for the source
+    #[arg(long, env = "TIDEMARK_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    pub token: Option<String>,
+    /// API token for the target
+    #[arg(long, env = "TIDEMARK_TO_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    #[arg(conflicts_with = "to_user")]
+    pub to_token: Option<String>,
+    /// TLS settings for both servers
+    #[command(flatten)]
+    pub tls: TlsArgs,
+    /// Use TLS for the target, with these CAs [default: --tls-ca]
+    #[arg(long, value_name = "FILE")]
+    pub to_tls_ca: Option<String>,
+}
+
+impl ReplicateArgs {
+    fn source(&self) -> ConnectOptions {
+        let options = ConnectOptions {
+            host: self.from.clone(),
+            user: self.user.clone(),
+            password: self.password.clone(),
+            ..ConnectOptions::default()
+        };
+        self.tls.apply(with_token(options, self.token.as_deref()))
+    }
+
+    fn target(&self) -> ConnectOptions {
+        let options = ConnectOptions {
+            host: self.to.clone(),
+            user: self.to_user.as_ref().unwrap_or(&self.user).clone(),
+            password: self.to_password.as_ref().unwrap_or(&self.password).clone(),
+            replicates: true,
+            ..ConnectOptions::default()
+        };
+        let options = with_token(options, self.to_token.as_deref());
+        match &self.to_tls_ca {
+            Some(file) => options.with_tls_ca(file),
+            None => self.tls.apply(options),
+        }
+    }
+
+    fn consumer(&self) -> ConsumerConfig {
+        let mut config = ConsumerConfig::new(&self.group);
+        config.auto_offset_reset = match self.start {
+            Start::Earliest => AutoOffsetReset::Earliest,
+            Start::Latest => AutoOffsetReset::Latest,
+        };
+        config.client_id = "tidemark replicate".into();
+        config.enable_auto_commit = false;
+        config.exclude_replicated = true;
+        // The shortest there are: whoever goes on after a crash waits for the group to notice.
+        config.session_timeout_ms = 6_000;
+        config.heartbeat_interval_ms = 1_000;
+        config
+    }
+}
+
+/// Runs it.
+pub(super) async fn run(args: ReplicateArgs) -> Result<()> {
+    let from = connect::open(args.source()).await;
+    let from = from.map_err(|error| error.located(format!("--from {}", args.from)))?;
+    let to = connect::open(args.target()).await.map_err(|error| {
+        let is_refused = error.code() == Code::AuthFailure;
+        let error = error.located(format!("--to {}", args.to));
+        match is_refused {
+            true => error.hint("pass --to-user and --to-password, or --to-token, for the target"),
+            false => error,
+        }
+    })?;
+    let database = database_of(&from, &args.topic).await?;
+    let into = args.into.as_ref().unwrap_or(&database);
+    if *into == database && is_same_server(&args, &from, &to, &database).await? {
+        return Err(Error::text(Code::InvalidParameters, format!("cannot replicate {database} into itself"))
+            .hint("name another server with --to, or another database with --into"));
+    }
+    check_group_fits_target(&args, &from, &to, into).await?;
+    make_database(&from, &database, &to, into).await?;
+    if has_views(&from, &database).await {
+        note(&format!("the views of {database} are not replicated: copy them with SHOW CREATE VIEW"));
+    }
+    let origin = args.accept_loss.then(|| Origin { connection: from.clone(), database: database.clone() });
+    let copy = Copy::open(to, into, origin).await?;
+    let consumer = from.consumer(args.consumer())?;
+    let source = Source {
+        connection: from,
+        database,
+        topic: args.topic,
+        until_end: args.until_end,
+        is_from_latest: args.start == Start::Latest,
+        accept_loss: args.accept_loss,
+    };
+    let mut replication = Replication::new(consumer, source, copy);
+    let done = replication.run().await;
+    note(&replication.summary());
+    let closed = replication.close().await;
+    done.and(closed)
+}
+
+/// Whether source and target share an address, or are nodes of one cluster.
+async fn is_same_server(
+    args: &ReplicateArgs,
+    from: &Connection,
+    to: &Connection,
+    database: &str,
+) -> Result<bool> {
+    if args.from.split(',').any(|from| args.to.split(',').any(|to| from.trim() == to.trim())) {
+        return Ok(true);
+    }
+    let source = from.layout(database).await?.map(|layout| layout.cluster).filter(|cluster| *cluster != 0);
+    match to.layout(database).await {
+        Ok(target) => Ok(target.is_some_and(|target| Some(target.cluster) == source)),
+        Err(error) if error.may_retry() => Err(error),
+        // The target does not have the database yet.
+        Err(_) => Ok(false),
+    }
+}
+
+/// The database of a topic that tells all of it.
+async fn database_of(from: &Connection, topic: &str) -> Result<String> {
+    let sql = format!(
+        "SELECT db_name, `sql` FROM information_schema.ins_topics WHERE topic_name = {}",
+        text_literal(topic)
+    );
+    let rows = from.sql(&sql).await?.rows().await?;
+    let row = rows.iter().next().ok_or_else(|| Error::with(Code::TopicNotExist, topic))?;
+    let (database, sql): (String, String) = (row.get(0)?, row.get(1)?);
+    let words: Vec<_> = sql.split_whitespace().map(str::to_ascii_uppercase).collect();
+    let has = |wanted: [&str; 2]| words.windows(2).any(|pair| pair == wanted);
+    if has(["WITH", "META"]) && has(["AS", "DATABASE"]) {
+        return Ok(database);
+    }
+    Err(Error::text(
+        Code::InvalidParameters,
+        format!("topic={topic} is not a database topic with metadata events: {sql}"),
+    )
+    .hint(format!("CREATE TOPIC name WITH META AS DATABASE {database}")))
+}
+
+/// A group that has committed offsets would give a new target only the later changes.
+async fn check_group_fits_target(
+    args: &ReplicateArgs,
+    from: &Connection,
+    to: &Connection,
+    into: &str,
+) -> Result<()> {
+    let is_new = create_text(to, into).await.is_err_and(|error| error.code() == Code::DatabaseNotExist);
+    if !is_new || args.start == Start::Latest {
+        return Ok(());
+    }
+    let ReplicateArgs { topic, group, .. } = args;
+    let sql = format!(
+        "SELECT vgroup_id FROM information_schema.ins_subscriptions \
+         WHERE topic_name = {} AND consumer_group = {} AND `committed` IS NOT NULL LIMIT 1",
+        text_literal(topic),
+        text_literal(group)
+    );
+    if from.sql(&sql).await?.rows().await?.iter().next().is_none() {
+        return Ok(());
+    }
+    Err(Error::text(
+        Code::InvalidParameters,
+        format!("group {group} has already read topic {topic}, but the target has no database {into}"),
+    )
+    .hint(format!(
+        "use another --group for each target, or run DROP CONSUMER GROUP {} ON {} to copy again",
+        quoted(group),
+        quoted(topic)
+    )))
+}
+
+/// False if the source cannot tell.
+async fn has_views(from: &Connection, database: &str) -> bool {
+    let sql = format!(
+        "SELECT view_name FROM information_schema.ins_views WHERE db_name = {} LIMIT 1",
+        text_literal(database)
+    );
+    let rows = async { from.sql(&sql).await?.rows().await }.await;
+    rows.is_ok_and(|rows| rows.iter().next().is_some())
+}
+
+async fn create_text(connection: &Connection, database: &str) -> Result<String> {
+    let rows = connection.sql(&format!("SHOW CREATE DATABASE {}", quoted(database))).await?.rows().await?;
+    rows.iter().next().ok_or_else(|| Error::with(Code::DatabaseNotExist, database))?.get(1)
+}
+
+/// Makes the copy's database with the options of the source's, if it is missing; one that is there must keep time alike.
+async fn make_database(from: &Connection, database: &str, to: &Connection, into: &str) -> Result<()> {
+    let wanted = create_text(from, database).await?;
+    let prefix = format!("CREATE DATABASE {}", quoted(database));
+    let options = wanted.strip_prefix(&prefix).unwrap_or_default();
+    let create = format!("CREATE DATABASE IF NOT EXISTS {}{options}", quoted(into));
+    match to.sql(&create).await {
+        Err(error) if error.code() == Code::NotEnoughDnodes => {
+            to.sql(&create.replace(" REPLICA 3", " REPLICA 1")).await?;
+            note(&format!("the target has too few dnodes for REPLICA 3, so {into} has REPLICA 1"));
+        }
+        created => drop(created?),
+    }
+    let found = create_text(to, into).await?;
+    let precision = |text: &str| {
+        let mut words = text.split_whitespace().skip_while(|word| *word != "PRECISION");
+        words.nth(1).map(str::to_owned)
+    };
+    if precision(&wanted) == precision(&found) {
+        return Ok(());
+    }
+    let tell = |text: &str| precision(text).unwrap_or_default();
+    Err(Error::text(
+        Code::InvalidParameters,
+        format!("database {into} has precision {}, and {database} has {}", tell(&found), tell(&wanted)),
+    )
+    .hint("choose another --into, or drop the database there"))
+}
